@@ -1,11 +1,38 @@
 //! Keys seen as a tree: a folder is a prefix that ends in a slash and has keys.
 
-use client::{Client, Error, Item};
+use std::time::Duration;
+
+use client::{Client, Error, Item, Kind};
+use proto::v1::{Bucket, Reason};
+use tokio::time::timeout;
 
 use crate::files::names::as_folder;
 
 /// Keys per request of a listing by levels. No more than this are read of a folder that is shown as one line.
 const BATCH_KEYS: u64 = 200;
+/// Longest wait for the buckets when the work is done, and they only improve a message.
+const HINT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The buckets that this user may see.
+pub async fn buckets(client: &Client) -> Result<Vec<Bucket>, Error> {
+    match client.list_buckets().await {
+        // A cluster has no buckets while a member is of the first release.
+        Err(error) if matches!(error.reason, Reason::ProtocolVersion | Reason::Busy) => Ok(Vec::new()),
+        Err(error) if error.kind == Kind::Rejected => Ok(Vec::new()),
+        listed => listed,
+    }
+}
+
+/// `None` if the cluster does not answer soon.
+pub async fn buckets_for_hint(client: &Client) -> Option<Vec<Bucket>> {
+    timeout(HINT_TIMEOUT, buckets(client)).await.ok()?.ok()
+}
+
+pub fn bucket_of<'a>(buckets: &'a [Bucket], key: &[u8]) -> Option<&'a Bucket> {
+    buckets
+        .iter()
+        .find(|bucket| key.strip_prefix(bucket.name.as_bytes()).is_some_and(|rest| rest.starts_with(b"/")))
+}
 
 /// `name/` if there are keys below it. Never the empty prefix, which would mean every key.
 pub async fn folder_named(client: &Client, name: &[u8]) -> Result<Option<Vec<u8>>, Error> {

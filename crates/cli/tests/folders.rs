@@ -75,7 +75,10 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
     let (stdout, _) = run(&user, &node, &[&args[..], &["-o", "json"]].concat(), 0);
     let mut printed: Vec<Value> = stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     printed.sort_by_key(|line| line["key"].as_str().unwrap().to_string());
-    assert_eq!(printed[1], json!({"key": "cams/x/a.jpg", "file": "a.jpg", "result": "done"}));
+    assert_eq!(
+        printed[1],
+        json!({"key": "cams/x/a.jpg", "file": "a.jpg", "result": "done", "replaced": true})
+    );
     assert_eq!(printed.iter().filter(|line| line["result"] == "unchanged").count(), 3);
 }
 
@@ -388,8 +391,11 @@ fn keys_are_copied_and_moved_inside_the_cluster() {
     assert_eq!(keys(&node), before);
     run(&user, &node, &["copy", "small", "small"], 2);
     // The source changes before it is copied, so the new value is copied.
-    node.order([Order::Obey, not_executed(Reason::Changed)]);
+    // The source, the target and the buckets are looked up first.
+    node.order([Order::Obey, Order::Obey, Order::Obey, not_executed(Reason::Changed)]);
+    calls(&node);
     run(&user, &node, &["move", "small", "end"], 0);
+    assert_eq!(calls(&node).iter().filter(|call| **call == "copy").count(), 2);
     assert_eq!(node.value(b"end").unwrap(), content("large"));
 }
 

@@ -19,6 +19,7 @@ mod nodes;
 mod powertest;
 mod protocol;
 mod recovery;
+mod replacing;
 mod sessions;
 mod standard;
 mod stream;

@@ -244,7 +244,7 @@ fn an_upload_goes_straight_to_a_leader_that_is_known() {
         }];
     }
     expect(user.run_with_input(&["--addr", &follower.addr, "upload", "k", "-"], &big()), 0);
-    assert_eq!((follower.calls().len(), leader.value(b"k").unwrap()), (0, big()));
+    assert_eq!((follower.calls(), leader.value(b"k").unwrap()), (vec!["list"], big()));
 }
 
 #[test]
@@ -253,7 +253,11 @@ fn small_values_go_in_one_message_whatever_the_verb() {
     for (len, call) in [(0, "set"), (65_536, "set"), (65_537, "upload")] {
         std::fs::write(user.home.join("f"), bytes(len)).unwrap();
         expect(user.run(&["--addr", &node.addr, "upload", "k", "f"]), 0);
-        assert_eq!(node.calls().last(), Some(&call), "{len} bytes");
+        assert_eq!(
+            node.calls().into_iter().rfind(|call| !call.starts_with("list")),
+            Some(call),
+            "{len} bytes"
+        );
         expect(user.run_with_input(&["--addr", &node.addr, "set", "k", "-"], &bytes(len)), 0);
         assert_eq!(node.calls().last(), Some(&call), "{len} bytes");
         assert_eq!(node.value(b"k").unwrap(), bytes(len));
@@ -268,7 +272,8 @@ fn an_upload_that_breaks_is_repeated_if_its_input_can_be_read_again() {
     std::fs::write(user.home.join("photo"), bytes(20_000_000)).unwrap();
 
     let (mut node, other) = (Fake::start(), Fake::start());
-    node.order([Order::Hang]);
+    // The key is looked up first, and for a file also the buckets.
+    node.order([Order::Obey, Order::Obey, Order::Hang]);
     let child = user.spawn(&mut user.command(&["--addr", &both(&node, &other), "upload", "k", "photo"]));
     node.wait_until_it_hangs();
     node.kill();
@@ -276,7 +281,7 @@ fn an_upload_that_breaks_is_repeated_if_its_input_can_be_read_again() {
     assert_eq!(other.value(b"k").unwrap(), bytes(20_000_000));
 
     let (mut node, other) = (Fake::start(), Fake::start());
-    node.order([Order::HangAtEnd]);
+    node.order([Order::Obey, Order::Obey, Order::HangAtEnd]);
     let child = user.spawn(&mut user.command(&["--addr", &both(&node, &other), "upload", "k", "photo"]));
     node.wait_until_it_hangs();
     node.kill();
@@ -285,7 +290,7 @@ fn an_upload_that_breaks_is_repeated_if_its_input_can_be_read_again() {
 
     // The input cannot be read again, so the client cannot repeat the upload to learn its outcome.
     let (mut node, other) = (Fake::start(), Fake::start());
-    node.order([Order::HangAtEnd]);
+    node.order([Order::Obey, Order::HangAtEnd]);
     let mut command = user.command(&["--addr", &both(&node, &other), "upload", "k", "-"]);
     let photo = std::fs::File::open(user.home.join("photo")).unwrap();
     let mut cat = std::process::Command::new("cat").stdin(photo).stdout(Stdio::piped()).spawn().unwrap();

@@ -240,7 +240,7 @@ fn what_no_node_would_take_needs_no_node() {
     let nowhere = nowhere();
     let long = "k".repeat(4097);
     for key in ["", &long] {
-        for verb in [&["set", key, "v"][..], &["get", key], &["delete", key]] {
+        for verb in [&["set", key, "v"][..], &["get", key], &["delete", key], &["upload", key, "-"]] {
             let args: Vec<&str> = verb.iter().copied().chain(["--addr", &nowhere]).collect();
             let (_, stderr) = expect(user.run(&args), 5);
             assert!(stderr.contains("1 to 4096 bytes"), "{stderr}");

@@ -3,17 +3,19 @@
 use std::path::PathBuf;
 
 use super::{Bytes, When, bytes};
+use crate::files::exclude::Pattern;
 
 #[derive(clap::Args)]
 #[command(
     override_usage = "rusty-kv upload [OPTIONS] <KEY> <FILE>\n       \
                       rusty-kv upload [OPTIONS] <FILE>... --to <PREFIX/>",
+    mut_arg("if_absent", |arg| arg.short('n').visible_alias("no-clobber")),
     after_long_help = "\
 Examples:
   rusty-kv upload front.jpg photo.jpg             # photo.jpg under the key front.jpg
-  rusty-kv upload *.jpg --to cams/holiday/        # each under its own name
-  rusty-kv upload photos --to cams/               # the whole folder: cams/photos/...
-  rusty-kv upload photos/ --to cams/holiday/      # what is in the folder: cams/holiday/...
+  rusty-kv upload *.jpg --to holiday/rome/        # each under its own name
+  rusty-kv upload photos --to holiday/            # the whole folder: holiday/photos/...
+  rusty-kv upload photos/ --to holiday/rome/      # what is in the folder: holiday/rome/...
   rpicam-still -o - | rusty-kv upload - --to cams/front/    # named by its time"
 )]
 pub struct Upload {
@@ -30,6 +32,18 @@ pub struct Upload {
     /// Upload old files even if a full bucket with delete-oldest then deletes newer ones
     #[arg(long, requires = "to")]
     pub evict_newer: bool,
+    /// Leave out the files and folders that match, such as '*.tmp' or 'cache/'; may be repeated
+    ///
+    /// A pattern matches at any depth, or only directly below the prefix if it begins with a slash. With a trailing
+    /// slash it matches only folders.
+    #[arg(long, value_name = "PATTERN", requires = "to")]
+    pub exclude: Vec<Pattern>,
+    /// Only show what would be stored and replaced
+    #[arg(long, requires = "to")]
+    pub dry_run: bool,
+    /// Do not ask before files are replaced where there is no trash
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub condition: When,
 }
@@ -82,6 +96,15 @@ pub struct Sync {
     /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk
     #[arg(short, long, requires = "delete", conflicts_with = "watch")]
     pub yes: bool,
+    /// Leave out the files and folders that match, such as '*.tmp' or 'cache/'; may be repeated
+    ///
+    /// A pattern matches at any depth, or only directly below the prefix if it begins with a slash. With a trailing
+    /// slash it matches only folders. --delete never deletes a key that matches.
+    #[arg(long, value_name = "PATTERN")]
+    pub exclude: Vec<Pattern>,
+    /// Only show what would be stored, replaced and deleted
+    #[arg(long, conflicts_with = "watch")]
+    pub dry_run: bool,
 }
 
 #[derive(clap::Args)]
@@ -89,7 +112,7 @@ pub struct Copy {
     /// The key; with a trailing slash, all keys below it. For local files there are upload and download
     #[arg(value_parser = bytes())]
     pub from: Bytes,
-    /// The new key; with a trailing slash, a prefix for the old name
+    /// The new key; with a trailing slash, or if it is a folder of a bucket, a prefix for the old name
     #[arg(value_parser = bytes())]
     pub to: Bytes,
     /// FROM may be a folder without a trailing slash; if TO has one, the folder keeps its name below TO
@@ -98,4 +121,10 @@ pub struct Copy {
     /// Proceed even if a full bucket with delete-oldest then deletes some of these keys, or newer ones
     #[arg(long)]
     pub evict_newer: bool,
+    /// Keep existing keys that have different contents, and their sources; exit with 1 if there are any
+    #[arg(short, long)]
+    pub no_clobber: bool,
+    /// Do not ask before keys are replaced where there is no trash
+    #[arg(short, long)]
+    pub yes: bool,
 }

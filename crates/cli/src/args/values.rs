@@ -39,6 +39,9 @@ pub struct Delete {
     /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
+    /// With -r or --prefix: only show what would be deleted
+    #[arg(long)]
+    pub dry_run: bool,
     /// Allow an empty prefix, which means every key
     #[arg(long, conflicts_with = "keys")]
     pub all: bool,

@@ -2,6 +2,7 @@
 //!
 //! A move deletes the old key only if it still has the value that was copied. If it was written meanwhile,
 //! the new value is copied, too. Within one bucket the cluster does both steps at once, and keeps the value's age.
+//! Different contents under a new key are replaced, which is always reported, or kept with `--no-clobber`.
 
 use tokio::task::{JoinError, JoinSet};
 
@@ -12,13 +13,20 @@ use crate::{
     files::{
         eviction::{self, Dated, Evicting, Incoming},
         names::{as_folder, last_part},
+        present::Present,
         with_transfer_timeout,
     },
     folders::folder_named,
     json_output,
-    operands::{escaped_key::meant, local_path, missing::is_folder},
+    operands::{
+        escaped_key::meant,
+        local_path,
+        missing::is_folder,
+        target::{Target, differ},
+    },
     settings::Settings,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
+    undo::{Changes, must_ask},
 };
 use client::{Client, Condition, Copied, Deleted, Error, Item, Kind, Meta, Moved, Value, Written};
 use proto::v1::Reason;
@@ -43,47 +51,116 @@ impl Action {
     }
 }
 
+#[derive(Clone, Copy)]
+struct Options {
+    action: Action,
+    evicts_newer: bool,
+    no_clobber: bool,
+    may_ask: bool,
+}
+
+/// What became of one key.
+enum Outcome {
+    Written {
+        meta: Meta,
+        replaced: bool,
+    },
+    /// The new key has different contents, so both stay as they are.
+    Kept(Option<Meta>),
+    /// There is nothing to copy any more.
+    Gone,
+}
+
+#[derive(Default)]
+struct Tally {
+    done: u64,
+    kept: u64,
+    replaced: Changes,
+}
+
 pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let (from, to) = (args.from.0, args.to.0);
+    let options = Options {
+        action,
+        evicts_newer: args.evict_newer,
+        no_clobber: args.no_clobber,
+        may_ask: !args.yes && !args.no_clobber,
+    };
     if to.is_empty() {
         return Err(Error::new(Kind::Usage, "the new key is empty", "give a key or a prefix"));
     }
     local_path::check_copy(if action == Action::Move { "move" } else { "copy" }, &from, &to)?;
     local_path::warn_of_prefix(&to, console);
     if from.ends_with(b"/") {
-        return many(&local_path::prefix(from), &as_folder(to), action, args.evict_newer, settings, console)
-            .await;
+        return many(&local_path::prefix(from), &as_folder(to), options, settings, console).await;
     }
     let client = with_transfer_timeout(connect(settings).await?);
     if args.recursive
         && let Some(folder) = folder_named(&client, &from).await?
     {
         let to = if to.ends_with(b"/") { [&to[..], last_part(&from)].concat() } else { to };
-        return many(&folder, &as_folder(to), action, args.evict_newer, settings, console).await;
+        return many(&folder, &as_folder(to), options, settings, console).await;
     }
     let upload_hint = local_path::upload_hint(&from, &to).filter(|_| args.recursive);
     let from = meant(&client, from).await?;
-    let to = if to.ends_with(b"/") { [&to[..], last_part(&from)].concat() } else { to };
+    let name = last_part(&from);
+    let (to, name) = if to.ends_with(b"/") { ([&to[..], name].concat(), None) } else { (to, Some(name)) };
     if from == to {
         return Err(Error::new(Kind::Usage, "both keys are the same", "give the copy another name"));
     }
-    let Some(meta) = one(&client, &from, &to, None, action).await? else {
-        let hint = match is_folder(&client, &from, console).await {
-            true => format!("; {}/ means the keys below it", quote(&escape(&from))),
-            false => upload_hint.unwrap_or_default(),
-        };
-        return Ok(console.no("absent", &format!("there is no key {}{hint}", escape(&from))));
+    if let Some(source) = current(&client, &from).await?
+        && let target = Target::find(&client, &to, name).await?
+        && let Some(exit) = single(&client, source, &target, options, console).await?
+    {
+        return Ok(exit);
+    }
+    let hint = match is_folder(&client, &from, console).await {
+        true => format!("; {}/ means the keys below it", quote(&escape(&from))),
+        false => upload_hint.unwrap_or_default(),
     };
-    console.json(&json_output::write(&to, "done", Some(&meta)))?;
-    console.message(&format!("{} {} to {}", action.done(), escape(&from), escape(&to)));
-    Ok(Exit::Done)
+    Ok(console.no("absent", &format!("there is no key {}{hint}", escape(&from))))
+}
+
+/// `None` if the source is gone.
+async fn single(
+    client: &Client,
+    source: Item,
+    target: &Target,
+    options: Options,
+    console: &Console,
+) -> Result<Option<Exit>, Error> {
+    let (from, to) = (escape(&source.key), &target.key[..]);
+    if source.key == to {
+        console.json(&json_output::write(to, "done", Some(&source.meta)))?;
+        console.message(&format!("{from} is in this folder already"));
+        return Ok(Some(Exit::Done));
+    }
+    if let Some(old) = target.old.as_ref().filter(|_| options.may_ask)
+        && must_ask(client, to).await?
+        && differ(client, &source, old).await
+        && !target.changes().confirm(console).await?
+    {
+        return Ok(Some(Exit::Done));
+    }
+    let outcome = one(client, &source, to, target.old.as_ref(), options).await?;
+    let printed = outcome.print(to, console);
+    match outcome {
+        Outcome::Gone => Ok(None),
+        Outcome::Kept(_) => console.answer(Exit::No, printed).map(Some),
+        Outcome::Written { replaced, .. } => {
+            console.message(&format!("{} {from} to {}", options.action.done(), escape(to)));
+            if replaced {
+                target.changes().report_replaced(client, console).await;
+            }
+            printed.map(|()| Some(Exit::Done))
+        }
+    }
 }
 
 async fn many(
     from: &[u8],
     to: &[u8],
-    action: Action,
-    evicts_newer: bool,
+    options: Options,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -97,47 +174,110 @@ async fn many(
         return Err(Error::new(Kind::Usage, message, "move it to a folder elsewhere first"));
     }
     let client = with_transfer_timeout(connect(settings).await?);
-    if !evicts_newer {
-        check_eviction(&client, from, to, action).await?;
+    if !options.evicts_newer {
+        check_eviction(&client, from, to, options.action).await?;
     }
-    let mut listing = client.list(from, b"", None);
-    let (mut tasks, mut done) = (JoinSet::new(), 0);
-    let mut settle = |joined: Result<Result<Option<json_output::Write>, Error>, JoinError>| {
-        let Some(written) = joined.expect("a copy does not panic")? else { return Ok(()) };
-        done += 1;
-        console.json(&written)
-    };
-    let result: Result<(), Error> = async {
+    if options.may_ask
+        && must_ask(&client, to).await?
+        && !would_replace(&client, from, to).await?.confirm(console).await?
+    {
+        return Ok(Exit::Done);
+    }
+    let (mut tasks, mut tally) = (JoinSet::new(), Tally::default());
+    let mut result: Result<(), Error> = async {
+        let (mut listing, mut present) = (client.list(from, b"", None), Present::new(client.clone(), to));
         while let Some(page) = listing.next_page().await? {
+            tally.replaced.listed_at(listing.now());
             for item in page {
                 if tasks.len() >= KEYS_MAX
                     && let Some(joined) = tasks.join_next().await
                 {
-                    settle(joined)?;
+                    tally.settle(joined, console)?;
                 }
                 let (client, key) = (client.clone(), [to, &item.key[from.len()..]].concat());
-                tasks.spawn(async move {
-                    let copied = one(&client, &item.key, &key, Some(item.meta.modify_revision), action).await;
-                    copied.map(|meta| meta.map(|meta| json_output::write(&key, "done", Some(&meta))))
-                });
+                let old = present.find(&key).await?;
+                tasks.spawn(async move { (one(&client, &item, &key, old.as_ref(), options).await, key) });
             }
-        }
-        while let Some(joined) = tasks.join_next().await {
-            settle(joined)?;
         }
         Ok(())
     }
     .await;
-    let summary =
-        format!("{} {} from {} to {}", action.done(), counted(done, "key"), escape(from), escape(to));
-    match result {
+    // Also after an error, because these may have replaced something.
+    while let Some(joined) = tasks.join_next().await {
+        result = result.and(tally.settle(joined, console));
+    }
+    let (done, keys) = (options.action.done(), counted(tally.done, "key"));
+    let summary = format!("{done} {keys} from {} to {}", escape(from), escape(to));
+    let exit = match result {
         Err(error) => Err(Error { message: format!("{} ({summary} before)", error.message), ..error }),
-        Ok(()) if done == 0 => Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(from)))),
+        Ok(()) if tally.kept > 0 => {
+            console.message(&format!("{summary}; {} kept with a different value", tally.kept));
+            Ok(Exit::No)
+        }
+        Ok(()) if tally.done == 0 => {
+            Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(from))))
+        }
         Ok(()) => {
             console.message(&summary);
             Ok(Exit::Done)
         }
+    };
+    tally.replaced.report_replaced(&client, console).await;
+    exit
+}
+
+impl Tally {
+    fn settle(
+        &mut self,
+        joined: Result<(Result<Outcome, Error>, Vec<u8>), JoinError>,
+        console: &Console,
+    ) -> Result<(), Error> {
+        let (outcome, key) = joined.expect("a copy does not panic");
+        let outcome = outcome?;
+        match outcome {
+            Outcome::Written { replaced, .. } => {
+                self.done += 1;
+                if replaced {
+                    self.replaced.add(&key);
+                }
+            }
+            Outcome::Kept(_) => self.kept += 1,
+            Outcome::Gone => {}
+        }
+        outcome.print(&key, console)
     }
+}
+
+impl Outcome {
+    fn print(&self, key: &[u8], console: &Console) -> Result<(), Error> {
+        match *self {
+            Outcome::Written { meta, replaced } => {
+                console.json(&json_output::Write { replaced, ..json_output::write(key, "done", Some(&meta)) })
+            }
+            Outcome::Kept(meta) => {
+                console.message(&format!("{} exists with a different value, and is kept", escape(key)));
+                console.json(&json_output::write(key, "condition_false", meta.as_ref()))
+            }
+            Outcome::Gone => Ok(()),
+        }
+    }
+}
+
+/// The keys below `to` that have other contents than their sources.
+async fn would_replace(client: &Client, from: &[u8], to: &[u8]) -> Result<Changes, Error> {
+    let (mut listing, mut present) =
+        (client.list(from, b"", None).with_hashes(), Present::new(client.clone(), to));
+    let mut changes = Changes::default();
+    while let Some(page) = listing.next_page().await? {
+        for item in page {
+            if let Some(old) = present.find(&[to, &item.key[from.len()..]].concat()).await?
+                && differ(client, &item, &old).await
+            {
+                changes.add(&old.key);
+            }
+        }
+    }
+    Ok(changes)
 }
 
 /// Fails if the target bucket would delete some of these keys right away, or newer ones for them.
@@ -169,41 +309,67 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: Action)
     }
 }
 
-/// Copies or moves one key, which has this revision as far as the caller knows. Returns the new key, or
-/// `None` if there is nothing to copy.
+async fn current(client: &Client, key: &[u8]) -> Result<Option<Item>, Error> {
+    let (meta, hash) = match client.get(key).await? {
+        Some(Value::Inline(meta, value)) => (meta, Some(*blake3::hash(&value).as_bytes())),
+        Some(Value::Large(meta)) => (meta, meta.hash),
+        None => return Ok(None),
+    };
+    Ok(Some(Item { key: key.to_vec().into(), meta, written: None, hash }))
+}
+
+/// Copies or moves one key. `source`, and `old` under the new key, are as the caller has seen them.
 async fn one(
     client: &Client,
-    from: &[u8],
+    source: &Item,
     to: &[u8],
-    mut known: Option<u64>,
-    action: Action,
-) -> Result<Option<Meta>, Error> {
-    let mut copy = None;
+    old: Option<&Item>,
+    options: Options,
+) -> Result<Outcome, Error> {
+    let (from, mut known) = (&source.key[..], Some(source.clone()));
+    // The revision of the new key that this may overwrite.
+    let mut expected = old.map(|old| old.meta.modify_revision);
+    let mut outcome = Outcome::Gone;
     for _ in 0..CHANGES_MAX {
-        let revision = match known.take() {
-            Some(revision) => revision,
-            None => match client.get(from).await? {
-                Some(Value::Inline(meta, _) | Value::Large(meta)) => meta.modify_revision,
+        let source = match known.take() {
+            Some(source) => source,
+            None => match current(client, from).await? {
+                Some(source) => source,
                 // It may have been deleted after it was copied.
-                None => return Ok(copy),
+                None => return Ok(outcome),
             },
         };
-        let copied = match action {
-            Action::Copy => client.copy(from, revision, to, None).await?,
-            Action::Move => match client.copy_to_move(from, revision, to, None).await? {
-                Moved::Done(meta) => return Ok(Some(meta)),
+        let replaced = match (&outcome, old) {
+            (Outcome::Written { replaced: true, .. }, _) => true,
+            (_, Some(old)) => differ(client, &source, old).await,
+            (_, None) => false,
+        };
+        if replaced && options.no_clobber {
+            return Ok(Outcome::Kept(old.map(|old| old.meta)));
+        }
+        let condition = options.no_clobber.then_some(expected.map_or(Condition::Absent, Condition::Revision));
+        let revision = source.meta.modify_revision;
+        let copied = match options.action {
+            Action::Copy => client.copy(from, revision, to, condition).await?,
+            Action::Move => match client.copy_to_move(from, revision, to, condition).await? {
+                Moved::Done(meta) => return Ok(Outcome::Written { meta, replaced }),
                 Moved::Copied(copied) => copied,
             },
         };
         match copied {
-            Copied::Written(Written::Done(meta)) => copy = Some(meta),
+            Copied::Written(Written::Done(meta)) => {
+                (outcome, expected) = (Outcome::Written { meta, replaced }, Some(meta.modify_revision));
+            }
+            Copied::Written(Written::ConditionFalse(meta)) if options.no_clobber => {
+                return Ok(Outcome::Kept(meta));
+            }
             Copied::Written(Written::ConditionFalse(_)) | Copied::SourceChanged => continue,
         }
-        if action == Action::Copy {
-            return Ok(copy);
+        if options.action == Action::Copy {
+            return Ok(outcome);
         }
         match client.delete(from, Some(Condition::Revision(revision))).await? {
-            Deleted::Done | Deleted::Absent => return Ok(copy),
+            Deleted::Done | Deleted::Absent => return Ok(outcome),
             Deleted::ConditionFalse(_) => {}
         }
     }

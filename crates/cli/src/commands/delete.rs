@@ -4,7 +4,8 @@
 //! the count has a higher revision and is kept. Keys can also be selected by their age; then it is no error
 //! if there are none, because such a command runs again and again.
 //!
-//! With `-r`, a name stands for the prefix `NAME/`, never for `NAME`, which would also match `NAME2/`.
+//! With `-r`, a name stands for the prefix `NAME/`, never for `NAME`, which would also match `NAME2/`. `--prefix NAME`
+//! does match both, and says so.
 
 use std::io::IsTerminal;
 
@@ -19,14 +20,35 @@ use crate::{
     files::names::as_folder,
     folders::folder_named,
     json_output,
-    operands::{age::Selection, escaped_key::meant_alone, missing::is_folder},
+    operands::{age::Selection, escaped_key::meant_alone, missing::is_folder, target::Target},
     settings::Settings,
     terminal::{ask::ask, console::Console, escape::escape, quote::quote, text::counted},
+    undo::Changes,
 };
-use client::{Client, Condition, Deleted, Error, Kind};
+use client::{Client, Condition, Deleted, Error, Item, Kind};
 
 /// Maximum number of concurrent deletes.
 const IN_FLIGHT: usize = 16;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Ask,
+    Confirmed,
+    DryRun,
+}
+
+impl Delete {
+    fn mode(&self) -> Result<Mode, Error> {
+        match (self.dry_run, self.yes) {
+            (true, _) => Ok(Mode::DryRun),
+            (false, true) => Ok(Mode::Confirmed),
+            (false, false) if std::io::stdin().is_terminal() => Ok(Mode::Ask),
+            (false, false) => {
+                Err(usage("there is no terminal to confirm on", "add --yes to delete without being asked"))
+            }
+        }
+    }
+}
 
 pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let force = args.force;
@@ -50,6 +72,9 @@ async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> R
         return Err(usage("selecting by age requires a prefix", "add --prefix PREFIX"));
     }
     let Some(prefix) = &args.prefix else {
+        if args.dry_run {
+            return Err(usage("--dry-run requires -r or --prefix", "`rusty-kv stat KEY` shows a single key"));
+        }
         let client = connect(settings).await?;
         let (mut exit, mut printed) = (Exit::Done, Ok(()));
         for key in args.keys {
@@ -68,15 +93,8 @@ async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> R
     if prefix.0.is_empty() && !args.all {
         return Err(usage("an empty prefix matches every key", "add --all to confirm"));
     }
-    check_confirmable(args.yes)?;
-    delete_selected(&connect(settings).await?, &prefix.0, selection, args.yes, console).await
-}
-
-fn check_confirmable(yes: bool) -> Result<(), Error> {
-    if !yes && !std::io::stdin().is_terminal() {
-        return Err(usage("there is no terminal to confirm on", "add --yes to delete without being asked"));
-    }
-    Ok(())
+    let mode = args.mode()?;
+    delete_selected(&connect(settings).await?, &prefix.0, selection, mode, console).await
 }
 
 /// `-r`. As for the system's `rm`, a name that is no folder may be a single key.
@@ -89,22 +107,40 @@ async fn delete_folders(
     if args.keys.iter().any(|name| name.0.is_empty()) {
         return Err(usage("a name is empty", "to delete every key: rusty-kv delete --prefix '' --all"));
     }
-    check_confirmable(args.yes)?;
+    let mode = args.mode()?;
     let client = connect(settings).await?;
     let mut exit = Exit::Done;
     for name in args.keys.iter().map(|name| &name.0) {
         let is_folder =
             name.ends_with(b"/") || selection.is_needed() || folder_named(&client, name).await?.is_some();
         let done = if is_folder {
-            delete_selected(&client, &as_folder(name.clone()), selection.clone(), args.yes, console).await?
+            delete_selected(&client, &as_folder(name.clone()), selection.clone(), mode, console).await?
         } else {
-            delete_key(&client, &meant_alone(&client, name.clone()).await?, None, console).await?
+            delete_file(&client, &meant_alone(&client, name.clone()).await?, mode, console).await?
         };
         if done != Exit::Done {
             exit = done;
         }
     }
     Ok(exit)
+}
+
+/// A name after `-r` that is no folder.
+async fn delete_file(client: &Client, key: &[u8], mode: Mode, console: &Console) -> Result<Exit, Error> {
+    let target = Target::find(client, key, None).await?;
+    if mode != Mode::DryRun {
+        let exit = delete_key(client, key, None, console).await?;
+        if exit == Exit::Done && target.old.is_some() {
+            target.changes().report_deleted(client, console).await;
+        }
+        return Ok(exit);
+    }
+    let result = if target.old.is_some() { "done" } else { "absent" };
+    console.json(&json_output::Write { dry_run: true, ..json_output::write(key, result, None) })?;
+    if target.old.is_none() {
+        return Ok(console.no("absent", &format!("there is no key {}", escape(key))));
+    }
+    console.would("delete", key).map(|()| Exit::Done)
 }
 
 async fn delete_key(
@@ -140,19 +176,24 @@ pub async fn delete_prefix(
     console: &Console,
 ) -> Result<Exit, Error> {
     let all = Selection::of(&Ages { older_than: None, newer_than: None });
-    delete_selected(client, prefix, all, yes, console).await
+    delete_selected(client, prefix, all, if yes { Mode::Confirmed } else { Mode::Ask }, console).await
 }
 
 async fn delete_selected(
     client: &Client,
     prefix: &[u8],
     mut selection: Selection,
-    yes: bool,
+    mode: Mode,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let (count, newest) = count(client, prefix, &mut selection).await?;
+    let shown = |key: &[u8]| if mode == Mode::DryRun { console.would("delete", key) } else { Ok(()) };
+    let found = find(client, prefix, &mut selection, shown).await?;
+    let count = found.keys;
     if let Some(remark) = selection.remark() {
         console.warn(&remark);
+    }
+    if let Some(warning) = found.neighbours_warning(prefix) {
+        console.warn(&warning);
     }
     let question = format!(
         "{} with \"{}\"{}",
@@ -165,48 +206,94 @@ async fn delete_selected(
         }
     );
     if count > 0
-        && !yes
+        && mode == Mode::Ask
         && !ask(&format!("{question}; delete {}?", if count == 1 { "it" } else { "them" })).await?
     {
         console.message("nothing was deleted");
         return Ok(Exit::Done);
     }
-    let mut tally = Tally { deleted: 0, kept: 0 };
-    if let Err(error) = sweep(client, prefix, newest, &mut selection, &mut tally).await {
+    let mut tally = Tally::default();
+    if mode == Mode::DryRun {
+        tally.deleted = count;
+    } else if let Err(error) = sweep(client, prefix, found.newest, &mut selection, &mut tally).await {
+        tally.changes.report_deleted(client, console).await;
         let message =
             format!("{} ({} of {} deleted before)", error.message, tally.deleted, counted(count, "key"));
         return Err(Error { message, ..error });
     }
-    console.json(&json_output::with(
-        "prefix",
-        prefix,
-        json!({"deleted": tally.deleted, "kept": tally.kept}),
-    ))?;
+    let mut object =
+        json_output::with("prefix", prefix, json!({"deleted": tally.deleted, "kept": tally.kept}));
+    object.extend((mode == Mode::DryRun).then(|| ("dry_run".into(), true.into())));
+    console.json(&object)?;
     let kept =
         if tally.kept > 0 { format!("; kept {} written meanwhile", tally.kept) } else { String::new() };
     if count == 0 && !selection.is_needed() {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
     }
-    console.message(&format!("deleted {}{kept}", counted(tally.deleted, "key")));
+    let done = if mode == Mode::DryRun { "dry run: would delete" } else { "deleted" };
+    console.message(&format!("{done} {}{kept}", counted(tally.deleted, "key")));
+    tally.changes.report_deleted(client, console).await;
     Ok(Exit::Done)
 }
 
+#[derive(Default)]
 struct Tally {
     deleted: u64,
     kept: u64,
+    changes: Changes,
 }
 
-/// How many keys are selected, and the highest modify revision among them.
-async fn count(client: &Client, prefix: &[u8], selection: &mut Selection) -> Result<(u64, u64), Error> {
-    let (mut count, mut newest) = (0, 0);
-    let mut listing = client.list(prefix, b"", None);
-    while let Some(mut page) = listing.next_page().await? {
-        let now = listing.now();
-        page.retain(|item| selection.has(item, now));
-        count += page.len() as u64;
-        newest = page.iter().map(|item| item.meta.modify_revision).fold(newest, u64::max);
+/// The keys that are selected.
+#[derive(Default)]
+struct Selected {
+    keys: u64,
+    /// The highest modify revision.
+    newest: u64,
+    /// How many only begin like the folder `PREFIX/`, and the first of these.
+    neighbours: u64,
+    first_neighbour: Option<Vec<u8>>,
+    /// Whether that folder has keys, selected or not.
+    is_folder: bool,
+}
+
+impl Selected {
+    fn neighbours_warning(&self, prefix: &[u8]) -> Option<String> {
+        let first = escape(self.first_neighbour.as_ref().filter(|_| self.is_folder)?);
+        let folder = escape(&as_folder(prefix.to_vec()));
+        Some(format!(
+            "rusty-kv: warning: this includes {} outside the folder {folder}, such as {first}\n  for the folder \
+             alone: --prefix {}",
+            counted(self.neighbours, "key"),
+            quote(&folder)
+        ))
     }
-    Ok((count, newest))
+}
+
+async fn find(
+    client: &Client,
+    prefix: &[u8],
+    selection: &mut Selection,
+    each: impl Fn(&[u8]) -> Result<(), Error>,
+) -> Result<Selected, Error> {
+    let (mut found, folder) = (Selected::default(), as_folder(prefix.to_vec()));
+    let mut listing = client.list(prefix, b"", None);
+    while let Some(page) = listing.next_page().await? {
+        for item in page {
+            let is_inside = item.key.starts_with(&folder);
+            found.is_folder |= is_inside;
+            if !selection.has(&item, listing.now()) {
+                continue;
+            }
+            each(&item.key)?;
+            found.keys += 1;
+            found.newest = found.newest.max(item.meta.modify_revision);
+            if !is_inside {
+                found.neighbours += 1;
+                found.first_neighbour.get_or_insert_with(|| item.key.to_vec());
+            }
+        }
+    }
+    Ok(found)
 }
 
 async fn sweep(
@@ -220,6 +307,7 @@ async fn sweep(
     let mut deleting = JoinSet::new();
     while let Some(page) = listing.next_page().await? {
         let now = listing.now();
+        tally.changes.listed_at(now);
         for item in page {
             if !selection.has(&item, now) {
                 continue;
@@ -233,7 +321,7 @@ async fn sweep(
             }
             let client = client.clone();
             deleting.spawn(async move {
-                client.delete(&item.key, Some(Condition::Revision(item.meta.modify_revision))).await
+                (client.delete(&item.key, Some(Condition::Revision(item.meta.modify_revision))).await, item)
             });
         }
     }
@@ -243,10 +331,17 @@ async fn sweep(
     Ok(())
 }
 
-async fn settle(deleting: &mut JoinSet<Result<Deleted, Error>>, tally: &mut Tally) -> Result<(), Error> {
+async fn settle(
+    deleting: &mut JoinSet<(Result<Deleted, Error>, Item)>,
+    tally: &mut Tally,
+) -> Result<(), Error> {
     let Some(joined) = deleting.join_next().await else { return Ok(()) };
-    match joined.expect("a delete does not panic")? {
-        Deleted::Done => tally.deleted += 1,
+    let (deleted, item) = joined.expect("a delete does not panic");
+    match deleted? {
+        Deleted::Done => {
+            tally.deleted += 1;
+            tally.changes.add(&item.key);
+        }
         Deleted::Absent | Deleted::ConditionFalse(None) => {}
         Deleted::ConditionFalse(Some(_)) => tally.kept += 1,
     }

@@ -13,7 +13,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::local_path,
+    operands::{local_path, target::Target},
     settings::Settings,
     terminal::{bar::Bar, console::Console, escape::escape, text::span},
 };
@@ -24,6 +24,7 @@ const STDIN: &str = "/dev/stdin";
 pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let text = args.value.as_ref().filter(|value| value.0 != b"-");
     let warning = text.and_then(|text| local_path::value_warning(&args.key.0, &text.0));
+    let is_file = args.file.is_some();
     let source = match (args.value, args.file) {
         (Some(value), _) if value.0 == b"-" => stdin()?,
         (Some(value), _) => Source::Bytes(value.0.into()),
@@ -34,7 +35,13 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     let client = connect(settings).await?;
     let exit = match args.ttl {
         Some(ttl) => store_for(key, source, condition, ttl, &client, console).await,
-        None => store(key, source, false, condition, &client, console).await,
+        None => {
+            let value = Ready::of(source).await?;
+            // Replacing a value is what `set` is for, and must cost no second request.
+            let target =
+                if is_file { Target::find(&client, key, None).await? } else { Target::unchecked(key) };
+            store(&target, value, condition, &client, console).await
+        }
     }?;
     if let Some(warning) = warning.filter(|_| exit == Exit::Done) {
         console.warn(&warning);
@@ -42,33 +49,32 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     Ok(exit)
 }
 
-/// Stores a value under this key. `keeps_mtime`: a file is stored with its modification time.
+/// Stores a value, and says what it replaces.
 pub async fn store(
-    key: &[u8],
-    source: Source,
-    keeps_mtime: bool,
+    target: &Target,
+    value: Ready,
     condition: Option<Condition>,
     client: &Client,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let bar = Bar::new(console);
+    let (key, bar) = (&target.key[..], Bar::new(console));
     let progress = &mut |done, total| bar.moved(done, total);
-    let written = match source {
-        Source::File(path) if keeps_mtime => {
-            client.put_ready(key, Ready::with_mtime(&path).await?, condition, progress).await?
-        }
-        source => client.put(key, source, condition, progress).await?,
-    };
+    let written = client.put_ready(key, value, condition, progress).await?;
     drop(bar);
     match written {
         Written::Done(meta) => {
-            let printed = console.json(&json_output::write(key, "done", Some(&meta)));
+            let replaced = target.was_replaced_by(&meta, client).await;
+            let printed = console
+                .json(&json_output::Write { replaced, ..json_output::write(key, "done", Some(&meta)) });
             console.message(&format!(
                 "stored {}: {}, revision {}",
                 escape(key),
                 console.size(meta.size),
                 meta.modify_revision
             ));
+            if replaced {
+                target.changes().report_replaced(client, console).await;
+            }
             printed.map(|()| Exit::Done).map_err(|error| not_printed(key, error))
         }
         Written::ConditionFalse(meta) => condition_false(key, meta, console),

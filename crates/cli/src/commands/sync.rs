@@ -11,6 +11,7 @@ use crate::{
     exit::Exit,
     files::{
         conclude, count,
+        exclude::Exclude,
         names::as_folder,
         prune::{Evidence, History, Mirror},
         report::{Action, Report},
@@ -32,11 +33,18 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     let (folder, prefix) = (&args.folder, as_folder(args.prefix.0));
     check(folder, &prefix)?;
     local_path::warn_of_prefix(&prefix, console);
-    let history = &History::begin();
+    let (history, exclude) = (&History::begin(), &Exclude::new(&args.exclude));
     if args.watch {
         let client = with_transfer_timeout(found(settings, console).await?);
-        let watch =
-            Watch { client: &client, folder, prefix: &prefix, deletes: args.delete, history, console };
+        let watch = Watch {
+            client: &client,
+            folder,
+            prefix: &prefix,
+            deletes: args.delete,
+            exclude,
+            history,
+            console,
+        };
         // This is the normal end of it.
         return match unless_interrupted(watch.run()).await? {
             Some(Err(error)) => Err(error),
@@ -46,7 +54,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     let client = with_transfer_timeout(connect(settings).await?);
     let bar = FilesBar::new(console);
     if bar.is_shown() {
-        count(Walk::within(folder, Vec::new()), bar.clone());
+        count(Walk::within(folder, Vec::new(), exclude), bar.clone());
     }
     let mut report = Report::default();
     let to = Destination {
@@ -55,30 +63,44 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         is_only_new: false,
         evicts_newer: args.evict_newer,
         is_watching: false,
+        is_dry_run: args.dry_run,
         unstored: args.delete.then_some(&history.unstored),
         console,
         bar: &bar,
     };
-    let mirror =
-        Mirror { client: &client, folder, prefix: &prefix, history, reports_each: false, console, bar: &bar };
+    let mirror = Mirror {
+        client: &client,
+        folder,
+        prefix: &prefix,
+        history,
+        exclude,
+        reports_each: false,
+        is_dry_run: args.dry_run,
+        console,
+        bar: &bar,
+    };
     let evidence = if args.yes { Evidence::Confirmed } else { Evidence::None };
     let ended = unless_interrupted(async {
         history.survey(folder).await;
-        to.send(Walk::within(folder, Vec::new()), &mut report).await?;
+        to.send(Walk::within(folder, Vec::new(), exclude), &mut report).await?;
         // An upload can take hours, in which folders are emptied and disks are mounted.
         history.survey(folder).await;
         if args.delete { mirror.prune_all(evidence, &mut report).await } else { Ok(()) }
     });
     let mut ended = ended.await?;
     bar.clear();
+    let (action, changes) = (Action::stored(&prefix, args.dry_run), std::mem::take(&mut report.changes));
     // Keys were held back. The command has not ended early, so repeating it would not help.
-    if let Some(Err(refusal)) =
+    let exit = if let Some(Err(refusal)) =
         ended.take_if(|ended| ended.as_ref().is_err_and(|error| error.kind == Kind::File))
     {
-        console.message(&report.summary(&Action::Stored(&prefix)));
-        return report.ended_by(refusal, console);
-    }
-    conclude(ended, report, &Action::Stored(&prefix), console)
+        console.message(&report.summary(&action));
+        report.ended_by(refusal, console)
+    } else {
+        conclude(ended, report, &action, console)
+    };
+    changes.report(&client, console).await;
+    exit
 }
 
 /// Connects, retrying until the cluster is available: a board may start this before the others are up.

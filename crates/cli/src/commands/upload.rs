@@ -1,7 +1,7 @@
 //! `upload`: stores one file under a key, or many below a prefix, each under its own name.
 
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt as _;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 use crate::{
@@ -15,30 +15,34 @@ use crate::{
     exit::Exit,
     files::{
         conclude, count,
+        exclude::Exclude,
         names::as_folder,
+        present::{Present, has_bytes_of},
         report::{Action, Report},
         send::Destination,
-        walk::Walk,
+        walk::{Visited, Walk},
         with_transfer_timeout,
     },
     interrupt::unless_interrupted,
-    operands::{local_path, wildcard},
+    operands::{local_path, target::Target, wildcard},
     settings::Settings,
-    terminal::{console::Console, files_bar::FilesBar, quote::quote},
+    terminal::{console::Console, files_bar::FilesBar, quote::quote, spinner::Spinner},
+    undo::{Changes, must_ask},
 };
-use client::{Error, Kind, Source};
+use client::{Client, Error, Kind, Ready, Source};
 
 pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let paths: Vec<PathBuf> =
         args.words.iter().map(|word| OsString::from_vec(word.0.clone()).into()).collect();
-    let is_stdin_only = args.is_stdin_only();
-    if let Some(to) = args.to {
+    if let Some(to) = &args.to {
         local_path::warn_of_prefix(&to.0, console);
-        if is_stdin_only {
-            return capture::upload_stdin(to.0, settings, console).await;
+        if !args.is_stdin_only() {
+            return many(&paths, as_folder(to.0.clone()), &args, settings, console).await;
         }
-        return many(&paths, as_folder(to.0), args.condition.if_absent, args.evict_newer, settings, console)
-            .await;
+        if args.dry_run {
+            return Err(Error::new(Kind::Usage, "--dry-run works on files, not on stdin", "leave it out"));
+        }
+        return capture::upload_stdin(to.0.clone(), settings, console).await;
     }
     let [key, file] = &args.words[..] else {
         return Err(wildcard::no_prefix(&paths.iter().map(PathBuf::as_path).collect::<Vec<_>>()));
@@ -47,11 +51,19 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     wildcard::check(&key.0, path)?;
     let source = if file.0 == b"-" { stdin()? } else { one(&paths[0], path)? };
     let client = connect(settings).await?;
-    let exit = store(&key.0, source, file.0 != b"-", args.condition.condition(), &client, console).await?;
-    if exit == Exit::Done && key.0.ends_with(b"/") {
+    let value = match source {
+        Source::File(path) if file.0 != b"-" => Ready::with_mtime(&path).await?,
+        source => Ready::of(source).await?,
+    };
+    // A revision is that of this very key, and what is no regular file has no name worth keeping.
+    let is_named_file = file.0 != b"-" && path.is_file() && args.condition.if_revision.is_none();
+    let name = path.file_name().filter(|_| is_named_file).map(|name| name.as_bytes());
+    let target = Target::find(&client, &key.0, name).await?;
+    let exit = store(&target, value, args.condition.condition(), &client, console).await?;
+    if exit == Exit::Done && target.key.ends_with(b"/") {
         console.message(&no_folder(&paths[0], path));
     } else if exit == Exit::Done && upload_hint::is_media(path) {
-        upload_hint::if_invisible(&client, &key.0, console).await;
+        upload_hint::show(&client, &target.key, console).await;
     }
     Ok(exit)
 }
@@ -95,8 +107,7 @@ fn no_folder(key: &Path, file: &Path) -> String {
 async fn many(
     paths: &[PathBuf],
     prefix: Vec<u8>,
-    is_only_new: bool,
-    evicts_newer: bool,
+    args: &Upload,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -107,28 +118,61 @@ async fn many(
         let message = "stdin cannot be uploaded together with files";
         return Err(Error::new(Kind::Usage, message, "upload it separately: rusty-kv upload KEY -"));
     }
-    let files = Walk::through(paths)?;
+    let exclude = Exclude::new(&args.exclude);
+    let walk = || Walk::through(paths, &exclude);
+    let files = walk()?;
     let client = with_transfer_timeout(connect(settings).await?);
+    let is_only_new = args.condition.if_absent;
+    if !(is_only_new || args.yes || args.dry_run)
+        && must_ask(&client, &prefix).await?
+        && !would_replace(&client, &prefix, walk()?, console).await?.confirm(console).await?
+    {
+        return Ok(Exit::Done);
+    }
     let bar = FilesBar::new(console);
     if bar.is_shown() {
-        count(Walk::through(paths)?, bar.clone());
+        count(walk()?, bar.clone());
     }
     let mut report = Report::default();
     let to = Destination {
         client: &client,
         prefix: &prefix,
         is_only_new,
-        evicts_newer,
+        evicts_newer: args.evict_newer,
         is_watching: false,
+        is_dry_run: args.dry_run,
         unstored: None,
         console,
         bar: &bar,
     };
     let ended = unless_interrupted(to.send(files, &mut report)).await?;
     bar.clear();
-    let exit = conclude(ended, report, &Action::Stored(&prefix), console)?;
-    if exit == Exit::Done && Walk::through(paths).is_ok_and(upload_hint::has_media) {
-        upload_hint::if_invisible(&client, &prefix, console).await;
+    let is_complete = matches!(ended, Some(Ok(()))) && report.done.files + report.unchanged.files > 0;
+    let changes = std::mem::take(&mut report.changes);
+    let exit = conclude(ended, report, &Action::stored(&prefix, args.dry_run), console);
+    changes.report(&client, console).await;
+    if is_complete && walk().is_ok_and(upload_hint::has_media) {
+        upload_hint::show(&client, &prefix, console).await;
     }
-    Ok(exit)
+    exit
+}
+
+/// The keys that have other contents than their files.
+async fn would_replace(
+    client: &Client,
+    prefix: &[u8],
+    files: Walk,
+    console: &Console,
+) -> Result<Changes, Error> {
+    let (mut present, mut changes) = (Present::new(client.clone(), prefix), Changes::default());
+    let spinner = Spinner::new(console);
+    for visited in files {
+        let Visited::File(file) = visited else { continue };
+        let Some(there) = present.find(&[prefix, &file.name].concat()).await? else { continue };
+        spinner.say(&format!("comparing {}", file.path.display()));
+        if !has_bytes_of(client, &file, &there).await? {
+            changes.add(&there.key);
+        }
+    }
+    Ok(changes)
 }

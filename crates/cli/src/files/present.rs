@@ -3,9 +3,12 @@
 //! The keys come in byte order, so one listing serves many of them, and a few files cost little however many
 //! keys there are.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, fs::File};
 
-use client::{Client, Error, Item};
+use client::{Client, Error, Item, Value, WallTime, hash_of};
+use tokio::task::spawn_blocking;
+
+use super::walk::LocalFile;
 
 /// Keys that are listed at first, and at most. Each further listing is twice as long.
 const FIRST_KEYS: u64 = 8;
@@ -19,6 +22,7 @@ pub struct Present {
     /// How far the listings have come; `None` at the end.
     reached: Option<Vec<u8>>,
     keys: u64,
+    now: Option<WallTime>,
 }
 
 impl Present {
@@ -29,7 +33,13 @@ impl Present {
             ahead: VecDeque::new(),
             reached: Some(Vec::new()),
             keys: FIRST_KEYS,
+            now: None,
         }
+    }
+
+    /// A node's time at the last listing that found keys.
+    pub fn now(&self) -> Option<WallTime> {
+        self.now
     }
 
     /// What is known of this key, which must begin with the prefix and come after all that were asked before.
@@ -47,10 +57,30 @@ impl Present {
             while let Some(page) = listing.next_page().await? {
                 found += page.len() as u64;
                 self.ahead.extend(page);
+                self.now = listing.now();
             }
             self.reached = self.ahead.back().filter(|_| found == self.keys).map(|last| last.key.to_vec());
             self.keys = (2 * self.keys).min(MOST_KEYS);
         }
+    }
+}
+
+/// Whether the file has the same bytes as the value that is there.
+pub async fn has_bytes_of(client: &Client, file: &LocalFile, there: &Item) -> Result<bool, Error> {
+    if file.size != there.meta.size {
+        return Ok(false);
+    }
+    let path = file.path.clone();
+    let own = spawn_blocking(move || File::open(path).and_then(hash_of)).await;
+    // The upload will report the error.
+    let Ok(own) = own.expect("reading a file does not panic") else { return Ok(false) };
+    match there.hash {
+        Some(hash) => Ok(hash == own),
+        // Nodes of earlier versions return no hashes of small values.
+        None => Ok(match client.get(&there.key).await? {
+            Some(Value::Inline(_, value)) => own == *blake3::hash(&value).as_bytes(),
+            _ => false,
+        }),
     }
 }
 

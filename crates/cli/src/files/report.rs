@@ -10,8 +10,9 @@ use crate::{
         escape::escape,
         text::{counted, size},
     },
+    undo::Changes,
 };
-use client::{Error, Kind};
+use client::{Client, Error, Kind};
 use proto::v1::Reason;
 
 /// Damage ranks above "not executed", because a retry does not fix it.
@@ -31,12 +32,20 @@ pub struct Report {
     too_old_last: Vec<u8>,
     pub deleted: u64,
     pub failed: u64,
+    pub changes: Undoable,
     skipped: u64,
     /// The first that was skipped, as an example.
     skipped_first: Option<PathBuf>,
     exit: Option<Exit>,
     /// A result that could not be written to stdout.
     print_error: Option<Error>,
+}
+
+/// The keys that have really lost their contents, so none after a dry run.
+#[derive(Default)]
+pub struct Undoable {
+    pub replaced: Changes,
+    pub deleted: Changes,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,8 +58,23 @@ pub struct Sum {
 pub enum Action<'a> {
     /// Stored below this prefix.
     Stored(&'a [u8]),
+    /// The same, in a dry run.
+    WouldStore(&'a [u8]),
     /// Written to this folder.
     Fetched(&'a Path),
+}
+
+impl Action<'_> {
+    pub fn stored(prefix: &[u8], is_dry_run: bool) -> Action<'_> {
+        if is_dry_run { Action::WouldStore(prefix) } else { Action::Stored(prefix) }
+    }
+}
+
+impl Undoable {
+    pub async fn report(&self, client: &Client, console: &Console) {
+        self.replaced.report_replaced(client, console).await;
+        self.deleted.report_deleted(client, console).await;
+    }
 }
 
 impl Sum {
@@ -136,6 +160,7 @@ impl Report {
         let done = format!("{} ({})", counted(self.done.files, "file"), size(self.done.bytes));
         let mut text = match action {
             Action::Stored(prefix) => format!("stored {done} below {}", escape(prefix)),
+            Action::WouldStore(prefix) => format!("dry run: would store {done} below {}", escape(prefix)),
             Action::Fetched(folder) => format!("wrote {done} to {}", folder.display()),
         };
         let mut add = |count: u64, what: &str| {
@@ -146,7 +171,10 @@ impl Report {
         add(self.unchanged.files, "unchanged");
         add(self.kept, "kept with a different value");
         add(self.too_old, "too old for the bucket");
-        add(self.deleted, "deleted");
+        add(
+            self.deleted,
+            if matches!(action, Action::WouldStore(_)) { "would be deleted" } else { "deleted" },
+        );
         add(self.failed, "failed (see above)");
         if let Some(first) = &self.skipped_first {
             add(self.skipped, &format!("skipped (links or devices), such as {}", first.display()));

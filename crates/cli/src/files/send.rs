@@ -10,7 +10,7 @@
 //! - Memory use is bounded, however many files there are.
 
 use std::collections::HashSet;
-use std::fs::{File, symlink_metadata};
+use std::fs::symlink_metadata;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use tokio::time::sleep;
 use crate::{
     files::{
         by_age::{ByAge, Candidate},
-        present::Present,
+        present::{Present, has_bytes_of},
         report::{Report, is_fatal},
         unstored::Unstored,
         walk::{LocalFile, Visited},
@@ -36,10 +36,7 @@ use crate::{
         files_bar::{FilesBar, Share},
     },
 };
-use client::{
-    Client, Condition, Error, INLINE_VALUE_BYTES, Item, Kind, Ready, Value, Written, hash_of,
-    view::ClusterView,
-};
+use client::{Client, Condition, Error, INLINE_VALUE_BYTES, Item, Kind, Ready, Written, view::ClusterView};
 use proto::v1::Reason;
 
 /// Maximum number of files in flight. The small ones share one connection and one sync of each card's log.
@@ -71,6 +68,8 @@ pub struct Destination<'a> {
     pub evicts_newer: bool,
     /// Files are stored as they appear, so each one is reported, and not only all together.
     pub is_watching: bool,
+    /// Only say what would be stored.
+    pub is_dry_run: bool,
     /// Records the files that are not stored, if keys will be deleted afterwards.
     pub unstored: Option<&'a Unstored>,
     pub console: &'a Console,
@@ -94,6 +93,8 @@ struct Limits {
 /// The outcome for a file.
 enum Sent {
     Stored,
+    /// Stored in place of other bytes.
+    Replaced,
     Unchanged,
     /// The key has other bytes, and stays as it is.
     Kept,
@@ -110,6 +111,7 @@ struct Task {
     file: LocalFile,
     there: Option<Item>,
     is_only_new: bool,
+    is_dry_run: bool,
 }
 
 type Done = (Bytes, LocalFile, Result<Sent, Error>);
@@ -155,6 +157,7 @@ impl Destination<'_> {
         while let Some(visited) = queue.recv().await {
             let Some(file) = self.look_at(visited, report) else { continue };
             let there = present.find(&self.key_of(&file)).await?;
+            report.changes.replaced.listed_at(present.now());
             if self.is_only_new && there.is_some() {
                 self.start((file, there), uploads, report).await?;
                 continue;
@@ -207,6 +210,7 @@ impl Destination<'_> {
             file,
             there,
             is_only_new: self.is_only_new,
+            is_dry_run: self.is_dry_run,
         };
         tasks.spawn(task.run(self.bar.clone()));
         let mut done = if tasks.len() < FILES_MAX { tasks.try_join_next() } else { tasks.join_next().await };
@@ -238,12 +242,21 @@ impl Destination<'_> {
     fn settle(&self, (key, file, result): Done, report: &mut Report) -> Result<(), Error> {
         match (self.unstored, &result) {
             (None, _) => {}
-            (Some(unstored), Ok(Sent::Stored | Sent::Unchanged | Sent::Gone)) => unstored.remove(&file),
+            (Some(unstored), Ok(Sent::Stored | Sent::Replaced | Sent::Unchanged | Sent::Gone)) => {
+                unstored.remove(&file)
+            }
             (Some(unstored), Ok(Sent::Kept | Sent::TooOld) | Err(_)) => unstored.add(&file),
         }
+        let replaced = matches!(result, Ok(Sent::Replaced));
         let outcome = match result {
-            Ok(Sent::Stored) => {
+            Ok(Sent::Stored | Sent::Replaced) => {
                 report.done.add(file.size);
+                if self.is_dry_run {
+                    let verb = if replaced { "replace" } else { "store" };
+                    report.note_printed(self.bar.beside(|| self.console.would(verb, &key)));
+                } else if replaced {
+                    report.changes.replaced.add(&key);
+                }
                 if self.is_watching {
                     self.bar.beside(|| self.console.message(&format!("stored {}", escape(&key))));
                 }
@@ -274,7 +287,12 @@ impl Destination<'_> {
                 return Ok(());
             }
         };
-        report.note_printed(self.console.json(&json_output::file(&key, &file.path, outcome)));
+        let line = json_output::file(&key, &file.path, outcome);
+        report.note_printed(self.console.json(&json_output::File {
+            replaced,
+            dry_run: self.is_dry_run,
+            ..line
+        }));
         Ok(())
     }
 
@@ -294,6 +312,7 @@ impl Task {
 
     async fn send(&self, share: &mut Share) -> Result<Sent, Error> {
         let mut condition = self.is_only_new.then_some(Condition::Absent);
+        let mut stored = Sent::Stored;
         if let Some(there) = &self.there {
             if there.meta.size == self.file.size && self.has_bytes_of(there).await? {
                 if !self.is_lost(there).await {
@@ -302,12 +321,17 @@ impl Task {
                 condition = Some(Condition::Revision(there.meta.modify_revision));
             } else if self.is_only_new {
                 return Ok(Sent::Kept);
+            } else {
+                stored = Sent::Replaced;
             }
+        }
+        if self.is_dry_run {
+            return Ok(stored);
         }
         let (mut reads, mut turns) = (1, 1);
         loop {
             let error = match self.put(condition, share).await {
-                Ok(Written::Done(_)) => return Ok(Sent::Stored),
+                Ok(Written::Done(_)) => return Ok(stored),
                 Ok(Written::ConditionFalse(_)) => return Ok(Sent::Kept),
                 Err(error) => error,
             };
@@ -345,24 +369,9 @@ impl Task {
         there.hash.is_some_and(|hash| lost.contains(&hash[..]))
     }
 
-    /// Whether the file has the same bytes as the value that is there, which has the same size.
     async fn has_bytes_of(&self, there: &Item) -> Result<bool, Error> {
-        let own = {
-            let _permit = acquire(&self.limits.compared).await;
-            let path = self.file.path.clone();
-            let own = spawn_blocking(move || File::open(path).and_then(hash_of)).await;
-            own.expect("reading a file does not panic")
-        };
-        // The upload will report the error.
-        let Ok(own) = own else { return Ok(false) };
-        match there.hash {
-            Some(hash) => Ok(hash == own),
-            // Nodes of earlier versions return no hashes of small values.
-            None => Ok(match self.client.get(&self.key).await? {
-                Some(Value::Inline(_, value)) => own == *blake3::hash(&value).as_bytes(),
-                _ => false,
-            }),
-        }
+        let _permit = acquire(&self.limits.compared).await;
+        has_bytes_of(&self.client, &self.file, there).await
     }
 }
 

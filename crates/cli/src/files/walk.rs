@@ -4,6 +4,7 @@
 //! - A link is followed only if it was named, not if it lies in a folder. So a walk ends, and stays in the
 //!   folders that were named.
 //! - What cannot be read is reported, and the rest is still found. What vanishes meanwhile is not reported.
+//! - What is excluded is not looked at, so an excluded folder need not be readable.
 //! - Memory use grows with the largest folder, not with the number of files.
 
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::vec::IntoIter;
 
-use crate::terminal::quote::quote;
+use crate::{files::exclude::Exclude, terminal::quote::quote};
 use client::{Error, Kind};
 
 /// A file, and the name that it gets below the prefix.
@@ -41,6 +42,7 @@ pub struct Walk {
     failed: Vec<(PathBuf, io::Error)>,
     /// The folders on the way to the present one, each with what is left of it.
     folders: Vec<Folder>,
+    exclude: Exclude,
 }
 
 struct Folder {
@@ -69,7 +71,7 @@ enum Sort {
 impl Walk {
     /// Walks through these files and folders, each under its own name. Of a folder with a slash at its end,
     /// only what is in it is found. An error if two have the same name.
-    pub fn through(named: &[PathBuf]) -> Result<Walk, Error> {
+    pub fn through(named: &[PathBuf], exclude: &Exclude) -> Result<Walk, Error> {
         let mut failed = Vec::new();
         let mut steps: BTreeMap<OsString, Step> = BTreeMap::new();
         for path in named {
@@ -80,7 +82,7 @@ impl Walk {
                     continue;
                 }
             };
-            for step in found {
+            for step in found.into_iter().filter(|step| !exclude.has(&step.name_below(b""))) {
                 match steps.get(&step.name) {
                     Some(other) if other.path != step.path => return Err(same_name(other, &step)),
                     _ => drop(steps.insert(step.name.clone(), step)),
@@ -88,17 +90,29 @@ impl Walk {
             }
         }
         let left = in_order(steps.into_values().collect());
-        Ok(Walk { failed, folders: vec![Folder { path: PathBuf::new(), name: Vec::new(), left }] })
+        Ok(Walk {
+            failed,
+            folders: vec![Folder { path: PathBuf::new(), name: Vec::new(), left }],
+            exclude: exclude.clone(),
+        })
     }
 
     /// Walks through what is in a folder. `name` is what the names of its files begin with.
-    pub fn within(path: &Path, name: Vec<u8>) -> Walk {
-        let mut walk = Walk { failed: Vec::new(), folders: Vec::new() };
+    pub fn within(path: &Path, name: Vec<u8>, exclude: &Exclude) -> Walk {
+        let mut walk = Walk { failed: Vec::new(), folders: Vec::new(), exclude: exclude.clone() };
         match steps(path) {
             Ok(left) => walk.folders.push(Folder { path: path.into(), name, left: in_order(left) }),
             Err(error) => walk.failed.push((path.into(), error)),
         }
         walk
+    }
+}
+
+impl Step {
+    /// That of a folder ends in a slash.
+    fn name_below(&self, folder: &[u8]) -> Vec<u8> {
+        let slash: &[u8] = if self.sort == Sort::Folder { b"/" } else { b"" };
+        [folder, self.name.as_bytes(), slash].concat()
     }
 }
 
@@ -115,12 +129,14 @@ impl Iterator for Walk {
                 self.folders.pop();
                 continue;
             };
+            let name = step.name_below(&folder.name);
+            if self.exclude.has(&name) {
+                continue;
+            }
             let path = step.path.unwrap_or_else(|| folder.path.join(&step.name));
-            let mut name = [&folder.name[..], step.name.as_bytes()].concat();
             let found = match step.sort {
                 Sort::Other => return Some(Visited::Skipped(path)),
                 Sort::Folder => steps(&path).map(|left| {
-                    name.push(b'/');
                     self.folders.push(Folder { path: path.clone(), name, left: in_order(left) });
                     None
                 }),
@@ -223,7 +239,7 @@ mod tests {
         fn names(&self, named: &[&str]) -> Vec<String> {
             let named: Vec<PathBuf> =
                 named.iter().map(|path| format!("{}/{path}", self.0.path().display()).into()).collect();
-            names(Walk::through(&named).unwrap())
+            names(Walk::through(&named, &Exclude::default()).unwrap())
         }
     }
 
@@ -243,7 +259,7 @@ mod tests {
     #[test]
     fn files_come_in_the_order_of_their_keys() {
         let scratch = Scratch::with(&["a/b", "a-1", "a.jpg", "a/c/d", "a0", "B"]);
-        let found = names(Walk::within(scratch.0.path(), b"x/".to_vec()));
+        let found = names(Walk::within(scratch.0.path(), b"x/".to_vec(), &Exclude::default()));
         assert_eq!(found, ["x/B", "x/a-1", "x/a.jpg", "x/a/b", "x/a/c/d", "x/a0"]);
         assert!(found.is_sorted());
     }
@@ -262,7 +278,7 @@ mod tests {
     fn two_files_of_one_name_are_not_stored_over_each_other() {
         let scratch = Scratch::with(&["cam1/snap.jpg", "cam2/snap.jpg"]);
         let both = ["cam1/snap.jpg", "cam2/snap.jpg"].map(|path| scratch.0.path().join(path));
-        let Err(error) = Walk::through(&both) else { panic!("one was dropped") };
+        let Err(error) = Walk::through(&both, &Exclude::default()) else { panic!("one was dropped") };
         assert!(error.kind == Kind::Usage && error.message.contains("stored as snap.jpg"), "{error}");
     }
 

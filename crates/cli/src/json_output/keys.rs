@@ -60,6 +60,12 @@ pub struct File {
     /// `done`, `unchanged` (key and file had the same bytes) or `condition_false` (the key has other bytes,
     /// and stays). An error is a line on stderr.
     pub result: &'static str,
+    /// Different contents were under this key. Present only if true.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replaced: bool,
+    /// Nothing was changed: `result` is what would happen. Present only if true.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 #[derive(Serialize)]
@@ -80,6 +86,12 @@ pub struct Write {
     pub result: &'static str,
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub meta: Option<MetaFields>,
+    /// Different contents were under this key. Present only if true.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replaced: bool,
+    /// Nothing was changed: `result` is what would happen. Present only if true.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 pub fn entry(key: &[u8], meta: &Meta) -> Entry {
@@ -111,11 +123,23 @@ pub fn too_old(begin_after: u64, message: &str) -> Value {
 }
 
 pub fn file(key: &[u8], file: &Path, result: &'static str) -> File {
-    File { key: bytes("key", key), file: bytes("file", file.as_os_str().as_bytes()), result }
+    File {
+        key: bytes("key", key),
+        file: bytes("file", file.as_os_str().as_bytes()),
+        result,
+        replaced: false,
+        dry_run: false,
+    }
 }
 
 pub fn write(key: &[u8], result: &'static str, meta: Option<&Meta>) -> Write {
-    Write { key: bytes("key", key), result, meta: meta.map(MetaFields::from) }
+    Write {
+        key: bytes("key", key),
+        result,
+        meta: meta.map(MetaFields::from),
+        replaced: false,
+        dry_run: false,
+    }
 }
 
 impl From<&Meta> for MetaFields {

@@ -7,4 +7,5 @@ pub mod given_token;
 pub mod local_path;
 pub mod missing;
 pub mod named;
+pub mod target;
 pub mod wildcard;

@@ -102,8 +102,21 @@ impl Console {
 
     /// Prints a status message, unless the output is quiet or JSON.
     pub fn message(&self, text: &str) {
-        if !self.quiet && !self.is_json() {
+        if self.shows_messages() {
             say(text);
+        }
+    }
+
+    pub fn shows_messages(&self) -> bool {
+        !self.quiet && !self.is_json()
+    }
+
+    /// Prints a line of a dry run, such as `would delete KEY`, unless the output is JSON.
+    pub fn would(&self, verb: &str, key: &[u8]) -> Result<(), Error> {
+        if self.is_json() {
+            Ok(())
+        } else {
+            self.data(format!("would {verb} {}\n", self.key(key)).as_bytes())
         }
     }
 

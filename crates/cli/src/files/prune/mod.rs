@@ -6,7 +6,7 @@
 //! - Keys that were held back for an empty folder stay so while the command runs, even if files appear in it:
 //!   a camera goes on writing to the mount point.
 //! - A key stays if its file may have been renamed to one that was not uploaded ([`Unstored`]).
-//! - A key that was written after it was listed stays.
+//! - A key that was written after it was listed stays, and so does one that is excluded.
 
 mod decision;
 mod local;
@@ -24,6 +24,7 @@ use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
 use crate::{
     files::{
+        exclude::Exclude,
         mounts::Mounts,
         report::{Report, is_fatal},
         unstored::Unstored,
@@ -50,7 +51,10 @@ pub struct Mirror<'a> {
     pub folder: &'a Path,
     pub prefix: &'a [u8],
     pub history: &'a Arc<History>,
+    pub exclude: &'a Exclude,
     pub reports_each: bool,
+    /// Only say what would be deleted.
+    pub is_dry_run: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -93,6 +97,8 @@ impl Mirror<'_> {
                 None => true,
                 Some(next) => evidence != Evidence::Observed && (within.is_empty() || *next == b'/'),
             });
+            page.retain(|item| !self.exclude.has(&item.key[self.prefix.len()..]));
+            report.changes.deleted.listed_at(listing.now());
             let (folder, prefix, history) =
                 (self.folder.to_path_buf(), self.prefix.len(), self.history.clone());
             let judged = spawn_blocking(move || history.judge(&folder, prefix, page, evidence)).await;
@@ -104,6 +110,7 @@ impl Mirror<'_> {
                         held.successor.get_or_insert(path);
                     }
                     PruneAction::Hold(path, doubt) => *held.doubts.entry((path, doubt)).or_default() += 1,
+                    PruneAction::Delete if self.is_dry_run => self.count(&item.key, report),
                     PruneAction::Delete => {
                         while deleting.len() >= DELETES_MAX {
                             self.settle(deleting.join_next().await, report)?;
@@ -127,22 +134,29 @@ impl Mirror<'_> {
     pub async fn prune_all(&self, evidence: Evidence, report: &mut Report) -> Result<(), Error> {
         let mut held = Held::default();
         self.prune(b"", evidence, &mut held, report).await?;
-        held.refusal(self.folder, self.prefix).map_or(Ok(()), Err)
+        held.refusal(self.folder, self.prefix, self.exclude).map_or(Ok(()), Err)
+    }
+
+    fn count(&self, key: &[u8], report: &mut Report) {
+        report.deleted += 1;
+        if self.is_dry_run {
+            report.note_printed(self.bar.beside(|| self.console.would("delete", key)));
+        } else {
+            report.changes.deleted.add(key);
+        }
+        if self.reports_each {
+            self.bar.beside(|| self.console.message(&format!("deleted {}", escape(key))));
+        }
+        let line =
+            json_output::Write { dry_run: self.is_dry_run, ..json_output::write(key, "deleted", None) };
+        report.note_printed(self.console.json(&line));
     }
 
     fn settle(&self, joined: Option<Result<Done, JoinError>>, report: &mut Report) -> Result<(), Error> {
         let Some(joined) = joined else { return Ok(()) };
         let (result, item) = joined.expect("a delete does not panic");
         match result {
-            Ok(Deleted::Done) => {
-                report.deleted += 1;
-                if self.reports_each {
-                    self.bar.beside(|| self.console.message(&format!("deleted {}", escape(&item.key))));
-                }
-                if self.console.is_json() {
-                    report.note_printed(self.console.object(&json_output::write(&item.key, "deleted", None)));
-                }
-            }
+            Ok(Deleted::Done) => self.count(&item.key, report),
             Ok(Deleted::Absent | Deleted::ConditionFalse(_)) => {}
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) => {
@@ -230,8 +244,8 @@ impl Held {
     }
 
     /// Says how many keys were held back, why, and how to go on. `None` if there are none.
-    pub fn refusal(&self, folder: &Path, prefix: &[u8]) -> Option<Error> {
-        match (self.unplugged(folder, prefix), self.unstored()) {
+    pub fn refusal(&self, folder: &Path, prefix: &[u8], exclude: &Exclude) -> Option<Error> {
+        match (self.unplugged(folder, prefix, exclude), self.unstored()) {
             (Some(one), Some(other)) => Some(Error::new(
                 Kind::File,
                 format!("{}; {}", one.message, other.message),
@@ -251,7 +265,7 @@ impl Held {
         Some(Error::new(Kind::File, message, next))
     }
 
-    fn unplugged(&self, folder: &Path, prefix: &[u8]) -> Option<Error> {
+    fn unplugged(&self, folder: &Path, prefix: &[u8], exclude: &Exclude) -> Option<Error> {
         let reason = |((path, doubt), keys): (&(PathBuf, Doubt), &u64)| {
             let why = match doubt {
                 Doubt::Empty => "is empty",
@@ -270,10 +284,11 @@ impl Held {
         let next = match readable.map(|(_, keys)| keys).sum() {
             0 => "check the disk and the permissions; keys stay while their files cannot be looked up".into(),
             keys => format!(
-                "if the files are really gone, this deletes {}: rusty-kv sync {} {} --delete --yes",
+                "if the files are really gone, this deletes {}: rusty-kv sync {} {}{} --delete --yes",
                 counted(keys, "key"),
                 quote(&folder.to_string_lossy()),
-                quote(&String::from_utf8_lossy(prefix))
+                quote(&String::from_utf8_lossy(prefix)),
+                exclude.options()
             ),
         };
         let (keys, reasons) = (counted(self.keys(), "key"), reasons.join(", "));

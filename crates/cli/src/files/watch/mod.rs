@@ -26,6 +26,7 @@ use tokio::time::sleep;
 
 use crate::{
     files::{
+        exclude::Exclude,
         mounts::Table,
         prune::{Evidence, Held, History, Mirror, has_files},
         report::{Action, Report},
@@ -50,6 +51,7 @@ pub struct Watch<'a> {
     pub folder: &'a Path,
     pub prefix: &'a [u8],
     pub deletes: bool,
+    pub exclude: &'a Exclude,
     pub history: &'a Arc<History>,
     pub console: &'a Console,
 }
@@ -163,7 +165,7 @@ impl Watch<'_> {
             noted.wait(|queue, now| queue.take_scan(now).then_some(())).await;
             let (mut held, mut report) = (Held::default(), Report::default());
             self.history.survey(self.folder).await;
-            let within = Walk::within(self.folder, Vec::new());
+            let within = Walk::within(self.folder, Vec::new(), self.exclude);
             let mut looked = self.send(within, noted, &mut report).await;
             if looked.is_ok() && deletes {
                 looked =
@@ -172,13 +174,14 @@ impl Watch<'_> {
             if !report.is_empty() {
                 self.console.message(&report.summary(&Action::Stored(self.prefix)));
             }
+            report.changes.report(self.client, self.console).await;
             if let Err(error) = looked {
                 let pause = outage.pause(error)?;
                 noted.change(|queue| queue.scan(Instant::now() + pause));
                 continue;
             }
             outage.end();
-            let refusal = held.refusal(self.folder, self.prefix);
+            let refusal = held.refusal(self.folder, self.prefix, self.exclude);
             if let Some(new) = refusal.as_ref().filter(|_| refusal != last_refusal) {
                 self.console.fail(new);
             }
@@ -192,7 +195,10 @@ impl Watch<'_> {
         let mut last_files = Vec::new();
         loop {
             let due = noted.wait(|queue, now| Some(queue.take_due(now)).filter(|due| !due.is_empty())).await;
-            match self.sync_paths(due.clone(), &mut last_files, noted, deletes).await {
+            let mut report = Report::default();
+            let synced = self.sync_paths(due.clone(), &mut last_files, noted, deletes, &mut report).await;
+            report.changes.report(self.client, self.console).await;
+            match synced {
                 Ok(()) => outage.end(),
                 Err(error) => {
                     let now = Instant::now();
@@ -209,15 +215,18 @@ impl Watch<'_> {
     /// empty; their keys go when it has files again.
     async fn sync_paths(
         &self,
-        due: Vec<(PathBuf, Sign)>,
+        mut due: Vec<(PathBuf, Sign)>,
         last_files: &mut Vec<PathBuf>,
         noted: &Arc<Noted>,
         deletes: bool,
+        report: &mut Report,
     ) -> Result<(), Error> {
+        due.retain(|(path, _)| !self.exclude.has(&name_of(self.folder, path)));
         let folder = self.folder.to_path_buf();
-        let sorted = spawn_blocking(move || sort(&folder, due, SystemTime::now()))
+        let mut sorted = spawn_blocking(move || sort(&folder, due, SystemTime::now()))
             .await
             .expect("looking at files does not panic");
+        sorted.folders.retain(|path| !self.exclude.has(&self.folder_name(path)));
         let now = Instant::now();
         noted.change(|queue| sorted.later.into_iter().for_each(|(path, sign)| queue.note(path, sign, now)));
         for path in sorted.denied {
@@ -232,12 +241,12 @@ impl Watch<'_> {
             });
         }
         // A file that cannot be stored is named, and tried again when it changes or becomes readable.
-        let (mut held, mut report, bar) = (Held::default(), Report::default(), FilesBar::hidden());
+        let (mut held, bar) = (Held::default(), FilesBar::hidden());
         let mirror = self.mirror(&bar);
-        self.destination(&bar).send(sorted.files.into_iter().map(Visited::File), &mut report).await?;
+        self.destination(&bar).send(sorted.files.into_iter().map(Visited::File), report).await?;
         for path in &sorted.folders {
-            let within = Walk::within(path, [&name_of(self.folder, path)[..], b"/"].concat());
-            self.send(within, noted, &mut report).await?;
+            let within = Walk::within(path, self.folder_name(path), self.exclude);
+            self.send(within, noted, report).await?;
         }
         if !deletes {
             return Ok(());
@@ -246,22 +255,26 @@ impl Watch<'_> {
         for (path, sign) in sorted.gone.into_iter().rev() {
             let (name, before) = (name_of(self.folder, &path), (report.deleted, held.keys(), held.renamed));
             if sign == Sign::Removed {
-                mirror.prune(&name, Evidence::Observed, &mut held, &mut report).await?;
+                mirror.prune(&name, Evidence::Observed, &mut held, report).await?;
             }
             if held.keys() > before.1 {
                 last_files.push(path);
             } else if report.deleted == before.0 && held.renamed == before.2 {
-                mirror.prune(&name, Evidence::None, &mut held, &mut report).await?;
+                mirror.prune(&name, Evidence::None, &mut held, report).await?;
             }
         }
         // A folder may have replaced a file or another folder.
         for path in &sorted.folders {
-            mirror.prune(&name_of(self.folder, path), Evidence::None, &mut held, &mut report).await?;
+            mirror.prune(&name_of(self.folder, path), Evidence::None, &mut held, report).await?;
         }
-        if let Some(refusal) = held.refusal(self.folder, self.prefix) {
+        if let Some(refusal) = held.refusal(self.folder, self.prefix, self.exclude) {
             self.console.fail(&refusal);
         }
         Ok(())
+    }
+
+    fn folder_name(&self, path: &Path) -> Vec<u8> {
+        [&name_of(self.folder, path)[..], b"/"].concat()
     }
 
     /// Stores what a walk finds. Files that may still be written to, and what may not be read, are noted for
@@ -293,7 +306,9 @@ impl Watch<'_> {
             folder: self.folder,
             prefix: self.prefix,
             history: self.history,
+            exclude: self.exclude,
             reports_each: true,
+            is_dry_run: false,
             console: self.console,
             bar,
         }
@@ -306,6 +321,7 @@ impl Watch<'_> {
             is_only_new: false,
             evicts_newer: false,
             is_watching: true,
+            is_dry_run: false,
             unstored: self.deletes.then_some(&self.history.unstored),
             console: self.console,
             bar,

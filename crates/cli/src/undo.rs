@@ -1,0 +1,201 @@
+//! What a command has replaced or deleted, and the line that undoes it.
+//!
+//! The line covers every key that was counted, and its time is a node's, from before the first of these writes. So it
+//! does not depend on this machine's clock.
+
+use std::io::{IsTerminal as _, stderr, stdin};
+
+use client::{Client, Error, WallTime};
+use proto::v1::Bucket;
+
+use crate::{
+    folders::{bucket_of, buckets, buckets_for_hint},
+    terminal::{
+        ask::ask,
+        console::Console,
+        escape::escape,
+        quote::quote,
+        text::{counted, timestamp},
+    },
+};
+
+/// Keys that a message names.
+const NAMED_MAX: usize = 3;
+
+/// Keys whose contents are gone. Its size does not grow with their number.
+#[derive(Default)]
+pub struct Changes {
+    count: u64,
+    /// The first keys in byte order.
+    named: Vec<Vec<u8>>,
+    /// What all keys begin with.
+    common: Vec<u8>,
+    since: Option<WallTime>,
+}
+
+impl Changes {
+    /// Takes the time of the listing in which a key was found, before that key is written. The first one counts.
+    pub fn listed_at(&mut self, now: Option<WallTime>) {
+        self.since = self.since.or(now);
+    }
+
+    pub fn add(&mut self, key: &[u8]) {
+        if self.count == 0 {
+            self.common = key.to_vec();
+        }
+        self.common.truncate(self.common.iter().zip(key).take_while(|(a, b)| a == b).count());
+        self.count += 1;
+        self.named.insert(self.named.partition_point(|named| named[..] < *key), key.to_vec());
+        self.named.truncate(NAMED_MAX);
+    }
+
+    /// Asks whether these keys may be replaced for good. Yes, if there are none.
+    pub async fn confirm(&self, console: &Console) -> Result<bool, Error> {
+        if self.count == 0 {
+            return Ok(true);
+        }
+        let question = format!(
+            "this replaces {}\n  there is no trash, so it cannot be undone; --no-clobber keeps existing files\ncontinue?",
+            self.listed()
+        );
+        let is_confirmed = ask(&question).await?;
+        if !is_confirmed {
+            console.message("nothing was changed");
+        }
+        Ok(is_confirmed)
+    }
+
+    pub async fn report_replaced(&self, client: &Client, console: &Console) {
+        if self.count > 0 && console.shows_messages() {
+            console.message(&self.replaced(buckets_for_hint(client).await.as_deref()));
+        }
+    }
+
+    pub async fn report_deleted(&self, client: &Client, console: &Console) {
+        if self.count > 0 && console.shows_messages() {
+            let buckets = buckets_for_hint(client).await.unwrap_or_default();
+            self.deleted(&buckets).iter().for_each(|line| console.message(line));
+        }
+    }
+
+    /// `buckets` is `None` if the cluster did not answer.
+    fn replaced(&self, buckets: Option<&[Bucket]>) -> String {
+        let restore = self.restore(&self.prefix());
+        let advice = match (buckets.map(|buckets| bucket_of(buckets, &self.common)), restore) {
+            (None, Some(restore)) => format!("to undo, if there is a trash: {restore} --overwrite"),
+            (Some(Some(bucket)), Some(restore)) if bucket.trash_s > 0 => {
+                format!("to undo: {restore} --overwrite\n  or, to keep the new files too: {restore}")
+            }
+            (Some(Some(bucket)), _) => no_trash(bucket),
+            _ => "this cannot be undone, because only buckets have a trash".into(),
+        };
+        format!("replaced {}\n  {advice}", self.listed())
+    }
+
+    /// One line for each bucket that the keys may be in.
+    fn deleted(&self, buckets: &[Bucket]) -> Vec<String> {
+        let line = |bucket: &Bucket| {
+            let folder = format!("{}/", bucket.name).into_bytes();
+            let prefix = if self.common.starts_with(&folder) {
+                self.prefix()
+            } else if self.count > 1 && folder.starts_with(&self.common) {
+                folder
+            } else {
+                return None;
+            };
+            let restore = self.restore(&prefix).filter(|_| bucket.trash_s > 0);
+            Some(restore.map_or_else(|| no_trash(bucket), |restore| format!("to undo: {restore}")))
+        };
+        buckets.iter().filter_map(line).collect()
+    }
+
+    fn listed(&self) -> String {
+        let mut names: Vec<String> = self.named.iter().map(|key| escape(key)).collect();
+        let others = self.count - names.len() as u64;
+        names.extend((others > 0).then(|| format!("and {others} more")));
+        format!("{} with different contents: {}", counted(self.count, "file"), names.join(", "))
+    }
+
+    /// The only key, or else the deepest folder around all keys, whose name can be typed as it is shown.
+    fn prefix(&self) -> Vec<u8> {
+        let is_whole = |prefix: &&[u8]| prefix.ends_with(b"/") || self.count == 1 && **prefix == self.common;
+        let mut prefixes = (1..=self.common.len()).rev().map(|end| &self.common[..end]).filter(is_whole);
+        prefixes.find(|prefix| escape(prefix).as_bytes() == *prefix).unwrap_or_default().to_vec()
+    }
+
+    /// `None` if the nodes are too old to tell the time, and so to have a trash.
+    fn restore(&self, prefix: &[u8]) -> Option<String> {
+        Some(format!(
+            "rusty-kv trash restore {} --since {}",
+            quote(&escape(prefix)),
+            timestamp(self.since?.ms)
+        ))
+    }
+}
+
+/// Whether to ask before keys at `target` are replaced: someone can see a question and answer it, and there is no trash.
+pub async fn must_ask(client: &Client, target: &[u8]) -> Result<bool, Error> {
+    if !stdin().is_terminal() || !stderr().is_terminal() {
+        return Ok(false);
+    }
+    Ok(bucket_of(&buckets(client).await?, target).is_none_or(|bucket| bucket.trash_s == 0))
+}
+
+fn no_trash(bucket: &Bucket) -> String {
+    format!(
+        "this cannot be undone; for the next time: rusty-kv bucket set {} --trash 7d",
+        quote(&bucket.name)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn changes(keys: &[&[u8]]) -> Changes {
+        let mut changes = Changes::default();
+        for (ms, key) in (1_999..).step_by(1_000).zip(keys) {
+            changes.listed_at(Some(WallTime { ms, is_certain: false }));
+            changes.add(key);
+        }
+        changes
+    }
+
+    fn bucket(name: &str, trash_s: u64) -> Bucket {
+        Bucket { name: name.into(), trash_s, ..Default::default() }
+    }
+
+    #[test]
+    fn the_prefix_is_the_narrowest_that_covers_all_keys() {
+        for (keys, prefix) in [
+            (&[&b"b/a/1.jpg"[..]][..], "b/a/1.jpg"),
+            (&[b"b/a/11", b"b/a/12"], "b/a/"),
+            (&[b"b/a/1", b"b/ab/1"], "b/"),
+            (&[b"b/a", b"b/a/1"], "b/"),
+            (&[b"b/a/\xff/1"], "b/a/"),
+            (&[b"b/a\n/1", b"b/a\n/2"], "b/"),
+        ] {
+            assert_eq!(changes(keys).prefix(), prefix.as_bytes());
+        }
+    }
+
+    #[test]
+    fn names_the_first_keys_and_the_earliest_time() {
+        let changes = changes(&[b"b/it's/4", b"b/it's/2", b"b/it's/5", b"b/it's/1", b"b/it's/3"]);
+        let text = changes.replaced(Some(&[bucket("b", 60)]));
+        let listed = "replaced 5 files with different contents: b/it's/1, b/it's/2, b/it's/3, and 2 more\n";
+        let line = r"rusty-kv trash restore 'b/it'\''s/' --since 1970-01-01T00:00:01Z --overwrite";
+        assert!(text.starts_with(listed) && text.contains(line), "{text}");
+        assert!(changes.replaced(None).contains(line));
+    }
+
+    #[test]
+    fn a_deletion_across_buckets_gets_a_line_for_each() {
+        let buckets = [bucket("cams", 0), bucket("cars", 60), bucket("photos", 60)];
+        let lines = changes(&[b"cams/1", b"cars/1"]).deleted(&buckets);
+        assert!(
+            lines.len() == 2 && lines[0].contains("set cams --trash") && lines[1].contains("restore cars/ ")
+        );
+        assert!(changes(&[b"car"]).deleted(&buckets).is_empty());
+    }
+}
