@@ -24,8 +24,8 @@
 //! | `df` | one [`Disk`] per member |
 //! | `version` | one `{"version"}` |
 //! | `watch` | one [`KeyChange`] per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
-//! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`]; with `--list` one [`ListedBackup`] per line |
-//! | `restore` | one [`Restored`], at its end |
+//! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`]; with `--list` one [`ListedBackup`] per line, or with a key one [`BackupVersion`] |
+//! | `restore` | one [`Restored`], at its end; with `--dry-run` before it one [`Write`] per key that would be written |
 //! | `camera add` | one [`NewCamera`] |
 //! | `camera list` | one [`Camera`] per line |
 //! | `camera remove` | one `{"result": "done" or "absent", "name"}` |
@@ -104,8 +104,8 @@ pub use self::{
     },
     logins::{Login, client_role, login_id},
     maintenance::{
-        Backup, BackupContents, Check, Examination, ListedBackup, Measurement, PowertestRun, Recovery,
-        Restored, Scrubbed, Survivor, Verified, VerifiedBackup, WrongKey,
+        Backup, BackupContents, BackupVersion, Check, Examination, ListedBackup, Measurement, PowertestRun,
+        Recovery, Restored, Scrubbed, Survivor, Verified, VerifiedBackup, WrongKey,
     },
     notifications::Receiver,
     objects::{AccessKey, Bucket, BucketUsage, NewKey, RotatedKey, access_role},

@@ -78,6 +78,93 @@ fn backup_before_a_loss_is_protected() {
 }
 
 #[test]
+fn one_backup_is_protected_for_each_folder() {
+    let (user, node) = (User::new("folders"), Fake::start());
+    let write_notes =
+        |night: u8| (0..20).for_each(|note| node.insert(format!("notes/{note}").as_bytes(), &[night]));
+    node.insert(b"photos/a", b"picture");
+    write_notes(1);
+    run(&user, &node, &["backup", "--keep", "1"], 0);
+    for night in 2..=6 {
+        write_notes(night);
+        if night == 4 {
+            delete(&node, "photos/a");
+        }
+        let (_, said) = run(&user, &node, &["-q", "backup"], 0);
+        assert!(said.contains("notes/ had other contents in 20 of 20 files"), "{said}");
+        assert_eq!(said.contains("photos/ shrank from 1 file"), night >= 4, "{said}");
+    }
+    assert_eq!(listed(&user, "number"), json!([1, 3, 6]));
+    run(&user, &node, &["backup", "--release", "1", "--release", "3"], 0);
+    assert_eq!(listed(&user, "number"), json!([7]));
+}
+
+#[test]
+fn list_shows_the_versions_of_a_key() {
+    let (user, node) = (User::new("versions"), Fake::start());
+    let large = vec![7; 100_000];
+    run(&user, &node, &["backup"], 0);
+    for value in [&b"small"[..], &large] {
+        node.insert(b"a/file", value);
+        run(&user, &node, &["backup"], 0);
+    }
+    run(&user, &node, &["backup", "--prefix", "b/"], 0);
+    let versions = |field: &str| -> Value {
+        let (stdout, _) = expect(user.run(&["backup", "--list", "b", "a/file", "-o", "json"]), 0);
+        String::from_utf8(stdout).unwrap().lines().map(|line| object(line.into())[field].clone()).collect()
+    };
+    let hash = |value: &[u8]| blake3::hash(value).to_hex().to_string();
+    assert_eq!(versions("hash"), json!([null, hash(b"small"), hash(&large)]));
+    let (table, _) = expect(user.run(&["backup", "--list", "b", "a/file"]), 0);
+    assert!(String::from_utf8(table).unwrap().contains(&hash(&large)[..8]));
+    fs::remove_dir_all(user.home.join("b/images")).unwrap();
+    assert_eq!(versions("state"), json!(["absent", "saved", "damaged"]));
+    expect(user.run(&["backup", "--list", "b", "a/fil"]), 1);
+}
+
+#[test]
+fn a_verb_is_no_new_directory() {
+    let (user, node) = (User::new("verb"), Fake::start());
+    let backup =
+        |words: &[&str], code| expect(user.run(&[&["--addr", &node.addr, "backup"], words].concat()), code).1;
+    for verb in ["list", "ls", "verify", "restore", "status", "create", "help"] {
+        assert!(backup(&[verb], 2).contains(&format!("./{verb}")));
+        assert!(!user.home.join(verb).exists());
+    }
+    assert!(backup(&["list", "usb"], 2).contains("`rusty-kv backup --list usb`"));
+    backup(&["usb", "photos/"], 2);
+    for dir in ["./list", "list", "backup", "camera"] {
+        backup(&[dir], 0);
+    }
+    assert_eq!(fs::read_dir(user.home.join("list/moments")).unwrap().count(), 2);
+}
+
+#[test]
+fn dry_run_of_a_restore_writes_nothing() {
+    let (user, node) = (User::new("dry"), Fake::start());
+    for key in ["changed", "deleted", "same"] {
+        node.insert(key.as_bytes(), b"old");
+    }
+    run(&user, &node, &["backup"], 0);
+    node.insert(b"changed", b"new");
+    delete(&node, "deleted");
+    let (listed, said) = run(&user, &node, &["restore", "--dry-run"], 1);
+    assert_eq!(listed, b"would restore deleted\n");
+    assert!(said.contains("would be restored; 1 unchanged; 1 kept"), "{said}");
+    let (listed, _) = run(&user, &node, &["restore", "--dry-run", "--overwrite"], 0);
+    assert_eq!(listed, b"would replace changed\nwould restore deleted\n");
+    assert_eq!((node.value(b"changed").unwrap(), node.value(b"deleted")), (b"new".to_vec(), None));
+}
+
+#[test]
+fn keys_with_the_same_value_share_one_download() {
+    let (user, node) = (User::new("twins"), Fake::start());
+    (0..40).for_each(|key| node.insert(&[b'a', key], &vec![key % 3; 70_000]));
+    let made = object(run(&user, &node, &["backup", "-o", "json"], 0).0);
+    assert_eq!(made["new_bytes"].as_u64().unwrap() / 70_000, 3, "{made}");
+}
+
+#[test]
 fn too_large_value_is_named_and_the_rest_is_saved() {
     let (user, node) = (User::new("large"), Fake::start());
     node.insert(b"small", b"old");

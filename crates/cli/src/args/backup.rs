@@ -5,10 +5,13 @@ use std::path::PathBuf;
 use super::{Bytes, bytes};
 
 #[derive(clap::Args)]
-#[command(override_usage = "rusty-kv backup [OPTIONS] <DIR>")]
+#[command(override_usage = "rusty-kv backup [OPTIONS] <DIR>\n       rusty-kv backup --list <DIR> [KEY]")]
 pub struct Backup {
     /// The backup directory; data that it already holds is not downloaded again
     pub dir: PathBuf,
+    /// With --list: show which backups have which version of this file
+    #[arg(value_parser = bytes())]
+    pub key: Option<Bytes>,
     /// Save only keys that begin with this
     #[arg(long, value_parser = bytes(), conflicts_with_all = ["verify", "list"])]
     pub prefix: Option<Bytes>,
@@ -16,8 +19,7 @@ pub struct Backup {
     /// time, at first 7]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = ["verify", "list"])]
     pub keep: Option<u32>,
-    /// Make a backup, and release backup N, which is protected because the next one had less than half its
-    /// keys
+    /// Make a backup, and release backup N, which is protected because the next one had lost many of its files
     #[arg(long, value_name = "N", conflicts_with_all = ["verify", "list"])]
     pub release: Vec<u64>,
     /// Also save the private keys of a closed cluster's certificate authorities, so that a new cluster can
@@ -52,4 +54,7 @@ pub struct Restore {
     /// Also restore the access keys and the receivers of notifications, with their secrets; revoked and removed ones stay so
     #[arg(long)]
     pub access_keys: bool,
+    /// List the keys that would be restored or replaced, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
 }

@@ -77,6 +77,9 @@ pub struct Bucket {
     /// 0: no limit.
     pub max_bytes: u64,
     pub deletes_oldest: bool,
+    /// How long its trash keeps files, which are not in the backup; 0: it has none.
+    #[serde(default)]
+    pub trash_s: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     cors: Vec<CorsRule>,
 }
@@ -163,6 +166,7 @@ impl Bucket {
             keep_s: rules.keep_s,
             max_bytes: rules.max_bytes,
             deletes_oldest,
+            trash_s: bucket.trash_s,
             cors,
         }
     }

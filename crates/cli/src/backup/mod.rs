@@ -6,7 +6,7 @@
 //! | `keys/cd/cd…` | some hundred keys in order, one JSON object a line ([`record`]); the name is the hash of the file |
 //! | `moments/000012-DATE-HASH.json` | a backup ([`manifest`]): buckets, access keys, cameras, receivers, logins, and the hashes of its files in `keys` |
 //! | `authorities/ID.json` | only with `--authority`: the private keys of the cluster's authorities ([`authority`]) |
-//! | `retention.json` | how many backups stay, and which ones are protected ([`retention`]) |
+//! | `retention.json` | how many backups stay, which ones are protected, and why ([`retention`]) |
 //! | `new/` | blobs being downloaded; what an interrupted backup left there is used by the next one |
 //!
 //! Promises:
@@ -28,12 +28,15 @@ pub mod disk;
 pub mod fence;
 pub mod history;
 pub mod logins;
+pub mod loss;
 pub mod manifest;
 pub mod mounts;
+mod needed;
 mod order;
 pub mod pass;
 pub mod plan;
 pub mod prepare;
+mod preview;
 pub mod prune;
 mod receivers;
 pub mod record;
@@ -43,3 +46,4 @@ pub mod save;
 pub mod store;
 pub mod table;
 pub mod verify;
+pub mod versions;

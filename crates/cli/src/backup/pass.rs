@@ -2,6 +2,7 @@
 //!
 //! A value that cannot be saved does not stop the others. On a full disk nothing more is fetched, but the keys
 //! are read to their end, so that it is known how much space is missing and which files have to stay.
+//! Nothing is remembered per key, except for the keys whose values cannot be saved.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -16,7 +17,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::{
     chunker::Chunker,
     manifest::Manifest,
-    prune::Needed,
+    needed::Needed,
     record::{hash_of, line_of, size_of},
     store::{Kept, Store, is_full},
 };
@@ -35,6 +36,17 @@ pub struct Pass {
     pub full: Option<Error>,
     pub missing_bytes: u64,
     chunker: Chunker,
+    fetching: HashSet<blake3::Hash>,
+    /// Of the values in `gaps`.
+    causes: HashMap<blake3::Hash, Cause>,
+}
+
+/// A value that the directory lacked when its key was read.
+struct Lacking {
+    hash: blake3::Hash,
+    record: BackupRecord,
+    /// Whether an earlier key may have the same value.
+    may_repeat: bool,
 }
 
 /// A key that is in the backup without its value.
@@ -76,8 +88,10 @@ impl Pass {
             full: None,
             missing_bytes: 0,
             chunker: Chunker::default(),
+            fetching: HashSet::new(),
+            causes: HashMap::new(),
         };
-        let (mut tasks, mut started, mut duplicates) = (JoinSet::new(), HashSet::new(), Vec::new());
+        let mut tasks = JoinSet::new();
         let mut after = Bytes::new();
         loop {
             let page = snapshot.keys(prefix, &after).await?;
@@ -86,17 +100,18 @@ impl Pass {
             let added = spawn_blocking(move || pass.add(&writing, page).map(|lacking| (pass, lacking))).await;
             let lacking;
             (pass, lacking) = added.expect("writing files does not panic").map_err(SnapshotError::Final)?;
-            for (hash, record) in lacking {
-                while tasks.len() >= BLOBS_MAX {
+            for Lacking { hash, record, may_repeat } in lacking {
+                while tasks.len() >= BLOBS_MAX || pass.fetching.contains(&hash) {
                     pass.finish_one(&mut tasks).await?;
                 }
-                if !started.insert(hash) {
-                    duplicates.push((hash, record));
+                if let Some(cause) = pass.causes.get(&hash).copied() {
+                    pass.add_gap(hash, &record, cause);
                 } else if too_large.contains(&hash) || record.size > store.file_max_bytes {
-                    pass.add_gap(hash, record, Cause::TooLarge);
+                    pass.add_gap(hash, &record, Cause::TooLarge);
                 } else if pass.full.is_some() {
-                    pass.missing_bytes += record.size;
-                } else {
+                    pass.missing_bytes += if may_repeat { 0 } else { record.size };
+                } else if !(may_repeat && has_blob(store.clone(), hash, record.size).await) {
+                    pass.fetching.insert(hash);
                     let (snapshot, store, bar) = (snapshot.clone(), store.clone(), bar.clone());
                     tasks.spawn(async move {
                         let fetched = fetch(&snapshot, store, hash, &record, &bar).await;
@@ -110,27 +125,12 @@ impl Pass {
         while !tasks.is_empty() {
             pass.finish_one(&mut tasks).await?;
         }
-        let causes: HashMap<_, _> = pass.gaps.iter().map(|gap| (gap.hash, gap.cause)).collect();
-        for (hash, record) in duplicates {
-            if let Some(cause) = causes.get(&hash) {
-                pass.add_gap(hash, record, *cause);
-            }
-        }
         pass.gaps.sort_by(|one, other| one.key.cmp(&other.key));
-        for (hash, cause) in causes {
-            let list =
-                if cause == Cause::Lost { &mut pass.manifest.lost } else { &mut pass.manifest.unsaved };
-            list.insert(hash.to_hex().to_string());
-        }
         Ok(pass)
     }
 
     /// Writes the files with these keys; an empty page is the end. Returns the values that are to be fetched.
-    fn add(
-        &mut self,
-        store: &Store,
-        page: Vec<BackupRecord>,
-    ) -> Result<Vec<(blake3::Hash, BackupRecord)>, Error> {
+    fn add(&mut self, store: &Store, page: Vec<BackupRecord>) -> Result<Vec<Lacking>, Error> {
         self.manifest.keys += page.len() as u64;
         self.manifest.bytes += page.iter().map(size_of).sum::<u64>();
         let mut files: Vec<_> =
@@ -149,9 +149,12 @@ impl Pass {
             self.needed.keys.insert(hash);
             self.manifest.files.push(hash.to_hex().to_string());
         }
-        self.needed.blobs.extend(page.iter().filter_map(hash_of));
-        let blobs = page.into_iter().filter_map(|record| Some((hash_of(&record)?, record)));
-        Ok(blobs.filter(|(hash, record)| !store.has_blob(hash, record.size)).collect())
+        let lacking = page.into_iter().filter_map(|record| {
+            let hash = hash_of(&record)?;
+            let may_repeat = !self.needed.blobs.insert(&hash);
+            (!store.has_blob(&hash, record.size)).then_some(Lacking { hash, record, may_repeat })
+        });
+        Ok(lacking.collect())
     }
 
     async fn finish_one(
@@ -160,22 +163,31 @@ impl Pass {
     ) -> Result<(), SnapshotError> {
         let Some(ended) = tasks.join_next().await else { return Ok(()) };
         let (hash, record, fetched) = ended.expect("fetching a blob does not panic");
+        self.fetching.remove(&hash);
         match fetched? {
             Fetched::Saved => {}
-            Fetched::Not(cause) => self.add_gap(hash, record, cause),
+            Fetched::Not(cause) => self.add_gap(hash, &record, cause),
             Fetched::Full(error) => self.lacks_space(error, record.size),
         }
         Ok(())
     }
 
-    fn add_gap(&mut self, hash: blake3::Hash, record: BackupRecord, cause: Cause) {
-        self.gaps.push(Gap { key: record.key, hash, size: record.size, cause });
+    fn add_gap(&mut self, hash: blake3::Hash, record: &BackupRecord, cause: Cause) {
+        // The record's own key would keep its whole page in memory.
+        self.gaps.push(Gap { key: Bytes::copy_from_slice(&record.key), hash, size: record.size, cause });
+        self.causes.insert(hash, cause);
+        let list = if cause == Cause::Lost { &mut self.manifest.lost } else { &mut self.manifest.unsaved };
+        list.insert(hash.to_hex().to_string());
     }
 
     fn lacks_space(&mut self, error: Error, bytes: u64) {
         self.full.get_or_insert(error);
         self.missing_bytes += bytes;
     }
+}
+
+async fn has_blob(store: Arc<Store>, hash: blake3::Hash, size: u64) -> bool {
+    spawn_blocking(move || store.has_blob(&hash, size)).await.expect("looking for a file does not panic")
 }
 
 async fn fetch(

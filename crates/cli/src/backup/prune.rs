@@ -2,14 +2,15 @@
 //!
 //! Nothing is deleted while a backup or the policy cannot be read, because nobody knows then what has to stay.
 
-use std::{collections::HashSet, sync::Arc};
+use std::sync::Arc;
 
 use super::{
     catalog::{Catalog, remember},
+    loss::FolderLoss,
     manifest::Manifest,
-    record::{hash_of, records_of},
+    needed::Needed,
     retention::{Policy, Summary},
-    store::{Kept, Name, Store, is_full},
+    store::{Name, Store, is_full},
 };
 use client::{Error, Kind};
 
@@ -18,13 +19,6 @@ pub struct Pruner {
     store: Arc<Store>,
     /// With what this command asks for; `None` if its file is damaged.
     policy: Option<Policy>,
-}
-
-/// Files that must stay.
-#[derive(Clone, Default)]
-pub struct Needed {
-    pub keys: HashSet<blake3::Hash>,
-    pub blobs: HashSet<blake3::Hash>,
 }
 
 /// A backup that does not fit on the disk.
@@ -38,8 +32,8 @@ pub struct Pending {
 #[derive(Default)]
 pub struct Pruned {
     pub deleted: Vec<Summary>,
-    /// Protected backups of this cluster.
-    pub protected: Vec<Summary>,
+    /// Protected backups of this cluster, with what their successors lost.
+    pub protected: Vec<(Summary, Vec<FolderLoss>)>,
     /// How many backups are of other clusters.
     pub others: u64,
     pub blocked: Option<Blocked>,
@@ -98,13 +92,16 @@ impl Pruner {
             return Ok(Pruned { blocked: Some(Blocked::DamagedPolicy), ..Pruned::default() });
         };
         let catalog = Catalog::read(store)?;
-        policy.update(&catalog.backups, &catalog.names());
+        catalog.update(store, &mut policy);
         // On a full disk it is written after the deletions.
         unless_full(remember(store, &policy))?;
         let own = || catalog.backups.iter().filter(|backup| backup.cluster_id == cluster_id);
         let mut pruned = Pruned {
             deleted: Vec::new(),
-            protected: own().filter(|backup| policy.protects(&backup.name)).cloned().collect(),
+            protected: own()
+                .filter(|backup| policy.protects(&backup.name))
+                .map(|backup| (backup.clone(), policy.losses(&backup.name).to_vec()))
+                .collect(),
             others: (catalog.backups.len() - own().count()) as u64,
             blocked: policy.keep.is_none().then_some(Blocked::UnknownKeep),
         };
@@ -130,7 +127,9 @@ impl Pruner {
         let store = &*self.store;
         let plan = |successor: Option<&Summary>| -> Result<Option<(Vec<Name>, Needed)>, Error> {
             let expired = policy.expired(&catalog.backups, cluster_id, successor);
-            let mut needed = Needed::default();
+            // Not yet its keys: `add` would skip those files, and miss their damage.
+            let blobs = pending.map(|pending| pending.needed.blobs.clone()).unwrap_or_default();
+            let mut needed = Needed { blobs, ..Needed::default() };
             for name in catalog.names().iter().filter(|name| !expired.contains(name)) {
                 if !store.manifest(name)?.is_ok_and(|manifest| needed.add(store, &manifest)) {
                     return Ok(None);
@@ -138,7 +137,6 @@ impl Pruner {
             }
             if let Some(pending) = pending {
                 needed.keys.extend(&pending.needed.keys);
-                needed.blobs.extend(&pending.needed.blobs);
             }
             Ok(Some((expired, needed)))
         };
@@ -156,31 +154,6 @@ impl Pruner {
 
 fn unless_full(written: Result<(), Error>) -> Result<(), Error> {
     written.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })
-}
-
-impl Needed {
-    fn has(&self, kind: Kept, hash: &blake3::Hash) -> bool {
-        match kind {
-            Kept::Blob => self.blobs.contains(hash),
-            Kept::Keys => self.keys.contains(hash),
-        }
-    }
-
-    /// Returns false if a file with keys is damaged.
-    fn add(&mut self, store: &Store, manifest: &Manifest) -> bool {
-        for file in &manifest.files {
-            let Ok(hash) = blake3::Hash::from_hex(file) else { return false };
-            if !self.keys.insert(hash) {
-                continue;
-            }
-            let Some(lines) = store.keys(&hash) else { return false };
-            for record in records_of(&lines) {
-                let Some(record) = record else { return false };
-                self.blobs.extend(hash_of(&record));
-            }
-        }
-        true
-    }
 }
 
 #[cfg(test)]

@@ -97,6 +97,11 @@ pub fn hash_of(record: &v1::BackupRecord) -> Option<blake3::Hash> {
     record.hash[..].try_into().ok().map(blake3::Hash::from_bytes)
 }
 
+/// The hash of a value of any size.
+pub fn content_hash(record: &v1::BackupRecord) -> blake3::Hash {
+    hash_of(record).unwrap_or_else(|| blake3::hash(&record.value))
+}
+
 pub fn size_of(record: &v1::BackupRecord) -> u64 {
     if record.hash.is_empty() { record.value.len() as u64 } else { record.size }
 }

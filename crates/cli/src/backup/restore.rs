@@ -41,6 +41,8 @@ pub struct Restorer<'a> {
     pub prefix: &'a [u8],
     pub overwrite: bool,
     pub evicts_newer: bool,
+    /// Report what would happen, and write nothing.
+    pub dry_run: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -58,8 +60,14 @@ impl Restorer<'_> {
         for bucket in self.manifest.buckets.iter().filter(|bucket| bucket.overlaps(self.prefix)) {
             let known = present.iter().find(|known| known.name == bucket.name);
             let (had, wanted) = (known.map(|known| known.rules.unwrap_or_default()), bucket.rules());
-            if had.is_none() {
-                self.client.create_bucket(&bucket.name).await?;
+            if had.is_none() && self.dry_run {
+                self.console.message(&format!("would create the bucket {}", bucket.name));
+            } else if had.is_none() {
+                let created = self.client.create_bucket_with(&bucket.name, bucket.trash_s > 0).await?;
+                // A cluster that does not support a trash has made none.
+                if created.trash_s > 0 {
+                    self.client.set_trash(&bucket.name, bucket.trash_s, false).await?;
+                }
             }
             match had {
                 Some(had) if had == wanted => {}
@@ -70,6 +78,12 @@ impl Restorer<'_> {
                     ));
                 }
                 _ => match loss_by(self.client, &present, &bucket.name, &wanted).await?.objects {
+                    0 if self.dry_run => {
+                        if had.is_some() {
+                            self.console
+                                .message(&format!("would replace the rules of the bucket {}", bucket.name));
+                        }
+                    }
                     0 => drop(self.client.set_bucket(&bucket.name, wanted).await?),
                     files => {
                         report.ends_with(Exit::No);
@@ -86,13 +100,16 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    pub async fn keys(&self, report: &mut Report) -> Result<(), Error> {
+    pub(super) async fn order(&self) -> Result<Order, Error> {
         let files = &self.manifest.files;
         // The first round reports a damaged file.
         let records_of = async |file: usize| self.records(&files[file]).await.unwrap_or_default();
-        let order =
-            Order::plan(self.client, self.prefix, files.len(), records_of, self.overwrite, self.evicts_newer)
-                .await?;
+        Order::plan(self.client, self.prefix, files.len(), records_of, self.overwrite, self.evicts_newer)
+            .await
+    }
+
+    pub async fn keys(&self, report: &mut Report) -> Result<(), Error> {
+        let order = self.order().await?;
         for round in 0..ROUNDS {
             self.round(&order, round, report).await?;
         }
@@ -144,7 +161,7 @@ impl Restorer<'_> {
     }
 
     /// The wanted keys of a file.
-    async fn records(&self, file: &str) -> Result<Batch, Error> {
+    pub(super) async fn records(&self, file: &str) -> Result<Batch, Error> {
         let hash = blake3::Hash::from_hex(file).map_err(|_| {
             let message = format!("the backup refers to an invalid file name: {}", escape(file.as_bytes()));
             Error::new(Kind::Verification, message, "choose another backup with `--number`")
@@ -245,7 +262,7 @@ impl Restorer<'_> {
         }
     }
 
-    fn record_result(&self, record: &BackupRecord, result: RestoreResult, report: &mut Report) {
+    pub(super) fn record_result(&self, record: &BackupRecord, result: RestoreResult, report: &mut Report) {
         let key: &Bytes = &record.key;
         match result {
             RestoreResult::Done => report.done.add(size_of(record)),
@@ -268,7 +285,7 @@ impl Restorer<'_> {
         }
     }
 
-    fn fail(&self, error: &Error, report: &mut Report) {
+    pub(super) fn fail(&self, error: &Error, report: &mut Report) {
         report.fail(error);
         self.bar.beside(|| self.console.fail(error));
     }

@@ -4,13 +4,15 @@
 //! - a backup expires only when its series has `keep` newer ones, and `keep` is what the user last asked for;
 //! - an incomplete backup never displaces a complete one, so the last complete one always stays;
 //! - a backup whose successor has less than half its keys is *protected*: it stays until the user releases it;
+//! - so is one whose successor has [lost much of a folder](super::loss), but only the oldest such backup for each
+//!   folder, so that a folder that changes every day does not fill the disk;
 //! - backups of other clusters never expire: one of them may be all that is left of its cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{manifest::Manifest, store::Name};
+use super::{loss::FolderLoss, manifest::Manifest, store::Name};
 
 const KEEP_DEFAULT: u32 = 7;
 
@@ -38,6 +40,15 @@ pub struct Policy {
     /// Stored because the successor that is the reason expires.
     protected: BTreeSet<String>,
     released: BTreeSet<String>,
+    /// Also stored because a comparison reads all keys. Version 0.3 drops this, and still honours `protected`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    compared: BTreeMap<String, Comparison>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Comparison {
+    successor: String,
+    losses: Vec<FolderLoss>,
 }
 
 impl Summary {
@@ -70,18 +81,67 @@ impl Policy {
         Policy { keep: (!has_more).then_some(KEEP_DEFAULT), ..Policy::default() }
     }
 
-    /// Protects the backups from before a loss of keys, and forgets those that are gone.
-    pub fn update(&mut self, backups: &[Summary], present: &[Name]) {
+    /// Protects the backups from before a loss, and forgets those that are gone. `compare` returns what the second
+    /// backup has lost, or `None` if it cannot be read.
+    pub fn update(
+        &mut self,
+        backups: &[Summary],
+        present: &[Name],
+        mut compare: impl FnMut(&Name, &Name) -> Option<Vec<FolderLoss>>,
+    ) {
+        // The folders that have a protected backup, and whether that is complete.
+        let mut covered = BTreeSet::new();
         for (at, backup) in backups.iter().enumerate() {
+            if self.released.contains(&backup.name.file) {
+                continue;
+            }
+            self.compare_with_successor(backups, at, &mut compare);
             let has_shrunk =
                 successors(backups, at).next().is_some_and(|next| next.keys.saturating_mul(2) < backup.keys);
-            if has_shrunk && !self.released.contains(&backup.name.file) {
+            let slot = |loss: &FolderLoss, is_complete: bool| {
+                (&backup.cluster_id, &backup.prefix, loss.folder.clone(), is_complete)
+            };
+            // An incomplete backup does not stand in for a complete one.
+            let is_covered = |loss: &FolderLoss| {
+                covered.contains(&slot(loss, true)) || covered.contains(&slot(loss, backup.is_complete))
+            };
+            if has_shrunk || !self.losses(&backup.name).iter().all(is_covered) {
                 self.protected.insert(backup.name.file.clone());
             }
+            if self.protects(&backup.name) {
+                covered.extend(self.losses(&backup.name).iter().map(|loss| slot(loss, backup.is_complete)));
+            }
         }
-        for files in [&mut self.protected, &mut self.released] {
-            files.retain(|file| present.iter().any(|name| name.file == *file));
+        let is_present = |file: &String| present.iter().any(|name| name.file == *file);
+        self.protected.retain(is_present);
+        self.released.retain(is_present);
+        self.compared.retain(|file, _| is_present(file));
+    }
+
+    /// With the first successor that can be read. A protected backup outlives that one, and keeps its result.
+    fn compare_with_successor(
+        &mut self,
+        backups: &[Summary],
+        at: usize,
+        compare: &mut impl FnMut(&Name, &Name) -> Option<Vec<FolderLoss>>,
+    ) {
+        let name = &backups[at].name;
+        for next in successors(backups, at) {
+            let known = self.compared.get(&name.file);
+            if known.is_some_and(|known| self.protects(name) || known.successor == next.name.file) {
+                return;
+            }
+            if let Some(losses) = compare(name, &next.name) {
+                self.compared
+                    .insert(name.file.clone(), Comparison { successor: next.name.file.clone(), losses });
+                return;
+            }
         }
+    }
+
+    /// What the successor of a backup has lost.
+    pub fn losses(&self, name: &Name) -> &[FolderLoss] {
+        self.compared.get(&name.file).map_or(&[], |compared| &compared.losses)
     }
 
     /// A number that comes with a prefix says nothing about other backups.
@@ -127,7 +187,10 @@ fn successors(backups: &[Summary], at: usize) -> impl Iterator<Item = &Summary> 
 
 #[cfg(test)]
 mod tests {
+    use proto::v1::BackupRecord;
+
     use super::*;
+    use crate::backup::loss::losses;
 
     fn backup(number: u64, keys: u64, is_complete: bool) -> Summary {
         Summary {
@@ -143,8 +206,17 @@ mod tests {
     }
 
     fn prune(policy: &mut Policy, backups: &mut Vec<Summary>, pending: Option<&Summary>) {
+        prune_comparing(policy, backups, pending, |_, _| Some(Vec::new()));
+    }
+
+    fn prune_comparing(
+        policy: &mut Policy,
+        backups: &mut Vec<Summary>,
+        pending: Option<&Summary>,
+        compare: impl FnMut(&Name, &Name) -> Option<Vec<FolderLoss>>,
+    ) {
         let present: Vec<Name> = backups.iter().map(|backup| backup.name.clone()).collect();
-        policy.update(backups, &present);
+        policy.update(backups, &present, compare);
         let expired = policy.expired(backups, "own", pending);
         backups.retain(|backup| !expired.contains(&backup.name));
     }
@@ -192,6 +264,55 @@ mod tests {
         IncompleteCounts,
         OtherClusterCounts,
         KeepForgotten,
+        SizesIgnored,
+        ContentsIgnored,
+        FoldersConfused,
+        RulesIgnored,
+        EveryLossProtects,
+    }
+
+    /// The last one has deletion rules.
+    const FOLDERS: [&str; 3] = ["a/", "b/", "cams/"];
+
+    /// All its files have the same contents.
+    #[derive(Clone, Copy)]
+    struct Folder {
+        files: u64,
+        file_bytes: u64,
+        version: u8,
+    }
+
+    impl Folder {
+        fn is_lost_in(self, next: Folder) -> bool {
+            let is_rewritten = self.version != next.version && self.files.min(next.files) >= 20;
+            is_rewritten
+                || 2 * next.files < self.files
+                || 2 * next.files * next.file_bytes < self.files * self.file_bytes
+        }
+    }
+
+    /// What the real comparison finds.
+    fn compare(old: &Name, next: &Name, contents: &[[Folder; 3]], bug: Option<Bug>) -> Vec<FolderLoss> {
+        let records = |name: &Name| {
+            FOLDERS.into_iter().zip(contents[name.number as usize]).flat_map(move |(name, folder)| {
+                (0..folder.files).map(move |file| BackupRecord {
+                    key: [name.as_bytes(), &[b'A' + file as u8]].concat().into(),
+                    hash: vec![if bug == Some(Bug::ContentsIgnored) { 0 } else { folder.version }; 32].into(),
+                    size: if bug == Some(Bug::SizesIgnored) { 1 } else { folder.file_bytes },
+                    ..Default::default()
+                })
+            })
+        };
+        let has_rules = |folder: &[u8]| folder == b"cams/" && bug != Some(Bug::RulesIgnored);
+        let mut found = losses(records(old), records(next), has_rules);
+        for loss in &mut found {
+            match bug {
+                Some(Bug::FoldersConfused) => loss.folder.clear(),
+                Some(Bug::EveryLossProtects) => loss.folder.push_str(&old.file),
+                _ => {}
+            }
+        }
+        found
     }
 
     /// Random nights, judged by a history that forgets nothing.
@@ -204,9 +325,21 @@ mod tests {
         };
         let keep = usize::from(1 + below(10));
         let mut policy = Policy { keep: Some(keep as u32), ..Policy::default() };
-        let (mut history, mut backups) = (Vec::<Summary>::new(), Vec::new());
+        let (mut history, mut backups) = (Vec::<Summary>::new(), Vec::<Summary>::new());
+        let mut folders = [Folder { files: 20, file_bytes: 4, version: 0 }; 3];
+        let (mut contents, mut released) = (vec![folders], Vec::new());
         for number in 1..40 {
-            let mut new = backup(number, [0, 40, 90, 100, 100, 100][usize::from(below(6))], below(4) > 0);
+            for folder in &mut folders {
+                match below(12) {
+                    0 | 1 => folder.files = [0, 9, 10, 19, 20, 20, 22][usize::from(below(7))],
+                    2 => folder.file_bytes = 1 + u64::from(below(4)),
+                    3 => folder.version += 1,
+                    _ => {}
+                }
+            }
+            contents.push(folders);
+            let mut new =
+                backup(number, [0, 40, 90, 100, 100, 100, 100, 100][usize::from(below(8))], below(4) > 0);
             match below(8) {
                 0 => new.cluster_id = "other".into(),
                 1 => new.prefix = b"cams/".into(),
@@ -218,25 +351,44 @@ mod tests {
                 Some(Bug::IncompleteCounts) => seen.is_complete = true,
                 Some(Bug::OtherClusterCounts) => seen.cluster_id = "own".into(),
                 Some(Bug::KeepForgotten) => policy.keep = Some(KEEP_DEFAULT.min(keep as u32)),
-                None => {}
+                _ => {}
+            }
+            if let Some(chosen) = backups.get(usize::from(below(12)))
+                && policy.release(&chosen.name)
+            {
+                released.push(chosen.name.number);
             }
             let is_disk_full = below(4) == 0;
             if !is_disk_full {
                 history.push(new);
                 backups.push(seen.clone());
             }
-            prune(&mut policy, &mut backups, is_disk_full.then_some(&seen));
-            for (at, old) in history.iter().enumerate() {
+            let before = numbers(&backups);
+            prune_comparing(&mut policy, &mut backups, is_disk_full.then_some(&seen), |old, next| {
+                Some(compare(old, next, &contents, bug))
+            });
+            // The folders whose last good copy has been met, by series.
+            let mut covered = BTreeSet::new();
+            for (at, old) in history.iter().enumerate().filter(|(_, old)| before.contains(&old.name.number)) {
                 let same = history[at + 1..]
                     .iter()
                     .filter(|new| new.cluster_id == "own" && new.prefix == old.prefix);
                 let newer: Vec<_> = same.filter(|new| new.is_complete || !old.is_complete).collect();
+                let mut is_protected = false;
+                if let Some(next) = newer.first()
+                    && old.cluster_id == "own"
+                    && !released.contains(&old.name.number)
+                {
+                    is_protected = 2 * next.keys < old.keys;
+                    let [had, has] = [old, *next].map(|backup| contents[backup.name.number as usize]);
+                    for folder in (0..2).filter(|at| old.is_complete && had[*at].is_lost_in(has[*at])) {
+                        is_protected |= covered.insert((&old.prefix, folder));
+                    }
+                }
                 // A full disk may cost one backup early.
-                let must_stay = old.cluster_id != "own"
-                    || newer.len() < (keep - 1).max(1)
-                    || 2 * newer[0].keys < old.keys;
-                let is_due =
-                    old.is_complete && !must_stay && newer.len() >= keep && !policy.protects(&old.name);
+                let must_stay = old.cluster_id != "own" || newer.len() < (keep - 1).max(1) || is_protected;
+                let left = newer.iter().filter(|new| before.contains(&new.name.number)).count();
+                let is_due = old.is_complete && !must_stay && left >= keep;
                 match numbers(&backups).contains(&old.name.number) {
                     false if must_stay => return Err(format!("{old:?} is lost")),
                     true if is_due => return Err(format!("{old:?} stays")),
@@ -254,11 +406,19 @@ mod tests {
 
     #[test]
     fn planted_bugs_are_found() {
-        for bug in
-            [Bug::ProtectionForgotten, Bug::IncompleteCounts, Bug::OtherClusterCounts, Bug::KeepForgotten]
-        {
-            let loses = |seed| nights(seed, Some(bug)).is_err_and(|why| why.ends_with("is lost"));
-            assert!((0..300).any(loses), "{bug:?}");
+        for (bug, symptom) in [
+            (Bug::ProtectionForgotten, "is lost"),
+            (Bug::IncompleteCounts, "is lost"),
+            (Bug::OtherClusterCounts, "is lost"),
+            (Bug::KeepForgotten, "is lost"),
+            (Bug::SizesIgnored, "is lost"),
+            (Bug::ContentsIgnored, "is lost"),
+            (Bug::FoldersConfused, "is lost"),
+            (Bug::RulesIgnored, "stays"),
+            (Bug::EveryLossProtects, "stays"),
+        ] {
+            let shows = |seed| nights(seed, Some(bug)).is_err_and(|why| why.ends_with(symptom));
+            assert!((0..300).any(shows), "{bug:?}");
         }
     }
 }

@@ -15,7 +15,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use proto::v1::Reason;
+use proto::v1::{BackupRecord, Reason};
 use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,
@@ -26,6 +26,7 @@ use super::{
     manifest::Manifest,
     mounts,
     prepare::prepare,
+    record::records_of,
 };
 use crate::terminal::quote::quote;
 use client::{Error, Folder, Kind, Sink, hash_of};
@@ -152,7 +153,8 @@ impl Store {
             |path: PathBuf| fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.len() == size);
         // A blob that is not queued was interrupted between its last byte and `keep`.
         let waits = || self.waiting().files.contains(&(Kept::Blob, *hash));
-        has_size(self.path_of(Kept::Blob, hash)) || has_size(self.new_path(Kept::Blob, hash)) && waits()
+        // In this order, because another thread may rename it meanwhile.
+        has_size(self.new_path(Kept::Blob, hash)) && waits() || has_size(self.path_of(Kept::Blob, hash))
     }
 
     /// Where a new blob is written to. It counts only after [`Store::keep`].
@@ -306,6 +308,11 @@ impl Store {
         self.contents(&self.path_of(Kept::Keys, hash)).ok().filter(|bytes| blake3::hash(bytes) == *hash)
     }
 
+    /// The keys in a file that a manifest names; `None` if it is missing or damaged.
+    pub fn records(&self, file: &str) -> Option<Vec<BackupRecord>> {
+        records_of(&self.keys(&blake3::Hash::from_hex(file).ok()?)?).collect()
+    }
+
     /// Whether a blob is there and has its hash.
     pub fn is_blob_intact(&self, hash: &blake3::Hash) -> bool {
         open_uncached(&self.path_of(Kept::Blob, hash))
@@ -330,38 +337,62 @@ impl Store {
 
     /// Deletes the files that are not needed.
     pub fn sweep(&self, is_needed: impl Fn(Kept, &blake3::Hash) -> bool) -> Result<(), Error> {
-        let unneeded = self.unneeded(&is_needed).map_err(|error| self.failed("read", error))?;
+        let removed = self.each_unneeded(&is_needed, fs::remove_file);
         self.waiting().files.retain(|(kind, hash)| is_needed(*kind, hash));
-        unneeded.iter().try_for_each(fs::remove_file).map_err(|error| self.failed("write to", error))
+        removed.map_err(|error| self.failed("write to", error))
     }
 
     /// How much space [`Store::sweep`] would free.
     pub fn unneeded_bytes(&self, is_needed: impl Fn(Kept, &blake3::Hash) -> bool) -> Result<u64, Error> {
-        let sizes = |paths: Vec<PathBuf>| {
-            paths.iter().map(|path| Ok(fs::metadata(path)?.len())).sum::<io::Result<u64>>()
-        };
-        self.unneeded(is_needed).and_then(sizes).map_err(|error| self.failed("read", error))
+        let mut bytes = 0;
+        let counted =
+            self.each_unneeded(is_needed, |path| fs::metadata(path).map(|meta| bytes += meta.len()));
+        counted.map(|()| bytes).map_err(|error| self.failed("read", error))
     }
 
-    /// Only names that are hashes count as ours.
-    fn unneeded(&self, is_needed: impl Fn(Kept, &blake3::Hash) -> bool) -> io::Result<Vec<PathBuf>> {
+    /// How many blobs have their final names, whether needed or not.
+    pub fn blob_count(&self) -> Result<u64, Error> {
+        let mut count = 0;
+        let counted = self.each_file(Kept::Blob, |_, _| {
+            count += 1;
+            Ok(())
+        });
+        counted.map(|()| count).map_err(|error| self.failed("read", error))
+    }
+
+    fn each_unneeded(
+        &self,
+        is_needed: impl Fn(Kept, &blake3::Hash) -> bool,
+        mut visit: impl FnMut(PathBuf) -> io::Result<()>,
+    ) -> io::Result<()> {
         let waiting: BTreeSet<PathBuf> = (self.waiting().files.iter())
             .filter(|(kind, hash)| !is_needed(*kind, hash))
             .map(|(kind, hash)| self.new_path(*kind, hash))
             .collect();
-        let mut paths: Vec<PathBuf> = waiting.into_iter().filter(|path| path.exists()).collect();
+        waiting.into_iter().filter(|path| path.exists()).try_for_each(&mut visit)?;
         for kind in [Kept::Blob, Kept::Keys] {
-            let root = self.dir.join(kind.folder());
-            for folder in names_in(&root)? {
-                for name in names_in(&root.join(&folder))? {
-                    let is_idle = blake3::Hash::from_hex(&name).is_ok_and(|hash| !is_needed(kind, &hash));
-                    if is_idle && name.starts_with(&folder) {
-                        paths.push(root.join(&folder).join(name));
-                    }
+            self.each_file(kind, |hash, path| if is_needed(kind, &hash) { Ok(()) } else { visit(path) })?;
+        }
+        Ok(())
+    }
+
+    /// Only names that are hashes count as ours. Lists one of the 256 folders at a time.
+    fn each_file(
+        &self,
+        kind: Kept,
+        mut visit: impl FnMut(blake3::Hash, PathBuf) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let root = self.dir.join(kind.folder());
+        for folder in names_in(&root)? {
+            for name in names_in(&root.join(&folder))? {
+                if let Ok(hash) = blake3::Hash::from_hex(&name)
+                    && name.starts_with(&folder)
+                {
+                    visit(hash, root.join(&folder).join(name))?;
                 }
             }
         }
-        Ok(paths)
+        Ok(())
     }
 
     /// Uses the blobs that an interrupted backup has left, if they are intact, and removes the rest.

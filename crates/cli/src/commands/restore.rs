@@ -46,7 +46,8 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         console.warn(&format!("backup {} is incomplete: some of its keys have no value", number));
     }
     let client = with_transfer_timeout(connect(settings).await?);
-    let (bar, begun) = (FilesBar::new(console), Instant::now());
+    let bar = if args.dry_run { FilesBar::hidden() } else { FilesBar::new(console) };
+    let begun = Instant::now();
     let restorer = Restorer {
         client: &client,
         store: store.clone(),
@@ -54,6 +55,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         prefix: &prefix,
         overwrite: args.overwrite,
         evicts_newer: args.evict_newer,
+        dry_run: args.dry_run,
         console,
         bar: &bar,
     };
@@ -67,6 +69,9 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let (mut report, mut access_keys, mut cameras, mut receivers) = (Report::default(), 0, 0, 0);
     let work = async {
         restorer.buckets(&mut report).await?;
+        if args.dry_run {
+            return restorer.preview(&mut report).await;
+        }
         plan.cors.restore(&target).await?;
         // Before the keys, which a revoked login must not read.
         plan.logins.restore(&target).await?;
@@ -95,13 +100,14 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let ended = unless_interrupted(work).await?;
     bar.clear();
     let mut text = format!(
-        "backup {} from {}: {} ({}) restored",
+        "backup {} from {}: {} ({}) {}restored",
         number,
         manifest.time,
         counted(report.done.files, "key"),
         size(report.done.bytes),
+        if args.dry_run { "would be " } else { "" },
     );
-    if report.done.bytes > 0 {
+    if report.done.bytes > 0 && !args.dry_run {
         text.push_str(&format!(", {}", rate(report.done.bytes, begun.elapsed())));
     }
     let mut add = |count: u64, what: &str| {
@@ -135,10 +141,13 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     if !args.access_keys && prefix.is_empty() && !secrets.is_empty() {
         text.push_str(&format!("; --access-keys also restores {}", secrets.join(" and ")));
     }
+    if args.dry_run {
+        text.push_str("; this dry run changed nothing, and compared only keys and buckets");
+    }
     match ended {
         Some(Ok(())) => {
             if console.is_json() {
-                console.object(&to_json(&report, older))?;
+                console.object(&to_json(&report, older, args.dry_run))?;
             }
             if report.is_empty() && !prefix.is_empty() {
                 let text =
@@ -180,7 +189,7 @@ fn hint(older: &Older, chosen: u64, store: &Store, prefix: &[u8]) -> String {
     )
 }
 
-fn to_json(report: &Report, older: &[Older]) -> Restored {
+fn to_json(report: &Report, older: &[Older], dry_run: bool) -> Restored {
     Restored {
         result: if report.kept + report.too_old + report.failed == 0 { "done" } else { "incomplete" },
         keys: report.done.files,
@@ -190,5 +199,6 @@ fn to_json(report: &Report, older: &[Older]) -> Restored {
         too_old: report.too_old,
         failed: report.failed,
         older: older.iter().map(|older| older.number).collect(),
+        dry_run,
     }
 }

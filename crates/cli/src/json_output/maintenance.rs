@@ -51,6 +51,24 @@ pub struct BackupContents {
     pub bytes: u64,
 }
 
+/// One key in one backup.
+#[derive(Serialize)]
+pub struct BackupVersion {
+    /// Of the backup.
+    pub number: u64,
+    pub time: String,
+    pub cluster_id: String,
+    /// `saved`, `absent`, `unsaved` if an incomplete backup lacks the value, or `damaged`.
+    pub state: &'static str,
+    /// Of the value, if it is `saved` or `unsaved`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hash: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub written: Option<String>,
+}
+
 /// What is in the directory of a backup.
 #[derive(Serialize)]
 pub struct VerifiedBackup {
@@ -90,6 +108,9 @@ pub struct Restored {
     /// The numbers of up to two older backups with keys that this one lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub older: Vec<u64>,
+    /// Only with `--dry-run`: the counts say what would happen.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// What a node found when it read all its blobs, or why it did not.

@@ -15,6 +15,7 @@ mod locks;
 mod scrub;
 mod state_repair;
 mod transactions;
+mod undo;
 mod value_repair;
 mod watch;
 

@@ -1,6 +1,8 @@
 //! `backup`: writes a snapshot of the cluster to a folder, or checks what is there.
 
 mod inspect;
+mod usage;
+mod versions;
 
 use std::{
     path::{Path, PathBuf},
@@ -16,6 +18,7 @@ use crate::{
     backup::{
         authority,
         catalog::POLICY_FILE,
+        loss::FolderLoss,
         pass::Cause,
         prune::{Blocked, Pruned, Pruner},
         retention::Summary,
@@ -42,8 +45,14 @@ use proto::v1::{RotationStep, SavedAuthority};
 
 /// Nobody else may read the files, because the secrets of access keys are in them.
 const OTHERS: Mode = Mode::RWXG.union(Mode::RWXO);
+/// Folders that the warning about a protected backup names.
+const NAMED_MAX: usize = 3;
 
 pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    usage::check(&args)?;
+    if let Some(key) = args.key {
+        return versions::list(args.dir, key.0, console).await;
+    }
     if args.verify {
         return inspect::check(args.dir, console).await;
     }
@@ -150,13 +159,18 @@ fn report_kept(pruned: &Pruned, store: &Store, console: &Console) {
         let others = counted(pruned.others, "backup");
         console.message(&format!("{others} of another cluster in {dir} will not be deleted by --keep"));
     }
-    for backup in &pruned.protected {
+    for (backup, losses) in &pruned.protected {
+        // Overwritten files are still there, and a plain restore would keep them.
+        let overwrite = match losses.iter().find(|loss| loss.changed > 0) {
+            Some(_) => " (--overwrite also replaces changed files; --prefix and --dry-run help to choose)",
+            None => "",
+        };
         console.warn(&format!(
-            "backup {number} from {} has {}, and the next one had less than half as many, so it is \
-             protected\n  if keys were lost: `rusty-kv restore {dir} --number {number}`; to release it: \
-             `rusty-kv backup {dir} --release {number}`",
+            "backup {number} from {} has {}, and {}, so it is protected\n  if keys were lost: `rusty-kv restore \
+             {dir} --number {number}`{overwrite}; to release it: `rusty-kv backup {dir} --release {number}`",
             backup.time,
             counted(backup.keys, "key"),
+            why_protected(losses),
             number = backup.name.number,
         ));
     }
@@ -175,6 +189,27 @@ fn report_kept(pruned: &Pruned, store: &Store, console: &Console) {
              kept; set the number once: `rusty-kv backup {dir} --keep N`"
         ),
     });
+}
+
+fn why_protected(losses: &[FolderLoss]) -> String {
+    if losses.is_empty() {
+        return "the next one had less than half as many".into();
+    }
+    let describe = |loss: &FolderLoss| {
+        let folder = if loss.folder.is_empty() { "the top level" } else { &loss.folder };
+        let files = counted(loss.files, "file");
+        if loss.has_shrunk() {
+            let (before, after) = (size(loss.bytes), size(loss.next_bytes));
+            format!("{folder} shrank from {files} ({before}) to {} ({after})", loss.next_files)
+        } else {
+            format!("{folder} had other contents in {} of {files}", loss.changed)
+        }
+    };
+    let mut each: Vec<String> = losses.iter().take(NAMED_MAX).map(describe).collect();
+    if losses.len() > NAMED_MAX {
+        each.push("further folders lost files".into());
+    }
+    format!("in the next one {}", each.join(", "))
 }
 
 /// Names the keys whose values are missing, and fails if there are any.
@@ -240,7 +275,6 @@ fn summary(saved: &Saved, time: Duration) -> String {
 }
 
 fn to_json(saved: &Saved, pruned: &Pruned) -> json_output::Backup {
-    let numbers = |backups: &[Summary]| backups.iter().map(|backup| backup.name.number).collect();
     json_output::Backup {
         result: match (saved.manifest.is_complete(), saved.manifest.lost.is_empty()) {
             (true, _) => "done",
@@ -255,7 +289,7 @@ fn to_json(saved: &Saved, pruned: &Pruned) -> json_output::Backup {
         new_files: saved.written.files,
         new_bytes: saved.written.bytes,
         missing: saved.gaps.iter().map(|gap| escape(&gap.key)).collect(),
-        pruned: numbers(&pruned.deleted),
-        protected: numbers(&pruned.protected),
+        pruned: pruned.deleted.iter().map(|backup| backup.name.number).collect(),
+        protected: pruned.protected.iter().map(|(backup, _)| backup.name.number).collect(),
     }
 }

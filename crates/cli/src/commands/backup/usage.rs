@@ -1,0 +1,42 @@
+//! Refuses arguments that were meant as a subcommand: `backup list` must not copy all secrets into `./list`.
+
+use clap::Command;
+
+use crate::{
+    args::{self, Backup},
+    terminal::{escape::escape, quote::quote},
+};
+use client::{Error, Kind};
+
+pub fn check(args: &Backup) -> Result<(), Error> {
+    if args.list {
+        return Ok(());
+    }
+    // `backup` is the natural name of such a directory.
+    let verb = args.dir.to_str().filter(|word| *word != "backup" && is_verb(&args::command(), word));
+    match (verb, &args.key) {
+        (Some(verb), key) if key.is_some() || !args.verify && !args.dir.exists() => {
+            let dir = key.as_ref().map_or("DIR".into(), |dir| quote(&escape(&dir.0)));
+            let meant = match verb {
+                "verify" => format!("`rusty-kv backup --verify {dir}` checks the backups"),
+                "restore" => format!("`rusty-kv restore {dir}` restores a backup"),
+                "create" | "new" | "add" | "run" => format!("`rusty-kv backup {dir}` makes a backup"),
+                _ => format!("`rusty-kv backup --list {dir}` shows the backups"),
+            };
+            let next = format!("{meant}; for a new directory of this name, write ./{verb}");
+            Err(Error::new(Kind::Usage, format!("`backup` has no subcommand `{verb}`"), next))
+        }
+        (_, Some(_)) => Err(Error::new(
+            Kind::Usage,
+            "`backup` takes one directory, and a key only with --list",
+            "`rusty-kv backup DIR --prefix PREFIX` saves only some keys",
+        )),
+        (_, None) => Ok(()),
+    }
+}
+
+/// Whether the word names a command, at any level. Nouns such as `camera` only group commands.
+fn is_verb(command: &Command, word: &str) -> bool {
+    let is_named = command.get_all_aliases().chain([command.get_name(), "help"]).any(|name| name == word);
+    is_named && !command.has_subcommands() || command.get_subcommands().any(|inner| is_verb(inner, word))
+}

@@ -1,0 +1,112 @@
+//! A synced folder is overwritten with noise, as by ransomware, and every byte comes back.
+
+use std::fs;
+use std::path::PathBuf;
+
+use e2e::{Cluster, Discovery, Noise, files_below};
+
+const BUCKET: &str = "laptop";
+const PREFIX: &str = "laptop/";
+const FILES: u64 = 1_000;
+
+/// A cluster with a bucket, and the folder that is synced to it.
+struct Laptop {
+    cluster: Cluster,
+    folder: PathBuf,
+}
+
+fn name_of(file: u64) -> String {
+    format!("{}/{file}.txt", file % 7)
+}
+
+/// All versions of a file have the same size, so only the contents show the damage. A few files are blobs.
+fn contents(file: u64, version: u64) -> bytes::Bytes {
+    let bytes = if file.is_multiple_of(101) { 70_000 } else { 100 + file };
+    Noise::new(version * FILES + file, bytes).into_bytes()
+}
+
+impl Laptop {
+    /// The cluster has the good files.
+    async fn synced(test: &str) -> Laptop {
+        let cluster = Cluster::new(test, 1, Discovery::Alone).formed().await;
+        super::ready_client(&cluster).await;
+        cluster.cli(&["bucket", "create", BUCKET], 0);
+        let laptop = Laptop { folder: cluster.path().join("laptop"), cluster };
+        laptop.write(0);
+        laptop.sync();
+        laptop
+    }
+
+    /// Overwrites all files with noise, deletes every tenth, and syncs that.
+    fn ruin(&self) {
+        self.write(1);
+        (0..FILES).step_by(10).for_each(|file| fs::remove_file(self.folder.join(name_of(file))).unwrap());
+        self.sync();
+        assert_eq!(self.download("ruined"), (FILES - FILES / 10, 0));
+    }
+
+    /// The bucket has the good files, and no others.
+    fn assert_recovered(&self) {
+        assert_eq!(self.download("recovered"), (FILES, FILES));
+        self.cluster.assert_no_panics();
+    }
+
+    fn write(&self, version: u64) {
+        for file in 0..FILES {
+            let path = self.folder.join(name_of(file));
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, contents(file, version)).unwrap();
+        }
+    }
+
+    fn sync(&self) {
+        self.cluster.cli(&["-q", "sync", "--delete", self.folder.to_str().unwrap(), PREFIX], 0);
+    }
+
+    /// How many files the bucket has, and how many of them are good.
+    fn download(&self, folder: &str) -> (u64, u64) {
+        let folder = self.cluster.path().join(folder);
+        self.cluster.cli(&["-q", "download", PREFIX, folder.to_str().unwrap()], 0);
+        let is_good =
+            |file: &u64| fs::read(folder.join(name_of(*file))).is_ok_and(|read| contents(*file, 0) == read);
+        (files_below(&folder).len() as u64, (0..FILES).filter(is_good).count() as u64)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn backups_of_eight_nights_have_every_byte() {
+    let laptop = Laptop::synced("undo-backups").await;
+    let (cluster, dir) = (&laptop.cluster, laptop.cluster.path().join("usb"));
+    let dir = dir.to_str().unwrap();
+    cluster.cli(&["backup", dir], 0);
+    laptop.ruin();
+    for _ in 0..8 {
+        let said = cluster.cli(&["-q", "backup", dir], 0);
+        assert!(said.contains("laptop/ had other contents in 900 of 1000 files"), "{said}");
+    }
+    // The first night after the damage has been pruned.
+    cluster.cli(&["restore", dir, "--number", "2"], 7);
+    let restore = ["restore", dir, "--number", "1", "--prefix", PREFIX, "--overwrite"];
+    let said = cluster.cli(&[&restore[..], &["--dry-run"]].concat(), 0);
+    let count = |words: &str| said.matches(words).count();
+    assert_eq!((count("would replace laptop/"), count("would restore laptop/")), (900, 100));
+    assert!(cluster.cli(&restore, 0).contains(": 1000 keys ("), "the dry run has restored some");
+    laptop.assert_recovered();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn trash_has_every_byte() {
+    let laptop = Laptop::synced("undo-trash").await;
+    let cluster = &laptop.cluster;
+    laptop.ruin();
+    assert_eq!(cluster.cli(&["trash", "list", BUCKET], 0).lines().count() as u64, FILES);
+    let restore = || cluster.cli(&["trash", "restore", PREFIX, "--since", "2h", "--overwrite"], 0);
+    assert!(restore().contains("restored 1000 files"));
+    assert!(restore().contains("restored 0 files; 1000 had these contents already"));
+    laptop.assert_recovered();
+    assert!(cluster.cli(&["trash", "empty", "--yes"], 0).contains("deleted 900 files"), "the noise");
+    assert!(cluster.cli(&["trash", "list", "--all"], 0).contains("nothing is in"));
+    laptop.assert_recovered();
+}
