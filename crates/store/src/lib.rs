@@ -35,6 +35,7 @@ mod outcomes;
 mod principal;
 mod read;
 mod receivers;
+mod recently_trashed;
 mod secrets;
 mod trash;
 mod truncation;
@@ -59,6 +60,7 @@ pub use node::{
 };
 pub use principal::{Access, Principal};
 pub use read::Object;
+pub use recently_trashed::RecentlyTrashed;
 pub use replica::{
     Condition, Etag, HEADERS_MAX_BYTES, Key, Metadata, Value, WallTime, levels,
     state::{

@@ -219,6 +219,8 @@ struct One {
     form: Option<String>,
     earlier: Option<File>,
     later: Option<File>,
+    /// How long the trash of its bucket would keep it, at most. 0 if there is none.
+    trash_s: u64,
 }
 
 /// One file, and the pictures and videos beside it.
@@ -248,7 +250,9 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
                 (stamp.is_some(), day, form, [earlier, neighbour(browser, &folder, &after, true)?])
             }
         };
-        Ok(One { file, folder: key[..camera].to_owned(), has_day, day, form, earlier, later })
+        let bucket = browser.view.bucket(key.split('/').next().unwrap_or_default())?;
+        let trash_s = bucket.trash.map_or(0, |trash| trash.keep_s);
+        Ok(One { file, folder: key[..camera].to_owned(), has_day, day, form, earlier, later, trash_s })
     });
     Ok(json(&found.await?))
 }

@@ -2,6 +2,7 @@
 //!
 //! - `shell`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
 //! - `browse`: calls that show folders and files; `changes`: delete and keep; `uploads`: new files;
+//! - `trash`: what was deleted, and how it comes back;
 //! - `thumbnails`: small pictures; `cluster`: the state of the cluster, and its alerts;
 //! - `details`, `buckets`: what the cluster view adds to that;
 //! - `params`, `json`, `error`: the form of calls and responses.
@@ -18,6 +19,7 @@ mod json;
 mod params;
 mod shell;
 mod thumbnails;
+mod trash;
 mod uploads;
 
 use std::{
@@ -136,6 +138,8 @@ impl Page {
                     "/-/day" => browse::day(store, &params).await,
                     "/-/folder" => browse::folder(store, &params).await,
                     "/-/file" => browse::file(store, &params).await,
+                    "/-/trash" => trash::list(store, &params).await,
+                    "/-/trashes" => trash::sizes(store).await,
                     _ => Err(PageError::wrong()),
                 }
             }
@@ -143,6 +147,8 @@ impl Page {
                 changes::delete(store, params.key()?, params.number("revision")?).await?;
                 Ok(json(&()))
             }
+            (&Method::POST, "/-/move-to-trash") => trash::delete(store, &params).await,
+            (&Method::POST, "/-/restore") => trash::restore(store, &params).await,
             (&Method::POST, "/-/prepare-upload") => {
                 uploads::prepare(store, &params).await?;
                 Ok(json(&()))

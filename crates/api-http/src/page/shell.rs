@@ -38,6 +38,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("queue.js", SCRIPT, include_str!("files/queue.js")),
     ("start.js", SCRIPT, include_str!("files/start.js")),
     ("times.js", SCRIPT, include_str!("files/times.js")),
+    ("trash.js", SCRIPT, include_str!("files/trash.js")),
     ("upload.js", SCRIPT, include_str!("files/upload.js")),
 ];
 

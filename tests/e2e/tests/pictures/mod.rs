@@ -16,6 +16,7 @@ mod page_albums;
 mod page_cluster;
 mod page_https;
 mod page_session;
+mod page_trash;
 mod png;
 mod retention;
 mod sync_watch;

@@ -1,7 +1,7 @@
 // The buckets in the cluster view. Only those with rules have a stored size; the others are counted here, in parts.
 
 import { call } from './calls.js';
-import { el, name, size, toFolder } from './dom.js';
+import { address, el, name, size, toFolder } from './dom.js';
 import { span } from './times.js';
 
 // Each counts up to 5,000 keys.
@@ -12,6 +12,8 @@ const CALLS_MAX = 40;
 export function bucketList(isShown, changed) {
   /** @type {Bucket[] | null} */
   let buckets = null;
+  /** @type {Trash[]} */
+  let trashes = [];
   let isLoading = false;
   /** @type {Map<string, BucketSize & { calls: number }>} */
   const counts = new Map();
@@ -33,7 +35,7 @@ export function bucketList(isShown, changed) {
     if (isLoading) return;
     isLoading = true;
     try {
-      buckets = await call('GET', '/-/buckets');
+      [buckets, trashes] = await Promise.all([call('GET', '/-/buckets'), call('GET', '/-/trashes')]);
       changed();
       for (const bucket of buckets) {
         // A large bucket is counted once per visit.
@@ -49,18 +51,21 @@ export function bucketList(isShown, changed) {
   function content(lacksQuorum) {
     if (!buckets && lacksQuorum) return el('p', { class: 'note' }, 'Unknown without a quorum.');
     if (!buckets) return el('p', { class: 'waiting' }, 'Reading');
-    if (!buckets.length) {
+    const names = new Set(buckets.map((bucket) => bucket.name));
+    const orphans = trashes.filter((trash) => (trash.files || trash.bytes) && !names.has(trash.name));
+    if (!buckets.length && !orphans.length) {
       return el('p', {}, 'None yet. Create one with ', el('code', {}, 'rusty-kv bucket create NAME'), '.');
     }
     const head = ['Bucket', 'Size', 'Rules'].map((title) => el('th', { scope: 'col' }, title));
-    const rows = buckets.map((bucket) => row(bucket, bucket.size ?? counts.get(bucket.name)));
-    return el('table', {}, el('thead', {}, el('tr', {}, head)), el('tbody', {}, rows));
+    const trashOf = new Map(trashes.map((trash) => [trash.name, trash]));
+    const rows = buckets.map((bucket) => row(bucket, bucket.size ?? counts.get(bucket.name), trashOf.get(bucket.name)));
+    return el('table', {}, el('thead', {}, el('tr', {}, head)), el('tbody', {}, rows, orphans.map(orphanRow)));
   }
   return { load, content };
 }
 
-/** @param {Bucket} bucket @param {BucketSize} [counted] */
-function row(bucket, counted) {
+/** @param {Bucket} bucket @param {BucketSize} [counted] @param {Trash} [trash] */
+function row(bucket, counted, trash) {
   const { files = 0, bytes = 0, next } = counted ?? {};
   const amount = counted && [
     `${next ? 'over ' : ''}${size(bytes)}`,
@@ -70,17 +75,32 @@ function row(bucket, counted) {
     'tr',
     { 'data-bucket': bucket.name },
     el('th', { scope: 'row' }, el('a', { href: toFolder(`${bucket.name}/`) }, name(bucket.name))),
-    el('td', {}, amount ?? el('span', { class: 'waiting' }, 'Counting')),
-    el('td', {}, rules(bucket)),
+    el('td', {}, amount ?? el('span', { class: 'waiting' }, 'Counting'), trash && trashSize(trash)),
+    el('td', {}, rules(bucket, trash?.keep_s)),
   );
 }
 
+/** @param {Trash} trash */
+const orphanRow = (trash) =>
+  el(
+    'tr',
+    { 'data-bucket': trash.name },
+    el('th', { scope: 'row' }, name(trash.name)),
+    el('td', {}, trashSize(trash)),
+    el('td', { class: 'note' }, 'The bucket is deleted.'),
+  );
+
+/** @param {Trash} trash */
+const trashSize = (trash) =>
+  el('small', {}, el('a', { href: address('/', { trash: trash.name }) }, `Trash: ${size(trash.bytes)}`));
+
 /** @param {Bucket} bucket */
-function rules({ keep_s: keep, max_bytes: max, deletes_oldest: deletesOldest }) {
+function rules({ keep_s: keep, max_bytes: max, deletes_oldest: deletesOldest }, trashSeconds = 0) {
   const all = [
     keep !== null && `Keeps files for ${span(keep, { isExact: true })}.`,
     max !== null && `At most ${size(max)}.`,
     deletesOldest ? 'Deletes the oldest when full.' : max !== null && 'Refuses new files when full.',
+    trashSeconds && `Trash for ${span(trashSeconds, { isExact: true })}.`,
   ];
   return all.filter(Boolean).join(' ') || el('span', { class: 'note' }, 'None');
 }

@@ -6,6 +6,7 @@
 //                                           form, such as &form=IMG_20000101_000000
 //   /?folder=...&day=...&lapse=play         the same as a time lapse; or &lapse=paused
 //   /?file=cams/front/1.jpg                 one file
+//   /?trash                                 what was deleted or replaced; of one bucket, /?trash=cams
 //   /?cluster                               the boards, the alerts, the buckets and the last backup
 // Views that were left are kept for a while, so that going back shows them as they were.
 
@@ -20,6 +21,7 @@ import { overview } from './overview.js';
 import { file } from './picture.js';
 import { kept, start } from './start.js';
 import { midnight } from './times.js';
+import { trash } from './trash.js';
 import './upload.js';
 
 const KEPT_VIEWS = 10;
@@ -79,6 +81,7 @@ function open() {
   const name = asked.get('folder');
   if (key !== null) file(view, key, { go, forget });
   else if (asked.has('cluster')) overview(view);
+  else if (asked.has('trash')) trash(view, asked.get('trash') ?? '');
   else if (name === null) start(view);
   else if (name === 'kept/' && !asked.has('order')) kept(view);
   else if (asked.has('lapse') && midnight(asked.get('day') ?? '').getTime()) lapse(view, name, asked, { go });
@@ -109,7 +112,12 @@ function forget(key) {
   for (const { root } of views.values()) {
     for (const item of root.querySelectorAll('[data-key]')) if (item.getAttribute('data-key') === key) item.remove();
   }
+  for (const [id, view] of views) if (view.address.startsWith('?trash')) views.delete(id);
 }
+
+events.addEventListener('restored', () => {
+  for (const [id, view] of views) if (!view.address.startsWith('?trash')) views.delete(id);
+});
 
 document.addEventListener('click', (event) => {
   const link = event.target instanceof Element ? event.target.closest('a') : null;

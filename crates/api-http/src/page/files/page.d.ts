@@ -26,6 +26,17 @@ interface Bucket {
   deletes_oldest: boolean;
 }
 
+type Trash = { name: string; keep_s: number; files: number; bytes: number };
+interface TrashEntry {
+  bucket: string;
+  id: string;
+  key: string;
+  size: number;
+  deleted_ms: number | null;
+  by: string;
+  may_restore: boolean;
+}
+
 interface Alert {
   alert: string;
   subject: string;
@@ -91,7 +102,13 @@ interface Responses {
     form: string | null;
     earlier: StoredFile | null;
     later: StoredFile | null;
+    /** A board with an older version sends none. */
+    trash_s?: number;
   };
+  '/-/trashes': Trash[];
+  '/-/trash': { entries: TrashEntry[]; next: Next };
+  '/-/move-to-trash': { id: string | null };
+  '/-/restore': { key: string };
   '/-/keep': { key: string };
   '/-/upload': { key: string; is_new: boolean };
   '/-/prepare-upload': null;
@@ -144,6 +161,7 @@ interface EventDetails {
   answered: null;
   refused: import('./calls.js').Refused;
   login: null;
+  restored: null;
   state: null;
   /** The albums that have new files. */
   uploaded: Set<string>;

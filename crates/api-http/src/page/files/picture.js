@@ -17,7 +17,8 @@ import {
   toFolder,
 } from './dom.js';
 import { icon } from './items.js';
-import { ahead, dayOf, full } from './times.js';
+import { ahead, dayOf, full, span } from './times.js';
+import { offerUndo } from './trash.js';
 
 const SWIPE_MIN_PX = 60;
 
@@ -80,8 +81,9 @@ export async function file(view, key, { go, forget }) {
     () => step(earlier),
   );
 
-  // `null` if it failed, and no key if the file was gone already.
-  /** @type {(path: '/-/keep' | '/-/delete', query: Query, button: Element) => Promise<{ key?: string } | null>} */
+  // `null` if it failed, and empty if the file was gone already.
+  /** @type {(path: '/-/keep' | '/-/delete' | '/-/move-to-trash', query: Query, button: Element) =>
+   *   Promise<{ key?: string, id?: string | null } | null>} */
   async function change(path, query, button) {
     button.setAttribute('aria-busy', 'true');
     try {
@@ -112,10 +114,12 @@ export async function file(view, key, { go, forget }) {
   );
 
   const remove = async () => {
-    if (!cluster?.viewer.may_delete || !(await ask(file.kind, words))) return;
-    if (!(await change('/-/delete', { key, revision: file.revision }, bin))) return;
+    if (!cluster?.viewer.may_delete || !(await ask(file.kind, words, found.trash_s))) return;
+    const path = found.trash_s ? '/-/move-to-trash' : '/-/delete';
+    const deleted = await change(path, { key, revision: file.revision }, bin);
+    if (!deleted) return;
     forget(key);
-    announce('Deleted.');
+    offerUndo(key, deleted.id, go);
     const other = earlier ?? later;
     go(other ? toFile(other.key) : home, { isBeside: true });
   };
@@ -183,11 +187,14 @@ function swipes(element, toLeft, toRight) {
 }
 
 // Resolves to whether somebody has agreed to delete this.
-/** @type {(kind: Kind, words: string) => Promise<boolean>} */
-function ask(kind, words) {
+/** @type {(kind: Kind, words: string, trashSeconds?: number) => Promise<boolean>} */
+function ask(kind, words, trashSeconds) {
   const dialog = find(HTMLDialogElement, '#ask');
   find(HTMLElement, 'h2', dialog).textContent = `Delete this ${kind === 'other' ? 'file' : kind}?`;
   find(HTMLElement, 'bdi', dialog).textContent = words;
+  find(HTMLElement, '#consequence').textContent = trashSeconds
+    ? `It stays in the trash for up to ${span(trashSeconds, { isExact: true })}.`
+    : 'It cannot be brought back.';
   dialog.returnValue = '';
   dialog.showModal();
   return new Promise((resolve) => {

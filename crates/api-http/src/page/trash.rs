@@ -1,0 +1,84 @@
+//! The page's calls for the trashes. Ids are sent as text, because JavaScript's numbers have only 53 bits.
+
+use hyper::Response;
+use s3s::Body;
+use serde::Serialize;
+use serde_json::json as object;
+use store::{Access, Handle, Restored, Trash, Trashed, dates};
+
+use super::{
+    changes,
+    error::{PageError, Why},
+    json::json,
+    params::Params,
+};
+
+/// Entries of one response.
+const ENTRIES_MAX: usize = 60;
+
+#[derive(Serialize)]
+struct ShownTrash {
+    name: String,
+    keep_s: u64,
+    files: u64,
+    bytes: u64,
+}
+
+#[derive(Serialize)]
+struct ShownEntry {
+    bucket: String,
+    id: String,
+    key: String,
+    size: u64,
+    /// `None` if the board's clock was not set.
+    deleted_ms: Option<u64>,
+    by: String,
+    may_restore: bool,
+}
+
+/// Includes the trashes of deleted buckets.
+pub async fn sizes(store: &Handle) -> Result<Response<Body>, PageError> {
+    let show = |Trash { name, keep_s, files, bytes, .. }| ShownTrash { name, keep_s, files, bytes };
+    Ok(json(&store.view(|view| view.trashes()).await?.into_iter().map(show).collect::<Vec<_>>()))
+}
+
+/// One page of a bucket's trash, or of all trashes.
+pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
+    let bucket = Some(params.text("bucket")?).filter(|name| !name.is_empty());
+    let before = if params.text("before")?.is_empty() { u64::MAX } else { params.number("before")? };
+    let page = store.view(move |view| view.recently_trashed(bucket.as_deref(), before, ENTRIES_MAX)).await?;
+    let show = |(bucket, entry): (String, Trashed)| ShownEntry {
+        bucket,
+        id: entry.id.to_string(),
+        key: String::from_utf8_lossy(&entry.key).into_owned(),
+        size: entry.size,
+        deleted_ms: dates::is_plausible(entry.deleted).then_some(entry.deleted.ms),
+        by: entry.by,
+        may_restore: store.principal().may(Access::Change, &entry.key),
+    };
+    let entries: Vec<_> = page.entries.into_iter().map(show).collect();
+    Ok(json(&object!({ "entries": entries, "next": page.next.map(|id| id.to_string()) })))
+}
+
+/// Deletes a file for a viewer who was promised a trash, and returns the id of its entry.
+pub async fn delete(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
+    let (key, revision) = (params.key()?, params.number("revision")?);
+    let own = key.clone();
+    let position = store.view(move |view| view.trash_position(&own)).await?;
+    let position = position
+        .ok_or_else(|| PageError::new(Why::Changed, "this bucket's trash is off now; reload the page"))?;
+    changes::delete(store, key.clone(), revision).await?;
+    // The file is deleted, even if this lookup fails.
+    let entry = store.view(move |view| view.trashed_since(&key, position)).await.ok().flatten();
+    let id = entry.filter(|entry| entry.revision == revision).map(|entry| entry.id.to_string());
+    Ok(json(&object!({ "id": id })))
+}
+
+/// Replaces nothing, so it can be repeated.
+pub async fn restore(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
+    let (bucket, id) = (params.text("bucket")?, params.number("id")?);
+    match store.restore_trashed(&bucket, &[id], false).await?.pop().expect("each id has a result") {
+        Restored::At { key, .. } => Ok(json(&object!({ "key": String::from_utf8_lossy(key.as_bytes()) }))),
+        Restored::Failed(reason) => Err(PageError::new(Why::Changed, reason)),
+    }
+}

@@ -1,0 +1,69 @@
+//! The trashes in the order of deletion. Each lookup reads a bounded number of entries, however many are hidden or
+//! outside the principal's prefix.
+
+use std::collections::BinaryHeap;
+
+use replica::{Key, state};
+
+use crate::{error::Result, keys::bucket_of, principal::Access, trash::Trashed, view::View};
+
+/// Entries that one page reads, including those that it leaves out.
+const READ_ENTRIES_MAX: usize = 500;
+
+pub struct RecentlyTrashed {
+    /// With the names of their buckets, the newest first.
+    pub entries: Vec<(String, Trashed)>,
+    /// `before` for the next page. A page may be empty without being the last.
+    pub next: Option<u64>,
+}
+
+impl View<'_> {
+    /// The entries with ids below `before` that are readable and not hidden, of one bucket or of all.
+    pub fn recently_trashed(
+        self,
+        bucket: Option<&str>,
+        before: u64,
+        max_items: usize,
+    ) -> Result<RecentlyTrashed> {
+        let mut heads = BinaryHeap::new();
+        for trash in self.trashes()? {
+            if bucket.is_none_or(|name| name == trash.name) {
+                heads.extend(self.newest_id(&trash.name, before)?.map(|id| (id, trash.name)));
+            }
+        }
+        let (mut entries, mut last) = (Vec::new(), before);
+        for _ in 0..READ_ENTRIES_MAX {
+            if entries.len() == max_items {
+                break;
+            }
+            let Some((id, name)) = heads.pop() else { break };
+            last = id;
+            heads.extend(self.newest_id(&name, id)?.map(|id| (id, name.clone())));
+            let entry = state::trash_entry(self.state, &name, id)?;
+            let readable = entry.filter(|entry| self.principal.may(Access::Read, &entry.key));
+            let shown = readable.map(|entry| self.shown_entry(entry)).transpose()?;
+            entries.extend(shown.filter(|shown| !shown.is_hidden).map(|shown| (name, shown)));
+        }
+        Ok(RecentlyTrashed { entries, next: (!heads.is_empty()).then_some(last) })
+    }
+
+    /// An id that is below those of all later deletions in this key's bucket. `None` if its trash is off.
+    pub fn trash_position(self, key: &Key) -> Result<Option<u64>> {
+        self.check(Access::Read, key.as_bytes())?;
+        let name = bucket_of(key.as_bytes());
+        if state::trash(self.state, &name)?.is_none_or(|trash| trash.keep_s == 0) {
+            return Ok(None);
+        }
+        Ok(Some(self.newest_id(&name, u64::MAX)?.unwrap_or_default()))
+    }
+
+    /// The entry for the first value that this key has lost since a [`View::trash_position`].
+    pub fn trashed_since(self, key: &Key, position: u64) -> Result<Option<Trashed>> {
+        let key = key.as_bytes();
+        Ok(self.trashed(key, Some((key, position)), 1, usize::MAX)?.pop().filter(|entry| entry.key == key))
+    }
+
+    fn newest_id(self, bucket: &str, before: u64) -> Result<Option<u64>> {
+        Ok(state::newest_trash_ids(self.state, bucket, before, 1)?.pop())
+    }
+}

@@ -1,0 +1,107 @@
+//! Undo and the view of the trash in a real browser.
+
+use e2e::browser::PHONE;
+use e2e::{Cluster, Discovery, skip};
+use serde_json::json;
+
+use super::page::NO_BROWSER;
+use super::page_session::{COUNTS, PageSession};
+
+/// More than one call reads.
+const HIDDEN: usize = 501;
+/// More than one call returns.
+const VERSIONS: usize = 61;
+const TRICKY: &str = "docs/<img src=x onerror=window.struck=1>.txt";
+const KEYS: &str =
+    "return [...document.querySelectorAll('[data-trashed]')].map(({ dataset }) => dataset.trashed);";
+const GET: &str = "return fetch(arguments[0]).then((response) => response.json());";
+const POST: &str = "return fetch(arguments[0], { method: 'POST' }).then(({ status }) => status)";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn deleted_files_come_back() {
+    let cluster = Cluster::new("pictures-trash", 1, Discovery::Alone).serving_http().formed().await;
+    let key = cluster.access_key("phone", &[]).await;
+    cluster.bucket("cams").await;
+    cluster.bucket("docs").await;
+    let endpoint = cluster.endpoints(&key).remove(0);
+    let put =
+        async |key: &str, text: &str| drop(endpoint.put(key, text.to_owned()).await.unwrap().expect("200"));
+    for version in 0..=VERSIONS {
+        put("cams/yard/log.txt", &version.to_string()).await;
+    }
+    for key in [TRICKY, "cams/front/a.txt"] {
+        put(key, "old").await;
+        put(key, "new").await;
+    }
+    for _ in 0..=HIDDEN {
+        put("cams/front/same.txt", "same").await;
+    }
+    let Some(mut session) = PageSession::begin(&cluster, PHONE, 0, &key).await else {
+        return skip(NO_BROWSER);
+    };
+    let open = |query: &str| format!("http://{}/?{query}", endpoint.address);
+    session.logs_in_by_key().await;
+    session.browser.go(&open("file=cams/front/same.txt")).await;
+    session.browser.shows("The board is up").await;
+    session.browser.click(".tools button", "Delete").await;
+    session.browser.has("dialog", "in the trash for up to 7 days").await;
+    session.browser.click("dialog button", "Delete").await;
+    session.browser.has("#undo", "same.txt is in the trash").await;
+    session.screenshot("undo").await;
+    endpoint.get("cams/front/same.txt").await.unwrap().expect("404 NoSuchKey");
+    session.browser.click("#undo button", "Undo").await;
+    session.browser.has("h1", "same.txt").await;
+    assert_eq!(endpoint.get("cams/front/same.txt").await.unwrap().expect("200").body, "same");
+
+    let first = session.browser.run(GET, &[json!("/-/trash")]).await;
+    assert!(first["entries"] == json!([]) && first["next"].is_string(), "{first}");
+    session.browser.click("nav a", "Trash").await;
+    session.browser.has("[data-trashed]", "by key phone").await;
+    session.browser.click("[data-trashed^=cams] button", "Restore").await;
+    session.browser.has("[data-trashed]", "because its name is taken").await;
+    session.screenshot("trash").await;
+    let name = session.browser.run("return document.querySelector('.trash li a').textContent", &[]).await;
+    let restored = format!("cams/front/{}", name.as_str().expect("it is text"));
+    assert_eq!(endpoint.get(&restored).await.unwrap().expect("200").body, "old");
+    assert_eq!(endpoint.get("cams/front/a.txt").await.unwrap().expect("200").body, "new");
+    session.browser.run("scrollTo(0, document.body.scrollHeight)", &[]).await;
+    session.browser.shows("There is nothing older").await;
+    let newest_first = [&["cams/front/a.txt", TRICKY][..], &["cams/yard/log.txt"; VERSIONS]].concat();
+    assert_eq!(session.browser.run(KEYS, &[]).await, json!(newest_first));
+    session.assert_no_script_ran().await;
+    session.browser.click("nav a", "Cluster").await;
+    session.browser.has("[data-bucket=docs]", "Trash: 3 bytes").await;
+    session.browser.run("scrollTo(0, document.body.scrollHeight)", &[]).await;
+    session.screenshot("trash-size").await;
+
+    // The page has promised a trash that is off by now.
+    put("docs/b.txt", "only").await;
+    session.browser.go(&open("file=docs/b.txt")).await;
+    session.browser.shows("The board is up").await;
+    session.browser.click(".tools button", "Delete").await;
+    cluster.cli(&["bucket", "set", "docs", "--trash", "off", "--yes"], 0);
+    session.browser.click("dialog button", "Delete").await;
+    session.browser.shows("trash is off now").await;
+    session.browser.reload().await;
+    session.browser.shows("The board is up").await;
+    session.browser.click(".tools button", "Delete").await;
+    session.browser.has("dialog", "cannot be brought back").await;
+    session.browser.click("dialog button", "Delete").await;
+    session.browser.wait_until("it is deleted", COUNTS, &[json!("figure"), json!(0)]).await;
+    assert!(!session.browser.shown().await.contains("Undo"));
+    session.ends().await;
+
+    put("cams/front/a.txt", "newer").await;
+    let reader = cluster.access_key("family", &["--role", "read", "--prefix", "cams/front/"]).await;
+    let mut session = PageSession::begin(&cluster, PHONE, 0, &reader).await.expect("there was a browser");
+    session.logs_in_by_key().await;
+    session.browser.click("nav a", "Trash").await;
+    session.browser.shows("There is nothing older").await;
+    assert_eq!(session.browser.run(KEYS, &[]).await, json!(["cams/front/a.txt"]));
+    assert!(!session.browser.shown().await.contains("Restore"));
+    let id = session.browser.run(GET, &[json!("/-/trash")]).await["entries"][0]["id"].take();
+    let restore = format!("/-/restore?bucket=cams&id={}", id.as_str().expect("it is text"));
+    assert_eq!(session.browser.run(POST, &[json!(restore)]).await, 403);
+    cluster.assert_no_panics();
+}
