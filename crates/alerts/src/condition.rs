@@ -119,7 +119,8 @@ impl Condition {
                  probably too slow: use a cable."
             }
             Condition::DataLost => {
-                "`rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them."
+                "`rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them. \
+                 A lost version in a trash counts too: `rusty-kv trash empty KEY`."
             }
             Condition::StatesDiffer => {
                 "Stop writing, keep every data directory as it is, and report this: it is a bug, or faulty memory."

@@ -15,8 +15,8 @@
 //! | `download` | one object: [`Entry`] and `file` (to stdout, `-`, only the bytes are written, in either format); of a prefix one [`File`] per key |
 //! | `sync` | one [`File`] per file, and one [`Write`] with the result `deleted` per key that is deleted |
 //! | `capture` | one [`Write`] per picture, when it is stored |
-//! | `copy`, `move` | one [`Write`] per new key |
-//! | `delete` | one [`Write`] per key; with `--prefix`, and with `-r` per folder, one `{"prefix" or "prefix_b64", "deleted", "kept"}` |
+//! | `copy`, `move` | one [`Write`] per new key, and per key that `--no-clobber` keeps |
+//! | `delete` | one [`Write`] per key; with `--prefix`, and with `-r` per folder, one `{"prefix" or "prefix_b64", "deleted", "kept"}`, with `"dry_run": true` after `--dry-run` |
 //! | `txn` | one `{"result": "done", "revision"}`, or `{"result": "condition_false", "line", "key" or "key_b64"}` with the first condition that does not hold |
 //! | `list` | one [`Listed`] per line; with `--depth` also one `{"prefix" or "prefix_b64"}` per folder |
 //! | `stat` | one [`Listed`] per key, with `hash` also for a small value |
@@ -26,6 +26,10 @@
 //! | `watch` | one [`KeyChange`] per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
 //! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`]; with `--list` one [`ListedBackup`] per line, or with a key one [`BackupVersion`] |
 //! | `restore` | one [`Restored`], at its end; with `--dry-run` before it one [`Write`] per key that would be written |
+//! | `bucket set --dry-run` | one `{"name", "dry_run", "objects", "bytes", "uncertain"}`: what would be deleted, and how many of these have an uncertain age |
+//! | `trash list` | one [`TrashEntry`] per line |
+//! | `trash restore` | one [`RestoredFile`] per line |
+//! | `trash empty` | one `{"result": "done", "files", "bytes"}` |
 //! | `camera add` | one [`NewCamera`] |
 //! | `camera list` | one [`Camera`] per line |
 //! | `camera remove` | one `{"result": "done" or "absent", "name"}` |
@@ -88,6 +92,7 @@ mod maintenance;
 mod notifications;
 mod objects;
 mod shared;
+mod trash;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -110,6 +115,7 @@ pub use self::{
     notifications::Receiver,
     objects::{AccessKey, Bucket, BucketUsage, NewKey, RotatedKey, access_role},
     shared::Shared,
+    trash::{RestoredFile, TrashEntry},
 };
 
 /// `{name: text}` or `{name_b64: base64}`.

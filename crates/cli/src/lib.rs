@@ -9,6 +9,7 @@
 //! - `backup`: backup directories; `files`: bulk transfers between folders and the cluster;
 //! - `bucket_rules`: what new rules would delete; `membership`: the progress of a membership change;
 //! - `folders`: keys seen as a tree of folders; `first_boot`: the `user-data` file for a blank card;
+//! - `undo`: what a command has replaced or deleted, and how to get it back;
 //! - `alerts`: the list that `alerts`, `status` and `doctor` show;
 //! - `lost`: blobs without an intact copy; `encoding`: text files as editors save them;
 //! - `terminal`: all output and prompts; `json_output`: the schema of `-o json`.
@@ -34,6 +35,7 @@ mod settings;
 mod shared_endpoint;
 mod survey;
 mod terminal;
+mod undo;
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -151,6 +153,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Elect(args) => lock::elect(args, settings, console).await,
         Verb::Backup(args) => commands::backup::backup(args, settings, console).await,
         Verb::Restore(args) => restore::restore(args, settings, console).await,
+        Verb::Trash(command) => commands::trash::run(command, settings, console).await,
         Verb::Scrub => scrub::scrub(settings, console).await,
         Verb::Notify(command) => commands::notify::run(command, settings, console).await,
         Verb::Camera(Camera::Add(args)) => camera::add(args, settings, console).await,
@@ -158,7 +161,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Camera(Camera::Set(args)) => camera::set(args, settings, console).await,
         Verb::Camera(Camera::Remove(args)) => camera::remove(args, settings, console).await,
         Verb::Bucket(Bucket::Create(args)) => bucket::create(args, settings, console).await,
-        Verb::Bucket(Bucket::Set(args)) => bucket::set(args, settings, console).await,
+        Verb::Bucket(Bucket::Set { rules, dry_run }) => bucket::set(rules, dry_run, settings, console).await,
         Verb::Bucket(Bucket::List) => bucket::list(settings, console).await,
         Verb::Bucket(Bucket::Delete(args)) => bucket::delete(args, settings, console).await,
         Verb::Key(Key::New(args)) => key::new(args, settings, console).await,

@@ -15,7 +15,8 @@ use crate::{
 use client::{Client, Error, Kind, Meta, Progress, Sink, view::ClusterView};
 
 /// What to do about a lost blob if no board is off.
-pub const NEXT: &str = "upload it again, restore it from a backup (`rusty-kv restore DIR`), or delete it";
+pub const NEXT: &str = "upload it again, restore it from a backup (`rusty-kv restore DIR`), or delete it, also from the \
+                        trash (`rusty-kv trash empty KEY`)";
 /// How long to wait for the first byte before the boards are asked whether they have lost the blob.
 const FIRST_BYTE_WAIT: Duration = Duration::from_secs(2);
 

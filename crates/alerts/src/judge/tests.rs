@@ -120,6 +120,16 @@ fn healthy_cluster_has_no_alerts() {
 }
 
 #[test]
+fn purged_trash_is_reported_for_a_day() {
+    for (ago_s, expected) in [(DAY_S - 1, &["trash-purged photos"][..]), (DAY_S, &[])] {
+        let mut facts = healthy();
+        facts.stored().purged =
+            vec![("photos".into(), replica::state::Purged { last: ago(ago_s), files: 2 })];
+        assert_eq!(facts.alerts(), expected);
+    }
+}
+
+#[test]
 fn status_thresholds() {
     type Change = fn(&mut StatusResponse);
     let cases: [(Change, &[&str]); 13] = [

@@ -12,9 +12,15 @@ pub enum Bucket {
     /// Create a bucket; the keys that begin with its name and a slash are its objects
     #[command(override_usage = "rusty-kv bucket create [OPTIONS] <NAME>")]
     Create(SetBucket),
-    /// Set a bucket's age and size limits; options that are omitted keep their values
+    /// Set a bucket's age and size limits and its trash; options that are omitted keep their values
     #[command(override_usage = "rusty-kv bucket set [OPTIONS] <NAME>")]
-    Set(SetBucket),
+    Set {
+        #[command(flatten)]
+        rules: SetBucket,
+        /// Only show how many objects the new rules would delete now
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// List the buckets; on a terminal, also their rules and usage
     List,
     /// Delete a bucket, which must be empty
@@ -42,6 +48,9 @@ pub struct SetBucket {
     /// refuse]
     #[arg(long, value_enum)]
     pub when_full: Option<WhenFull>,
+    /// How long deleted and replaced objects stay in the trash: 30d, 12h; or `off` [default for a new bucket: 7d]
+    #[arg(long, value_name = "TIME", value_parser = parse_trash)]
+    pub trash: Option<Limit>,
     /// Do not ask for confirmation if objects will be deleted now
     #[arg(short, long)]
     pub yes: bool,
@@ -71,6 +80,16 @@ fn parse_keep(text: &str) -> Result<Limit, String> {
             // Objects are never kept for less than was asked.
             age => Ok(Limit::To(age.as_secs() + u64::from(age.subsec_nanos() > 0))),
         },
+    }
+}
+
+fn parse_trash(text: &str) -> Result<Limit, String> {
+    if text == "off" {
+        return Ok(Limit::None);
+    }
+    match parse_age(text).map_err(|why| format!("{why}; `off` turns the trash off"))?.as_secs() {
+        0 => Err("it must be at least a second; `off` turns the trash off".into()),
+        seconds => Ok(Limit::To(seconds)),
     }
 }
 

@@ -13,6 +13,7 @@ mod inspect;
 mod keys;
 mod login;
 mod notify;
+mod trash;
 mod units;
 mod values;
 
@@ -44,6 +45,7 @@ pub use inspect::{Df, Doctor, Du, Inspect, Stat};
 pub use keys::{Lock, Txn, Watch};
 pub use login::{Login, LoginCommand};
 pub use notify::{AddReceiver, Notify, NotifyFormat};
+pub use trash::{EmptyTrash, ListTrash, RestoreTrash, Trash};
 pub use units::{parse_age, parse_duration};
 pub use values::{Ages, Delete, Get, List};
 
@@ -136,6 +138,9 @@ pub enum Verb {
     /// Rename keys
     #[command(visible_alias = "mv")]
     Move(Copy),
+    /// List, restore or purge what was deleted or replaced in buckets
+    #[command(subcommand)]
+    Trash(Trash),
     /// Print the changes of keys as they happen
     Watch(Watch),
     /// Change several keys atomically, if all conditions hold

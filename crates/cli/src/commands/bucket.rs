@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::{
     args::{BucketName, Limit, SetBucket, WhenFull},
     bucket_rules::{Loss, can_delete, loss_by, rules_of},
+    commands::{bucket_dry_run, trash},
     connect::connect,
     exit::Exit,
     folders::Total,
@@ -31,13 +32,20 @@ const MONTHS_MAX: u64 = 36;
 pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let name = &args.name;
-    let is_new = client.create_bucket(name).await.map_err(|error| match own_part(name) {
-        Some(bucket) if error.kind == Kind::Rejected => {
-            let next = format!("a bucket's name has no slash: rusty-kv bucket create {}", quote(bucket));
-            Error { next, ..error }
-        }
-        _ => error,
-    })?;
+    let created =
+        client.create_bucket_with(name, args.trash.is_none()).await.map_err(|error| {
+            match own_part(name) {
+                Some(bucket) if error.kind == Kind::Rejected => {
+                    let next =
+                        format!("a bucket's name has no slash: rusty-kv bucket create {}", quote(bucket));
+                    Error { next, ..error }
+                }
+                _ => error,
+            }
+        })?;
+    let is_new = created.created;
+    let Some(has_new_trash) = set_trash(&client, &args).await? else { return Ok(unchanged(console)) };
+    let trash_s = args.trash_s().unwrap_or(created.trash_s);
     let has_rules = args.has_rules();
     let has_changed = has_rules && {
         let buckets = client.list_buckets().await?;
@@ -56,6 +64,7 @@ pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> 
             }
         }
     };
+    let has_changed = has_changed || has_new_trash;
     let result = if is_new || has_changed { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "name": name}))?;
     console.message(&match is_new {
@@ -66,12 +75,24 @@ pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> 
         false if has_changed => format!("{name} already exists; its rules were updated"),
         false => format!("{name} already exists"),
     });
+    if is_new && trash_s > 0 {
+        console.message(&format!(
+            "what is deleted or replaced there stays in the trash for {}; `rusty-kv bucket set {name} --trash TIME|off` \
+             changes that",
+            span(trash_s)
+        ));
+    }
     Ok(Exit::Done)
 }
 
-pub async fn set(args: SetBucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    if !args.has_rules() {
-        let next = "add --keep TIME, --max SIZE or --when-full refuse|delete-oldest";
+pub async fn set(
+    args: SetBucket,
+    is_dry_run: bool,
+    settings: &Settings,
+    console: &Console,
+) -> Result<Exit, Error> {
+    if !args.has_rules() && args.trash.is_none() {
+        let next = "add --keep TIME, --max SIZE, --when-full refuse|delete-oldest or --trash TIME";
         return Err(Error::new(Kind::Usage, "no rule was given", next));
     }
     let name = &args.name;
@@ -93,15 +114,52 @@ pub async fn set(args: SetBucket, settings: &Settings, console: &Console) -> Res
         };
         return Ok(absent(name, &next, console));
     }
-    let Some(has_changed) = set_rules(&client, &buckets, &args).await? else {
-        console.message("nothing was changed");
-        return Ok(Exit::Done);
-    };
+    if is_dry_run {
+        let rules = args.rules(rules_of(&buckets, name));
+        if let Some(keep_s) = args.trash_s() {
+            console.message(&format!(
+                "dry run: {} would be purged now",
+                trash::purged_by(&client, name, keep_s).await?.files()
+            ));
+        }
+        return bucket_dry_run::show(&client, &buckets, name, &rules, console).await;
+    }
+    // The trash comes first, so that it takes what the new rules delete.
+    let Some(mut has_changed) = set_trash(&client, &args).await? else { return Ok(unchanged(console)) };
+    if args.has_rules() {
+        match set_rules(&client, &buckets, &args).await? {
+            Some(has_new_rules) => has_changed |= has_new_rules,
+            None if has_changed => console.message("only the trash was changed"),
+            None => return Ok(unchanged(console)),
+        }
+    }
     let result = if has_changed { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "name": name}))?;
     let now = if has_changed { "has new rules" } else { "had these rules already" };
     console.message(&format!("{name} {now}; `rusty-kv bucket list` shows them"));
     Ok(Exit::Done)
+}
+
+fn unchanged(console: &Console) -> Exit {
+    console.message("nothing was changed");
+    Exit::Done
+}
+
+/// As [`set_rules`], for `--trash`.
+async fn set_trash(client: &Client, args: &SetBucket) -> Result<Option<bool>, Error> {
+    let Some(keep_s) = args.trash_s() else { return Ok(Some(false)) };
+    let purged = if args.yes {
+        trash::Extent::default()
+    } else {
+        trash::purged_by(client, &args.name, keep_s).await?
+    };
+    let what = format!("{} in the trash of {} will be deleted for good", purged.files(), args.name);
+    if purged.total.keys > 0
+        && !confirm(&format!("{what}; continue?"), &format!("{what}, and"), "add --yes to confirm").await?
+    {
+        return Ok(None);
+    }
+    client.set_trash(&args.name, keep_s, false).await.map(Some)
 }
 
 /// Sets what is given, and leaves the other rules as they are. Asks first if objects would be deleted at
@@ -158,6 +216,11 @@ impl SetBucket {
         self.keep.is_some() || self.max.is_some() || self.when_full.is_some()
     }
 
+    /// 0 is off.
+    fn trash_s(&self) -> Option<u64> {
+        self.trash.map(|limit| if let Limit::To(seconds) = limit { seconds } else { 0 })
+    }
+
     /// A question if `--keep` is a few minutes. A new bucket has no objects whose loss would show the mistake.
     fn months_question(&self) -> Option<String> {
         let Some(Limit::To(seconds)) = self.keep else { return None };
@@ -197,7 +260,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
             bucket.usage = count(&client, &bucket.name).await?;
         }
         drop(spinner);
-        let head = ["NAME", "KEEP", "MAX", "WHEN FULL", "OBJECTS", "SIZE"];
+        let head = ["NAME", "KEEP", "MAX", "WHEN FULL", "OBJECTS", "SIZE", "TRASH"];
         console.data(table(head, buckets.iter().map(row).collect()).as_bytes())?;
         return Ok(Exit::Done);
     }
@@ -230,7 +293,7 @@ async fn count(client: &Client, name: &str) -> Result<Option<v1::BucketUsage>, E
     Ok(Some(v1::BucketUsage { objects: total.keys, bytes: total.bytes, counting, ..Default::default() }))
 }
 
-fn row(bucket: &v1::Bucket) -> [String; 6] {
+fn row(bucket: &v1::Bucket) -> [String; 7] {
     let rules = bucket.rules.unwrap_or_default();
     let limit = |limit: u64, none: &str, show: fn(u64) -> String| match limit {
         0 => none.to_string(),
@@ -255,6 +318,7 @@ fn row(bucket: &v1::Bucket) -> [String; 6] {
         when_full.into(),
         objects,
         bytes,
+        limit(bucket.trash_s, "off", span),
     ]
 }
 
@@ -303,7 +367,8 @@ mod tests {
     fn minutes_may_mean_months() {
         let question = |seconds| {
             let keep = Some(Limit::To(seconds));
-            SetBucket { name: "cams".into(), keep, max: None, when_full: None, yes: false }.months_question()
+            SetBucket { name: "cams".into(), keep, max: None, when_full: None, trash: None, yes: false }
+                .months_question()
         };
         assert!(question(6 * 60).unwrap().contains("6 minutes"));
         assert_eq!([30, 3_600, 86_400].map(question), [None, None, None]);
@@ -311,7 +376,14 @@ mod tests {
 
     #[test]
     fn only_what_is_given_changes() {
-        let args = |keep, max, when_full| SetBucket { name: "cams".into(), keep, max, when_full, yes: false };
+        let args = |keep, max, when_full| SetBucket {
+            name: "cams".into(),
+            keep,
+            max,
+            when_full,
+            trash: None,
+            yes: false,
+        };
         let old = BucketRules { keep_s: 60, max_bytes: 5, when_full: Full::DeleteOldest.into() };
         assert_eq!(args(None, None, None).rules(old), old);
         assert!(!args(None, None, None).has_rules());

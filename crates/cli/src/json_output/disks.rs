@@ -18,4 +18,7 @@ pub struct Disk {
     /// Time until that is used up, at the rate of the last hours; absent if that is unknown or years away.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub full_in_s: Option<u64>,
+    /// What the trashes hold. It is not free, but makes way for new data. Absent without a trash or a quorum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trash_bytes: Option<u64>,
 }

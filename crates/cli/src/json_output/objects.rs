@@ -23,6 +23,9 @@ pub struct Bucket {
     /// `delete-oldest`; absent if new objects are refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when_full: Option<&'static str>,
+    /// How long its trash keeps what is deleted or replaced; absent if it has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trash_s: Option<u64>,
     /// What it holds; absent if it never had rules.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub usage: Option<BucketUsage>,
@@ -119,6 +122,7 @@ impl From<&v1::Bucket> for Bucket {
             keep_s: Some(rules.keep_s).filter(|keep| *keep > 0),
             max_bytes: Some(rules.max_bytes).filter(|max| *max > 0),
             when_full: (rules.when_full() == WhenFull::DeleteOldest).then_some("delete-oldest"),
+            trash_s: Some(bucket.trash_s).filter(|keep| *keep > 0),
             usage,
         }
     }

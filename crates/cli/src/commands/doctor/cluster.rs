@@ -19,6 +19,9 @@ use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::
 
 /// Longest wait for the clocks, the cameras, the receivers and the first key.
 const ANSWER_MS: u64 = 2_000;
+const TRASH_LEVEL: u32 = 8;
+/// The first keys of a bucket, among which a picture is looked for.
+const SAMPLED_KEYS: u64 = 200;
 
 pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> Cluster {
     let was_named = settings.peers.is_some();
@@ -40,6 +43,7 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
         was_named,
         has_cameras: false,
         failing_receivers: Vec::new(),
+        without_trash: Vec::new(),
         has_data: false,
         unsynchronized: Vec::new(),
         alerts: None,
@@ -62,15 +66,17 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
         let Some(client) = client.as_ref().filter(|_| has_leader) else { return };
         let time = left(deadline).min(Duration::from_millis(ANSWER_MS));
         let mut keys = client.list(b"", b"", Some(1));
-        let (clocks, cameras, failing, first) = tokio::join!(
+        let (clocks, cameras, failing, without_trash, first) = tokio::join!(
             unsynchronized(client, &survey, time),
             timeout(time, client.list_cameras()),
             failing_receivers(client, &survey, time),
+            timeout(time, without_trash(client, &survey)),
             timeout(time, keys.next_page()),
         );
         cluster.unsynchronized = clocks;
         cluster.has_cameras = matches!(cameras, Ok(Ok(listed)) if !listed.cameras.is_empty());
         cluster.failing_receivers = failing.unwrap_or_default();
+        cluster.without_trash = without_trash.ok().flatten().unwrap_or_default();
         cluster.has_data = matches!(first, Ok(Ok(Some(_))));
     };
     let (alerts, ()) = tokio::join!(alerts, details);
@@ -83,6 +89,22 @@ async fn failing_receivers(client: &Client, survey: &Survey, time: Duration) -> 
     let listed = timeout(time, client.list_receivers()).await.ok()?.ok()?;
     let failing = listed.into_iter().filter(|receiver| !receiver.last_error.is_empty());
     Some(failing.map(|receiver| (receiver.id, receiver.last_error)).collect())
+}
+
+async fn without_trash(client: &Client, survey: &Survey) -> Option<Vec<String>> {
+    survey.answers.iter().find(|(_, status)| status.feature_level >= TRASH_LEVEL)?;
+    let mut found = Vec::new();
+    for bucket in client.list_buckets().await.ok()?.into_iter().filter(|bucket| bucket.trash_s == 0) {
+        let mut keys = client.list(format!("{}/", bucket.name).as_bytes(), b"", Some(SAMPLED_KEYS));
+        let first = keys.next_page().await.ok().flatten().unwrap_or_default();
+        if first
+            .iter()
+            .any(|item| rules::media::Kind::of(&String::from_utf8_lossy(&item.key), None).is_some())
+        {
+            found.push(bucket.name);
+        }
+    }
+    Some(found)
 }
 
 /// Whether the socket alone selects the cluster, so that the user's logins do not count.

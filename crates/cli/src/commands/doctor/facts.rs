@@ -179,6 +179,8 @@ pub struct Cluster {
     pub has_cameras: bool,
     /// The id and the error of each receiver of notifications that fails. Only administrators learn of them.
     pub failing_receivers: Vec<(u64, String)>,
+    /// The buckets that have pictures, but no trash.
+    pub without_trash: Vec<String>,
     /// Whether it has any key; also `false` if that is unknown.
     pub has_data: bool,
     /// The nodes that do not call their clocks synchronized.

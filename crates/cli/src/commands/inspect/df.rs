@@ -7,6 +7,7 @@ use client::{
 
 use crate::{
     args::Df,
+    commands::trash,
     json_output::{self, Disk},
     settings::Settings,
     survey::{Caveat, Surveyed, survey_all_or_local},
@@ -17,7 +18,7 @@ use crate::{
 };
 
 pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), Error> {
-    let Surveyed { survey, caveat, .. } = survey_all_or_local(settings).await?;
+    let Surveyed { survey, caveat, client } = survey_all_or_local(settings).await?;
     let mut view = ClusterView::of(&survey);
     match caveat {
         Some(Caveat::Several(error)) => return Err(error),
@@ -28,8 +29,17 @@ pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), 
         return Err(client::explain::no_leader(&survey, std::time::Duration::ZERO));
     }
     view.members.sort_by_key(|member| natural_order(&member.name));
+    let has_leader = survey.answers.iter().any(|(_, status)| status.leader_id != 0);
+    let trashes = match client.filter(|_| has_leader) {
+        Some(client) => trash::trashes(&client).await,
+        None => Vec::new(),
+    };
     if console.is_json() {
-        return view.members.iter().try_for_each(|member| console.object(&disk(member)));
+        let trash_bytes = trashes.iter().map(|trash| trash.bytes).reduce(u64::saturating_add);
+        return view
+            .members
+            .iter()
+            .try_for_each(|member| console.object(&Disk { trash_bytes, ..disk(member) }));
     }
     let has_units = args.units.human_readable || console.is_for_humans();
     let rows = view.members.iter().map(|member| row(member, has_units));
@@ -39,6 +49,10 @@ pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), 
     let text = table(["NAME", "SIZE", "USED", "FREE", "USE%", "AVAILABLE", "FULL IN"], rows.collect());
     console.data(text.as_bytes())?;
     console.message("every board holds all data, so the disks do not add up");
+    trashes
+        .iter()
+        .filter_map(trash::remark)
+        .for_each(|remark| console.message(&format!("{remark}, which make way for new data")));
     Ok(())
 }
 
@@ -51,6 +65,7 @@ fn disk(member: &MemberView) -> Disk {
         free_bytes: status.map(|status| status.free_bytes),
         available_bytes: status.map(|status| status.available_bytes()),
         full_in_s: status.and_then(|status| status.full_in_s),
+        trash_bytes: None,
     }
 }
 

@@ -7,6 +7,7 @@ use client::{Client, Error};
 
 use crate::{
     args::Du,
+    commands::trash,
     connect::connect,
     exit::Exit,
     folders::{Total, folder_named, folders_of},
@@ -28,6 +29,7 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
     }
     let mut rows = Rows { console, has_units: args.units.human_readable, has_heading: false };
     let mut exit = Exit::Done;
+    let trashes = trash::trashes(&client).await;
     for prefix in prefixes {
         let prefix = folder_named(&client, &prefix).await?.unwrap_or(prefix);
         let total = measure(&client, &prefix, depth, &mut rows).await?;
@@ -36,6 +38,9 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
         } else {
             rows.write(&prefix, total)?;
         }
+        let is_near = |folder: &[u8]| folder.starts_with(&prefix) || prefix.starts_with(folder);
+        let near = trashes.iter().filter(|trash| is_near(format!("{}/", trash.bucket).as_bytes()));
+        near.filter_map(trash::remark).for_each(|remark| console.message(&remark));
     }
     Ok(exit)
 }

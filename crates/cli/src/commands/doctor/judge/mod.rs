@@ -13,6 +13,7 @@ mod receivers;
 #[cfg(test)]
 mod samples;
 mod shared;
+mod trash;
 
 use crate::commands::doctor::{facts::Facts, finding::Finding};
 
@@ -24,6 +25,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
         cluster::judge(facts),
         shared::judge(facts),
         receivers::judge(facts),
+        trash::judge(facts),
     ]
     .concat();
     alerts::add(facts, &mut findings);

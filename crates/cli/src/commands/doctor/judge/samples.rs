@@ -71,6 +71,7 @@ pub fn board(machine: Machine) -> Facts {
         was_named: false,
         has_cameras: false,
         failing_receivers: Vec::new(),
+        without_trash: Vec::new(),
         has_data: false,
         unsynchronized: Vec::new(),
         alerts: Some(Ok(Some(Default::default()))),

@@ -1,0 +1,91 @@
+//! Reads the entries that a name on the command line stands for, a page at a time.
+
+use std::collections::VecDeque;
+
+use proto::v1::TrashEntry;
+
+use crate::{
+    files::names::as_folder,
+    folders::{bucket_of, buckets_for_hint},
+    terminal::{escape::escape, quote::quote},
+};
+use client::{Client, Error};
+
+/// By key, and the oldest of each key first.
+pub struct Entries<'a> {
+    client: &'a Client,
+    prefix: Vec<u8>,
+    /// The prefix is a whole key, and longer ones do not count.
+    is_key: bool,
+    page: VecDeque<TrashEntry>,
+    last: Option<TrashEntry>,
+    /// By a board's clock.
+    pub now_ms: u64,
+}
+
+impl<'a> Entries<'a> {
+    /// The name is a folder or a key if there is one, so that it does not take its neighbours along.
+    pub async fn named(client: &'a Client, name: Vec<u8>) -> Result<Entries<'a>, Error> {
+        let mut entries =
+            Entries { client, prefix: name, is_key: false, page: VecDeque::new(), last: None, now_ms: 0 };
+        entries.fetch().await?;
+        if entries.prefix.is_empty() || entries.prefix.ends_with(b"/") {
+            return Ok(entries);
+        }
+        entries.is_key = entries.page.front().is_some_and(|first| first.key == entries.prefix);
+        let mut folder = Entries { prefix: as_folder(entries.prefix.clone()), ..entries.again() };
+        if !entries.is_key && !entries.page.is_empty() {
+            folder.fetch().await?;
+        }
+        Ok(if folder.page.is_empty() { entries } else { folder })
+    }
+
+    /// From the beginning, as they are now.
+    pub fn again(&self) -> Entries<'a> {
+        Entries { prefix: self.prefix.clone(), page: VecDeque::new(), last: None, ..*self }
+    }
+
+    pub async fn next(&mut self) -> Result<Option<TrashEntry>, Error> {
+        if self.page.is_empty() {
+            self.fetch().await?;
+        }
+        Ok(self.page.pop_front().filter(|entry| !self.is_key || entry.key == self.prefix))
+    }
+
+    async fn fetch(&mut self) -> Result<(), Error> {
+        let page = self.client.list_trash_entries(&self.prefix, self.last.as_ref()).await?;
+        self.last = page.entries.last().cloned().or(self.last.take());
+        (self.page, self.now_ms) = (page.entries.into(), page.now.unwrap_or_default().ms);
+        Ok(())
+    }
+
+    /// For messages.
+    pub fn place(&self) -> String {
+        match escape(&self.prefix) {
+            all if all.is_empty() => "all trashes".into(),
+            name if self.is_key || name.ends_with('/') => format!("the trash of {name}"),
+            prefix => format!("the trash of all keys that begin with {prefix}"),
+        }
+    }
+
+    /// Says that there are none, and why if the bucket has no trash.
+    pub async fn nothing(&self, has_since: bool) -> String {
+        let buckets = buckets_for_hint(self.client).await.unwrap_or_default();
+        match bucket_of(&buckets, &as_folder(self.prefix.clone())).filter(|bucket| bucket.trash_s == 0) {
+            Some(bucket) => format!(
+                "the bucket {0} has no trash, so only a backup has what was deleted there; for the next time: rusty-kv \
+                 bucket set {0} --trash 7d",
+                quote(&bucket.name)
+            ),
+            None => format!("nothing is in {}{}", self.place(), if has_since { " since then" } else { "" }),
+        }
+    }
+}
+
+pub fn deleted_ms(entry: &TrashEntry) -> u64 {
+    entry.deleted.unwrap_or_default().ms
+}
+
+pub fn bucket_name(entry: &TrashEntry) -> String {
+    String::from_utf8_lossy(entry.key.split(|byte| *byte == b'/').next().unwrap_or_default()).into_owned()
+}

@@ -1,0 +1,146 @@
+//! `trash list|restore|empty`: what users have deleted or replaced in buckets.
+
+mod entries;
+mod restore;
+
+use proto::v1::{BucketTrash, TrashEntry};
+use serde_json::json;
+
+use self::entries::{Entries, bucket_name, deleted_ms};
+use crate::{
+    args::{EmptyTrash, ListTrash, Trash},
+    connect::connect,
+    exit::Exit,
+    folders::{Total, buckets_for_hint},
+    json_output,
+    settings::Settings,
+    terminal::{
+        ask::confirm,
+        console::Console,
+        escape::escape,
+        text::{clean, counted, precise_size, size, table, timestamp},
+    },
+};
+use client::{Client, Error};
+
+pub async fn run(command: Trash, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    match command {
+        Trash::List(args) => list(&client, args, console).await,
+        Trash::Restore(args) => restore::restore(&client, args, console).await,
+        Trash::Empty(args) => empty(&client, args, console).await,
+    }
+}
+
+async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exit, Error> {
+    let mut entries = Entries::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
+    let since_ms = args.since.map_or(0, |since| since.ms(entries.now_ms));
+    let (mut rows, mut is_empty) = (Vec::new(), true);
+    while console.is_read()
+        && let Some(entry) = entries.next().await?
+    {
+        if entry.hidden && !args.all || deleted_ms(&entry) < since_ms {
+            continue;
+        }
+        is_empty = false;
+        let row = [
+            console.key(&entry.key),
+            console.size(entry.size),
+            timestamp(deleted_ms(&entry)),
+            clean(&entry.by),
+        ];
+        if console.is_json() {
+            console.object(&json_output::TrashEntry::from(&entry))?;
+        } else if console.is_for_humans() {
+            rows.push(row);
+        } else {
+            console.data((row.join("\t") + "\n").as_bytes())?;
+        }
+    }
+    if is_empty {
+        console.message(&entries.nothing(args.since.is_some()).await);
+    } else if !rows.is_empty() {
+        console.data(table(["KEY", "SIZE", "DELETED", "BY"], rows).as_bytes())?;
+    }
+    Ok(Exit::Done)
+}
+
+/// Some entries of a trash, counted.
+#[derive(Default)]
+pub struct Extent {
+    /// Without the hidden ones, whose contents are live.
+    pub total: Total,
+    last_id: Option<u64>,
+}
+
+impl Extent {
+    async fn of(mut entries: Entries<'_>, counts: impl Fn(&TrashEntry) -> bool) -> Result<Extent, Error> {
+        let mut extent = Extent::default();
+        while let Some(entry) = entries.next().await? {
+            extent.last_id = extent.last_id.max(Some(entry.id));
+            if !entry.hidden && counts(&entry) {
+                extent.total.keys += 1;
+                extent.total.bytes = extent.total.bytes.saturating_add(entry.size);
+            }
+        }
+        Ok(extent)
+    }
+
+    pub fn files(&self) -> String {
+        format!("{} ({})", counted(self.total.keys, "file"), size(self.total.bytes))
+    }
+}
+
+/// What the trash of a bucket loses at once if it gets this time.
+pub async fn purged_by(client: &Client, bucket: &str, keep_s: u64) -> Result<Extent, Error> {
+    if !trashes(client).await.iter().any(|trash| trash.bucket == bucket && trash.keep_s > keep_s) {
+        return Ok(Extent::default());
+    }
+    let entries = Entries::named(client, format!("{bucket}/").into()).await?;
+    let until_ms = entries.now_ms.saturating_sub(keep_s.saturating_mul(1_000));
+    Extent::of(entries, |entry| keep_s == 0 || deleted_ms(entry) <= until_ms).await
+}
+
+/// Only what was counted is purged, not what enters the trash meanwhile.
+async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<Exit, Error> {
+    let counted = Entries::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
+    let (mut entries, place) = (counted.again(), counted.place());
+    let extent = Extent::of(counted, |_| true).await?;
+    let what = format!("{} in {place} will be deleted for good", extent.files());
+    if extent.last_id.is_some()
+        && !args.yes
+        && !confirm(&format!("{what}; continue?"), &format!("{what}, and"), "add --yes to confirm").await?
+    {
+        console.message("nothing was deleted");
+        return Ok(Exit::Done);
+    }
+    let (mut bucket, mut ids) = (String::new(), Vec::new());
+    loop {
+        let entry = entries.next().await?;
+        let is_same_bucket = entry.as_ref().is_some_and(|entry| bucket_name(entry) == bucket);
+        if !ids.is_empty() && (!is_same_bucket || ids.len() == rules::TRASH_PURGED_MAX) {
+            client.purge_trash_entries(&bucket, std::mem::take(&mut ids)).await?;
+        }
+        let Some(entry) = entry else { break };
+        bucket = bucket_name(&entry);
+        ids.extend(Some(entry.id).filter(|id| Some(*id) <= extent.last_id));
+    }
+    console.json(&json!({"result": "done", "files": extent.total.keys, "bytes": extent.total.bytes}))?;
+    console.message(&format!("deleted {} from {place}", extent.files()));
+    Ok(Exit::Done)
+}
+
+/// For remarks, so none if the cluster is too old or does not respond.
+pub async fn trashes(client: &Client) -> Vec<BucketTrash> {
+    // An older node would be asked again until the timeout.
+    match buckets_for_hint(client).await.unwrap_or_default().iter().any(|bucket| bucket.trash_s > 0) {
+        true => client.list_trashes().await.unwrap_or_default(),
+        false => Vec::new(),
+    }
+}
+
+/// A line for `du` and `df`, unless the trash is empty.
+pub fn remark(trash: &BucketTrash) -> Option<String> {
+    let (name, files) = (escape(trash.bucket.as_bytes()), counted(trash.files, "file"));
+    (trash.files > 0).then(|| format!("the trash of {name} holds {files} ({})", precise_size(trash.bytes)))
+}

@@ -1,0 +1,50 @@
+//! What the `trash` commands print.
+
+use proto::v1;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use super::bytes;
+use crate::terminal::text::timestamp;
+
+/// Contents that a key has lost.
+#[derive(Serialize)]
+pub struct TrashEntry {
+    /// `key`, or `key_b64`.
+    #[serde(flatten)]
+    pub key: Map<String, Value>,
+    pub size: u64,
+    /// When they were deleted or replaced, by a board's clock.
+    pub deleted: String,
+    /// The login or the access key, for people.
+    pub by: String,
+    /// The same contents are live, so only `--all` shows the entry.
+    pub hidden: bool,
+}
+
+#[derive(Serialize)]
+pub struct RestoredFile {
+    /// `restored`, `unchanged`, `failed`, or `dry_run`.
+    pub result: &'static str,
+    /// `key`, or `key_b64`.
+    #[serde(flatten)]
+    pub key: Map<String, Value>,
+    pub size: u64,
+    /// `as`, if the file has another name than `key` now.
+    #[serde(flatten)]
+    pub name: Map<String, Value>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub error: String,
+}
+
+impl From<&v1::TrashEntry> for TrashEntry {
+    fn from(entry: &v1::TrashEntry) -> TrashEntry {
+        TrashEntry {
+            key: bytes("key", &entry.key),
+            size: entry.size,
+            deleted: timestamp(entry.deleted.unwrap_or_default().ms),
+            by: entry.by.clone(),
+            hidden: entry.hidden,
+        }
+    }
+}
