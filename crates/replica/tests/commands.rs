@@ -2,8 +2,8 @@
 //! error, never to a panic.
 
 use replica::{
-    Command, Condition, Etag, KEY_MAX_BYTES, Key, KeySize, LEVEL, Metadata, Operation, Stamp, TrustOutcome,
-    Value, WallTime,
+    Actor, Command, Condition, Etag, KEY_MAX_BYTES, Key, KeySize, LEVEL, Metadata, Operation, Origin, Stamp,
+    TrustOutcome, Value, WallTime,
     state::{
         AccessChange, BackupNote, BucketChange, Check, CorsRule, Lock, LockChange, LockOutcome, Meta,
         ObjectOutcome, Outcome, Transaction, TransactionWrite, UploadChange,
@@ -26,8 +26,15 @@ fn samples_of(kind: Kind) -> Vec<Command> {
     (0..SAMPLES).map(command).collect()
 }
 
+/// Of each kind: with and without a session, and with and without an origin.
 fn some_commands() -> Vec<Command> {
-    Kind::ALL.iter().flat_map(|kind| samples_of(*kind).into_iter().take(4)).collect()
+    let (state, mut draw) = (MemState::new(), Draw::new(1));
+    let commands = Kind::ALL.iter().flat_map(|kind| samples_of(*kind).into_iter().zip(0..4));
+    let with_origin = |(command, number)| Command {
+        origin: (number >= 2).then(|| samples::origin(&state, &mut draw)),
+        ..command
+    };
+    commands.map(with_origin).collect()
 }
 
 /// Logs outlive programs, and members of other versions apply them.
@@ -273,6 +280,28 @@ fn cors_rules_have_fixed_bytes() {
 }
 
 #[test]
+fn origins_have_fixed_bytes() {
+    let fixed: [(Actor, &[u8]); 6] = [
+        (Actor::Unknown, &[0]),
+        (Actor::Board, &[1]),
+        (Actor::Login(9), &[2, 9]),
+        (Actor::AccessKey { id: "i".into(), name: "n".into() }, &[3, 1, b'i', 1, b'n']),
+        (Actor::Rule, &[4]),
+        (Actor::Backup, &[5]),
+    ];
+    for (actor, actor_bytes) in fixed {
+        let command: Command = Command {
+            session: Some(Stamp { session: 7, opened: 3, serial: 1 }),
+            operation: Operation::Delete { key: Key::new(*b"k").unwrap(), condition: Condition::Always },
+            origin: Some(Origin { actor, is_admin: true, at: WallTime { ms: 300, is_certain: false } }),
+        };
+        let bytes = [&[2, 1, 7, 3, 1, 1, 1, b'k', 0], actor_bytes, &[1, 0xac, 2, 0]].concat();
+        assert_eq!(command.encode(), bytes);
+        assert_eq!(Command::decode(&bytes).unwrap().owned(), command);
+    }
+}
+
+#[test]
 fn no_command_gives_a_key_the_parts_of_another() {
     let (key, value) = (Key::new(*b"b/k").unwrap(), Value::Parts { hash: [1; 32], size: 9, list: 3 });
     let (condition, about) = (Condition::Always, Metadata::default());
@@ -312,7 +341,7 @@ fn truncated_or_padded_command_is_malformed() {
 #[test]
 fn a_command_of_a_later_format_is_refused_not_guessed() {
     let mut bytes = some_commands()[0].encode();
-    bytes[0] += 1;
+    bytes[0] = 3;
     assert!(Command::decode(&bytes).unwrap_err().to_string().contains("unknown format"));
 }
 
@@ -332,7 +361,7 @@ fn damaged_bytes_are_malformed_or_a_command_but_no_panic() {
         if !bytes.is_empty() {
             let at = draw() % bytes.len().min(60);
             bytes[at] = draw() as u8;
-            bytes[0] = 1;
+            bytes[0] = 1 + draw() as u8 % 2;
         }
         if let Ok(command) = Command::decode(&bytes) {
             assert_eq!(Command::decode(&command.encode()).unwrap(), command);

@@ -8,7 +8,7 @@ use raft::{
 };
 use replica::{
     ApplyJob, BlobAcks, Command, Condition, Effects, Error, Failure, Input, Key, LEVEL, Limits, Operation,
-    Replica, Reply, Ticket, Value,
+    Origin, Replica, Reply, Ticket, Value,
     state::{self, Outcome, Position},
 };
 use samples::{Draw, Kind};
@@ -416,5 +416,19 @@ fn a_command_enters_the_log_only_from_its_feature_level_on() {
             );
             assert!(!is_too_new || stage.last() == last, "{kind:?} at {level}");
         }
+    }
+}
+
+#[test]
+fn an_origin_enters_the_log_only_from_level_8_on() {
+    let mut stage = Stage::leader(&[1], DiskSpace::default(), DiskSpace::default());
+    for level in 0..=LEVEL {
+        stage.write(u64::MAX - u64::from(level), Operation::Level(level), None);
+        let (ticket, last) = (level.into(), stage.last());
+        let operation = put(Value::Inline(Vec::new()));
+        let command = Command { session: None, operation, origin: Some(Origin::default()) };
+        stage.give(Input::Write { ticket, command, acks: None });
+        assert_eq!(stage.reply(ticket) == refused(Failure::LevelInactive), level < 8, "at {level}");
+        assert_eq!(stage.last() == last, level < 8, "at {level}");
     }
 }

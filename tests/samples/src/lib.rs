@@ -79,7 +79,8 @@ kinds! { |f|
     },
     Undelete: Undelete { .. } => {
         let (key, condition) = f.target();
-        Undelete { id: f.trashed(&String::from_utf8_lossy(&key.as_bytes()[..key.as_bytes().len().min(4)])), key, condition }
+        let bucket = String::from_utf8_lossy(state::bucket_of(key.as_bytes()).unwrap_or_default());
+        Undelete { id: f.trashed(&bucket), key, condition }
     },
     Transact: Transact(_) => Transact(f.transaction()),
 

@@ -29,11 +29,11 @@ fn runs_are_deterministic() {
 fn every_fault_and_property_is_exercised() {
     let mut summary = Summary::default();
     let first = Rng::new(1).between(0, 1 << 40);
-    let (mut answers, mut moved, mut commands) = ([0; 11], 0, 0);
+    let (mut answers, mut moved, mut commands) = ([0; 12], 0, 0);
     for seed in first..first + SEEDS {
         let ended = runner::run(Plan::of(seed));
         let seen = ended.report.answers;
-        let of_objects = [seen.copied, seen.completed, seen.relayed, seen.retired];
+        let of_objects = [seen.copied, seen.completed, seen.relayed, seen.retired, seen.restored];
         moved += seen.moved;
         commands |= seen.commands;
         let of_deals = [seen.transacted, seen.untrue, seen.ended, seen.locked];

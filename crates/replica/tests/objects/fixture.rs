@@ -1,13 +1,14 @@
 //! A state that has some buckets, and short names for what tests ask of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{Entry, LogId, Payload, Term};
 use replica::{
     Command, Condition, Etag, Key, Metadata, Operation, Stamp, Value, WallTime,
     state::{
-        self, Applied, BlobRef, BucketChange, Change, Check, Chosen, MOVED_ORDINAL, Meta, ObjectOutcome,
-        Outcome, Transaction, TransactionWrite, UploadChange,
+        self, Applied, BlobRef, BucketChange, Change, Check, Chosen, Head, HeadValue, MOVED_ORDINAL, Meta,
+        ObjectOutcome, Outcome, PurgeCause, Record, Transaction, TransactionWrite, TrashEntry, TrashList,
+        UploadChange,
     },
 };
 use storage::{MemState, Pair, Scan, StateStore};
@@ -131,6 +132,12 @@ pub fn copy(store: &MemState, from: &str, name: &str) -> Operation {
     }
 }
 
+/// Purges all entries of a trash that the cause allows.
+pub fn purge(store: &MemState, name: &str, cause: PurgeCause) -> Operation {
+    let ids = state::oldest_trash_ids(store, name, TrashList::All, usize::MAX).unwrap();
+    Operation::Bucket(BucketChange::Purge { name: name.into(), ids, cause })
+}
+
 /// Begins an upload and returns its number.
 pub fn begin(store: &MemState, name: &str) -> u64 {
     match run(store, Operation::Upload(UploadChange::Begin { key: key(name), about: about(3) })) {
@@ -197,9 +204,21 @@ pub fn pairs(store: &MemState) -> Vec<Pair> {
     store.scan(&whole).unwrap()
 }
 
-/// Checks that the state refers to the blobs of its values and open uploads, to each as often as they do, and
-/// that it has no parts and lists besides theirs. Then it checks the lists of values by age and of those that
-/// expire.
+/// The entries of all trashes, by key and then by id.
+pub fn trashed(store: &MemState) -> Vec<TrashEntry> {
+    state::trash_entries(store, b"", None, usize::MAX, usize::MAX).unwrap()
+}
+
+/// The records of all keys, and of all entries of the trashes.
+fn all_records(store: &MemState) -> Vec<Record> {
+    let live = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap().into_iter();
+    let trashed = trashed(store).into_iter().map(|entry| state::trashed_record(store, &entry).unwrap());
+    live.map(|(_, record)| record).chain(trashed).collect()
+}
+
+/// Checks that the state refers to the blobs of its values, trashes and open uploads, to each as often as they do,
+/// and that it has no parts and lists besides theirs. Then it checks the lists of values by age, of those that
+/// expire, and of the trashes.
 pub fn audit(store: &MemState) {
     let (mut live, mut lists, mut parts) = (Vec::new(), 0, 0);
     let mut add = |list| {
@@ -207,7 +226,7 @@ pub fn audit(store: &MemState) {
         (lists, parts) = (lists + 1, parts + found.len());
         found
     };
-    for (_, record) in state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap() {
+    for record in all_records(store) {
         match record.value {
             Value::Inline(_) => {}
             Value::Blob { hash, size } => live.push(BlobRef { hash, size }),
@@ -220,7 +239,7 @@ pub fn audit(store: &MemState) {
     let mut kinds: BTreeMap<u8, usize> = BTreeMap::new();
     pairs(store).iter().for_each(|(key, _)| *kinds.entry(key[0]).or_default() += 1);
     let count = |kind: u8| kinds.get(&kind).copied().unwrap_or(0);
-    assert_eq!(count(b'r') + count(b'q'), live.len(), "references");
+    assert_eq!(count(b'r') + count(b'q') + count(b'w'), live.len(), "references");
     assert_eq!(count(b'p'), lists + parts, "lists and their parts");
     assert_eq!(count(b'u'), uploads.len(), "uploads");
     audit_apart(store);
@@ -240,18 +259,54 @@ pub fn audit(store: &MemState) {
     }
     audit_ages(store);
     audit_expiries(store);
+    audit_trashes(store);
 }
 
-/// Each value that lies apart belongs to the record of one key.
+/// Each entry is counted by its trash and is on its lists, and these have nothing else.
+fn audit_trashes(store: &MemState) {
+    let (all, mut counted, mut listed) = (trashed(store), 0, 0);
+    for trash in state::trashes(store).unwrap() {
+        let name = &trash.name;
+        let entries: Vec<_> =
+            all.iter().filter(|entry| state::bucket_of(&entry.key) == Some(name.as_bytes())).collect();
+        assert!(trash.keep_s > 0 || !entries.is_empty(), "{name} needs no record");
+        let files = entries.iter().filter(|entry| entry.departure.is_none()).count();
+        let bytes = entries.iter().map(|entry| entry.own_bytes()).sum();
+        assert_eq!((trash.entries, trash.files, trash.bytes), (entries.len() as u64, files as u64, bytes));
+
+        let later = entries.windows(2).filter(|pair| pair[0].key == pair[1].key).map(|pair| (0, pair[1].id));
+        let lists: [(TrashList, BTreeSet<(u64, u64)>); 3] = [
+            (TrashList::All, entries.iter().map(|entry| (0, entry.id)).collect()),
+            (TrashList::ByAge, entries.iter().map(|entry| (entry.arrival(), entry.id)).collect()),
+            (TrashList::Later, later.collect()),
+        ];
+        for (list, expected) in lists {
+            let expected: Vec<u64> = expected.into_iter().map(|(_, id)| id).collect();
+            assert_eq!(state::oldest_trash_ids(store, name, list, usize::MAX).unwrap(), expected, "{list:?}");
+            listed += expected.len();
+        }
+        for entry in &entries {
+            let found = state::trash_entry(store, name, entry.id).unwrap().unwrap();
+            assert_eq!((&found.key, &found.head), (&entry.key, &entry.head));
+        }
+        counted += entries.len();
+    }
+    assert_eq!(counted, all.len(), "entries without a trash");
+    assert_eq!(pairs(store).iter().filter(|(key, _)| key.starts_with(b"gl")).count(), listed);
+}
+
+/// Each value that lies apart belongs to the record of one key, or to one entry of a trash.
 fn audit_apart(store: &MemState) {
     let pairs = pairs(store);
-    let records = pairs.iter().filter(|(key, record)| key[0] == b'k' && record[0] == 4);
-    let key_of = |(key, _): &Pair| {
-        let record = state::get(store, &Key::new(&key[1..]).unwrap()).unwrap().unwrap();
-        let ordinal = if record.ordinal == MOVED_ORDINAL { 0 } else { record.ordinal };
-        [b"v", &record.modified.to_be_bytes()[..], &ordinal.to_be_bytes()].concat()
+    let live =
+        state::heads(store, b"", b"", usize::MAX, usize::MAX).unwrap().into_iter().map(|(_, head)| head);
+    let heads = live.chain(trashed(store).into_iter().map(|entry| entry.head));
+    let key_of = |head: Head| {
+        let ordinal = if head.ordinal == MOVED_ORDINAL { 0 } else { head.ordinal };
+        [b"v", &head.meta.modified.to_be_bytes()[..], &ordinal.to_be_bytes()].concat()
     };
-    let mut expected: Vec<_> = records.map(key_of).collect();
+    let mut expected: Vec<_> =
+        heads.filter(|head| matches!(head.value, HeadValue::Hash(_))).map(key_of).collect();
     expected.sort();
     let found = pairs.iter().map(|(key, _)| key.clone()).filter(|key| key[0] == b'v');
     assert_eq!(found.collect::<Vec<_>>(), expected);
@@ -278,7 +333,7 @@ fn audit_ages(store: &MemState) {
     let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
     let moved = records.iter().filter(|(_, record)| record.ordinal == MOVED_ORDINAL).count();
     assert_eq!(pairs(store).iter().filter(|(key, _)| key[0] == b'n').count(), moved, "moves");
-    let arrival = |bucket: &str, record: &state::Record| -> (u64, u16) {
+    let arrival = |bucket: &str, record: &Record| -> (u64, u16) {
         if record.ordinal != MOVED_ORDINAL {
             return (record.modified, record.ordinal);
         }

@@ -1,6 +1,6 @@
 //! Objects on the in-memory engine: values with what is known about them, buckets, access keys, uploads in
-//! parts, transactions, keys that expire, and locks. [`fixture::audit`] compares what the state refers to with
-//! the values and uploads that it has.
+//! parts, transactions, keys that expire, trashes, and locks. [`fixture::audit`] compares what the state refers to
+//! with the values, uploads and trashes that it has.
 
 mod ages;
 mod apart;
@@ -18,5 +18,6 @@ mod repair;
 mod sequences;
 mod tables;
 mod transactions;
+mod trash;
 mod uploads;
 mod values;

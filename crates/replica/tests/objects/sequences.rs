@@ -1,18 +1,20 @@
 //! Random sequences of all kinds of commands: a state is a function of its log, however the entries are batched, and
-//! refers to exactly the blobs of its values and open uploads. The changes that members report add up to the same
-//! keys as the state has.
+//! refers to exactly the blobs of its values, trashes and open uploads. The changes that members report add up to the
+//! same keys as the state has.
 
 use std::collections::BTreeMap;
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
-    Command, LEVEL, Operation, Stamp,
-    state::{self, Applied, Change, LockOutcome, ObjectOutcome, Outcome, Rules, UPLOADS_MAX, What},
+    Command, LEVEL, Operation, Stamp, levels,
+    state::{
+        self, Applied, Change, LockOutcome, ObjectOutcome, Outcome, PurgeCause, Rules, UPLOADS_MAX, What,
+    },
 };
 use samples::{Draw, Kind};
 use storage::{MemState, StateStore};
 
-use super::fixture::{abort, audit, begin, delete, entries, fixture, pairs, run};
+use super::fixture::{abort, audit, begin, delete, entries, fixture, pairs, purge, run};
 
 const SEQUENCES: u64 = 60;
 const ENTRIES: usize = 800;
@@ -20,8 +22,8 @@ const ENTRIES: usize = 800;
 const RAISES: usize = 200;
 /// Small limits, so that sessions are forgotten and some values lie apart.
 const RULES: Rules = Rules { hash_period: 8, sessions_max: 5, apart_min_bytes: 5 };
-/// Half of all commands are of these kinds, so that values, uploads and buckets exist for the others.
-const FREQUENT: [Kind; 14] = [
+/// Half of all commands are of these kinds, so that values, uploads, buckets and trashes exist for the others.
+const FREQUENT: [Kind; 19] = [
     Kind::Put,
     Kind::Store,
     Kind::StoreUntil,
@@ -36,6 +38,11 @@ const FREQUENT: [Kind; 14] = [
     Kind::CompleteUpload,
     Kind::MakeBucket,
     Kind::ListOlder,
+    Kind::Retire,
+    Kind::SetTrash,
+    Kind::Undelete,
+    Kind::Undelete,
+    Kind::PurgeDue,
 ];
 
 /// The next entry. A command often repeats the one before it, or its kind: that is where a read would miss a write
@@ -51,7 +58,8 @@ fn payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payload {
         10..25 => draw.pick(&FREQUENT).sample(store, draw),
         _ => draw.pick(Kind::ALL).sample(store, draw),
     };
-    if operation.spec().level > state::level(store).unwrap() {
+    let level = state::level(store).unwrap();
+    if operation.spec().level > level {
         return payload(store, draw, last);
     }
     last.clone_from(&operation);
@@ -60,8 +68,9 @@ fn payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payload {
         opened: applied.saturating_sub(draw.below(30) as u64),
         serial: applied / 8,
     };
+    let origin = (level >= levels::TRASH && draw.below(4) > 0).then(|| samples::origin(store, draw));
     Payload::Command(
-        Command { session: (draw.below(4) == 0).then_some(stamp), operation, origin: None }.encode().into(),
+        Command { session: (draw.below(4) == 0).then_some(stamp), operation, origin }.encode().into(),
     )
 }
 
@@ -129,7 +138,7 @@ fn one_by_one(draw: &mut Draw) -> (Vec<Entry>, MemState, Effects, Vec<[u8; 32]>)
     (log, store, effects, chain)
 }
 
-/// Removes every key and upload, which must leave nothing of them.
+/// Removes every key, upload and entry of a trash, which must leave nothing of them.
 fn clear(store: &MemState) {
     for (name, _) in state::list(store, b"", b"", usize::MAX, usize::MAX).unwrap() {
         assert_eq!(run(store, delete(std::str::from_utf8(&name).unwrap())), Outcome::Done(None));
@@ -137,14 +146,19 @@ fn clear(store: &MemState) {
     for upload in state::uploads(store).unwrap() {
         assert_eq!(run(store, abort(upload.id)), Outcome::Object(ObjectOutcome::Changed));
     }
-    let left: Vec<_> = pairs(store).into_iter().filter(|(key, _)| b"krpquevn".contains(&key[0])).collect();
+    for trash in state::trashes(store).unwrap() {
+        run(store, purge(store, &trash.name, PurgeCause::Asked));
+    }
+    let is_left =
+        |key: &[u8]| b"krpquevnw".contains(&key[0]) || key.starts_with(b"ge") || key.starts_with(b"gl");
+    let left: Vec<_> = pairs(store).into_iter().filter(|(key, _)| is_left(key)).collect();
     assert_eq!(left, []);
     super::pictures::audit(store);
 }
 
 #[test]
 fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
-    let mut seen = [0; 14];
+    let mut seen = [0; 18];
     for seed in 0..SEQUENCES {
         let draw = &mut Draw::new(seed);
         let (log, expected, effects, chain) = one_by_one(draw);
@@ -169,6 +183,16 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
                     ObjectOutcome::TooMany => 7,
                     ObjectOutcome::BucketFull => 8,
                 }] += 1;
+            }
+        }
+        for (entry, (_, outcome)) in log.iter().zip(&effects.outcomes) {
+            let Payload::Command(bytes) = &entry.payload else { continue };
+            match (Kind::of(&Command::decode(bytes).unwrap().owned().operation), outcome.unwrap()) {
+                (Kind::Undelete, Outcome::Done(_)) => seen[14] += 1,
+                (Kind::PurgeDue, Outcome::Object(ObjectOutcome::Changed)) => seen[15] += 1,
+                (Kind::PurgeForSpace, Outcome::Object(ObjectOutcome::Changed)) => seen[16] += 1,
+                (Kind::EmptyTrash, Outcome::Object(ObjectOutcome::Changed)) => seen[17] += 1,
+                _ => {}
             }
         }
         let ends = |change: &&Change| change.what == What::Deleted(state::Why::Expired);

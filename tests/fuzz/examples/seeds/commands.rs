@@ -154,6 +154,9 @@ pub fn commands() {
         let session = (*kind == Kind::Put).then_some(Stamp { session: 77, opened: 3, serial: 1 });
         put("command", &format!("{kind:?}"), &Command { session, operation, origin: None }.encode());
     }
+    let origin = Some(samples::origin(&MemState::new(), &mut Draw::new(1)));
+    let command: Command = Command { session: None, operation: Operation::Collect, origin };
+    put("command", "origin", &command.encode());
 }
 
 pub fn entries(commands: Vec<(&str, Command)>) -> Vec<Entry> {

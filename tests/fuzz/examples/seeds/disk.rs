@@ -113,6 +113,12 @@ pub fn states() {
     let transaction = [3, in_b, always, 244, 1, 2, 1, 1, 1, 1, 0, 5, 0];
     let (free, retire) = ([3, 0, always, 251, 0, 132, 0], [3, 0, always, 255, 0, 5, 0]);
     put("state_records", "after_keys", &[&script[..], &[4], &transaction, &free, &retire, &clock].concat());
+    // From an empty state: a bucket with a trash, where a value is replaced, restored, and purged.
+    let (level, make_a) = ([3, 0, always, 208, 8, 0], [3, 0, always, 210, 0, 0]);
+    let (set_trash, restore) = ([3, 0, always, 184, 0, 0, 0, 0], [3, in_a, always, 185, 129, 2]);
+    let purge = [3, 0, always, 186, 0, 130, 129, 6];
+    let script = [&[0, 0, 0, 7][..], &level, &make_a, &set_trash, &replace, &replace, &restore, &purge];
+    put("state_records", "trash", &script.concat());
     put(
         "state_records",
         "empty",

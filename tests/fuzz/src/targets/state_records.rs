@@ -2,10 +2,10 @@
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
-    Command, Condition, Etag, Key, LEVEL, Metadata, Operation, Stamp, Value, WallTime,
+    Command, Condition, Etag, Key, LEVEL, Metadata, Operation, Origin, Stamp, Value, WallTime,
     state::{
-        self, AccessChange, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock, LockChange, Rules,
-        Transaction, TransactionWrite, UploadChange, WhenFull,
+        self, AccessChange, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock, LockChange,
+        PurgeCause, Rules, Transaction, TransactionWrite, TrashList, UploadChange, WhenFull,
     },
 };
 use storage::{MemState, StateStore, Write};
@@ -14,7 +14,9 @@ use crate::script::Script;
 
 const ENTRIES_MAX: u64 = 12;
 const PAGE_ITEMS: usize = 4;
-/// From this number on, a choice means an operation of feature level 1, or a key in a bucket.
+/// From this number on, a choice means an operation on a trash.
+const TRASH: u8 = 184;
+/// From this number on, it means an operation of feature level 1, or a key in a bucket.
 const LEVEL_1: u8 = 208;
 /// From this number on, it means an operation of level 2 or later.
 const LEVEL_3: u8 = 244;
@@ -106,6 +108,18 @@ fn read(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
     for bucket in state::buckets(state).unwrap_or_default() {
         let _ = state::aged(state, &bucket.name, 0, PAGE_ITEMS);
     }
+    for trash in state::trashes(state).unwrap_or_default() {
+        for list in [TrashList::All, TrashList::ByAge, TrashList::Later] {
+            for id in state::oldest_trash_ids(state, &trash.name, list, PAGE_ITEMS).unwrap_or_default() {
+                let _ = state::trash_entry(state, &trash.name, id);
+            }
+        }
+    }
+    let trashed = state::trash_entries(state, b"", None, PAGE_ITEMS, usize::MAX).unwrap_or_default();
+    assert!(trashed.iter().is_sorted_by_key(|entry| (&entry.key, entry.id)), "entries in disorder");
+    for entry in &trashed {
+        let _ = (state::trashed_record(state, entry), state::live_copy(state, entry));
+    }
     for (key, _) in pairs {
         let Some((_, name)) = key.split_first() else { continue };
         let _ = state::records(state, &name[..name.len() / 2], name, PAGE_ITEMS, usize::MAX);
@@ -145,6 +159,7 @@ fn command(index: u64, script: &mut Script<'_>) -> Command {
     let operation = match script.byte() {
         kind @ LEVEL_3.. => of_level_3(kind - LEVEL_3, key, condition, index, script),
         kind @ LEVEL_1.. => of_level_1(kind - LEVEL_1, key, condition, index, script),
+        kind @ TRASH.. => of_a_trash(kind - TRASH, key, condition, index, script),
         kind => match kind % 8 {
             0 => Operation::Collect,
             1..=2 => Operation::Delete { key, condition },
@@ -155,12 +170,14 @@ fn command(index: u64, script: &mut Script<'_>) -> Command {
             _ => Operation::Put { key, value: Value::Inline(vec![script.byte()]), condition, expires: None },
         },
     };
-    let session = script.flag().then(|| Stamp {
+    let flags = script.byte();
+    let origin = (flags & 2 != 0).then(|| Origin { is_admin: flags & 4 != 0, ..Origin::default() });
+    let session = (flags & 1 != 0).then(|| Stamp {
         session: script.below(6),
         opened: script.near(index),
         serial: script.below(4),
     });
-    Command { session, operation, origin: None }
+    Command { session, operation, origin }
 }
 
 /// `a`, `b` or `c`, or a key in the bucket of that name.
@@ -183,7 +200,7 @@ fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
         }
         6 => {
             let (from, revision) = (one_of_few(script.byte()), script.near(index));
-            if kind >= 128 {
+            if kind >= 12 {
                 Operation::Move { from, revision, key, condition, about }
             } else {
                 Operation::Copy { from, revision, key, condition, about }
@@ -256,6 +273,27 @@ fn of_level_3(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
     }
 }
 
+fn of_a_trash(kind: u8, key: Key, condition: Condition, index: u64, script: &mut Script<'_>) -> Operation {
+    // That of the first value which a recent entry has deleted.
+    let id = |script: &mut Script<'_>| script.near(index) << 16;
+    match kind % 3 {
+        0 => Operation::Bucket(BucketChange::SetTrash {
+            name: bucket(script),
+            keep_s: script.near(3),
+            may_shorten: script.flag(),
+        }),
+        1 => Operation::Undelete { id: id(script), key, condition },
+        _ => {
+            let cause = [PurgeCause::Asked, PurgeCause::Due, PurgeCause::Space][usize::from(kind / 3 % 3)];
+            Operation::Bucket(BucketChange::Purge {
+                name: bucket(script),
+                ids: vec![id(script), id(script)],
+                cause,
+            })
+        }
+    }
+}
+
 /// Up to three conditions, and up to three further writes.
 fn transaction(key: Key, index: u64, script: &mut Script<'_>) -> Operation {
     let conditions = (0..script.below(4)).map(|_| {
@@ -298,10 +336,19 @@ mod tests {
         let raised: Command = Command { session: None, operation: Operation::Level(LEVEL), origin: None };
         assert_eq!(first.payload, Payload::Command(raised.encode().into()));
 
+        // Makes the bucket `a` and its trash, and writes a blob there twice.
+        let write = [3, LEVEL_1 + 2, 2, 3, 1, 0, 0];
+        let fill_trash =
+            [&[3, 0, 2, LEVEL_1 + 2, 0, 0][..], &[3, 0, 2, TRASH, 0, 0, 0, 0], &write, &write].concat();
+        let (state, script) = (MemState::new(), [&raise_level[..], &fill_trash].concat());
+        state::apply(&state, &entries(LogId::ZERO, &mut Script::new(&script))).unwrap();
+        assert_eq!(state::trashes(&state).unwrap()[0].entries, 1);
+
         for seed in 0..20_000_u32 {
             let mut random = [0; 256];
             blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut random);
             state_records(&[&empty_state[..], &raise_level, &random].concat());
+            state_records(&[&empty_state[..], &raise_level, &fill_trash, &random].concat());
         }
     }
 }

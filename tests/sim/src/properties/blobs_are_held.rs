@@ -46,7 +46,7 @@ impl BlobsAreHeld {
         })
     }
 
-    /// A member refers to the blobs of its keys and uploads, and to no others.
+    /// A member refers to the blobs of its keys, uploads and trash, and to no others.
     pub fn referred(id: NodeId, expected: &BTreeSet<Hash>, references: &[BlobRef]) -> Verdict {
         let same = references.iter().map(|blob| &blob.hash).eq(expected);
         Property::BlobsAreHeld

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::LogId;
 
 use super::{
-    Hash, Locks, Property, Retention, Tokens, Uploads, Verdict, reference::Reference, retention::is_in_bucket,
+    Hash, Locks, Property, Retention, Tokens, Trash, Uploads, Verdict, reference::Reference,
+    retention::is_in_bucket, trash::Trashed,
 };
 use replica::{
-    Command, Condition, Key, Metadata, Operation, Value,
+    Command, Condition, Key, Metadata, Operation, Origin, Value,
     state::{
         BucketChange, Change, Check, MOVED_ORDINAL, Meta, ObjectOutcome, Outcome, Record, Transaction,
         TransactionWrite, UploadChange, What, Why,
@@ -27,8 +28,13 @@ pub struct ExactlyOnce {
     history: BTreeMap<Vec<u8>, Vec<(u64, Option<Record>)>>,
     /// Entries that deleted keys other than those that a call names as its own.
     reasons: BTreeMap<u64, Why>,
-    /// For each entry that moved a value: the entry that first wrote it.
-    arrivals: BTreeMap<u64, u64>,
+    /// For each entry that moved or restored a value: the entry that first wrote it, and its ordinal there.
+    arrivals: BTreeMap<u64, (u64, u16)>,
+    /// For each entry that restored a value from the trash: the time in its origin.
+    restores: BTreeMap<u64, u64>,
+    /// Of the command that is being executed.
+    origin: Origin,
+    pub trash: Trash,
     pub tokens: Tokens,
     pub locks: Locks,
     pub uploads: Uploads,
@@ -63,6 +69,7 @@ impl ExactlyOnce {
 
     pub fn execute(&mut self, at: LogId, command: &Command) -> Outcome {
         let index = at.index;
+        self.origin = command.origin.clone().unwrap_or_default();
         let Some(stamp) = command.session else { return self.operate(at, &command.operation) };
         match self.sessions.get(&stamp.session) {
             Some(known) if known.opened != stamp.opened => return Outcome::Expired { index },
@@ -172,7 +179,17 @@ impl ExactlyOnce {
 
     /// The revision by which the rules of the bucket know a value.
     pub fn arrival(&self, revision: u64) -> u64 {
-        self.arrivals.get(&revision).copied().unwrap_or(revision)
+        self.arrivals.get(&revision).map_or(revision, |(first, _)| *first)
+    }
+
+    /// As [`ExactlyOnce::arrival`], with the order among the values of a transaction.
+    fn exact_arrival(&self, record: &Record) -> (u64, u16) {
+        self.arrivals.get(&record.modified).copied().unwrap_or((record.modified, record.ordinal))
+    }
+
+    /// When the value with this revision was restored from the trash, if it was.
+    pub fn restored_ms(&self, revision: u64) -> Option<u64> {
+        self.restores.get(&revision).copied()
     }
 
     /// The record that the entry at `index` has written, if it is the newest of its key.
@@ -181,9 +198,10 @@ impl ExactlyOnce {
         newest.filter(|(at, _)| *at == index).find_map(|(_, record)| record.as_ref())
     }
 
-    /// The blobs that keys and uploads refer to when `index` is the last applied index.
+    /// The blobs that keys, uploads and the trash refer to when `index` is the last applied index.
     pub fn blobs_at(&self, index: u64) -> BTreeSet<Hash> {
         let records = self.history.keys().filter_map(|key| self.at(key, index));
+        let records = records.chain(self.trash.at(index).map(|(_, entry)| &entry.record));
         let mut blobs = self.uploads.blobs_at(index);
         blobs.extend(records.filter_map(|record| match record.value {
             Value::Blob { hash, .. } => Some(hash),
@@ -195,8 +213,11 @@ impl ExactlyOnce {
     fn operate(&mut self, at: LogId, operation: &Operation) -> Outcome {
         let index = at.index;
         let (key, condition) = match operation {
-            Operation::Undelete { .. } => unreachable!("no simulated client sends it yet"),
-            Operation::Put { key, condition, .. }
+            Operation::Undelete { id, .. } if self.trash.get(*id).is_none() => {
+                return Outcome::Object(ObjectOutcome::SourceChanged);
+            }
+            Operation::Undelete { key, condition, .. }
+            | Operation::Put { key, condition, .. }
             | Operation::Store { key, condition, .. }
             | Operation::StoreUntil { key, condition, .. }
             | Operation::Restore { key, condition, .. }
@@ -241,12 +262,28 @@ impl ExactlyOnce {
             Operation::Bucket(BucketChange::Retire { revisions, .. }) => {
                 return Outcome::Object(self.retire(index, revisions));
             }
+            Operation::Bucket(BucketChange::SetTrash { keep_s, may_shorten, .. }) => {
+                return Outcome::Object(self.trash.set(*keep_s, *may_shorten));
+            }
+            Operation::Bucket(BucketChange::Purge { ids, cause, .. }) => {
+                let gone = self.trash.purge(index, ids, *cause);
+                gone.iter().for_each(|record| self.free(index, record));
+                return Outcome::Object(if gone.is_empty() {
+                    ObjectOutcome::Unchanged
+                } else {
+                    ObjectOutcome::Changed
+                });
+            }
             Operation::Bucket(change) => {
+                if let BucketChange::SetRules { rules, .. } = change {
+                    self.trash.note_rules(index, *rules, self.origin.is_admin);
+                }
                 let outcome = Retention::change(&mut self.retention, index, change, &self.now);
                 return Outcome::Object(outcome);
             }
             Operation::Clock { at } => {
                 self.expiry_time = self.expiry_time.max(*at);
+                self.trash.note_time(index, self.expiry_time);
                 let is_over = |record: &Record| record.expires.is_some_and(|end| end <= self.expiry_time);
                 let gone = self.now.iter().filter(|(_, record)| is_over(record));
                 let gone = gone.map(|(key, _)| key.clone()).collect();
@@ -288,12 +325,7 @@ impl ExactlyOnce {
         }
         let created = old.as_ref().map_or(index, |record| record.created);
         let new = self.new_value(index, operation);
-        let mut ordinal = 0;
-        if let Operation::Move { from, revision, .. } = operation {
-            self.arrivals.insert(index, self.arrival(*revision));
-            self.end(index, vec![from.as_bytes().to_vec()], Why::Asked);
-            ordinal = MOVED_ORDINAL;
-        }
+        let ordinal = self.take_over(index, operation);
         let new = new.map(|(value, expires, about)| Record {
             created,
             modified: index,
@@ -308,6 +340,25 @@ impl ExactlyOnce {
         let outcome = Outcome::Done(new.as_ref().map(meta));
         self.put(index, key, new);
         outcome
+    }
+
+    /// What a move or a restore does besides writing its key. Returns the ordinal of the new value.
+    fn take_over(&mut self, index: u64, operation: &Operation) -> u16 {
+        let arrival = match operation {
+            Operation::Move { from, .. } => {
+                let arrival = self.exact_arrival(&self.now[from.as_bytes()]);
+                self.end(index, vec![from.as_bytes().to_vec()], Why::Asked);
+                self.trash.note_move(index);
+                Some(arrival)
+            }
+            Operation::Undelete { id, .. } => {
+                self.restores.insert(index, self.origin.at.ms);
+                self.trash.restore(*id)
+            }
+            _ => None,
+        };
+        self.arrivals.extend(arrival.map(|arrival| (index, arrival)));
+        if arrival.is_some() { MOVED_ORDINAL } else { 0 }
     }
 
     fn transact(&mut self, index: u64, transaction: &Transaction) -> Outcome {
@@ -364,10 +415,29 @@ impl ExactlyOnce {
             Some(record) => self.now.insert(key.clone(), record.clone()),
             None => self.now.remove(&key),
         };
-        if let Some(Record { value: Value::Parts { list, .. }, .. }) = old {
-            self.uploads.forget(list, index);
+        if let Some(old) = old {
+            let why = self.reasons.get(&index).copied().unwrap_or(Why::Asked);
+            let (origin, arrival) = (self.origin.clone(), self.exact_arrival(&old));
+            let entry = Trashed {
+                key: key.clone(),
+                record: old.clone(),
+                origin,
+                arrival,
+                is_succeeded: false,
+                purged: None,
+            };
+            if !(is_in_bucket(&key) && self.trash.offer(index, entry, why)) {
+                self.free(index, &old);
+            }
         }
         self.history.entry(key).or_default().push((index, new));
+    }
+
+    /// For a value that is gone for good.
+    fn free(&mut self, index: u64, record: &Record) {
+        if let Value::Parts { list, .. } = record.value {
+            self.uploads.forget(list, index);
+        }
     }
 
     /// Deletes the values with these revisions that the rules of the bucket may delete.
@@ -376,7 +446,8 @@ impl ExactlyOnce {
             revisions.contains(&self.arrival(record.modified))
                 && self.retention.as_ref().is_some_and(|rules| rules.counts(key, record))
         };
-        let gone: Vec<Vec<u8>> = self.now.iter().filter(goes).map(|(key, _)| key.clone()).collect();
+        let mut gone: Vec<Vec<u8>> = self.now.iter().filter(goes).map(|(key, _)| key.clone()).collect();
+        gone.sort_by_key(|key| self.exact_arrival(&self.now[key]));
         let outcome = if gone.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
         self.end(index, gone, Why::Rule);
         outcome
@@ -390,6 +461,7 @@ impl ExactlyOnce {
             | Operation::StoreUntil { value, .. }
             | Operation::Restore { value, .. } => Some(value.size()),
             Operation::Copy { from, .. } => self.now.get(from.as_bytes()).map(|source| source.value.size()),
+            Operation::Undelete { id, .. } => self.trash.get(*id).map(|entry| entry.record.value.size()),
             Operation::Upload(UploadChange::Complete { size, .. }) => Some(*size),
             _ => None,
         }
@@ -412,14 +484,12 @@ impl ExactlyOnce {
             }
             Operation::Copy { from, about, .. } | Operation::Move { from, about, .. } => {
                 let source = self.now.get(from.as_bytes())?;
-                let value = match source.value {
-                    Value::Parts { hash, size, list } => {
-                        self.uploads.copy(list, index);
-                        Value::Parts { hash, size, list: index }
-                    }
-                    ref other => other.clone(),
-                };
-                Some((value, source.expires, Some(about.clone())))
+                Some((self.uploads.copy(&source.value, index), source.expires, Some(about.clone())))
+            }
+            Operation::Undelete { id, .. } => {
+                let source = &self.trash.get(*id)?.record;
+                let about = source.about.clone().unwrap_or_default();
+                Some((self.uploads.copy(&source.value, index), source.expires, Some(about)))
             }
             Operation::Upload(UploadChange::Complete { upload, chosen, hash, size, etag, at, .. }) => {
                 let about =

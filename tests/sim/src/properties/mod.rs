@@ -24,6 +24,7 @@ mod reference;
 mod retention;
 mod state_machine_safety;
 mod tokens;
+mod trash;
 mod uploads;
 mod watches;
 
@@ -41,6 +42,7 @@ pub use one_cluster::OneCluster;
 pub use retention::{Retention, is_in_bucket};
 pub use state_machine_safety::StateMachineSafety;
 pub use tokens::Tokens;
+pub use trash::Trash;
 pub use uploads::{Uploads, joined};
 pub use {
     acked_is_durable::{Acked, acked_is_durable, acked_is_the_leaders},
@@ -74,6 +76,7 @@ pub enum Property {
     BlobsAreHeld,
     Watches,
     Locks,
+    Trash,
     /// Once a majority has recovered, the cluster elects a leader, commits and serves requests, and all
     /// members agree.
     Liveness,
@@ -83,7 +86,7 @@ pub enum Property {
     Asserts,
 }
 
-pub const ALL: [Property; 20] = [
+pub const ALL: [Property; 21] = [
     Property::ElectionSafety,
     Property::LeaderAppendOnly,
     Property::LogMatching,
@@ -101,6 +104,7 @@ pub const ALL: [Property; 20] = [
     Property::BlobsAreHeld,
     Property::Watches,
     Property::Locks,
+    Property::Trash,
     Property::Liveness,
     Property::Responsiveness,
     Property::Asserts,

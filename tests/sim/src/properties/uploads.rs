@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use replica::{
-    Key, Metadata,
+    Key, Metadata, Value,
     state::{Chosen, ObjectOutcome, PARTS_MAX, UploadChange},
 };
 
@@ -95,10 +95,12 @@ impl Uploads {
         self.set(upload, index, parts);
     }
 
-    /// Makes a second list with the same parts, which is named after the entry.
-    pub(super) fn copy(&mut self, list: u64, index: u64) {
+    /// The copy of a value in parts gets a second list with the same parts, which is named after the entry.
+    pub(super) fn copy(&mut self, value: &Value, index: u64) -> Value {
+        let Value::Parts { hash, size, list } = *value else { return value.clone() };
         let parts = self.list_at(list, index).cloned().unwrap_or_default();
         self.set(index, index, parts);
+        Value::Parts { hash, size, list: index }
     }
 
     pub(super) fn forget(&mut self, list: u64, index: u64) {

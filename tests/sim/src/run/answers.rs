@@ -16,7 +16,7 @@ use super::{
     plan::TICK,
     world::{Phase, World},
 };
-use crate::properties::{Broken, Linearizability, Property, Verdict};
+use crate::properties::{Broken, ExactlyOnce, Linearizability, Property, Verdict};
 
 impl World {
     pub(super) fn replied(&mut self, board: usize, ticket: u64, reply: Reply) -> Verdict {
@@ -81,12 +81,11 @@ impl World {
                 self.answers.written += 1;
                 self.answers.copied += u64::from(matches!(doing.what, What::Copy { .. }));
                 self.answers.moved += u64::from(matches!(doing.what, What::Copy { is_move: true, .. }));
+                self.answers.restored += u64::from(matches!(doing.what, What::Undelete { .. }));
                 self.answers.completed += u64::from(matches!(doing.what, What::CompleteUpload { .. }));
                 self.answers.relayed += u64::from(doing.is_passed_on);
                 let seen = match doing.what {
-                    What::Put { .. } | What::Copy { .. } | What::CompleteUpload { .. } => {
-                        Action::Write { value: doing.value }
-                    }
+                    what if what.writes_a_value() => Action::Write { value: doing.value },
                     _ => Action::Delete { existed: None },
                 };
                 self.finish(client, Some(seen));
@@ -199,9 +198,7 @@ impl World {
             return self.rest(client);
         }
         let action = seen.unwrap_or(match doing.what {
-            What::Put { .. } | What::Copy { .. } | What::CompleteUpload { .. } => {
-                Action::Write { value: doing.value }
-            }
+            what if what.writes_a_value() => Action::Write { value: doing.value },
             What::Delete { .. } => Action::Delete { existed: None },
             _ => Action::Read { found: None },
         });
@@ -248,7 +245,7 @@ impl World {
         let at = member.state.applied().map_err(|error| Property::Asserts.broken(error.to_string()))?;
         let same = record.as_ref() == self.model.at(key.as_bytes(), at.index);
         Property::Linearizability.holds(same, || format!("a read at {at} finds {record:?} under {key:?}"))?;
-        let found = record.map(|record| number(&record));
+        let found = record.map(|record| number(&self.model, &record));
         // The planted bug returns a value that was never written.
         let canary = raft::planted::is_planted(raft::planted::Bug::Canary);
         Ok(if canary { Some(u64::MAX) } else { found })
@@ -260,7 +257,7 @@ impl World {
         let record =
             self.model.at(KEYS[key], meta.modified).filter(|record| record.modified == meta.modified);
         match record {
-            Some(record) => Ok(Some(number(record))),
+            Some(record) => Ok(Some(number(&self.model, record))),
             None => Err(Property::ExactlyOnce.broken(format!("{meta:?} was never written"))),
         }
     }
@@ -280,8 +277,12 @@ pub fn number_of(key: &[u8]) -> usize {
     KEYS.iter().position(|known| *known == key).expect("a key of a client")
 }
 
-/// The number of the write that produced a record. A copy has the value of another write.
-fn number(record: &Record) -> u64 {
+/// The number of the write that produced a record. A copy has the value of another write, and a restored value also
+/// its time.
+fn number(model: &ExactlyOnce, record: &Record) -> u64 {
+    if let Some(ms) = model.restored_ms(record.modified) {
+        return ms;
+    }
     if let Some(about) = &record.about {
         return about.written.ms;
     }

@@ -4,7 +4,7 @@ use raft::Index;
 use replica::{
     AuthorityRecord, Command, Condition, Etag, Key, LEVEL, Metadata, Operation, Stamp, TokenGrant, TokenId,
     TokenRecord, TrustChange, Value, WallTime,
-    state::{self, BucketChange, BucketRules, Lock, LockChange, UploadChange, WhenFull},
+    state::{self, BucketChange, BucketRules, Lock, LockChange, PurgeCause, UploadChange, WhenFull},
 };
 
 use super::{answers::number_of, card::Hash, clients::Doing, plan::TICK, transactions::LOCK, world::World};
@@ -15,12 +15,13 @@ use crate::{
 
 pub const KEYS: [&[u8]; 5] = [b"a", b"a/", b"a/\xff", b"\xff\xff", b"c"];
 /// The key in the only bucket that uploads in parts are for.
-const UPLOADED: usize = 1;
+pub const UPLOADED: usize = 1;
 const COPY_PERMILLE: u64 = 600;
 /// The share of the copies within the bucket that are moves.
 const MOVE_PERMILLE: u64 = 700;
 const UPLOAD_PERMILLE: u64 = 350;
 const RETENTION_PERMILLE: u64 = 120;
+const TRASH_PERMILLE: u64 = 200;
 /// The largest size of the bucket, as a number of blobs.
 const BUCKET_BLOBS_MAX: u64 = 6;
 /// Clients choose among so many open uploads, so that they get in each other's way.
@@ -76,6 +77,18 @@ pub enum What {
     Retire {
         revision: u64,
     },
+    SetTrash {
+        keep_s: u64,
+        may_shorten: bool,
+    },
+    Undelete {
+        id: u64,
+        condition: Condition,
+    },
+    Purge {
+        ids: [u64; 2],
+        cause: PurgeCause,
+    },
     RaiseLevel,
     MakeBucket,
     Found,
@@ -104,14 +117,14 @@ pub enum What {
 impl What {
     /// Whether the effect belongs to the history of a key.
     pub fn concerns_a_key(self) -> bool {
+        self.writes_a_value() || matches!(self, What::Read | What::Delete { .. } | What::Transact)
+    }
+
+    /// Whether it gives one key a value.
+    pub fn writes_a_value(self) -> bool {
         matches!(
             self,
-            What::Read
-                | What::Put { .. }
-                | What::Delete { .. }
-                | What::Copy { .. }
-                | What::CompleteUpload { .. }
-                | What::Transact
+            What::Put { .. } | What::Copy { .. } | What::CompleteUpload { .. } | What::Undelete { .. }
         )
     }
 }
@@ -148,6 +161,9 @@ impl World {
         };
         if self.plan.objects && self.model.has_bucket && self.client_rng.chance(RETENTION_PERMILLE) {
             return self.retention_call(key);
+        }
+        if self.has_trash_calls() && self.client_rng.chance(TRASH_PERMILLE) {
+            return self.trash_call();
         }
         let what = if self.plan.deals { self.deal(what) } else { what };
         (if matches!(what, What::CompleteUpload { .. }) { UPLOADED } else { key }, what)
@@ -189,7 +205,7 @@ impl World {
             let (session, opened): (u64, Index) = *one.session.get_or_insert((session, applied));
             Stamp { session, opened, serial: one.serial }
         });
-        Some(Command { session: Some(stamp), operation, origin: None })
+        Some(Command { session: Some(stamp), operation, origin: doing.origin.clone() })
     }
 }
 
@@ -247,11 +263,20 @@ impl Doing {
                 })
             }
             What::SetRules(rules) => {
-                Operation::Bucket(BucketChange::SetRules { name: BUCKET.into(), rules, now: at })
+                // Without a certain time, older values count as written now.
+                let now = WallTime { is_certain: false, ..at };
+                Operation::Bucket(BucketChange::SetRules { name: BUCKET.into(), rules, now })
             }
             What::ListOlder => Operation::Bucket(BucketChange::ListOlder { name: BUCKET.into() }),
             What::Retire { revision } => {
                 Operation::Bucket(BucketChange::Retire { name: BUCKET.into(), revisions: vec![revision] })
+            }
+            What::SetTrash { keep_s, may_shorten } => {
+                Operation::Bucket(BucketChange::SetTrash { name: BUCKET.into(), keep_s, may_shorten })
+            }
+            What::Undelete { id, condition } => Operation::Undelete { id, key, condition },
+            What::Purge { ids, cause } => {
+                Operation::Bucket(BucketChange::Purge { name: BUCKET.into(), ids: ids.into(), cause })
             }
             What::IndexPictures => Operation::IndexPictures { keys: 2 },
             What::RaiseLevel => Operation::Level(LEVEL),

@@ -4,7 +4,7 @@
 //! stays open in the history unless a later answer settles it.
 
 use raft::Index;
-use replica::{Input, Stamp, state::Transaction};
+use replica::{Input, Origin, Stamp, state::Transaction};
 
 use super::{
     calls::What,
@@ -46,6 +46,7 @@ pub struct Doing {
     /// What was committed when the call began.
     pub floor: Index,
     pub transaction: Option<Transaction>,
+    pub origin: Option<Origin>,
     attempts: u32,
     /// An earlier attempt may have taken effect, or may still do so.
     pub uncertain: bool,
@@ -121,6 +122,7 @@ impl World {
         }
         self.clock += 1;
         let transaction = matches!(what, What::Transact).then(|| self.transaction(self.clock));
+        let origin = self.origin(client, what);
         self.clients[client].serial += 1;
         self.clients[client].doing = Some(Doing {
             client,
@@ -130,6 +132,7 @@ impl World {
             called: self.clock,
             floor: self.ledger.end(),
             transaction,
+            origin,
             attempts: 0,
             uncertain: false,
             ticket: None,

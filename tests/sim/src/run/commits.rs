@@ -118,7 +118,7 @@ impl World {
                 let command = command.owned();
                 let (kind, level) = (samples::Kind::of(&command.operation), self.model.level);
                 self.answers.commands |= 1 << kind as u32;
-                Property::StateMachineSafety.holds(command.operation.spec().level <= level, || {
+                Property::StateMachineSafety.holds(command.spec().level <= level, || {
                     format!("{kind:?} is committed at {at}, at feature level {level}")
                 })?;
                 Some(self.model.execute(at, &command))

@@ -34,6 +34,7 @@ mod samples;
 mod starting;
 mod syncs;
 mod transactions;
+mod trash;
 mod trouble;
 mod watchers;
 mod world;

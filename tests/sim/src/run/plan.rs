@@ -17,6 +17,7 @@ const TOKENS_PERMILLE: u64 = 300;
 const CARDS_PERMILLE: u64 = 250;
 const OBJECTS_PERMILLE: u64 = 400;
 const DEALS_PERMILLE: u64 = 500;
+const TRASH_PERMILLE: u64 = 400;
 
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -59,6 +60,8 @@ pub struct Plan {
     /// Clients raise the feature level, and then make transactions and write keys that expire. Others compete
     /// for a lock, or watch the keys.
     pub deals: bool,
+    /// With `objects`: clients give the bucket a trash, restore from it and purge it. Their commands have origins.
+    pub trash: bool,
 }
 
 /// The settings of a member, which may change at a restart.
@@ -114,6 +117,7 @@ impl Plan {
             cards: rng.chance(CARDS_PERMILLE),
             objects: rng.chance(OBJECTS_PERMILLE),
             deals: rng.chance(DEALS_PERMILLE),
+            trash: rng.chance(TRASH_PERMILLE),
         }
     }
 

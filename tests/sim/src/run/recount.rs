@@ -3,7 +3,7 @@
 use raft::{LogId, NodeId};
 use replica::{
     Key, Value,
-    state::{self, Meta, Record},
+    state::{self, Meta, Record, TrashEntry},
 };
 use storage::StateStore;
 
@@ -56,6 +56,12 @@ impl World {
             let listed = state::list(&member.state, b"", b"", usize::MAX, usize::MAX);
             let listed = listed.map_err(|error| Property::StateMachineSafety.broken(error.to_string()))?;
             self.model.lists(applied.index, &listed)?;
+            let trashed =
+                trashed(&member.state).map_err(|error| Property::Trash.broken(error.to_string()))?;
+            self.model.trash.check(id, applied.index, &trashed)?;
+            if !trashed.is_empty() {
+                self.checks.note(Property::Trash);
+            }
             let references = state::blobs(&member.state, None, usize::MAX);
             let references = references.map_err(|error| Property::BlobsAreHeld.broken(error.to_string()))?;
             BlobsAreHeld::referred(id, &self.model.blobs_at(applied.index), &references)?;
@@ -86,6 +92,16 @@ impl World {
         }
         Ok(())
     }
+}
+
+/// The entries of the trash with their records, by id.
+fn trashed(store: &dyn StateStore) -> Result<Vec<(TrashEntry, Record)>, replica::Error> {
+    let mut entries = state::trash_entries(store, b"", None, usize::MAX, usize::MAX)?;
+    entries.sort_by_key(|entry| entry.id);
+    entries
+        .into_iter()
+        .map(|entry| state::trashed_record(store, &entry).map(|record| (entry, record)))
+        .collect()
 }
 
 /// A bucket with rules counts its values, and lists each of them once, as it is.

@@ -42,6 +42,8 @@ pub struct Answers {
     pub copied: u64,
     /// The copies among them that were moves.
     pub moved: u64,
+    /// Values that came back from the trash.
+    pub restored: u64,
     /// Values made of uploaded parts.
     pub completed: u64,
     /// Values deleted by the rules of their bucket.

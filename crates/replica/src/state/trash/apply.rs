@@ -15,7 +15,7 @@ use super::{
 use crate::{
     Condition, Error, Malformed, Value,
     state::{
-        Head, New, ObjectOutcome, Outcome, Run, Why,
+        Head, New, ObjectOutcome, Outcome, Run, WhenFull, Why,
         ages::RETIRE_WRITES_MAX,
         bucket, bucket_of, has_bucket,
         layout::TRASH_REFERENCES,
@@ -51,7 +51,7 @@ impl Run<'_> {
     ) -> Result<bool, Error> {
         let Some(name) = name_of(key).filter(|_| !self.trash.is_bypassed) else { return Ok(false) };
         let Some(mut trash) = self.trash_of(name)? else { return Ok(false) };
-        if why == Why::Rule && !trash.takes_retired(rules_of(self.store, key)?) {
+        if why == Why::Rule && self.is_retired_by_admin(&trash, key, held)? {
             trash.evicted_through = trash.evicted_through.max(self.arrival(key, held.meta, held.ordinal)?.0);
             self.save_trash(trash);
             return Ok(false);
@@ -85,6 +85,20 @@ impl Run<'_> {
         trash.add(&entry);
         self.save_trash(trash);
         Ok(true)
+    }
+
+    /// The leader may have chosen the value by rules that were replaced since, so those in force must allow it too.
+    /// Otherwise setting a rule and taking it back at once would get around the trash.
+    fn is_retired_by_admin(&mut self, trash: &Trash, key: &[u8], held: Held) -> Result<bool, Error> {
+        let rules = rules_of(self.store, key)?;
+        if trash.takes_retired(rules) {
+            return Ok(false);
+        }
+        if rules.when_full == WhenFull::DeleteOldest {
+            return Ok(true);
+        }
+        let (written, now) = (self.age_of(key, held, None)?, i128::from(self.now()?));
+        Ok(written.zip(rules.keep_s).is_some_and(|(at, keep_s)| now - i128::from(at) >= keep_s.into()))
     }
 
     /// The value gets back its headers, its times and its age.

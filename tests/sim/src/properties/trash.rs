@@ -1,0 +1,183 @@
+//! What a client deletes or replaces in the bucket stays in its trash until it is purged, and can be restored until
+//! then. The expected entries are a plain table, implemented independently of the state machine.
+
+use std::collections::BTreeMap;
+
+use raft::NodeId;
+use replica::{
+    Origin,
+    state::{BucketRules, ObjectOutcome, PurgeCause, Record, TrashEntry, WhenFull, Why},
+};
+
+use super::{Property, Verdict};
+
+/// The ids of what one log entry deletes begin at its index times this.
+const IDS_PER_INDEX: u64 = 1 << 16;
+
+#[derive(Debug, Default)]
+pub struct Trash {
+    /// `None` while it is off and empty.
+    settings: Option<Settings>,
+    /// By id, including the purged ones.
+    entries: BTreeMap<u64, Trashed>,
+    /// The bucket's rules, and the index of its first ones. Older values count as written then.
+    rules: BucketRules,
+    ruled: Option<u64>,
+    /// The expiry time from each index on.
+    times: BTreeMap<u64, u64>,
+}
+
+#[derive(Debug)]
+struct Settings {
+    keep_s: u64,
+    admin_rules: BucketRules,
+    /// The newest arrival among the values that an admin's rules have deleted.
+    evicted: u64,
+}
+
+#[derive(Clone, Debug)]
+pub struct Trashed {
+    pub key: Vec<u8>,
+    pub record: Record,
+    pub origin: Origin,
+    /// The revision and the ordinal of the value's first write.
+    pub arrival: (u64, u16),
+    /// A move or a restore has given that arrival to another value.
+    pub is_succeeded: bool,
+    /// The index of its purge.
+    pub purged: Option<u64>,
+}
+
+impl Trash {
+    pub fn is_on(&self) -> bool {
+        self.settings.as_ref().is_some_and(|settings| settings.keep_s > 0)
+    }
+
+    pub fn get(&self, id: u64) -> Option<&Trashed> {
+        self.entries.get(&id).filter(|entry| entry.purged.is_none())
+    }
+
+    /// The entries, by id, when `index` was the last applied index.
+    pub fn at(&self, index: u64) -> impl Iterator<Item = (&u64, &Trashed)> {
+        let entered = self.entries.iter().take_while(move |(id, _)| **id / IDS_PER_INDEX <= index);
+        entered.filter(move |(_, entry)| entry.purged.is_none_or(|purged| purged > index))
+    }
+
+    /// Compares a member's entries, sorted by id, and their records with the expected ones.
+    pub fn check(&self, node: NodeId, index: u64, found: &[(TrashEntry, Record)]) -> Verdict {
+        let expected =
+            self.at(index).map(|(id, one)| (*id, &one.key, &one.origin.actor, one.origin.at, &one.record));
+        let same = found.iter().map(|(one, record)| (one.id, &one.key, &one.by, one.at, record)).eq(expected);
+        Property::Trash.holds(same, || {
+            let found: Vec<u64> = found.iter().map(|(entry, _)| entry.id).collect();
+            let expected: Vec<&u64> = self.at(index).map(|(id, _)| id).collect();
+            format!("at {index}, the entries {found:x?} in the trash of {node:?} differ from {expected:x?}")
+        })
+    }
+
+    pub(super) fn set(&mut self, keep_s: u64, may_shorten: bool) -> ObjectOutcome {
+        let settings =
+            self.settings.get_or_insert(Settings { keep_s: 0, admin_rules: self.rules, evicted: 0 });
+        let changes = keep_s > settings.keep_s || may_shorten && keep_s < settings.keep_s;
+        if changes {
+            settings.keep_s = keep_s;
+        }
+        self.forget_if_unused();
+        if changes { ObjectOutcome::Changed } else { ObjectOutcome::Unchanged }
+    }
+
+    pub(super) fn note_time(&mut self, index: u64, time: u64) {
+        self.times.insert(index, time);
+    }
+
+    /// An admin answers for the age and for the size, each if it changes.
+    pub(super) fn note_rules(&mut self, index: u64, new: BucketRules, is_admin: bool) {
+        let old = std::mem::replace(&mut self.rules, new);
+        if old != new {
+            self.ruled.get_or_insert(index);
+        }
+        let Some(Settings { admin_rules, .. }) = self.settings.as_mut().filter(|_| is_admin) else { return };
+        if old.keep_s != new.keep_s {
+            admin_rules.keep_s = new.keep_s;
+        }
+        if size_rule(old) != size_rule(new) {
+            *admin_rules = BucketRules { keep_s: admin_rules.keep_s, ..new };
+        }
+    }
+
+    /// Returns whether the trash takes this value.
+    pub(super) fn offer(&mut self, index: u64, entry: Trashed, why: Why) -> bool {
+        let (rules, is_too_old) = (self.rules, self.is_older(&entry, self.rules.keep_s));
+        let Some(settings) = &mut self.settings else { return false };
+        let (admin, evicts) = (settings.admin_rules, rules.when_full == WhenFull::DeleteOldest);
+        let are_admins = (rules.keep_s.is_none() || rules.keep_s == admin.keep_s)
+            && (!evicts || size_rule(rules) == size_rule(admin));
+        if why == Why::Rule && (are_admins || settings.keep_s == 0) && (evicts || is_too_old) {
+            settings.evicted = settings.evicted.max(entry.arrival.0);
+            return false;
+        }
+        let takes = why != Why::Expired && settings.keep_s > 0;
+        if takes {
+            let first = index * IDS_PER_INDEX;
+            let id = first + self.entries.range(first..).count() as u64;
+            self.entries.insert(id, entry);
+        }
+        takes
+    }
+
+    /// The first value that went at this index was moved.
+    pub(super) fn note_move(&mut self, index: u64) {
+        self.entries.entry(index * IDS_PER_INDEX).and_modify(|entry| entry.is_succeeded = true);
+    }
+
+    /// Returns the arrival that the restored value takes over, if any.
+    pub(super) fn restore(&mut self, id: u64) -> Option<(u64, u16)> {
+        let (entry, settings) = (self.entries.get_mut(&id)?, self.settings.as_ref()?);
+        let is_taken = std::mem::replace(&mut entry.is_succeeded, true);
+        (!is_taken && entry.arrival.0 > settings.evicted).then_some(entry.arrival)
+    }
+
+    /// Returns the records that are gone for good.
+    pub(super) fn purge(&mut self, index: u64, ids: &[u64], cause: PurgeCause) -> Vec<Record> {
+        let mut gone = Vec::new();
+        for id in ids {
+            let goes = self.get(*id).is_some_and(|entry| cause != PurgeCause::Due || self.is_due(*id, entry));
+            if let Some(entry) = self.entries.get_mut(id).filter(|_| goes) {
+                entry.purged = Some(index);
+                gone.push(entry.record.clone());
+            }
+        }
+        self.forget_if_unused();
+        gone
+    }
+
+    fn is_due(&self, id: u64, entry: &Trashed) -> bool {
+        let settings = self.settings.as_ref().expect("it has an entry");
+        let admin_s = settings.admin_rules.keep_s;
+        let age_max_s = admin_s.filter(|admin_s| self.rules.keep_s.is_some_and(|keep_s| keep_s <= *admin_s));
+        self.elapsed_s(id / IDS_PER_INDEX) >= settings.keep_s
+            || entry.arrival.0 <= settings.evicted
+            || self.is_older(entry, age_max_s)
+    }
+
+    fn is_older(&self, entry: &Trashed, age_s: Option<u64>) -> bool {
+        self.ruled
+            .zip(age_s)
+            .is_some_and(|(ruled, age_s)| self.elapsed_s(entry.arrival.0.max(ruled)) >= age_s)
+    }
+
+    fn elapsed_s(&self, since_index: u64) -> u64 {
+        let time_at = |index| self.times.range(..=index).next_back().map_or(0, |(_, time)| *time);
+        time_at(u64::MAX) - time_at(since_index)
+    }
+
+    fn forget_if_unused(&mut self) {
+        if !self.is_on() && self.at(u64::MAX).next().is_none() {
+            self.settings = None;
+        }
+    }
+}
+
+fn size_rule(rules: BucketRules) -> (Option<u64>, WhenFull) {
+    (rules.max_bytes, rules.when_full)
+}

@@ -1,0 +1,52 @@
+//! What clients ask of the bucket's trash, and who they claim to be.
+
+use replica::{Actor, Condition, Origin, WallTime, state::PurgeCause};
+
+use super::{
+    answers::number_of,
+    calls::{UPLOADED, What},
+    world::World,
+};
+
+/// Short ones are over within a run.
+const KEEPS_S: [u64; 6] = [0, 1, 2, 4, 8, 1_000];
+/// Clients choose among so many of the newest entries, so that they get in each other's way.
+const CHOSEN_MAX: usize = 6;
+
+impl World {
+    /// The bucket is made at the newest feature level.
+    pub(super) fn has_trash_calls(&self) -> bool {
+        self.plan.trash && self.model.has_bucket
+    }
+
+    /// A call, and the key that it concerns. The entry may be purged before the call is executed.
+    pub(super) fn trash_call(&mut self) -> (usize, What) {
+        let (rng, trash) = (&mut self.client_rng, &self.model.trash);
+        let entries: Vec<_> = trash.at(u64::MAX).collect();
+        if entries.is_empty() || rng.chance(if trash.is_on() { 100 } else { 500 }) {
+            let keep_s = KEEPS_S[rng.index(KEEPS_S.len())];
+            return (UPLOADED, What::SetTrash { keep_s, may_shorten: rng.chance(600) });
+        }
+        let (&id, entry) = entries[entries.len() - 1 - rng.index(entries.len().min(CHOSEN_MAX))];
+        let ids = [*entries[rng.index(entries.len())].0, id];
+        let what = match rng.index(10) {
+            0 => What::Purge { ids, cause: PurgeCause::Asked },
+            1 => What::Purge { ids, cause: PurgeCause::Space },
+            2..5 => What::Purge { ids, cause: PurgeCause::Due },
+            5 => What::Undelete { id, condition: Condition::Absent },
+            _ => What::Undelete { id, condition: Condition::Always },
+        };
+        (if rng.chance(200) { UPLOADED } else { number_of(&entry.key) }, what)
+    }
+
+    /// Its time is the number of the call. A restore always has one: its value has the number of an earlier call.
+    pub(super) fn origin(&mut self, client: usize, what: What) -> Option<Origin> {
+        let is_sent =
+            self.has_trash_calls() && (matches!(what, What::Undelete { .. }) || self.client_rng.chance(800));
+        is_sent.then(|| Origin {
+            actor: Actor::Login(client as u64),
+            is_admin: self.client_rng.chance(500),
+            at: WallTime { ms: self.clock, is_certain: true },
+        })
+    }
+}
