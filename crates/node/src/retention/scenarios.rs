@@ -17,8 +17,11 @@ use tokio::time::Instant;
 use super::{
     choice::{Choice, Lists, holds_values},
     space::Quota,
+    trash::shortest_keep_s,
 };
 use crate::shared::expiry_clock::{Clock, View, pause_s};
+
+mod trash;
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
@@ -119,7 +122,8 @@ impl Scenario {
     fn look(&mut self, mut needed_bytes: u64) -> Vec<Choice> {
         let buckets = state::buckets(&self.state).unwrap();
         let keeps = buckets.iter().filter(|bucket| bucket.is_being_listed || holds_values(bucket));
-        let pause = pause_s(keeps.filter_map(|bucket| bucket.rules.keep_s).min(), false);
+        let of_trashes = shortest_keep_s(&state::trashes(&self.state).unwrap(), &buckets);
+        let pause = pause_s(keeps.filter_map(|bucket| bucket.rules.keep_s).chain(of_trashes).min(), false);
         let now = self.start + Duration::from_secs(self.now_s);
         let time = state::expiry_time(&self.state).unwrap();
         let view = View { time, pause_s: pause, ends: None, leads: Some(Term(1)) };
@@ -131,7 +135,8 @@ impl Scenario {
         loop {
             let buckets = state::buckets(&self.state).unwrap();
             let quota = Quota { wanted_bytes: needed_bytes, max_bytes: u64::MAX, blocking_bytes: u64::MAX };
-            let next = self.lists.next(&self.state, &buckets, &[], &self.clock, quota).unwrap();
+            let trashes = state::trashes(&self.state).unwrap();
+            let next = self.lists.next(&self.state, &buckets, &trashes, &self.clock, quota).unwrap();
             let Some(choice) = next else { return made };
             needed_bytes = needed_bytes.saturating_sub(choice.bytes);
             self.run(Operation::Bucket(choice.change.clone()));

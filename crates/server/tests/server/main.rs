@@ -18,5 +18,6 @@ mod sample;
 mod shutdown;
 mod store;
 mod thumbnails;
+mod trash;
 mod truncation;
 mod uses;

@@ -76,6 +76,8 @@ pub enum Operation {
     ShrinkAlbum {
         percent: usize,
     },
+    /// Deletes some of the album, and restores it from the trash.
+    DeleteByMistake,
     MoveAlbum,
     MoveCameraFolder {
         camera: usize,
@@ -207,7 +209,7 @@ fn on_several_boards(random: &mut Random, at: Duration) -> Vec<PlannedFault> {
 fn operations(random: &mut Random, length: Duration, is_modest: bool) -> Vec<(Duration, Operation)> {
     let (mut all, mut at, mut album) = (Vec::new(), random.seconds(0..=10), 0);
     while at < length {
-        let operation = match random.below(5) {
+        let operation = match random.below(6) {
             _ if album == 0 => Operation::GrowAlbum { files: random.within(5..=15) },
             0 | 1 if is_modest => {
                 Operation::GrowAlbum { files: random.within(0..=ALBUM_FILES_MODEST - album) }
@@ -216,12 +218,13 @@ fn operations(random: &mut Random, length: Duration, is_modest: bool) -> Vec<(Du
             1 => Operation::GrowAlbum { files: random.within(5..=25) },
             2 => Operation::ShrinkAlbum { percent: random.within(30..=100) },
             3 => Operation::MoveAlbum,
+            4 => Operation::DeleteByMistake,
             _ => Operation::MoveCameraFolder { camera: random.below(super::workload::CAMERAS.len()) },
         };
         match operation {
             Operation::GrowAlbum { files } => album += files,
             Operation::ShrinkAlbum { percent } => album -= album * percent / 100,
-            Operation::MoveAlbum | Operation::MoveCameraFolder { .. } => {}
+            Operation::DeleteByMistake | Operation::MoveAlbum | Operation::MoveCameraFolder { .. } => {}
         }
         all.push((at, operation));
         at += random.seconds(15..=50);

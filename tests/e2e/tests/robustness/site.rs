@@ -57,6 +57,7 @@ pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> Result<(Site, Vec<Board
         camera_keys.push(AccessKey { id, secret });
     }
     cluster.bucket("album").await;
+    cluster.cli(&["bucket", "set", "album", "--trash", "7d"], 0);
     cluster.bucket("values").await;
     std::fs::write(home.join("ca.pem"), cluster.command(&["ca", "export"]).stdout).unwrap();
     let [webhook, heartbeat] = [(); 2].map(|()| Webhook::start_at(lan.client.address, Some(200)));

@@ -15,6 +15,7 @@ use super::workload::{CAMERAS, content, file_of, upload};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(500);
+const MISTAKE_PERCENT: usize = 50;
 const ALBUM_FILE_BYTES: u64 = 400_000;
 /// Failures in a row after which the user gives an operation up, or stops reading at a board.
 const FAILURES_MAX: usize = 5;
@@ -87,14 +88,11 @@ impl User<'_> {
             Operation::GrowAlbum { files } => {
                 self.repeat(0..files, |_| self.put(Source::Album, album, ALBUM_FILE_BYTES), PAUSE)
             }
-            Operation::ShrinkAlbum { percent } => {
-                let mut keys = self.list();
-                keys.retain(|key| key.starts_with("album/"));
-                let delete = |key: &String| {
-                    self.recorder.history().deleted.extend(file_of(key));
-                    self.send(request(&SHARED.to_string(), "DELETE", key)).is_ok()
-                };
-                self.repeat(keys.iter().take(keys.len() * percent / 100), delete, Duration::ZERO)
+            Operation::ShrinkAlbum { percent } => self.shrink_album(percent),
+            Operation::DeleteByMistake => {
+                let began = self.recorder.now();
+                let deleted = self.shrink_album(MISTAKE_PERCENT);
+                format!("deleted {deleted}, {}", self.restore_album(began))
             }
             Operation::MoveAlbum => {
                 let from = std::mem::replace(album, format!("album/{number}"));
@@ -109,6 +107,30 @@ impl User<'_> {
                 result
             }
         }
+    }
+
+    fn shrink_album(&self, percent: usize) -> String {
+        let mut keys = self.list();
+        keys.retain(|key| key.starts_with("album/"));
+        let delete = |key: &String| {
+            self.recorder.history().deleted.extend(file_of(key));
+            self.send(request(&SHARED.to_string(), "DELETE", key)).is_ok()
+        };
+        self.repeat(keys.iter().take(keys.len() * percent / 100), delete, Duration::ZERO)
+    }
+
+    /// What the command reports as restored must stay from now on. Full cards may have purged the rest.
+    fn restore_album(&self, since: Time) -> String {
+        let since = format!("{}s", (self.recorder.now() - since).as_secs() + 1);
+        let output = self.site.command(&["trash", "restore", "album/", "--since", &since, "-o", "json"]);
+        let lines = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<serde_json::Value>();
+        let restored = lines.flatten().filter(|line| line["result"] == "restored");
+        let files: Vec<FileId> = restored.filter_map(|line| file_of(line["key"].as_str()?)).collect();
+        let mut history = self.recorder.history();
+        // A file that an earlier listing lacked was deleted on purpose.
+        let listed = history.listings.last().map(|listing| listing.files.clone()).unwrap_or_default();
+        history.deleted.retain(|file| !(files.contains(file) && listed.contains(file)));
+        format!("restored {}: {}", files.len(), output.status)
     }
 
     fn repeat<T>(&self, items: impl Iterator<Item = T>, work: impl Fn(T) -> bool, pause: Duration) -> String {

@@ -5,9 +5,9 @@ use crate::robustness::history::{History, Span};
 use crate::robustness::status::Status;
 use crate::robustness::workload::CAMERAS;
 
-/// By docs/alerts.md these outlast their fault: until the node restarts, for ten minutes, and while other buckets
-/// fill the disks.
-const LASTING_ALERTS: [&str; 3] = ["disk-damaged", "disk-slow", "disk-nearly-full"];
+/// By docs/alerts.md these outlast their fault: until the node restarts, for ten minutes, while other buckets
+/// fill the disks, and for a day.
+const LASTING_ALERTS: [&str; 4] = ["disk-damaged", "disk-slow", "disk-nearly-full", "trash-purged"];
 
 pub fn check(history: &History) -> Vec<String> {
     outstanding(history).into_iter().chain(unequal_states(&history.final_status)).collect()
