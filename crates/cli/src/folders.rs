@@ -6,12 +6,18 @@ use client::{Client, Error, Item, Kind};
 use proto::v1::{Bucket, Reason};
 use tokio::time::timeout;
 
-use crate::files::names::as_folder;
-
 /// Keys per request of a listing by levels. No more than this are read of a folder that is shown as one line.
 const BATCH_KEYS: u64 = 200;
 /// Longest wait for the buckets when the work is done, and they only improve a message.
 const HINT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// With a slash at its end, so that the names of files can follow.
+pub fn as_folder(mut prefix: Vec<u8>) -> Vec<u8> {
+    if !prefix.is_empty() && !prefix.ends_with(b"/") {
+        prefix.push(b'/');
+    }
+    prefix
+}
 
 /// The buckets that this user may see.
 pub async fn buckets(client: &Client) -> Result<Vec<Bucket>, Error> {

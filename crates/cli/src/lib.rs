@@ -21,6 +21,7 @@ mod bucket_rules;
 mod commands;
 mod connect;
 mod encoding;
+mod exclude;
 mod exit;
 mod files;
 mod first_boot;

@@ -146,7 +146,7 @@ fn sizes_have_units_only_on_a_terminal() {
     let (user, node) = tree();
     piped(&user, &node, "bucket add cams", 0);
     let buckets = user.terminal(&node.addr, "bucket ls", "", 0);
-    assert!(buckets.ends_with("cams  forever  none  refuse     4        6.0 KiB\n"), "{buckets}");
+    assert!(buckets.ends_with("cams  forever  none  refuse     4        6.0 KiB  off\n"), "{buckets}");
     assert_eq!(piped(&user, &node, "bucket ls", 0), "cams\n");
     assert!(object(piped(&user, &node, "bucket ls --json", 0).into()).get("bytes").is_none());
     assert!(user.terminal(&node.addr, "ls -lh a", "", 0).contains(" 1.5 KiB "));

@@ -425,7 +425,7 @@ fn an_origin_enters_the_log_only_from_level_8_on() {
     for level in 0..=LEVEL {
         stage.write(u64::MAX - u64::from(level), Operation::Level(level), None);
         let (ticket, last) = (level.into(), stage.last());
-        let operation = put(Value::Inline(Vec::new()));
+        let operation = delete();
         let command = Command { session: None, operation, origin: Some(Origin::default()) };
         stage.give(Input::Write { ticket, command, acks: None });
         assert_eq!(stage.reply(ticket) == refused(Failure::LevelInactive), level < 8, "at {level}");

@@ -31,7 +31,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("store", "raft storage replica rules proto trust thumbnails node"),
     ("alerts", "raft storage replica rules proto trust node store"),
     // The protocols are siblings: none uses another.
-    ("api-grpc", "raft storage replica proto discovery trust dial config node store alerts"),
+    ("api-grpc", "raft storage replica rules proto discovery trust dial config node store alerts"),
     ("api-http", "raft rules proto thumbnails node store alerts"),
     ("api-ftp", "rules proto node store"),
     (

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::{Bytes, When, bytes};
-use crate::files::exclude::Pattern;
+use crate::exclude::Pattern;
 
 #[derive(clap::Args)]
 #[command(

@@ -12,11 +12,11 @@ use crate::{
     exit::Exit,
     files::{
         eviction::{self, Dated, Evicting, Incoming},
-        names::{as_folder, last_part},
+        names::last_part,
         present::Present,
         with_transfer_timeout,
     },
-    folders::folder_named,
+    folders::{as_folder, folder_named},
     json_output,
     operands::{
         escaped_key::meant,

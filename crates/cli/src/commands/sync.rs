@@ -8,11 +8,10 @@ use tokio::time::sleep;
 use crate::{
     args::Sync,
     connect::connect,
+    exclude::Exclude,
     exit::Exit,
     files::{
         conclude, count,
-        exclude::Exclude,
-        names::as_folder,
         prune::{Evidence, History, Mirror},
         report::{Action, Report},
         send::Destination,
@@ -20,6 +19,7 @@ use crate::{
         watch::Watch,
         with_transfer_timeout,
     },
+    folders::as_folder,
     interrupt::unless_interrupted,
     operands::local_path,
     settings::Settings,

@@ -1,7 +1,7 @@
 //! Many files at once, between folders of this machine and the cluster.
 //!
 //! - `walk`: which files there are here; `present`: which keys there are in the cluster;
-//! - `names`: which file a key becomes, and which key a file; `exclude`: which ones are left alone;
+//! - `names`: which file a key becomes, and which key a file;
 //! - `send`: uploads files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
 //! - `unstored`: files that were not uploaded, whose old keys `prune` must keep;
 //! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
@@ -10,7 +10,6 @@
 
 mod by_age;
 pub mod eviction;
-pub mod exclude;
 pub mod fetch;
 pub mod mounts;
 pub mod names;

@@ -38,14 +38,6 @@ pub fn last_part(key: &[u8]) -> &[u8] {
     key.rsplit(|byte| *byte == b'/').next().unwrap_or(key)
 }
 
-/// With a slash at its end, so that the names of files can follow.
-pub fn as_folder(mut prefix: Vec<u8>) -> Vec<u8> {
-    if !prefix.is_empty() && !prefix.ends_with(b"/") {
-        prefix.push(b'/');
-    }
-    prefix
-}
-
 /// Finds keys that lie below another one, like `a/b` below `a`: a file cannot have files in it.
 #[derive(Default)]
 pub struct Files {
@@ -68,6 +60,7 @@ impl Files {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::folders::as_folder;
 
     #[test]
     fn a_key_is_a_path_below_the_folder() {

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::vec::IntoIter;
 
-use crate::{files::exclude::Exclude, terminal::quote::quote};
+use crate::{exclude::Exclude, terminal::quote::quote};
 use client::{Error, Kind};
 
 /// A file, and the name that it gets below the prefix.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::{files::names::as_folder, terminal::console::Console};
+use crate::{folders::as_folder, terminal::console::Console};
 use client::Client;
 
 /// Longest wait for an answer that only makes a message more helpful.

@@ -7,8 +7,7 @@ use client::{Client, Error, Item, KEY_BYTES, Kind, Meta, Value, WallTime};
 use proto::v1::Reason;
 
 use crate::{
-    files::names::as_folder,
-    folders::{bucket_of, buckets, folder_named},
+    folders::{as_folder, bucket_of, buckets, folder_named},
     undo::Changes,
 };
 

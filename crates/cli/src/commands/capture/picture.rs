@@ -7,7 +7,7 @@ use rules::names;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::{clock, dating::Taken};
-use crate::files::names::as_folder;
+use crate::folders::as_folder;
 use client::{Client, Condition, Error, KEY_BYTES, Kind, Meta, Source, Value, Written};
 
 /// A picture is held in memory.

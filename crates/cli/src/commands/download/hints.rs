@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use crate::{
-    files::names::as_folder,
+    folders::as_folder,
     operands::missing::{is_folder, is_key},
     terminal::{console::Console, escape::escape, quote::quote},
 };

@@ -5,8 +5,7 @@ use std::collections::VecDeque;
 use proto::v1::TrashEntry;
 
 use crate::{
-    files::names::as_folder,
-    folders::{bucket_of, buckets_for_hint},
+    folders::{as_folder, bucket_of, buckets_for_hint},
     terminal::{escape::escape, quote::quote},
 };
 use client::{Client, Error};

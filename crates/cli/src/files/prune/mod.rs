@@ -23,8 +23,8 @@ use std::sync::{Arc, Mutex};
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
 use crate::{
+    exclude::Exclude,
     files::{
-        exclude::Exclude,
         mounts::Mounts,
         report::{Report, is_fatal},
         unstored::Unstored,

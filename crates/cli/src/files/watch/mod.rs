@@ -25,8 +25,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::{
+    exclude::Exclude,
     files::{
-        exclude::Exclude,
         mounts::Table,
         prune::{Evidence, Held, History, Mirror, has_files},
         report::{Action, Report},
