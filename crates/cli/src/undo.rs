@@ -31,12 +31,18 @@ pub struct Changes {
     /// What all keys begin with.
     common: Vec<u8>,
     since: Option<WallTime>,
+    /// The key or the prefix that the new contents have left.
+    moved_from: Option<Vec<u8>>,
 }
 
 impl Changes {
     /// Takes the time of the listing in which a key was found, before that key is written. The first one counts.
     pub fn listed_at(&mut self, now: Option<WallTime>) {
         self.since = self.since.or(now);
+    }
+
+    pub fn moved_from(self, source: Option<&[u8]>) -> Changes {
+        Changes { moved_from: source.map(<[u8]>::to_vec), ..self }
     }
 
     pub fn add(&mut self, key: &[u8]) {
@@ -82,14 +88,30 @@ impl Changes {
     fn replaced(&self, buckets: Option<&[Bucket]>) -> String {
         let restore = self.restore(&self.prefix());
         let advice = match (buckets.map(|buckets| bucket_of(buckets, &self.common)), restore) {
+            (None, Some(restore)) if self.moved_from.is_some() => {
+                format!("to get them back, if there is a trash: {restore}")
+            }
             (None, Some(restore)) => format!("to undo, if there is a trash: {restore} --overwrite"),
             (Some(Some(bucket)), Some(restore)) if bucket.trash_s > 0 => {
-                format!("to undo: {restore} --overwrite\n  or, to keep the new files too: {restore}")
+                match self.move_back(buckets.unwrap_or_default()) {
+                    Some(back) => format!(
+                        "to undo: {restore} --overwrite{back}\n  or, to keep the new files too: {restore}"
+                    ),
+                    None => format!("to get them back beside the new files: {restore}"),
+                }
             }
             (Some(Some(bucket)), _) => no_trash(bucket),
             _ => "this cannot be undone, because only buckets have a trash".into(),
         };
         format!("replaced {}\n  {advice}", self.listed())
+    }
+
+    /// Undoing a move has to restore its source too, or the moved files would be left in the trash. `None` if it cannot.
+    fn move_back(&self, buckets: &[Bucket]) -> Option<String> {
+        let Some(source) = &self.moved_from else { return Some(String::new()) };
+        bucket_of(buckets, source)
+            .filter(|bucket| bucket.trash_s > 0 && escape(source).as_bytes() == source)?;
+        Some(format!(" && {} --overwrite", self.restore(source)?))
     }
 
     /// One line for each bucket that the keys may be in.
@@ -125,11 +147,10 @@ impl Changes {
 
     /// `None` if the nodes are too old to tell the time, and so to have a trash.
     fn restore(&self, prefix: &[u8]) -> Option<String> {
-        Some(format!(
-            "rusty-kv trash restore {} --since {}",
-            quote(&escape(prefix)),
-            timestamp(self.since?.ms)
-        ))
+        // A script may have written the same key earlier in that second.
+        let ms = self.since?.ms;
+        let since = timestamp(ms).replace('Z', &format!(".{:03}Z", ms % 1_000));
+        Some(format!("rusty-kv trash restore {} --since {since}", quote(&escape(prefix))))
     }
 }
 
@@ -184,9 +205,18 @@ mod tests {
         let changes = changes(&[b"b/it's/4", b"b/it's/2", b"b/it's/5", b"b/it's/1", b"b/it's/3"]);
         let text = changes.replaced(Some(&[bucket("b", 60)]));
         let listed = "replaced 5 files with different contents: b/it's/1, b/it's/2, b/it's/3, and 2 more\n";
-        let line = r"rusty-kv trash restore 'b/it'\''s/' --since 1970-01-01T00:00:01Z --overwrite";
+        let line = r"rusty-kv trash restore 'b/it'\''s/' --since 1970-01-01T00:00:01.999Z --overwrite";
         assert!(text.starts_with(listed) && text.contains(line), "{text}");
         assert!(changes.replaced(None).contains(line));
+    }
+
+    #[test]
+    fn moved_files_are_never_left_in_the_trash() {
+        let buckets = [bucket("b", 60), bucket("c", 0)];
+        let advice =
+            |source: &[u8]| changes(&[b"b/anna/1"]).moved_from(Some(source)).replaced(Some(&buckets));
+        assert!(advice(b"b/ben/").contains("--overwrite && rusty-kv trash restore b/ben/ --since"));
+        assert!(advice(b"c/ben/").contains("restore b/anna/1") && !advice(b"c/ben/").contains("--overwrite"));
     }
 
     #[test]

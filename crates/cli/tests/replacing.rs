@@ -9,7 +9,7 @@ use crate::common::fake::Fake;
 use crate::common::{User, expect, object, until};
 
 /// By the node's clock, which is not this machine's.
-const SINCE: &str = "--since 2026-12-31T23:59:59Z";
+const SINCE: &str = "--since 2026-12-31T23:59:59.000Z";
 
 struct Scene {
     user: User,
@@ -75,7 +75,7 @@ const OTHERS: [&str; 4] = [
 
 #[test]
 fn every_replacement_is_reported_with_its_remedy() {
-    let undo = format!("to undo: rusty-kv trash restore photos/anna/1.jpg {SINCE} --overwrite\n");
+    let undo = format!("to undo: rusty-kv trash restore photos/anna/1.jpg {SINCE} --overwrite");
     let no_trash = "cannot be undone; for the next time: rusty-kv bucket set photos --trash 7d\n";
     for words in ASKING.iter().chain(&OTHERS) {
         for (trash_s, remedy) in [(60, &undo[..]), (0, no_trash)] {

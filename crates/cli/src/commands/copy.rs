@@ -150,7 +150,8 @@ async fn single(
         Outcome::Written { replaced, .. } => {
             console.message(&format!("{} {from} to {}", options.action.done(), escape(to)));
             if replaced {
-                target.changes().report_replaced(client, console).await;
+                let source = (options.action == Action::Move).then_some(&source.key[..]);
+                target.changes().moved_from(source).report_replaced(client, console).await;
             }
             printed.map(|()| Some(Exit::Done))
         }
@@ -222,7 +223,11 @@ async fn many(
             Ok(Exit::Done)
         }
     };
-    tally.replaced.report_replaced(&client, console).await;
+    tally
+        .replaced
+        .moved_from((options.action == Action::Move).then_some(from))
+        .report_replaced(&client, console)
+        .await;
     exit
 }
 

@@ -36,7 +36,10 @@ pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit,
         console.data(table(head, versions.iter().map(row).collect()).as_bytes())?;
     }
     if versions.iter().all(|version| version.state != "saved") {
-        return Ok(console.no("absent", &format!("no backup has a copy of the key {shown_key}")));
+        return Ok(console.no(
+            "absent",
+            &format!("no backup has a copy of the key {shown_key}; this takes a whole key, no prefix"),
+        ));
     }
     console.message(&format!(
         "to get a version back: `rusty-kv restore {shown_dir} --number NUMBER --prefix {}`; --overwrite replaces \

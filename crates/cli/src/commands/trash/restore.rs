@@ -15,7 +15,7 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 
-/// A time on the command line has whole seconds, and stands for all of that second.
+/// A time on the command line may have whole seconds, and then stands for all of that second.
 const SECOND_MS: u64 = 1_000;
 
 /// Which contents a key gets back.
@@ -88,7 +88,7 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
         unchanged: 0,
         failed: 0,
     };
-    // Restoring a file under its last name hides the entries of its moves.
+    // Restoring a file under its last name hides the entries of its moves, and replacing it there shows them.
     let seen = restorer.pass(entries, wanted, false).await?;
     if seen.has_moved {
         restorer.pass(second.again(), wanted, true).await?;
@@ -138,13 +138,12 @@ impl Restorer<'_> {
             let entry = entries.next().await?;
             if entry.as_ref().map(|entry| &entry.key) != key.as_ref()
                 && let Some(chosen) = std::mem::take(&mut choice).entry
+                && chosen.moved == takes_moved
             {
-                seen.has_moved |= chosen.moved;
-                if chosen.moved == takes_moved {
-                    self.push(chosen).await?;
-                }
+                self.push(chosen).await?;
             }
             let Some(entry) = entry else { break };
+            seen.has_moved |= entry.moved;
             seen.has_restored |= entry.hidden && entry.restored;
             key = Some(entry.key.clone());
             choice.consider(entry, wanted);
