@@ -134,7 +134,7 @@ async fn blocked_node_stays_up_until_the_others_can_spare_it() {
     let late = cluster.followers(leader)[0];
     assert!(cluster.nodes[late].stop(Signal::TERM).status.success());
     flip(&cluster, late, 7);
-    cluster.cli(&["bucket", "create", "kept"], 0);
+    cluster.cli(&["bucket", "create", "kept", "--trash", "off"], 0);
     cluster.cli(&["move", &key(7), "kept/7.jpg"], 0);
     cluster.cli(&["delete", "kept/7.jpg"], 0);
     let other = cluster.followers(leader)[1];

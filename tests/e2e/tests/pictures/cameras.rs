@@ -64,13 +64,13 @@ async fn printed_settings_work() {
     assert_eq!([&front["files"], &front["bytes"]], [3, 3 * PICTURE.len()]);
     assert_eq!(front["silent_after_s"], 7_200);
 
-    // Each listener logs a truncated secret once, and neither accepts it.
+    // A truncated secret is logged once, and no listener accepts it.
     let cut = &login[..login.len() - 1];
     for url in [setting("latest"), setting("latest"), &ftp] {
         assert!(!curl.run(&["-fsS", "-u", cut, url]).status.success());
     }
     let logs: String = cluster.nodes.iter().map(|node| node.log_text()).collect();
-    assert_eq!(logs.matches("truncated secret").count(), 2, "{logs}");
+    assert_eq!(logs.matches("truncated secret").count(), 1, "{logs}");
     assert!(!logs.contains(&setting("password")[..8]), "{logs}");
 
     cluster.cli(&["camera", "remove", "front"], 0);
