@@ -162,11 +162,13 @@ pub async fn must_ask(client: &Client, target: &[u8]) -> Result<bool, Error> {
     Ok(bucket_of(&buckets(client).await?, target).is_none_or(|bucket| bucket.trash_s == 0))
 }
 
+/// The command that gives a bucket the default trash.
+pub fn trash_command(bucket: &str) -> String {
+    format!("rusty-kv bucket set {} --trash 7d", quote(bucket))
+}
+
 fn no_trash(bucket: &Bucket) -> String {
-    format!(
-        "this cannot be undone; for the next time: rusty-kv bucket set {} --trash 7d",
-        quote(&bucket.name)
-    )
+    format!("this cannot be undone; for the next time: {}", trash_command(&bucket.name))
 }
 
 #[cfg(test)]

@@ -9,11 +9,14 @@ use super::{
     restore::Restorer,
 };
 use crate::{
-    files::{present::Present, report::Report},
+    files::{
+        present::{Present, has_hash},
+        report::Report,
+    },
     json_output,
     terminal::escape::escape,
 };
-use client::{Error, Item, Kind, Value};
+use client::{Error, Kind};
 
 impl Restorer<'_> {
     /// Prints the keys that would be written, and counts as [`Restorer::keys`] would.
@@ -29,7 +32,9 @@ impl Restorer<'_> {
                 }
                 let result = match present.find(&record.key).await? {
                     None => self.preview_write(record, false, report)?,
-                    Some(there) if self.is_same(record, &there).await? => Some(RestoreResult::Unchanged),
+                    Some(there) if has_hash(self.client, &there, content_hash(record).into()).await? => {
+                        Some(RestoreResult::Unchanged)
+                    }
                     Some(_) if self.overwrite => self.preview_write(record, true, report)?,
                     Some(_) => Some(RestoreResult::Kept),
                 };
@@ -60,16 +65,5 @@ impl Restorer<'_> {
         let write = json_output::write(&record.key, "done", None);
         self.console.json(&json_output::Write { replaced, dry_run: true, ..write })?;
         Ok(Some(RestoreResult::Done))
-    }
-
-    async fn is_same(&self, record: &BackupRecord, there: &Item) -> Result<bool, Error> {
-        Ok(match there.hash {
-            Some(hash) => content_hash(record) == hash,
-            // Nodes of earlier versions list no hashes of small values.
-            None => match self.client.get(&record.key).await? {
-                Some(Value::Inline(_, value)) => content_hash(record) == blake3::hash(&value),
-                _ => false,
-            },
-        })
     }
 }

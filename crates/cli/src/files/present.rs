@@ -74,14 +74,18 @@ pub async fn has_bytes_of(client: &Client, file: &LocalFile, there: &Item) -> Re
     let own = spawn_blocking(move || File::open(path).and_then(hash_of)).await;
     // The upload will report the error.
     let Ok(own) = own.expect("reading a file does not panic") else { return Ok(false) };
-    match there.hash {
-        Some(hash) => Ok(hash == own),
-        // Nodes of earlier versions return no hashes of small values.
-        None => Ok(match client.get(&there.key).await? {
-            Some(Value::Inline(_, value)) => own == *blake3::hash(&value).as_bytes(),
-            _ => false,
-        }),
-    }
+    has_hash(client, there, own).await
+}
+
+/// Whether a listed value has this hash.
+pub async fn has_hash(client: &Client, there: &Item, hash: [u8; 32]) -> Result<bool, Error> {
+    Ok(match there.hash {
+        Some(listed) => listed == hash,
+        // Nodes of earlier versions list no hashes of small values.
+        None => {
+            matches!(client.get(&there.key).await?, Some(Value::Inline(_, value)) if blake3::hash(&value) == hash)
+        }
+    })
 }
 
 /// A key that comes before this one, with hardly any other in between: text has no byte 255.

@@ -11,7 +11,7 @@ use replica::{
     state::{self, BucketRules, PARTS_MAX, WhenFull},
 };
 
-use super::{choice::held_by_giving, trash::held_by_trashes};
+use super::trash::deletable_bytes;
 use crate::{
     Error, Node,
     error::{exceeds_bucket, not_executed},
@@ -132,7 +132,7 @@ async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     }
     let (buckets, trashes) =
         read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
-    let held_bytes = held_by_giving(&buckets).saturating_add(held_by_trashes(&trashes));
+    let held_bytes = deletable_bytes(&buckets, &trashes);
     let protected_bytes = node.disk.protected_bytes.load(Ordering::Relaxed);
     if held_bytes <= protected_bytes || fits(size, spare_bytes, held_bytes, protected_bytes) {
         return Ok(());

@@ -52,7 +52,7 @@ use self::{
     peak::Peak,
     rate::{Inflow, Totals},
     space::{Load, Making, Need, working_bytes},
-    trash::held_by_trashes,
+    trash::deletable_bytes,
 };
 use crate::{
     Error, Member, Node,
@@ -153,9 +153,9 @@ impl Seen {
         )
     }
 
-    /// What may be deleted for space, and what is protected of it.
+    /// What may be deleted for space, including the protected part.
     fn held_bytes(&self) -> u64 {
-        held_by_giving(&self.buckets).saturating_add(held_by_trashes(&self.trashes))
+        deletable_bytes(&self.buckets, &self.trashes)
     }
 
     fn reservation(&self, low_mark_bytes: u64) -> Reservation {

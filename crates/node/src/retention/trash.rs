@@ -15,16 +15,16 @@ use replica::{
 };
 use storage::StateStore;
 
-use super::choice::Choice;
+use super::choice::{Choice, held_by_giving};
 use crate::shared::expiry_clock::Clock;
 
 /// What the records of an entry take in the database, roughly. Tiny values fill a disk by these.
 const ENTRY_BYTES: u64 = 200;
 
-/// The space that purging all trashes would free, at most.
-pub fn held_by_trashes(trashes: &[Trash]) -> u64 {
+/// The space that evicting values and purging all trashes would free, at most.
+pub fn deletable_bytes(buckets: &[Bucket], trashes: &[Trash]) -> u64 {
     let held = |trash: &Trash| trash.bytes.saturating_add(trash.entries.saturating_mul(ENTRY_BYTES));
-    trashes.iter().map(held).fold(0, u64::saturating_add)
+    trashes.iter().map(held).fold(held_by_giving(buckets), u64::saturating_add)
 }
 
 /// The shortest time after which an entry can become due.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use storage::Write;
 
 use super::{Held, Meta, New, ObjectOutcome, Outcome, Run, Why, buckets, decode, encode, get, layout::MOVES};
-use crate::{Condition, Error, Key, Malformed, Metadata, Value, WallTime};
+use crate::{Condition, Error, Key, Malformed, Metadata, WallTime};
 
 /// No transaction writes so many values.
 pub const MOVED_ORDINAL: u16 = u16::MAX;
@@ -58,13 +58,7 @@ impl Run<'_> {
         let source = get(self.store, &from)?.ok_or(Malformed("record"))?;
         let (from, written) = (from.as_bytes(), source.about.map(|about| about.written));
         let kept = self.kept(from, held, written)?;
-        let value = match source.value {
-            Value::Parts { hash, size, list } => {
-                self.copy_list(list, index, key)?;
-                Value::Parts { hash, size, list: index }
-            }
-            value => value,
-        };
+        let value = self.with_own_parts(source.value, index, key)?;
         self.remove_to(index, from, held, Why::Asked, Some(key))?;
         let new = self.keeping(key, kept, New::of(index, value, source.expires, Some(about)))?;
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))

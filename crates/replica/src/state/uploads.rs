@@ -212,10 +212,12 @@ impl Run<'_> {
         }
     }
 
-    /// Makes a second list with the same parts.
-    pub(super) fn copy_list(&mut self, from: u64, to: u64, key: &[u8]) -> Result<(), Error> {
-        self.writes.push(Write::Put(list_key(to), key.to_vec()));
-        self.each_part(from, |run, part| run.add_part(to, &part))
+    /// The same value for another key. A list of parts belongs to one key, so this one gets a copy, named `index`.
+    pub(super) fn with_own_parts(&mut self, value: Value, index: Index, key: &[u8]) -> Result<Value, Error> {
+        let Value::Parts { hash, size, list } = value else { return Ok(value) };
+        self.writes.push(Write::Put(list_key(index), key.to_vec()));
+        self.each_part(list, |run, part| run.add_part(index, &part))?;
+        Ok(Value::Parts { hash, size, list: index })
     }
 
     /// `key`: the one that the list must belong to. If two had the same, what is written would depend on

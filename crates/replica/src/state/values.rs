@@ -135,13 +135,7 @@ impl<'a> Run<'a> {
         if self.overfills_bucket(key, old, source.value.size())? {
             return Ok(Outcome::Object(ObjectOutcome::BucketFull));
         }
-        let value = match source.value {
-            Value::Parts { hash, size, list } => {
-                self.copy_list(list, index, key)?;
-                Value::Parts { hash, size, list: index }
-            }
-            value => value,
-        };
+        let value = self.with_own_parts(source.value, index, key)?;
         let new = New::of(index, value, source.expires, Some(about));
         let meta = self.replace(key, old, new)?.meta;
         if is_planted(Bug::CopyWithoutReference) {

@@ -7,6 +7,7 @@ use proto::v1::TrashEntry;
 use crate::{
     folders::{as_folder, bucket_of, buckets_for_hint},
     terminal::{escape::escape, quote::quote},
+    undo::trash_command,
 };
 use client::{Client, Error};
 
@@ -72,9 +73,9 @@ impl<'a> Entries<'a> {
         let buckets = buckets_for_hint(self.client).await.unwrap_or_default();
         match bucket_of(&buckets, &as_folder(self.prefix.clone())).filter(|bucket| bucket.trash_s == 0) {
             Some(bucket) => format!(
-                "the bucket {0} has no trash, so only a backup has what was deleted there; for the next time: rusty-kv \
-                 bucket set {0} --trash 7d",
-                quote(&bucket.name)
+                "the bucket {} has no trash, so only a backup has what was deleted there; for the next time: {}",
+                quote(&bucket.name),
+                trash_command(&bucket.name)
             ),
             None => format!("nothing is in {}{}", self.place(), if has_since { " since then" } else { "" }),
         }

@@ -42,11 +42,7 @@ pub struct Incoming {
 
 impl<'a> Evicting<'a> {
     pub async fn find(client: &'a Client) -> Result<Evicting<'a>, Error> {
-        let mut buckets = match client.list_buckets().await {
-            // A cluster has no buckets while a member is of the first release.
-            Err(error) if matches!(error.reason, Reason::ProtocolVersion | Reason::Busy) => Vec::new(),
-            listed => listed?,
-        };
+        let mut buckets = crate::folders::buckets(client).await?;
         buckets
             .retain(|bucket| bucket.rules.is_some_and(|rules| rules.when_full() == WhenFull::DeleteOldest));
         Ok(Evicting { client, buckets })

@@ -13,7 +13,7 @@ use super::{
     trash, trash_entry, trashed_record, trashes,
 };
 use crate::{
-    Condition, Error, Malformed, Value,
+    Condition, Error, Malformed,
     state::{
         Head, New, ObjectOutcome, Outcome, Run, WhenFull, Why,
         ages::RETIRE_WRITES_MAX,
@@ -126,13 +126,7 @@ impl Run<'_> {
         }
         // The value may be damaged, so it is read before anything changes.
         let source = trashed_record(self.store, &entry)?;
-        let value = match source.value {
-            Value::Parts { hash, size, list } => {
-                self.copy_list(list, index, key)?;
-                Value::Parts { hash, size, list: index }
-            }
-            value => value,
-        };
+        let value = self.with_own_parts(source.value, index, key)?;
         let about = source.about.unwrap_or_default();
         let mut new = New { is_restored: true, ..New::of(index, value, source.expires, Some(about)) };
         // Two values cannot have one place in the order of age, and none can have a place that the rules have passed.
