@@ -145,7 +145,7 @@ impl Changes {
         prefixes.find(|prefix| escape(prefix).as_bytes() == *prefix).unwrap_or_default().to_vec()
     }
 
-    /// `None` if the nodes are too old to tell the time, and so to have a trash.
+    /// `None` if the nodes are too old to report their time. Such nodes have no trash either.
     fn restore(&self, prefix: &[u8]) -> Option<String> {
         // A script may have written the same key earlier in that second.
         let ms = self.since?.ms;

@@ -1,4 +1,4 @@
-//! After an upload of pictures: what is wrong with the place where they are.
+//! After an upload of pictures: warns if they may be deleted, or will not be on the web page.
 //!
 //! A rule of their bucket may delete them. Or they are in no bucket, and the web page shows only buckets. Creating one
 //! opens its keys to access keys, so that is left to the user.

@@ -93,7 +93,7 @@ struct Limits {
 /// The outcome for a file.
 enum Sent {
     Stored,
-    /// Stored in place of other bytes.
+    /// Stored over different contents.
     Replaced,
     Unchanged,
     /// The key has other bytes, and stays as it is.

@@ -72,7 +72,7 @@ impl Run<'_> {
         })
     }
 
-    /// Lets a new value take the place of one that is gone. It must be the only value of its entry.
+    /// Lets a new value inherit the age of one that is gone. It must be the only value of its entry.
     pub(super) fn keeping<B>(&mut self, key: &[u8], kept: Kept, new: New<B>) -> Result<New<B>, Error> {
         self.writes.push(Write::Put(move_key(key, new.index)?, encode(&kept.arrival)));
         Ok(New { ordinal: MOVED_ORDINAL, kept: Some(kept), ..new })

@@ -258,7 +258,7 @@ fn a_restore_keeps_bytes_headers_times_and_age() {
         let before = (contents("cams/a"), ages());
         run_all(&db, [delete("cams/a"), Operation::Clock { at: 6 }]);
         let entry = trashed(&db).remove(0);
-        // The second value cannot have the same place in the order of age.
+        // The second value cannot have the same position in the order of age.
         run_all(&db, [undelete(&entry, "cams/a"), undelete(&entry, "cams/again")]);
         run_all(&db, [purge(&db, "cams", PurgeCause::Asked)]);
         assert_eq!(contents("cams/again"), before.0);

@@ -60,7 +60,7 @@ impl<'a> Entries<'a> {
     }
 
     /// For messages.
-    pub fn place(&self) -> String {
+    pub fn scope(&self) -> String {
         match escape(&self.prefix) {
             all if all.is_empty() => "all trashes".into(),
             name if self.is_key || name.ends_with('/') => format!("the trash of {name}"),
@@ -77,7 +77,7 @@ impl<'a> Entries<'a> {
                 quote(&bucket.name),
                 trash_command(&bucket.name)
             ),
-            None => format!("nothing is in {}{}", self.place(), if has_since { " since then" } else { "" }),
+            None => format!("nothing is in {}{}", self.scope(), if has_since { " since then" } else { "" }),
         }
     }
 }

@@ -104,9 +104,9 @@ pub async fn purged_by(client: &Client, bucket: &str, keep_s: u64) -> Result<Ext
 /// Only what was counted is purged, not what enters the trash meanwhile.
 async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<Exit, Error> {
     let counted = Entries::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
-    let (mut entries, place) = (counted.again(), counted.place());
+    let (mut entries, scope) = (counted.again(), counted.scope());
     let extent = Extent::of(counted, |_| true).await?;
-    let what = format!("{} in {place} will be deleted for good", extent.files());
+    let what = format!("{} in {scope} will be deleted for good", extent.files());
     if extent.last_id.is_some()
         && !args.yes
         && !confirm(&format!("{what}; continue?"), &format!("{what}, and"), "add --yes to confirm").await?
@@ -126,7 +126,7 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
         ids.extend(Some(entry.id).filter(|id| Some(*id) <= extent.last_id));
     }
     console.json(&json!({"result": "done", "files": extent.total.keys, "bytes": extent.total.bytes}))?;
-    console.message(&format!("deleted {} from {place}", extent.files()));
+    console.message(&format!("deleted {} from {scope}", extent.files()));
     Ok(Exit::Done)
 }
 

@@ -87,7 +87,7 @@ impl Run<'_> {
         Ok(true)
     }
 
-    /// The leader may have chosen the value by rules that were replaced since, so those in force must allow it too.
+    /// The leader may have chosen the value by rules that were replaced since, so the current ones must allow it too.
     /// Otherwise setting a rule and taking it back at once would get around the trash.
     fn is_retired_by_admin(&mut self, trash: &Trash, key: &[u8], held: Held) -> Result<bool, Error> {
         let rules = rules_of(self.store, key)?;
@@ -129,7 +129,7 @@ impl Run<'_> {
         let value = self.with_own_parts(source.value, index, key)?;
         let about = source.about.unwrap_or_default();
         let mut new = New { is_restored: true, ..New::of(index, value, source.expires, Some(about)) };
-        // Two values cannot have one place in the order of age, and none can have a place that the rules have passed.
+        // It keeps its position in the order of age, unless another value has that or the rules have evicted past it.
         if entry.departure.is_none() && entry.arrival() > trash.evicted_through {
             new = self.keeping(key, entry.kept, new)?;
         }

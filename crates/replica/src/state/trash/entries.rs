@@ -31,7 +31,7 @@ pub struct TrashEntry {
     /// When the key lost it.
     pub at: WallTime,
     pub by: Actor,
-    /// Present if another value has taken over its place in the order of age.
+    /// Present if another value has taken over its position in the order of age.
     pub departure: Option<Departure>,
     pub(super) expiry_time: u64,
     pub(super) kept: Kept,
