@@ -31,7 +31,7 @@ async fn check_reports_and_cleans_up() {
     let kernel = sh(first, "uname -r");
     let expected = [
         "| pi3 |",
-        "Debian GNU/Linux 12",
+        "Debian GNU/Linux 13",
         kernel.trim(),
         env!("CARGO_PKG_VERSION"),
         "| write | 100 | 32 |",

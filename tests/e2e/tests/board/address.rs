@@ -12,6 +12,7 @@ const ADDRESS_UNIT: &str = "rusty-kv-address";
 const SHARED: &str = "10.79.0.50";
 const OWNERS: &str = "10.79.0.60";
 const KEEPALIVED: &str = "/usr/sbin/keepalived";
+const SET_ASIDE: &str = "/usr/sbin/keepalived.real";
 const VRRP: &str = "$(cat /run/rusty-kv-address/vrrp.pid)";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -34,7 +35,7 @@ async fn address_service_recovers() {
     board.exec(&["systemctl", "restart", UNIT], 0);
     wait_for_status(board, "no connected interface").await;
 
-    board.exec(&["mv", KEEPALIVED, "/root/keepalived"], 0);
+    board.exec(&["mv", KEEPALIVED, SET_ASIDE], 0);
     board.write(KEEPALIVED, b"#!/bin/sh\nsleep 3\nexit 1\n");
     board.exec(&["chmod", "755", KEEPALIVED], 0);
     board.exec(&["ip", "address", "add", "10.79.0.2/24", "dev", "eth0"], 0);
@@ -45,7 +46,7 @@ async fn address_service_recovers() {
     };
     eventually(LIMIT_S, "the failure is shown", status, |status| status.contains("keepalived has ended"))
         .await;
-    board.exec(&["mv", "/root/keepalived", KEEPALIVED], 0);
+    board.exec(&["mv", SET_ASIDE, KEEPALIVED], 0);
     wait_for_status(board, "holding").await;
 
     let owners = format!(

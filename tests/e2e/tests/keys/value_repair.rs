@@ -100,6 +100,8 @@ async fn lost_value_is_reported() {
     cluster.cli(&["upload", cluster.path().join("09.jpg").to_str().unwrap(), "--to", "cams/"], 0);
     assert!(cluster.kv(0).get(key(9).as_bytes()).await.unwrap() == Some(value(9)));
     assert!(cluster.kv(0).get(key(7).as_bytes()).await.unwrap() == Some(value(7)));
+    // The lost versions are in the trash now.
+    cluster.cli(&["trash", "empty", "cams/", "--yes"], 0);
     assert_eq!(cluster.cli(&["scrub"], 0).matches("all intact").count(), 3);
     cluster.assert_no_panics();
 }
