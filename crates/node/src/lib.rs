@@ -29,6 +29,7 @@ pub mod error;
 pub mod events;
 pub mod fatal;
 pub mod locks;
+pub mod media;
 pub mod membership;
 pub mod metrics;
 pub mod net;
@@ -50,7 +51,7 @@ pub mod web_access;
 
 mod address_book;
 mod node;
-mod picture_index;
+pub mod picture_index;
 mod recovery;
 mod repair;
 mod snapshots;

@@ -45,3 +45,5 @@ pub const ARRIVALS: u32 = 8;
 pub const CHAT_RECEIVERS: u32 = 8;
 /// Trashes, and the origins of commands.
 pub const TRASH: u32 = 8;
+/// Commands carry the kind and the time of their files, and the index has albums.
+pub const ALBUMS: u32 = 8;

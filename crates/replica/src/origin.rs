@@ -1,8 +1,9 @@
-//! Who has asked for a command, and when. A trash records that for what the command deletes or replaces.
+//! What the node that has received a command adds to it: who has asked and when, which a trash records, and which of
+//! its values are pictures or videos.
 
 use serde::{Deserialize, Serialize};
 
-use crate::WallTime;
+use crate::{WallTime, state::Media};
 
 /// The default stands in for a command without an origin, so it has no privileges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -10,6 +11,8 @@ pub struct Origin {
     pub actor: Actor,
     pub is_admin: bool,
     pub at: WallTime,
+    /// Each with its ordinal in a transaction, or else with 0. With `None`, the rules of feature level 6 decide.
+    pub media: Option<Vec<(u16, Media)>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -293,9 +293,14 @@ fn origins_have_fixed_bytes() {
         let command: Command = Command {
             session: Some(Stamp { session: 7, opened: 3, serial: 1 }),
             operation: Operation::Delete { key: Key::new(*b"k").unwrap(), condition: Condition::Always },
-            origin: Some(Origin { actor, is_admin: true, at: WallTime { ms: 300, is_certain: false } }),
+            origin: Some(Origin {
+                actor,
+                is_admin: true,
+                at: WallTime { ms: 300, is_certain: false },
+                media: None,
+            }),
         };
-        let bytes = [&[2, 1, 7, 3, 1, 1, 1, b'k', 0], actor_bytes, &[1, 0xac, 2, 0]].concat();
+        let bytes = [&[2, 1, 7, 3, 1, 1, 1, b'k', 0], actor_bytes, &[1, 0xac, 2, 0, 0]].concat();
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(&bytes).unwrap().owned(), command);
     }

@@ -6,7 +6,9 @@
 pub mod board;
 pub mod jpeg;
 pub mod media;
+pub mod name_time;
 pub mod names;
+pub mod video;
 
 /// How long the trash of a new bucket keeps its entries.
 pub const TRASH_DEFAULT_S: u64 = 7 * 24 * 3_600;

@@ -2,17 +2,33 @@
 
 /// The extensions of pictures and videos, with their media types. The first extension of a type is its usual one.
 /// The page learns the kind of each file from the node.
-const FORMATS: [(&str, Kind, Option<&str>); 21] = [
+const FORMATS: [(&str, Kind, Option<&str>); 38] = [
     ("jpg", Kind::Picture, Some("image/jpeg")),
     ("jpeg", Kind::Picture, Some("image/jpeg")),
     ("png", Kind::Picture, Some("image/png")),
     ("gif", Kind::Picture, Some("image/gif")),
     ("webp", Kind::Picture, Some("image/webp")),
     ("heic", Kind::Picture, Some("image/heic")),
+    ("heif", Kind::Picture, Some("image/heif")),
+    ("hif", Kind::Picture, Some("image/heif")),
     ("avif", Kind::Picture, Some("image/avif")),
     ("bmp", Kind::Picture, Some("image/bmp")),
     ("tif", Kind::Picture, Some("image/tiff")),
     ("tiff", Kind::Picture, Some("image/tiff")),
+    // Raw formats, which have no registered types.
+    ("arw", Kind::Picture, None),
+    ("cr2", Kind::Picture, None),
+    ("cr3", Kind::Picture, None),
+    ("dng", Kind::Picture, None),
+    ("nef", Kind::Picture, None),
+    ("nrw", Kind::Picture, None),
+    ("orf", Kind::Picture, None),
+    ("pef", Kind::Picture, None),
+    ("raf", Kind::Picture, None),
+    ("rw2", Kind::Picture, None),
+    ("srw", Kind::Picture, None),
+    ("3gp", Kind::Video, Some("video/3gpp")),
+    ("3g2", Kind::Video, Some("video/3gpp2")),
     ("mp4", Kind::Video, Some("video/mp4")),
     ("m4v", Kind::Video, Some("video/mp4")),
     ("mov", Kind::Video, Some("video/quicktime")),
@@ -25,7 +41,11 @@ const FORMATS: [(&str, Kind, Option<&str>); 21] = [
     ("dav", Kind::Video, None),
     ("mjpeg", Kind::Video, None),
     ("ts", Kind::Video, None),
+    ("mts", Kind::Video, None),
+    ("m2ts", Kind::Video, None),
 ];
+/// Folders in which other programs keep thumbnails and resource forks.
+const SIDECAR_FOLDERS: [&str; 5] = [".thumbnails", ".@__thumb", ".AppleDouble", "@eaDir", "__MACOSX"];
 /// What curl says of everything that it sends with `-d` or `--data-binary`.
 pub const CURL_TYPE: &str = "application/x-www-form-urlencoded";
 /// The type of a file about which nothing is known.
@@ -60,9 +80,16 @@ pub fn is_picture(name: &str, content_type: Option<&str>) -> bool {
     Kind::of(name, content_type) == Some(Kind::Picture)
 }
 
-/// Whether the name of a video says too little about its folder: most `.ts` files are source code.
+/// Whether the name of a video says too little: most `.ts` files are source code. Camcorders write `.MTS`.
 pub fn is_ambiguous(name: &str) -> bool {
-    name.ends_with(".ts")
+    name.ends_with(".ts") || name.ends_with(".mts")
+}
+
+/// Whether another program has made this file for its own use. It is neither a picture nor a video.
+pub fn is_sidecar(path: &str) -> bool {
+    let mut parts = path.rsplit('/');
+    parts.next().is_some_and(|name| name.starts_with("._"))
+        || parts.any(|part| SIDECAR_FOLDERS.contains(&part))
 }
 
 /// The type, if it says anything.

@@ -5,7 +5,7 @@
 
 use replica::{
     Condition, Key, Metadata, Value,
-    state::{self, Meta},
+    state::{self, Check, Meta, TransactionWrite},
 };
 
 use crate::{
@@ -14,6 +14,7 @@ use crate::{
     handle::Handle,
     keys::{OBJECT_KEY_MAX_BYTES, bucket_of, split_extension},
     principal::Access,
+    read::Object,
     upload::Uploaded,
     view::View,
 };
@@ -32,11 +33,17 @@ pub struct Added {
 }
 
 impl Handle {
-    /// Checks that `key` can be added, and creates its bucket if that is missing and the principal may.
+    /// Checks that `key` can be added, after [`Handle::prepare_bucket`].
+    pub async fn prepare_add(&self, key: &Key, size: u64) -> Result<()> {
+        self.prepare_bucket(key).await?;
+        self.upload(key, Some(size)).await.map(drop)
+    }
+
+    /// Creates the bucket of `key` if that is missing and the principal may.
     ///
     /// A new bucket opens the keys under its name to all access keys. So if there are any, this fails with
     /// [`Error::NoBucket`], and leaves the decision to the owner.
-    pub async fn prepare_add(&self, key: &Key, size: u64) -> Result<()> {
+    pub async fn prepare_bucket(&self, key: &Key) -> Result<()> {
         match self.existing(key).await {
             Err(missing @ Error::NoBucket(_)) => {
                 let name = bucket_of(key.as_bytes());
@@ -50,7 +57,7 @@ impl Handle {
             }
             found => drop(found?),
         }
-        self.upload(key, Some(size)).await.map(drop)
+        Ok(())
     }
 
     /// Stores an uploaded value as `name`, or beside the different file that has this name.
@@ -69,6 +76,27 @@ impl Handle {
             }
         }
         Err(Error::ConditionFalse(None))
+    }
+
+    /// Moves a file to `name`, or beside the different file that has this name, and returns its key. `about`: for a
+    /// copy into another bucket. After a failure the file may be in both places, but never in neither.
+    pub async fn move_to_free_name(&self, source: &Object, name: &str, about: Metadata) -> Result<Key> {
+        self.principal().check(Access::Change, source.key.as_bytes())?;
+        let (key, existing) = self.free_name(name, hash_of_value(&source.record.value)).await?;
+        let (copy, is_moved) = match existing {
+            Some(meta) => (meta, key == source.key),
+            None => self.copy_to_move(source, key.clone(), Condition::Absent, about).await?,
+        };
+        if !is_moved {
+            // Otherwise two opposite moves of equal files could delete both.
+            let both = vec![
+                (source.key.clone(), Check::Revision(source.record.modified)),
+                (key.clone(), Check::Revision(copy.modified)),
+            ];
+            let deleted = self.transact(both, vec![(source.key.clone(), TransactionWrite::Delete)]).await?;
+            deleted.map_err(|_| Error::SourceChanged)?;
+        }
+        Ok(key)
     }
 
     /// The key under which [`Handle::add`] would store this value.

@@ -43,5 +43,7 @@ pub fn result(outcome: Outcome) -> Result<Option<Meta>> {
 pub fn signed(node: &Node, caller: &Caller, key: &[u8], at: Option<WallTime>, command: Command) -> Command {
     let at = at.filter(|_| bucket_of(key).is_some() && node.features().level() >= levels::TRASH);
     // Only a change of a bucket's rules asks for an admin.
-    Command { origin: at.map(|at| Origin { actor: caller.actor(), is_admin: false, at }), ..command }
+    let media = || node::media::of_operation(&command.operation);
+    let origin = at.map(|at| Origin { actor: caller.actor(), is_admin: false, at, media: media() });
+    Command { origin, ..command }
 }

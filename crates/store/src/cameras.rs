@@ -11,7 +11,7 @@ use replica::{
 
 use crate::{
     error::{Error, Result, changed},
-    folders::{Summary, is_date_folder, summary},
+    folders::{Summary, summary},
     handle::Handle,
     principal::Access,
     view::View,
@@ -60,7 +60,7 @@ impl CameraName {
         if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) {
             return Err("begin it with a letter or a digit");
         }
-        if is_date_folder(name.as_bytes()) {
+        if name.starts_with("20") && state::camera_of(format!("cams/{name}/").as_bytes()) == b"cams/" {
             return Err("it looks like a year or a date, as the folders inside a camera's folder do");
         }
         Ok(CameraName(name.to_owned()))

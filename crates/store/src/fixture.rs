@@ -1,10 +1,13 @@
 //! An in-memory state for unit tests, here and in the protocols.
 
-use node::caller::{Caller, Proven};
+use node::{
+    caller::{Caller, Proven},
+    media::{self, StoredValue},
+};
 use raft::{Entry, LogId, Payload, Term};
 use replica::{
-    Command, Condition, Key, Metadata, Operation, Value, WallTime,
-    state::{self, AccessKey, AccessRole, BucketChange},
+    Command, Condition, Key, Metadata, Operation, Origin, Value, WallTime, levels,
+    state::{self, AccessKey, AccessRole, BucketChange, Media},
 };
 use storage::MemState;
 
@@ -42,13 +45,29 @@ impl Fixture {
     }
 
     pub(crate) fn apply(&self, operations: impl IntoIterator<Item = Operation>) {
-        let entry = |(index, operation)| Entry {
-            id: LogId::new(Term(1), index),
-            payload: Payload::Command(Command { session: None, operation, origin: None }.encode().into()),
+        let mut level = state::level(&self.state).expect("memory does not fail");
+        let entry = |(index, operation)| {
+            level = if let Operation::Level(raised) = operation { raised } else { level };
+            let media = || self.decide(&operation);
+            let origin = (level >= levels::ALBUMS).then(|| Origin { media: media(), ..Origin::default() });
+            let command = Command { session: None, operation, origin };
+            Entry { id: LogId::new(Term(1), index), payload: Payload::Command(command.encode().into()) }
         };
         let next = self.view().revision().expect("memory does not fail") + 1;
         let entries: Vec<Entry> = (next..).zip(operations).map(entry).collect();
         state::apply(&self.state, &entries).expect("memory does not fail");
+    }
+
+    /// As the node that receives a command does.
+    fn decide(&self, operation: &Operation) -> Option<Vec<(u16, Media)>> {
+        let (Operation::Copy { from, key, about, .. } | Operation::Move { from, key, about, .. }) = operation
+        else {
+            return media::of_operation(operation);
+        };
+        let value = state::get(&self.state, from).expect("memory does not fail")?.value;
+        let stored = StoredValue { state: &self.state, blobs: None, value: &value };
+        let decided = media::decide(key.as_bytes(), about, &|at, length| stored.read(at, length));
+        Some(Vec::from_iter(decided.map(|media| (0, media))))
     }
 
     pub fn with_access_key(self, role: AccessRole, prefix: &str) -> Fixture {

@@ -8,11 +8,15 @@ use std::sync::{
 use node::{
     Node,
     caller::Caller,
+    media::{self, StoredValue},
     membership::features::{is_active, needs_upgrade},
     objects::{self, Confirmed},
     requests::{blocking, member, not_leader, read_barrier},
 };
-use replica::{Command, Condition, Key, Operation, Stamp, state::Outcome};
+use replica::{
+    Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value,
+    state::{Media, Outcome},
+};
 use tokio::{
     sync::{OnceCell, Semaphore},
     time::Instant,
@@ -183,10 +187,45 @@ impl Handle {
 
     /// Commits an operation whose permissions have been checked. `blob`: the one that it refers to.
     pub(crate) async fn commit(&self, operation: Operation, blob: Option<&mut Confirmed>) -> Result<Outcome> {
+        let media = media::of_operation(&operation);
+        self.commit_decided(operation, media, blob).await
+    }
+
+    /// Decides about a stored value that gets a key. `from`: its former key and headers, whose time it may keep.
+    pub(crate) async fn decide(
+        &self,
+        from: Option<(Key, Metadata)>,
+        key: &Key,
+        mut about: Metadata,
+        value: Value,
+    ) -> Result<(Metadata, Option<Vec<(u16, Media)>>)> {
+        let (node, key) = (self.node().clone(), key.clone());
+        let decide = move || {
+            let (state, key) = (node.state(), key.as_bytes());
+            let stored = StoredValue { state: &*state, blobs: Some(&node.blobs().files), value: &value };
+            let read = |at, length| stored.read(at, length);
+            if let (Some((from, old)), Ok(key)) = (from, str::from_utf8(key)) {
+                about =
+                    media::keep_time((&String::from_utf8_lossy(from.as_bytes()), &old), key, about, &read);
+            }
+            let decided = media::decide(key, &about, &read).map(|media| (0, media));
+            Ok((about, Some(Vec::from_iter(decided))))
+        };
+        Ok(blocking(decide).await?)
+    }
+
+    /// As [`Handle::commit`]. `media`: see [`Origin::media`].
+    pub(crate) async fn commit_decided(
+        &self,
+        operation: Operation,
+        media: Option<Vec<(u16, Media)>>,
+        blob: Option<&mut Confirmed>,
+    ) -> Result<Outcome> {
         // The leader would refuse it too, but without naming the members that need an upgrade.
         self.store.require_level(operation.spec().level).await?;
         let origin =
             self.node().features().origin(self.principal.actor(), self.principal.check_admin().is_ok());
+        let origin = origin.map(|origin| Origin { media, ..origin });
         let outcome = match self.route {
             Route::Relayed => objects::write_as(self.node(), origin, operation, blob).await,
             Route::Direct(session) => {

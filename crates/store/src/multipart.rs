@@ -74,7 +74,7 @@ impl Handle {
         let Value::Blob { hash, size } = part.received.value else { unreachable!("a part is always a blob") };
         let change = UploadChange::Part { upload: upload.id, number, hash, size, md5: part.md5(), at: now() };
         changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
-        let value = exif_header(self.node(), part.exif_time);
+        let value = exif_header(self.node(), part.contents.exif_time());
         // Below level 6 both are `None`.
         if number == 1 && value.as_deref() != upload.about.header(EXIF_TIME) {
             let change = UploadChange::Header { upload: upload.id, name: EXIF_TIME.into(), value };
@@ -105,17 +105,21 @@ impl Handle {
         self.check_put(&upload.key, condition)?;
         let mut chosen = Chosen::default();
         parts.iter().for_each(|part| chosen.add(part.number));
+        let (size, at) = (parts.iter().map(|part| part.size).sum(), now());
         let change = UploadChange::Complete {
             upload: upload.id,
             changed: upload.changed,
             chosen,
             hash,
-            size: parts.iter().map(|part| part.size).sum(),
+            size,
             etag: Etag::Parts { md5, count: parts.len() as u16 },
-            at: now(),
+            at,
             condition,
         };
-        stored(self.commit(Operation::Upload(change), None).await?)
+        let about = Metadata { written: at, ..upload.about.clone() };
+        let (_, media) =
+            self.decide(None, &upload.key, about, Value::Parts { hash, size, list: upload.id }).await?;
+        stored(self.commit_decided(Operation::Upload(change), media, None).await?)
     }
 
     pub async fn abort_multipart(&self, upload: &Multipart) -> Result<()> {

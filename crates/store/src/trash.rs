@@ -2,7 +2,7 @@
 
 use proto::v1::Reason;
 use replica::{
-    Actor, Condition, Key, Operation, WallTime, levels,
+    Actor, Condition, Key, Operation, Value, WallTime, levels,
     state::{self, BucketChange, PurgeCause, Trash, TrashEntry},
 };
 use rules::TRASH_DEFAULT_S;
@@ -107,8 +107,8 @@ impl View<'_> {
         Ok([kind, &name, &id].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" "))
     }
 
-    /// The entry, if it can be restored. Apply needs its value, so one that no board has intact would block them all.
-    fn restorable(self, bucket: &str, id: u64) -> Result<Result<TrashEntry, Restored>> {
+    /// The entry and its value, if it can be restored. Apply needs its value, so one that no board has intact would block them all.
+    fn restorable(self, bucket: &str, id: u64) -> Result<Result<(TrashEntry, Value), Restored>> {
         let Some(entry) = state::trash_entry(self.state, bucket, id)? else { return Ok(Err(GONE)) };
         self.principal.check(Access::Change, &entry.key)?;
         let now = state::expiry_time(self.state)?;
@@ -119,7 +119,7 @@ impl View<'_> {
             Ok(record) if record.expires.is_some_and(|at| at <= now) => {
                 Err(Restored::Failed("its time to live is over"))
             }
-            found => found.map(|_| Ok(entry))?,
+            found => found.map(|record| Ok((entry, record.value)))?,
         })
     }
 }
@@ -182,7 +182,7 @@ impl Handle {
             let store = self.clone();
             tasks.spawn(async move {
                 match entry {
-                    Ok(entry) => (position, store.restore_entry(entry, overwrite).await),
+                    Ok((entry, value)) => (position, store.restore_entry(entry, value, overwrite).await),
                     Err(failed) => (position, Ok(failed)),
                 }
             });
@@ -192,7 +192,7 @@ impl Handle {
         results.into_iter().map(|(_, result)| result).collect()
     }
 
-    async fn restore_entry(&self, entry: TrashEntry, overwrite: bool) -> Result<Restored> {
+    async fn restore_entry(&self, entry: TrashEntry, value: Value, overwrite: bool) -> Result<Restored> {
         let own =
             Key::new(entry.key.clone()).map_err(|_| node::error::rejected(Reason::Malformed, "not a key"))?;
         let hash = entry.head.hash();
@@ -212,7 +212,9 @@ impl Handle {
                 (Some(_), Err(_)) => break,
             };
             let undelete = Operation::Undelete { id: entry.id, key: key.clone(), condition };
-            match stored(self.commit(undelete, None).await?) {
+            let about = entry.head.about.clone().unwrap_or_default();
+            let (_, media) = self.decide(None, &key, about, value.clone()).await?;
+            match stored(self.commit_decided(undelete, media, None).await?) {
                 Ok(_) => return Ok(Restored::At { key, is_new: true }),
                 Err(Error::ConditionFalse(_)) => {}
                 Err(Error::SourceChanged) => return Ok(GONE),

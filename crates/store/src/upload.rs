@@ -13,10 +13,9 @@ use replica::{
     state::{ObjectOutcome, Outcome},
 };
 use rules::jpeg::EndFinder;
-use time::PrimitiveDateTime;
 
 use crate::{
-    dates::ExifReader,
+    dates::Contents,
     error::Result,
     handle::{Handle, Route},
     outcomes::{Attempt, Location, note_stored},
@@ -28,14 +27,14 @@ pub struct Upload {
     node: Arc<Node>,
     attempt: Attempt,
     intake: Intake,
-    exif: ExifReader,
+    contents: Contents,
     jpeg_end: EndFinder,
 }
 
 /// A value that has arrived. A quorum holds it if it is large.
 pub struct Uploaded {
     pub(crate) received: Received,
-    pub(crate) exif_time: Option<PrimitiveDateTime>,
+    pub(crate) contents: Contents,
     pub(crate) lacks_jpeg_end: bool,
     attempt: Attempt,
     is_counted: bool,
@@ -87,12 +86,12 @@ impl Upload {
     ) -> Result<Upload> {
         let (node, attempt) = (handle.node().clone(), Attempt::of(handle, key));
         let intake = attempt.observe(&node, size.unwrap_or(0), Location::ThisNode, intake).await?;
-        Ok(Upload { node, attempt, intake, exif: ExifReader::new(), jpeg_end: EndFinder::default() })
+        Ok(Upload { node, attempt, intake, contents: Contents::default(), jpeg_end: EndFinder::default() })
     }
 
     /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
-        self.exif.write(&bytes);
+        self.contents.write(&bytes);
         self.jpeg_end.write(&bytes);
         let size = self.size() + bytes.len() as u64;
         self.attempt
@@ -107,10 +106,10 @@ impl Upload {
 
     /// `hash`: the BLAKE3 hash that the bytes must have. Required [at the leader](Handle::at_leader).
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<Uploaded> {
-        let (size, exif_time, lacks_jpeg_end) = (self.size(), self.exif.finish(), self.jpeg_end.lacks_end());
+        let (size, contents, lacks_jpeg_end) = (self.size(), self.contents, self.jpeg_end.lacks_end());
         let finished = async { Ok(self.intake.finish_with(hash).await?) };
         let received = self.attempt.observe(&self.node, size, Location::ThisNode, finished).await?;
-        Ok(Uploaded { received, exif_time, lacks_jpeg_end, attempt: self.attempt, is_counted: false })
+        Ok(Uploaded { received, contents, lacks_jpeg_end, attempt: self.attempt, is_counted: false })
     }
 }
 

@@ -1,11 +1,12 @@
 //! Lookups for one principal, after one read barrier. A view is no snapshot: a later lookup may see later writes.
 
+use node::media::StoredValue;
 use raft::Index;
 use replica::{
-    Key, Value,
+    Key,
     state::{self, Bucket, Head, HeadValue, Record},
 };
-use storage::{BlobHash, Blobs, StateStore};
+use storage::{Blobs, StateStore};
 
 use crate::{
     error::{Error, Result},
@@ -101,20 +102,13 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// At least the first `length` bytes of a listed value, or all of a shorter one. `None` if this disk lacks them.
+    /// The first `length` bytes of a listed value. `None` if this disk lacks them.
     pub(crate) fn first_bytes(self, key: &[u8], value: &HeadValue, length: usize) -> Option<Vec<u8>> {
         let value = match value {
             HeadValue::Whole(value) => value.clone(),
             HeadValue::Hash(_) => self.get(&Key::new(key).ok()?).ok()?.value,
         };
-        let hash = match value {
-            Value::Inline(bytes) => return Some(bytes),
-            Value::Blob { hash, .. } => hash,
-            Value::Parts { list, .. } => state::parts(self.state, list, 0, 1).ok()?.first()?.hash,
-        };
-        let mut bytes = vec![0; length];
-        let read = self.blobs?.open_blob(&BlobHash(hash)).ok()??.read_at(0, &mut bytes).ok()?;
-        bytes.truncate(read);
-        Some(bytes)
+        let bytes = StoredValue { state: self.state, blobs: self.blobs, value: &value }.read(0, length);
+        (!bytes.is_empty()).then_some(bytes)
     }
 }

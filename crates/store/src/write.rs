@@ -17,7 +17,7 @@ use replica::{
 };
 
 use crate::{
-    dates::{EXIF_TIME, exif_header, with_exif_time, with_mtime},
+    dates::{CONTENT_HEADERS, with_exif_time, with_mtime},
     error::{Error, Result, done, stored},
     handle::Handle,
     principal::Access,
@@ -60,9 +60,8 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
         let received = &uploaded.received;
-        let mut about =
-            truncation::mark(Metadata { etag: received.etag(), ..about }, uploaded.lacks_jpeg_end);
-        about.set_header(EXIF_TIME, exif_header(self.node(), uploaded.exif_time));
+        let about = truncation::mark(Metadata { etag: received.etag(), ..about }, uploaded.lacks_jpeg_end);
+        let about = uploaded.contents.mark(self.node(), &key, about);
         let operation = self.put_operation(key.clone(), received.value.clone(), condition, about, None);
         let outcome = self.commit_upload(operation, uploaded).await?;
         let size = uploaded.received.value.size();
@@ -113,12 +112,12 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&to, condition)?;
         let Object { key: from, record, .. } = source;
-        // These follow from the bytes, so they stay when a client replaces the headers.
-        let mut about = truncation::mark(about, truncation::is_marked(record.about.as_ref()));
-        about.set_header(
-            EXIF_TIME,
-            record.about.as_ref().and_then(|old| old.header(EXIF_TIME)).map(Into::into),
-        );
+        let old = record.about.clone().unwrap_or_default();
+        let mut about = truncation::mark(about, truncation::is_marked(Some(&old)));
+        for name in CONTENT_HEADERS {
+            about.set_header(name, old.header(name).map(Into::into));
+        }
+        let (about, media) = self.decide(Some((from.clone(), old)), &to, about, record.value.clone()).await?;
         Limit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()
@@ -128,14 +127,14 @@ impl Handle {
             Limit::charge_copy(self.node(), from.as_bytes(), to.as_bytes(), &record.value)?;
             let copy =
                 Operation::Copy { from: from.clone(), revision: record.modified, key: to, condition, about };
-            return stored(self.commit(copy, None).await?);
+            return stored(self.commit_decided(copy, media, None).await?);
         }
         if let Value::Parts { .. } = record.value {
             return Err(Error::NeedsBucket);
         }
         let mut blob = objects::Confirmed::of_value(self.node(), &record.value);
         let operation = self.put_operation(to, record.value.clone(), condition, about, record.expires);
-        stored(self.commit(operation, blob.as_mut()).await?)
+        stored(self.commit_decided(operation, media, blob.as_mut()).await?)
     }
 
     /// Moves the value that `from` has at `revision` to another key of its bucket, in one write. It keeps its
@@ -155,17 +154,20 @@ impl Handle {
         self.check_change(from, Condition::Revision(revision))?;
         self.check_put(to, condition)?;
         self.check_leader()?;
-        let (from, key) = (from.clone(), to.clone());
-        let operation = self.view(move |view| {
-            if state::level(view.state)? < levels::MOVES || !state::has_bucket(view.state, key.as_bytes())? {
-                return Ok(None);
-            }
+        let (source, key) = (from.clone(), to.clone());
+        let source = self.view(move |view| {
+            let may_move =
+                state::level(view.state)? >= levels::MOVES && state::has_bucket(view.state, key.as_bytes())?;
             // Apply needs the value, so an entry for one that no board has intact would block them all.
-            let about = state::get(view.state, &from)?.and_then(|record| record.about);
-            Ok(Some(Operation::Move { from, revision, key, condition, about: about.unwrap_or_default() }))
+            Ok(may_move.then(|| state::get(view.state, &source)).transpose()?)
         });
-        let Some(operation) = operation.await? else { return Ok(None) };
-        stored(self.commit(operation, None).await?).map(Some)
+        let Some(source) = source.await? else { return Ok(None) };
+        let (about, value) =
+            source.map_or((None, Value::Inline(Vec::new())), |record| (record.about, record.value));
+        let about = about.unwrap_or_default();
+        let (about, media) = self.decide(Some((from.clone(), about.clone())), to, about, value).await?;
+        let operation = Operation::Move { from: from.clone(), revision, key: to.clone(), condition, about };
+        stored(self.commit_decided(operation, media, None).await?).map(Some)
     }
 
     /// As [`Handle::copy`], for a move. Also returns whether the source is gone; if not, the caller deletes it. In

@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("rusty-kv", "rules proto discovery trust dial client"),
     ("config", "discovery"),
     ("thumbnails", "rules"),
-    ("node", "raft storage replica rules proto discovery trust dial config"),
+    ("node", "raft storage replica rules proto discovery trust dial config thumbnails"),
     ("store", "raft storage replica rules proto trust thumbnails node"),
     ("alerts", "raft storage replica rules proto trust node store"),
     // The protocols are siblings: none uses another.

@@ -55,6 +55,21 @@ impl Fields<'_> {
         WallTime { ms: self.number(), is_certain: self.one_in(2) }
     }
 
+    /// What a node may have decided about a file.
+    pub fn media(&mut self) -> Option<state::Media> {
+        let ms = self.below(9_000_000);
+        let time =
+            [state::FileTime::Unknown, state::FileTime::Local(ms as i64), state::FileTime::Utc(-(ms as i64))];
+        let media = state::Media {
+            is_video: self.one_in(4),
+            album_bytes: self.below(9) as u16,
+            time: time[self.below(3) as usize],
+            is_dated: self.one_in(2),
+            taken: [state::Taken::Unknown, state::Taken::Local(ms)][self.below(2) as usize],
+        };
+        (!self.one_in(4)).then_some(media)
+    }
+
     /// An expiry time.
     pub fn soon(&mut self) -> u64 {
         state::expiry_time(self.state).unwrap_or(0) + self.below(9)

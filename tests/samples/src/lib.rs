@@ -88,6 +88,15 @@ kinds! { |f|
     Level: Level(_) => Level(LEVEL.min(state::level(f.state).unwrap_or(0) + f.below(3) as u32)),
     Clock: Clock { .. } => Clock { at: f.soon().saturating_sub(2) },
     IndexPictures: IndexPictures { .. } => IndexPictures { keys: f.below(3) as u16 },
+    IndexAlbums: IndexAlbums(_) => {
+        let heads = state::heads(f.state, b"", b"", 4, usize::MAX).unwrap_or_default();
+        let file = |(key, head): (Vec<u8>, state::Head)| {
+            let media = f.media();
+            (replica::Key::new(key).expect("it is a key"), head.meta.modified + f.below(3) / 2, media)
+        };
+        let files = heads.into_iter().map(file).collect();
+        IndexAlbums(state::AlbumStep { files, next: (!f.one_in(8)).then(|| vec![f.below(200) as u8]) })
+    },
     Backup: Backup(_) => {
         Backup(BackupNote { at: f.time(), revision: f.below(900), keys: f.below(900), bytes: f.below(900) })
     },
@@ -211,5 +220,6 @@ pub fn origin(state: &dyn StateStore, draw: &mut Draw) -> Origin {
     let f = &mut Fields { state, draw };
     let (login, key) = (Actor::Login(f.number()), Actor::AccessKey { id: f.text(), name: f.name() });
     let actor = f.draw.pick(&[Actor::Unknown, Actor::Board, login, key, Actor::Rule, Actor::Backup]);
-    Origin { actor, is_admin: f.one_in(2), at: f.time() }
+    let media = f.one_in(2).then(|| (0..3).filter_map(|ordinal| Some((ordinal, f.media()?))).collect());
+    Origin { actor, is_admin: f.one_in(2), at: f.time(), media }
 }

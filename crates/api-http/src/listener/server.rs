@@ -172,6 +172,9 @@ impl Server {
         if let Some(answer) = page::shell(&request).filter(|_| is_own || password.is_none()) {
             return Ok(answer);
         }
+        if reads && path.starts_with(page::SHARED) {
+            return page::shared(&self.s3, &self.store, &self.keyring().await?, request).await;
+        }
         if path.starts_with(OWN_PAGES) {
             return Ok(self.call(client, password, request).await);
         }

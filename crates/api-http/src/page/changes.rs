@@ -1,8 +1,10 @@
-//! What people change on the page: they delete a file, or keep it.
+//! What people change on the page: they delete a file, keep it, or move it to an album.
 //!
 //! To keep a file copies it into the bucket `kept`, which no rule empties, under its own key. No byte is
 //! moved. What was kept before is never replaced. Both can be repeated.
 
+use hyper::Response;
+use s3s::Body;
 use serde::Serialize;
 use store::{
     Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Metadata, Record, Value, dates,
@@ -10,7 +12,12 @@ use store::{
     now, visible,
 };
 
-use super::error::{PageError, Why};
+use super::{
+    error::{PageError, Why},
+    json::json,
+    params::Params,
+    uploads,
+};
 
 /// Different files of one name that are kept.
 const SAME_NAME_MAX: usize = 100;
@@ -24,6 +31,24 @@ pub async fn delete(store: &Handle, key: Key, revision: u64) -> Result<(), PageE
     match store.delete(key, Condition::Revision(revision)).await {
         Ok(_) | Err(Error::NotFound | Error::ConditionFalse(None)) => Ok(()),
         Err(Error::ConditionFalse(Some(_))) => Err(changed()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Moves a file into the folder `to`, if it is still the one that the viewer has seen, and returns its new key.
+pub async fn move_to_album(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
+    let album = Some(params.text("to")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
+    let name = album + params.text("key")?.rsplit('/').next().unwrap_or_default();
+    let (key, target) = (params.key()?, uploads::checked(&name)?);
+    store.principal().check(Access::Change, key.as_bytes())?;
+    let source = store.find(&key).await?;
+    if source.record.modified != params.number("revision")? {
+        return Err(changed());
+    }
+    store.prepare_bucket(&target).await.map_err(uploads::refused)?;
+    match store.move_to_free_name(&source, &name, about(&source.record)).await {
+        Ok(key) => Ok(json(&serde_json::json!({ "key": String::from_utf8_lossy(key.as_bytes()) }))),
+        Err(Error::ConditionFalse(_) | Error::SourceChanged) => Err(changed()),
         Err(error) => Err(error.into()),
     }
 }
@@ -125,7 +150,7 @@ fn named(key: &str) -> Result<Key, PageError> {
     Key::new(key).map_err(|_| PageError::wrong())
 }
 
-fn changed() -> PageError {
+pub fn changed() -> PageError {
     PageError::new(Why::Changed, "this file was replaced meanwhile; look at it again")
 }
 

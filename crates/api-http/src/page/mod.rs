@@ -1,7 +1,8 @@
 //! The web page: what browsers show for `http://pi1.local:50080/`.
 //!
 //! - `shell`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
-//! - `browse`: calls that show folders and files; `changes`: delete and keep; `uploads`: new files;
+//! - `browse`: calls that show folders and files; `changes`: delete, keep and move; `uploads`: new files;
+//! - `download`, `archive`: several files as a zip archive; `share`: links to single files;
 //! - `trash`: what was deleted, and how it comes back;
 //! - `thumbnails`: small pictures; `cluster`: the state of the cluster, and its alerts;
 //! - `details`, `buckets`: what the cluster view adds to that;
@@ -9,14 +10,17 @@
 //!
 //! The page makes calls below `/-/`, and gets JSON. A call reads a bounded part of the state, however large that is.
 
+mod archive;
 mod browse;
 mod buckets;
 mod changes;
 mod cluster;
 mod details;
+mod download;
 mod error;
 mod json;
 mod params;
+mod share;
 mod shell;
 mod thumbnails;
 mod trash;
@@ -40,6 +44,7 @@ use crate::{body::RequestBody, thumbnails::Thumbnails};
 
 pub use error::{PageError, Why};
 pub use json::{for_own_page, json};
+pub use share::{SHARED, open as shared};
 pub use shell::answer as shell;
 
 /// Calls that read the state at a time. Each can take a few megabytes, if pictures are small and many.
@@ -50,6 +55,7 @@ const PERMIT_TIMEOUT_MS: u64 = 10_000;
 /// What the page's calls share.
 pub struct Page {
     reads: Semaphore,
+    archives: Arc<Semaphore>,
     monitor: Arc<Monitor>,
     started: Instant,
     thumbnails: Arc<Thumbnails>,
@@ -82,6 +88,7 @@ impl Page {
     pub fn new(monitor: Arc<Monitor>) -> Page {
         Page {
             reads: Semaphore::new(READS_MAX),
+            archives: Arc::new(Semaphore::new(download::ARCHIVES_MAX)),
             monitor,
             started: Instant::now(),
             thumbnails: Arc::default(),
@@ -138,6 +145,8 @@ impl Page {
                     "/-/day" => browse::day(store, &params).await,
                     "/-/folder" => browse::folder(store, &params).await,
                     "/-/file" => browse::file(store, &params).await,
+                    "/-/download" => download::answer(&self.archives, store, &params).await,
+                    "/-/download-size" => download::size(&self.archives, store, &params).await,
                     "/-/trash" => trash::list(store, &params).await,
                     "/-/trashes" => trash::sizes(store).await,
                     _ => Err(PageError::wrong()),
@@ -156,6 +165,8 @@ impl Page {
             (&Method::POST, "/-/upload") => {
                 Ok(json(&uploads::upload(store, &params, &request.headers, body).await?))
             }
+            (&Method::POST, "/-/move") => changes::move_to_album(store, &params).await,
+            (&Method::POST, "/-/share") => share::create(store, &params).await,
             (&Method::POST, "/-/keep") => Ok(json(&changes::keep(store, &params.text("key")?).await?)),
             _ => Err(PageError::wrong()),
         }

@@ -21,6 +21,13 @@ impl<'a> Params<'a> {
         decoded(value).ok_or_else(PageError::wrong)
     }
 
+    /// The values of a parameter that may be repeated.
+    pub fn texts(&self, name: &str) -> Result<Vec<String>, PageError> {
+        let pairs = self.0.split('&').filter_map(|pair| pair.split_once('='));
+        let values = pairs.filter(|(known, _)| *known == name).map(|(_, value)| decoded(value));
+        values.collect::<Option<_>>().ok_or_else(PageError::wrong)
+    }
+
     pub fn key(&self) -> Result<Key, PageError> {
         Key::new(self.text("key")?).map_err(|_| PageError::wrong())
     }

@@ -26,6 +26,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("calls.js", SCRIPT, include_str!("files/calls.js")),
     ("camera.js", SCRIPT, include_str!("files/camera.js")),
     ("cluster.js", SCRIPT, include_str!("files/cluster.js")),
+    ("dialogs.js", SCRIPT, include_str!("files/dialogs.js")),
     ("dom.js", SCRIPT, include_str!("files/dom.js")),
     ("folder.js", SCRIPT, include_str!("files/folder.js")),
     ("items.js", SCRIPT, include_str!("files/items.js")),
@@ -36,6 +37,8 @@ const FILES: &[(&str, &str, &str)] = &[
     ("overview.js", SCRIPT, include_str!("files/overview.js")),
     ("picture.js", SCRIPT, include_str!("files/picture.js")),
     ("queue.js", SCRIPT, include_str!("files/queue.js")),
+    ("select.js", SCRIPT, include_str!("files/select.js")),
+    ("share.js", SCRIPT, include_str!("files/share.js")),
     ("start.js", SCRIPT, include_str!("files/start.js")),
     ("times.js", SCRIPT, include_str!("files/times.js")),
     ("trash.js", SCRIPT, include_str!("files/trash.js")),
@@ -181,7 +184,7 @@ mod tests {
     #[test]
     fn the_files_are_small_and_ask_nobody_else() {
         let files = FILES.iter().map(|(_, _, text)| *text).chain([HTML]);
-        assert!(files.clone().map(str::len).sum::<usize>() < 120_000);
+        assert!(files.clone().map(str::len).sum::<usize>() < 150_000);
         for text in files {
             assert!(!text.contains("innerHTML") && !text.contains("eval("));
             for (at, _) in text.match_indices("://") {

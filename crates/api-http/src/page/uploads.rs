@@ -55,7 +55,7 @@ fn not_empty(size: u64) -> Result<(), PageError> {
 }
 
 /// The key of a file in a bucket, if a URL can name it.
-fn checked(name: &str) -> Result<Key, PageError> {
+pub fn checked(name: &str) -> Result<Key, PageError> {
     let is_path = name.contains('/') && name.split('/').all(|part| !matches!(part, "" | "." | ".."));
     if !is_path || name.contains('\0') {
         return Err(PageError::new(Why::Wrong, "an album or a file cannot have this name"));
@@ -72,7 +72,7 @@ fn media_type(headers: &HeaderMap) -> Option<String> {
 }
 
 /// Keeps the command that creates a missing bucket.
-fn refused(error: Error) -> PageError {
+pub fn refused(error: Error) -> PageError {
     to_s3(error).into()
 }
 

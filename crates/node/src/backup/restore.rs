@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use proto::v1::{Reason, RestoreResult};
 use replica::{
-    Actor, Condition, Key, Operation, Value, levels,
+    Actor, Condition, Key, Operation, Origin, Value, levels,
     state::{
         self, AccessChange, AccessKey, BlobRef, Check, Head, HeadValue, ObjectOutcome, Outcome, Transaction,
         TransactionWrite,
@@ -23,6 +23,7 @@ use crate::{
     blobs::{fetch, is_here},
     convert::hash_of,
     error::{not_executed, rejected},
+    media::{StoredValue, decide},
     objects::{self, Confirmed},
     requests::{fate_unknown, member, read_current, read_state},
     retention,
@@ -38,6 +39,13 @@ pub async fn restore(
     overwrites: bool,
     mut blob: Option<Confirmed>,
 ) -> Result<RestoreResult, Error> {
+    // Older backups lack the times of videos, so this may read the blob.
+    let (own, Restored { key, value, about, .. }) = (node.clone(), wanted.clone());
+    let media = read_state(node, move |state| {
+        let stored = StoredValue { state, blobs: Some(&own.blobs().files), value: &value };
+        Ok(decide(key.as_bytes(), &about, &|at, length| stored.read(at, length)).map(|media| (0, media)))
+    });
+    let media = media.await?;
     for _ in 0..LOOKS_MAX {
         let key = wanted.key.clone();
         let present = read_current(node, move |state| state::head(state, key.as_bytes())).await?;
@@ -68,6 +76,7 @@ pub async fn restore(
         };
         let operation = operation(&wanted, condition, expires, node.features.level())?;
         let origin = node.features.origin(Actor::Backup, true);
+        let origin = origin.map(|origin| Origin { media: Some(Vec::from_iter(media)), ..origin });
         match objects::write_as(node, origin, operation, blob.take().as_mut()).await? {
             Outcome::Done(_) | Outcome::Committed { .. } => {
                 if let Some(at) = expires {

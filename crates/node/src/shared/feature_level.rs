@@ -34,6 +34,6 @@ impl Features {
 
     /// For a command that is made now; `None` if not all members support origins.
     pub fn origin(&self, actor: Actor, is_admin: bool) -> Option<Origin> {
-        (self.level() >= levels::TRASH).then(|| Origin { actor, is_admin, at: clock::now() })
+        (self.level() >= levels::TRASH).then(|| Origin { actor, is_admin, at: clock::now(), media: None })
     }
 }

@@ -322,6 +322,7 @@ impl<'a> Run<'a> {
                 let new = New { is_restored: true, ..New::of(id.index, value, expires, Some(about)) };
                 self.put(key.borrowed(), condition, new)
             }
+            Operation::IndexAlbums(step) => self.index_older_files(step),
             Operation::IndexPictures { keys } => self.index_older_pictures(keys),
             Operation::Delete { key, condition } => self.delete(id.index, key.borrowed(), condition),
             Operation::Copy { from, revision, key, condition, about } => {

@@ -13,7 +13,7 @@ use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{
-    AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
+    AccessChange, AlbumStep, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
     NotifyChange, Transaction, TrustChange, UploadChange, Used,
 };
 use crate::{Key, Malformed, Metadata, NewData, Origin, WallTime};
@@ -135,6 +135,7 @@ pub enum Operation<B = Vec<u8>> {
         key: Key<B>,
         condition: Condition,
     },
+    IndexAlbums(AlbumStep),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -249,6 +250,7 @@ impl<'a> Command<&'a [u8]> {
                 about: about.clone(),
                 expires: *expires,
             },
+            Operation::IndexAlbums(step) => Operation::IndexAlbums(step.clone()),
             Operation::IndexPictures { keys } => Operation::IndexPictures { keys: *keys },
             Operation::Restore { key, value, condition, about, expires } => Operation::Restore {
                 key: key.owned(),

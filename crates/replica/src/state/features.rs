@@ -42,6 +42,9 @@ impl Run<'_> {
         if level >= levels::PICTURES {
             self.build_index(0)?;
         }
+        if level >= levels::ALBUMS {
+            self.complete_albums_if_empty()?;
+        }
         self.raise(ACTIVE_LEVEL, level.into())
     }
 

@@ -109,6 +109,12 @@ prefixes! { NAMES: &[u8];
     INDEX_LISTS = b"il";
     /// camera, hour -> how many of its pictures were taken in that hour (6).
     INDEX_HOURS = b"ih";
+    /// How far older keys have been added to the albums (8).
+    INDEX_ALBUM_BUILD = b"im";
+    /// album -> how many files it has (8).
+    INDEX_ALBUMS = b"ia";
+    /// album, whether the time is in UTC, time, name -> a picture or a video (8).
+    INDEX_TIMELINES = b"it";
 }
 
 #[cfg(test)]

@@ -85,8 +85,9 @@ pub use members::{is_removed, membership};
 pub use moves::{MOVED_ORDINAL, is_same_bucket};
 pub use outcome::{ObjectOutcome, Outcome};
 pub use pictures::{
-    CameraTotals, EXIF_TIME, Listed, Picture, PictureList, Taken, camera_of, camera_totals,
-    has_picture_index, pictures, pictures_in_last_day, pictures_per_hour,
+    AlbumStep, CameraTotals, EXIF_TIME, FileTime, Listed, Media, Picture, PictureList, Place, Taken,
+    TimelineItem, album_build, album_size, albums, camera_of, camera_totals, has_albums, has_picture_index,
+    is_indexed, media, pictures, pictures_in_last_day, pictures_per_hour, timeline,
 };
 pub use receivers::{
     Announced, DeliveryFailure, Notification, NotifyChange, Progress, RECEIVER_URL_MAX_BYTES, RECEIVERS_MAX,

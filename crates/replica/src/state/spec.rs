@@ -93,6 +93,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
             Self::Level(_) => spec(levels::BASE, Leader, Alone),
             Self::Clock { .. } => spec(levels::OBJECTS, Leader, Alone),
             Self::IndexPictures { .. } => spec(levels::PICTURES, Leader, Alone),
+            Self::IndexAlbums(_) => spec(levels::ALBUMS, Leader, Alone),
             Self::Backup(_) => spec(levels::BACKUPS, AnyNode, Alone),
             Self::Trust(change) => match change {
                 TrustChange::AddToken(token) => match token.grants {

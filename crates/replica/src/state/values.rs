@@ -174,6 +174,7 @@ impl<'a> Run<'a> {
             size,
             bytes,
             about,
+            is_plain: held.is_plain,
             is_old: is_restored,
             arrival_ms: kept.and_then(|kept| kept.arrival_ms),
         })?;

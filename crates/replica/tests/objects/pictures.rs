@@ -13,34 +13,55 @@ fn records(state: &MemState, prefix: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// The index refers to no value that is gone, counts what it lists, and has every picture once it is complete.
+/// From level 8 on, commands say what is a picture.
 pub fn audit(state: &MemState) {
     let indexed = records(state, b"ik");
     let mut bytes = 0;
     let heads = state::heads(state, b"", b"", usize::MAX, usize::MAX).unwrap();
-    let mut expected = Vec::new();
+    let (mut expected, mut videos, mut in_albums) = (Vec::new(), Vec::new(), Vec::new());
     for (key, head) in heads {
         let is_typed = head.about.is_some_and(|about| about.header("content-type") == Some("image/jpeg"));
         if indexed.contains(&key) {
             bytes += head.meta.size;
-            expected.push((key, head.meta.modified));
-        } else if is_typed && head.meta.size > 0 && key.contains(&b'/') {
+            let media = state::media(state, &key).unwrap();
+            in_albums.extend(media.map(|media| (key.clone(), head.meta.modified, media)));
+            match media.is_some_and(|media| media.is_video) {
+                true => videos.push(key),
+                false => expected.push((key, head.meta.modified)),
+            }
+        } else if is_typed && head.meta.size > 0 && key.contains(&b'/') && state::level(state).unwrap() < 8 {
             assert!(!state::has_picture_index(state).unwrap(), "{} is missing", key.escape_ascii());
         }
     }
-    assert_eq!(expected.len(), indexed.len());
+    assert_eq!(expected.len() + videos.len(), indexed.len());
     let cameras = state::camera_totals(state, b"", usize::MAX).unwrap();
     let mut listed = Vec::new();
     for (camera, totals) in &cameras {
         let lists = [PictureList::Undated, PictureList::Arrivals];
         let found =
             lists.map(|list| state::pictures(state, camera, list, None, usize::MAX).unwrap()).concat();
-        assert_eq!(totals.files, found.len() as u64);
+        let videos = videos.iter().filter(|key| state::camera_of(key) == camera).count();
+        assert_eq!(totals.files, (found.len() + videos) as u64);
         listed.extend(found.into_iter().map(|listed| (listed.key, listed.picture.revision)));
     }
     listed.sort();
     assert_eq!(listed, expected);
     assert_eq!(cameras.iter().map(|(_, totals)| totals.bytes).sum::<u64>(), bytes);
-    assert!(!indexed.is_empty() || records(state, b"i").iter().all(|key| key == b"b"));
+    assert!(!indexed.is_empty() || records(state, b"i").iter().all(|key| key == b"b" || key == b"m"));
+
+    let (mut listed, ends) = (Vec::new(), [i64::MIN, i64::MAX].map(|ms| (ms, Vec::new())));
+    for album in records(state, b"ia") {
+        let list =
+            |is_utc| state::timeline(state, (&album, is_utc), ends.each_ref(), false, usize::MAX).unwrap();
+        let found = [false, true].map(list).concat();
+        assert_eq!(state::album_size(state, &album).unwrap(), found.len() as u64);
+        listed.extend(
+            found.into_iter().map(|item| ([&album[..], &item.place.1].concat(), item.revision, item.media)),
+        );
+    }
+    listed.sort_by(|a, b| a.0.cmp(&b.0));
+    assert_eq!(records(state, b"it").len(), listed.len());
+    assert_eq!(listed, in_albums);
 }
 
 #[test]
@@ -79,7 +100,7 @@ fn only_pictures_and_videos_are_indexed() {
     ] {
         run(&state, operation);
     }
-    assert_eq!(records(&state, b"i"), [b"b"]);
+    assert_eq!(records(&state, b"i"), [b"b", b"m"]);
     for operation in [
         put("cams/a.JPG", inline("x")),
         put("cams/b.mp4", inline("x")),
@@ -95,5 +116,5 @@ fn only_pictures_and_videos_are_indexed() {
     for name in indexed {
         run(&state, delete(str::from_utf8(&name).unwrap()));
     }
-    assert_eq!(records(&state, b"i"), [b"b"]);
+    assert_eq!(records(&state, b"i"), [b"b", b"m"]);
 }

@@ -16,9 +16,9 @@ use super::fixture::{
 
 const KEEP_S: u64 = 100;
 const ADMIN: Origin =
-    Origin { actor: Actor::Board, is_admin: true, at: WallTime { ms: 5, is_certain: true } };
+    Origin { actor: Actor::Board, is_admin: true, at: WallTime { ms: 5, is_certain: true }, media: None };
 const WRITER: Origin =
-    Origin { actor: Actor::Login(7), is_admin: false, at: WallTime { ms: 6, is_certain: true } };
+    Origin { actor: Actor::Login(7), is_admin: false, at: WallTime { ms: 6, is_certain: true }, media: None };
 const CHANGED: Outcome = Outcome::Object(ObjectOutcome::Changed);
 const UNCHANGED: Outcome = Outcome::Object(ObjectOutcome::Unchanged);
 const NO_RULES: BucketRules = BucketRules { keep_s: None, max_bytes: None, when_full: WhenFull::Refuse };

@@ -1,10 +1,6 @@
 //! A photograph keeps its EXIF time however it is stored.
 
-use store::{
-    Access, Condition, Error, Metadata,
-    fixture::photograph,
-    folders::{Browser, File},
-};
+use store::{Access, Condition, Error, Metadata, fixture::photograph, folders::File};
 
 use crate::cluster::{Cluster, key, retry};
 
@@ -13,7 +9,7 @@ const SHOWN: &str = "2025-07-13T10:15:42";
 
 async fn shown(cluster: &Cluster, at: usize, name: &'static str) -> String {
     let file = move |view: store::View<'_>| -> Result<_, Error> {
-        Ok(File::of(&Browser::new(view, 0), name.as_bytes(), &view.head(&key(name))?))
+        File::of(view, name.as_bytes(), &view.head(&key(name))?)
     };
     retry(async || cluster.admin(at).view(file).await).await.unwrap().unwrap().time.unwrap().to_string()
 }

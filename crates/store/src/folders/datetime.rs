@@ -2,6 +2,7 @@
 
 use std::fmt::{Display, Formatter, Result};
 
+use replica::state::FileTime;
 use serde::{Serialize, Serializer};
 use time::{Date, Month, OffsetDateTime, macros::format_description};
 
@@ -38,7 +39,7 @@ impl DateTime {
         DateTime::of(OffsetDateTime::from_unix_timestamp(seconds).ok()?)
     }
 
-    pub(super) fn of(time: OffsetDateTime) -> Option<DateTime> {
+    fn of(time: OffsetDateTime) -> Option<DateTime> {
         let year = u16::try_from(time.year()).ok().filter(|year| (1_000..10_000).contains(year))?;
         let (hour, minute, second) = time.to_hms();
         Some(DateTime { year, month: time.month().into(), day: time.day(), hour, minute, second })
@@ -57,16 +58,6 @@ impl DateTime {
     pub fn text(&self) -> String {
         let DateTime { year, month, day, hour, minute, second } = self;
         format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
-    }
-
-    /// Whether it can be read on a clock and in a calendar; the 31st of every month counts.
-    pub fn is_possible(&self) -> bool {
-        (1..=12).contains(&self.month)
-            && (1..=31).contains(&self.day)
-            && self.hour < 24
-            && self.minute < 60
-            // Some minutes have 61 seconds.
-            && self.second <= 60
     }
 }
 
@@ -87,6 +78,11 @@ impl ZonedTime {
 }
 
 impl Time {
+    pub(super) fn of(time: FileTime) -> Option<Time> {
+        let known = Time::of_unix_ms(time.ms()).filter(|_| time != FileTime::Unknown)?;
+        Some(Time { is_utc: time.is_utc(), ..known })
+    }
+
     /// `ms`: since 1970.
     pub fn of_unix_ms(ms: i64) -> Option<Time> {
         let datetime = DateTime::of_unix(ms.div_euclid(1_000))?;
@@ -97,10 +93,6 @@ impl Time {
     pub fn local_ms(&self, utc_offset_s: i64) -> i64 {
         let utc_offset_s = if self.is_utc { utc_offset_s } else { 0 };
         (self.datetime.unix() + utc_offset_s) * 1_000 + i64::from(self.ms)
-    }
-
-    pub fn is_before(&self, at: &ZonedTime) -> bool {
-        self.datetime < if self.is_utc { at.in_utc } else { at.local }
     }
 }
 
@@ -116,12 +108,6 @@ impl Serialize for Time {
     fn serialize<S: Serializer>(&self, to: S) -> std::result::Result<S::Ok, S::Error> {
         to.collect_str(self)
     }
-}
-
-/// The number that these digits are, at most four of them.
-pub fn number(digits: &[u8]) -> Option<u16> {
-    let digit = |byte: &u8| byte.is_ascii_digit().then(|| u16::from(byte - b'0'));
-    digits.iter().try_fold(0, |number, byte| Some(number * 10 + digit(byte)?))
 }
 
 #[cfg(test)]
@@ -160,8 +146,6 @@ mod tests {
         let wall = Time { is_utc: false, ..utc };
         assert_eq!((&*utc.to_string(), &*wall.to_string()), ("2026-12-20T09:38:12Z", "2026-12-20T09:38:12"));
         assert_eq!(utc.local_ms(3_600) - wall.local_ms(3_600), 3_600_000);
-        let ten = ZonedTime::read("2026-12-20T10:00:00+01:00").unwrap();
-        assert!(wall.is_before(&ten) && !utc.is_before(&ten));
     }
 
     #[test]

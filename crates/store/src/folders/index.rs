@@ -6,9 +6,9 @@
 
 use std::cmp::Reverse;
 
-use replica::state::{self, CameraTotals, Listed, Picture, PictureList, Taken};
+use replica::state::{self, CameraTotals, Listed, Picture, PictureList, Taken, camera_of};
 
-use super::{Browser, File, Folder, Kind, Time, camera_of};
+use super::{File, Folder, Kind, Time};
 use crate::{error::Result, view::View};
 
 /// Folders below one folder whose totals are read.
@@ -42,7 +42,7 @@ pub(super) fn cameras_in(view: View<'_>, folder: &[u8]) -> Result<(Totals, bool)
 
 /// One search for the newest picture that is wanted.
 pub(super) struct Search<'a> {
-    pub browser: &'a Browser<'a>,
+    pub view: View<'a>,
     pub is_wanted: &'a dyn Fn(&[u8], &state::Head) -> bool,
     /// How many pictures it looks at on each list.
     pub passed_max: usize,
@@ -79,7 +79,7 @@ impl Search<'_> {
     pub fn in_folder(&self, folder: &[u8]) -> Result<NewestPicture> {
         let mut found = self.in_camera(folder)?;
         if found.newest.is_none() && !found.gave_up {
-            for (camera, _) in cameras_in(self.browser.view, folder)?.0.iter().take(SEARCHED_MAX) {
+            for (camera, _) in cameras_in(self.view, folder)?.0.iter().take(SEARCHED_MAX) {
                 // Arrivals are comparable only within one camera.
                 let taken_by_ms = |picture: &Picture| {
                     picture.written.ms.saturating_sub(picture.arrival_ms - picture.taken_by_ms())
@@ -146,13 +146,13 @@ impl Search<'_> {
     }
 
     fn last_before(&self, camera: &[u8], list: PictureList, before: Option<&[u8]>) -> Result<Option<Listed>> {
-        Ok(state::pictures(self.browser.view.state, camera, list, before, 1)?.pop())
+        Ok(state::pictures(self.view.state, camera, list, before, 1)?.pop())
     }
 
     /// `None` also if it has just been deleted, or turns out to be no picture.
     fn file(&self, listed: &Listed) -> Result<Option<File>> {
-        let Some(head) = state::head(self.browser.view.state, &listed.key)? else { return Ok(None) };
-        let file = File::of(self.browser, &listed.key, &head);
+        let Some(head) = state::head(self.view.state, &listed.key)? else { return Ok(None) };
+        let file = File::of(self.view, &listed.key, &head)?;
         Ok(file.filter(|file| file.kind == Kind::Picture && (self.is_wanted)(&listed.key, &head)))
     }
 }

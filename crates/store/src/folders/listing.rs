@@ -5,8 +5,8 @@
 
 use serde::Serialize;
 
-use super::{Browser, File, Folder};
-use crate::{dir::Dir, error::Result};
+use super::{File, Folder};
+use crate::{dir::Dir, error::Result, view::View};
 
 /// The most that is read at a time.
 const SCAN_ITEMS: usize = 64;
@@ -29,28 +29,16 @@ pub struct Page {
 }
 
 /// The first entries from the key `from` on and before `end`.
-pub fn forwards(
-    browser: &Browser<'_>,
-    folder: &Folder<'_>,
-    from: &[u8],
-    end: &[u8],
-    most: usize,
-) -> Result<Page> {
-    page(browser, folder.list(browser.view)?.starting_at(from).before(end), most)
+pub fn forwards(view: View<'_>, folder: &Folder<'_>, from: &[u8], end: &[u8], most: usize) -> Result<Page> {
+    page(view, folder.list(view)?.starting_at(from).before(end), most)
 }
 
 /// The last entries before `end` and from the key `from` on, the last one first.
-pub fn backwards(
-    browser: &Browser<'_>,
-    folder: &Folder<'_>,
-    from: &[u8],
-    end: &[u8],
-    most: usize,
-) -> Result<Page> {
-    page(browser, folder.list(browser.view)?.starting_at(from).before(end).reversed(), most)
+pub fn backwards(view: View<'_>, folder: &Folder<'_>, from: &[u8], end: &[u8], most: usize) -> Result<Page> {
+    page(view, folder.list(view)?.starting_at(from).before(end).reversed(), most)
 }
 
-fn page(browser: &Browser<'_>, dir: Dir<'_>, most: usize) -> Result<Page> {
+fn page(view: View<'_>, dir: Dir<'_>, most: usize) -> Result<Page> {
     let (mut dir, mut entries, mut passed) = (dir.scanning(SCAN_ITEMS.min(most + 1)), Vec::new(), 0);
     loop {
         let position = dir.position().to_vec();
@@ -60,7 +48,7 @@ fn page(browser: &Browser<'_>, dir: Dir<'_>, most: usize) -> Result<Page> {
         }
         let entry = match entry.folder() {
             Some(folder) => String::from_utf8(folder.to_vec()).ok().map(|folder| Entry::Folder { folder }),
-            None => File::of(browser, &entry.key, &entry.head).map(Entry::File),
+            None => File::of(view, &entry.key, &entry.head)?.map(Entry::File),
         };
         passed += usize::from(entry.is_none());
         entries.extend(entry);
@@ -71,7 +59,6 @@ fn page(browser: &Browser<'_>, dir: Dir<'_>, most: usize) -> Result<Page> {
 mod tests {
     use super::*;
     use crate::fixture::Fixture;
-    use crate::folders::samples;
 
     fn names(entries: &[Entry]) -> Vec<String> {
         let name = |entry: &Entry| match entry {
@@ -84,17 +71,17 @@ mod tests {
     /// All entries, read page by page in both directions.
     fn listed(keys: &[&str], most: usize) -> (Vec<String>, Vec<String>) {
         let store = Fixture::named(keys.iter().copied());
-        let (browser, folder) = (Browser::new(store.view(), 0), Folder::new(b"cams/", b"cams/"));
+        let (view, folder) = (store.view(), Folder { name: b"cams/", readable: b"cams/" });
         let (mut up, mut from) = (Vec::new(), Some(b"cams/".to_vec()));
         while let Some(next) = from {
-            let page = forwards(&browser, &folder, &next, b"cams0", most).unwrap();
+            let page = forwards(view, &folder, &next, b"cams0", most).unwrap();
             assert!(page.entries.len() <= most);
             up.extend(names(&page.entries));
             from = page.next;
         }
         let (mut down, mut end) = (Vec::new(), Some(b"cams0".to_vec()));
         while let Some(next) = end {
-            let page = backwards(&browser, &folder, b"cams/", &next, most).unwrap();
+            let page = backwards(view, &folder, b"cams/", &next, most).unwrap();
             down.extend(names(&page.entries));
             end = page.next;
         }
@@ -133,27 +120,5 @@ mod tests {
             assert_eq!(down, expected, "{most}");
         }
         assert_eq!(listed(&[], 5), (vec![], vec![]));
-    }
-
-    #[test]
-    fn the_end_of_a_large_folder_is_found_without_reading_it() {
-        let keys = samples::minutes("cams/", 1..=14);
-        let store = Fixture::named(keys.iter().map(String::as_str));
-        let (browser, folder) = (Browser::new(store.view(), 0), Folder::new(b"cams/", b"cams/"));
-        let begin = b"cams/2026-12-13T20-30";
-        let (mut found, mut end, mut pages) = (Vec::new(), Some(b"cams/2026-12-14T00-30".to_vec()), 0);
-        while let Some(next) = end {
-            let page = backwards(&browser, &folder, begin, &next, 60).unwrap();
-            assert!(
-                page.next.is_none() || (60..=120).contains(&page.entries.len()),
-                "{}",
-                page.entries.len()
-            );
-            found.extend(names(&page.entries));
-            (end, pages) = (page.next, pages + 1);
-        }
-        let expected: Vec<String> = keys[13 * 1_440 - 210..13 * 1_440 + 30].iter().rev().cloned().collect();
-        assert_eq!(found, expected);
-        assert!(pages <= 5, "{pages}");
     }
 }

@@ -1,32 +1,29 @@
 //! The newest picture of a folder, for `latest` and for the web page.
 //!
-//! It comes from the index. Where that cannot answer, a small folder is read in full, and in a large one the last
-//! picture by name counts. A JPEG without its end marker gives way to the picture before it, if that one is complete.
+//! It comes from the index. Where that cannot answer, the last files by name are read. A JPEG without its end marker gives
+//! way to the picture before it, if that one is complete.
 
-use replica::state::{self, Head};
+use node::media::SIGNATURE_BYTES;
+use replica::state::{self, Head, camera_of};
 
 use super::{
-    Browser, File, Folder, Kind, Sorting, camera_of,
+    File, Folder, Kind,
     index::{self, Search},
-    sorting,
 };
-use crate::{error::Result, handle::Handle, keys::prefix_end, truncation};
+use crate::{error::Result, handle::Handle, truncation, view::View};
 
-/// From the end of a folder: how many files that are not wanted, and folders, are passed.
+/// From the end of a list: how many files that turn out to be no pictures are passed.
 const PASSED_MAX: usize = 64;
 /// How many pictures are examined for a cover. Each takes a disk read.
 const COVERS_MAX: usize = 8;
-/// Enough to recognize a picture.
-const SIGNATURE_BYTES: usize = 12;
-const SCAN_ITEMS: usize = 4;
+/// Files and subfolders that are read where the index cannot answer.
+const READ_MAX: usize = 5_000;
+const SCAN_ITEMS: usize = 16;
 
 impl Handle {
     /// The newest picture of a folder.
     pub async fn newest(&self, folder: String) -> Result<Option<File>> {
-        self.view(move |view| {
-            newest(&Browser::new(view, 0), &Folder::open(view, folder.as_bytes())?.of_camera(view)?)
-        })
-        .await
+        self.view(move |view| newest(view, &Folder::open(view, folder.as_bytes())?)).await
     }
 
     /// As [`Handle::newest`], for a client that reads the picture next. That counts as a read, and so does
@@ -39,39 +36,30 @@ impl Handle {
     }
 }
 
-pub fn newest(browser: &Browser<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
-    if index::covers(browser.view, folder)? {
-        let search = Search { browser, is_wanted: &|_, _| true, passed_max: PASSED_MAX };
+pub fn newest(view: View<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
+    if index::covers(view, folder)? {
+        let search = Search { view, is_wanted: &|_, _| true, passed_max: PASSED_MAX };
         let found = search.in_folder(folder.name)?;
         if !found.gave_up {
-            return unless_truncated(browser, folder, found.file(), |last| before(&search, folder, last));
+            return unless_truncated(view, folder, found.file(), |last| before(&search, folder, last));
         }
     }
-    match sorting(browser, folder)? {
-        Sorting::ByTime { timeline, .. } => {
-            unless_truncated(browser, folder, timeline.newest_picture(), |_| {
-                Ok(timeline.second_newest_picture())
-            })
-        }
-        Sorting::ByName { .. } => {
-            let is_picture = |file: &File| file.kind == Kind::Picture;
-            unless_truncated(browser, folder, last_by_name(browser, folder, is_picture)?, |last| {
-                last_by_name(browser, folder, |file| is_picture(file) && file.key != last.key)
-            })
-        }
-    }
+    let is_picture = |file: &File| file.kind == Kind::Picture;
+    unless_truncated(view, folder, by_reading(view, folder, &is_picture)?, |last| {
+        by_reading(view, folder, &|file| is_picture(file) && file.key != last.key)
+    })
 }
 
 /// `last`, or the picture before it if only `last` lacks its end marker. It looks no further back, so a camera that
 /// never writes the marker still shows its newest picture.
 fn unless_truncated(
-    browser: &Browser<'_>,
+    view: View<'_>,
     folder: &Folder<'_>,
     last: Option<File>,
     before: impl FnOnce(&File) -> Result<Option<File>>,
 ) -> Result<Option<File>> {
     let Some(last) = last else { return Ok(None) };
-    let head = |file: &File| state::head(browser.view.state, file.key.as_bytes());
+    let head = |file: &File| state::head(view.state, file.key.as_bytes());
     let is_truncated = |head: &Head| truncation::is_marked(head.about.as_ref());
     let Some(Head { meta, .. }) = head(&last)?.filter(is_truncated) else { return Ok(Some(last)) };
     let Some(earlier) = before(&last)? else { return Ok(Some(last)) };
@@ -91,46 +79,46 @@ fn before(search: &Search<'_>, folder: &Folder<'_>, last: &File) -> Result<Optio
     Ok(if found.gave_up { None } else { found.file() })
 }
 
-/// The newest picture. If that cannot have a thumbnail, one shortly before it that can.
-pub(super) fn cover(browser: &Browser<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
-    let can_be_shown = |key: &[u8], head: &Head| {
-        // A blob that is not on this disk yet will be fetched.
-        let bytes = || browser.view.first_bytes(key, &head.value, SIGNATURE_BYTES);
-        head.meta.size <= thumbnails::FILE_MAX_BYTES as u64
-            && bytes().is_none_or(|bytes| thumbnails::is_picture(&bytes))
-    };
-    if index::covers(browser.view, folder)? {
-        let search = Search { browser, is_wanted: &can_be_shown, passed_max: COVERS_MAX };
-        let found = search.in_folder(folder.name)?;
-        if !found.gave_up
-            && let Some(file) = found.file()
-        {
-            return unless_truncated(browser, folder, Some(file), |last| before(&search, folder, last));
-        }
+/// The newest picture in the index that can have a thumbnail, if it is among the last few.
+pub(super) fn cover(view: View<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
+    if !index::covers(view, folder)? {
+        return Ok(None);
     }
-    newest(browser, folder)
+    let search =
+        Search { view, is_wanted: &|key, head| has_thumbnail(view, key, head), passed_max: COVERS_MAX };
+    let found = search.in_folder(folder.name)?;
+    let file = if found.gave_up { None } else { found.file() };
+    unless_truncated(view, folder, file, |last| before(&search, folder, last))
 }
 
-/// The last file by name that is wanted, if there is one among the last ones.
-pub fn last_by_name(
-    browser: &Browser<'_>,
+/// A blob that is not on this disk yet will be fetched.
+pub(super) fn has_thumbnail(view: View<'_>, key: &[u8], head: &Head) -> bool {
+    head.meta.size <= thumbnails::FILE_MAX_BYTES as u64
+        && view
+            .first_bytes(key, &head.value, SIGNATURE_BYTES)
+            .is_none_or(|bytes| thumbnails::is_picture(&bytes))
+}
+
+/// The newest wanted file among the last ones by name, in the folder and in its folders for each day.
+pub(super) fn by_reading(
+    view: View<'_>,
     folder: &Folder<'_>,
-    is_wanted: impl Fn(&File) -> bool,
+    is_wanted: &dyn Fn(&File) -> bool,
 ) -> Result<Option<File>> {
-    let end = match folder.is_deep {
-        // Folders of other names may come after those of the days.
-        true => prefix_end(&folder.first_dated_key()).max(folder.readable.to_vec()),
-        false => prefix_end(folder.readable),
-    };
-    for entry in folder.list(browser.view)?.before(&end).reversed().scanning(SCAN_ITEMS).take(PASSED_MAX) {
-        let entry = entry?;
-        if entry.folder().is_none()
-            && let Some(file) = File::of(browser, &entry.key, &entry.head).filter(&is_wanted)
-        {
-            return Ok(Some(file));
+    let order = |file: &File| (file.time.map(|time| time.local_ms(0)), file.revision);
+    let (mut newest, mut entries) = (None::<File>, view.list_dir(folder.name, b"")?.reversed());
+    for _ in 0..READ_MAX {
+        let Some(entry) = entries.next().transpose()? else { break };
+        let camera = camera_of(&entry.key);
+        if camera.len() > folder.name.len() {
+            // Skips this subfolder.
+            entries = view.list_dir(folder.name, b"")?.before(camera).reversed().scanning(SCAN_ITEMS);
+            continue;
         }
+        let file = File::of(view, &entry.key, &entry.head)?.filter(|file| file.size > 0 && is_wanted(file));
+        newest = newest.into_iter().chain(file).max_by_key(order);
     }
-    Ok(None)
+    Ok(newest)
 }
 
 #[cfg(test)]
@@ -141,9 +129,8 @@ mod tests {
     /// The newest picture in `cams/` for one who may read what begins with `readable`. The keys are written
     /// at these times.
     fn latest(keys: impl IntoIterator<Item = (String, u64)>, readable: &str) -> Option<String> {
-        let store = Fixture::written(keys);
-        let folder = Folder::new(b"cams/", readable.as_bytes());
-        newest(&Browser::new(store.view(), 0), &folder).unwrap().map(|file| file.key)
+        let store = Fixture::written(keys).with_access_key(state::AccessRole::Read, readable);
+        newest(store.view(), &Folder::open(store.view(), b"cams/").unwrap()).unwrap().map(|file| file.key)
     }
 
     fn named(keys: &[(&str, u64)]) -> Vec<(String, u64)> {
@@ -171,18 +158,18 @@ mod tests {
     #[test]
     fn in_a_small_folder_the_time_in_a_name_counts_more_than_that_of_the_upload() {
         let keys = named(&[
-            ("cams/2026-12-21T00-23-00.000Z.jpg", 3_000),
-            ("cams/IMG_20261220_150200.jpg", 9_000),
+            ("cams/2026-12-21T00-23-00.000Z.jpg", 1_800_000_003_000),
+            ("cams/IMG_20261220_150200.jpg", 1_800_000_009_000),
             ("cams/beach.jpg", 9_000),
         ]);
         assert_eq!(latest(keys, "cams/").as_deref(), Some("cams/2026-12-21T00-23-00.000Z.jpg"));
     }
 
     #[test]
-    fn in_a_large_folder_it_is_the_last_by_name() {
+    fn in_a_large_folder_only_the_last_names_count() {
         let pictures = (0..6_000_u64).map(|number| (format!("cams/{:07}.jpg", number * 37), 9_000 - number));
         let around = named(&[("cam", 99), ("cams0.jpg", 99), ("cams/z/1.jpg", 99), ("cams/zz.txt", 99)]);
-        assert_eq!(latest(pictures.chain(around), "cams/").as_deref(), Some("cams/0221963.jpg"));
+        assert_eq!(latest(pictures.chain(around), "cams/").as_deref(), Some("cams/0037074.jpg"));
     }
 
     #[test]
@@ -190,8 +177,7 @@ mod tests {
         let pictures =
             (1..=28).flat_map(|day| (0..9).map(move |hour| format!("cams/2026/12/{day:02}/{hour}.jpg")));
         let store = Fixture::named(pictures.chain(["cams/thumbs/1.jpg".to_owned()]));
-        let folder = Folder::new(b"cams/", b"cams/").of_camera(store.view()).unwrap();
-        let newest = newest(&Browser::new(store.view(), 0), &folder).unwrap().unwrap();
+        let newest = newest(store.view(), &Folder::open(store.view(), b"cams/").unwrap()).unwrap().unwrap();
         assert_eq!(newest.key, "cams/2026/12/28/8.jpg");
     }
 }

@@ -2,12 +2,13 @@
 
 use replica::{WallTime, state};
 
-use super::{Browser, File, Folder, Kind, SCAN_BYTES, index, newest};
+use super::{File, Folder, Kind, index, newest};
 use crate::{error::Result, keys::successor, view::View};
 
 /// Keys that are read where the index cannot answer.
 const KEYS_MAX: usize = 5_000;
 const READ_ITEMS: usize = 250;
+const SCAN_BYTES: usize = 256 << 10;
 const DAY_MS: u64 = 86_400_000;
 
 /// The pictures and videos in a folder and in all folders below it.
@@ -25,10 +26,10 @@ pub struct Summary {
 }
 
 pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<Summary> {
-    let (browser, folder) = (Browser::new(view, 0), Folder::open(view, folder)?.of_camera(view)?);
-    let mut summary = Summary { newest: newest(&browser, &folder)?, ..Summary::default() };
+    let folder = Folder::open(view, folder)?;
+    let mut summary = Summary { newest: newest(view, &folder)?, ..Summary::default() };
     if !index::covers(view, &folder)? {
-        return by_reading(&browser, &folder, now, summary);
+        return by_reading(view, &folder, now, summary);
     }
     let (cameras, is_complete) = index::cameras_in(view, folder.name)?;
     for (camera, totals) in &cameras {
@@ -40,26 +41,21 @@ pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<Summary> 
     Ok(Summary { is_complete, ..summary })
 }
 
-fn by_reading(
-    browser: &Browser<'_>,
-    folder: &Folder<'_>,
-    now: WallTime,
-    mut summary: Summary,
-) -> Result<Summary> {
+fn by_reading(view: View<'_>, folder: &Folder<'_>, now: WallTime, mut summary: Summary) -> Result<Summary> {
     let written = |head: &state::Head| head.about.as_ref().map(|about| about.written).unwrap_or_default();
     // The keys that are read may all be old ones.
     if let Some(newest) = &summary.newest
-        && let Some(head) = state::head(browser.view.state, newest.key.as_bytes())?
+        && let Some(head) = state::head(view.state, newest.key.as_bytes())?
     {
         summary.add(0, 0, written(&head));
     }
     let (mut from, mut read) = (Vec::new(), 0);
     while read <= KEYS_MAX {
-        let page = browser.view.list(folder.readable, &from, READ_ITEMS, SCAN_BYTES)?;
+        let page = view.list(folder.readable, &from, READ_ITEMS, SCAN_BYTES)?;
         let Some((last, _)) = page.last() else { return Ok(Summary { is_complete: true, ..summary }) };
         (from, read) = (successor(last), read + page.len());
         for (key, head) in &page {
-            let kind = File::of(browser, key, head).map_or(Kind::Other, |file| file.kind);
+            let kind = File::of(view, key, head)?.map_or(Kind::Other, |file| file.kind);
             if kind != Kind::Other && head.meta.size > 0 {
                 summary.add(1, head.meta.size, written(head));
                 let is_recent = written(head).ms.saturating_add(DAY_MS) > now.ms;

@@ -7,7 +7,7 @@ use replica::{
     state::{self, AccessRole, Transaction, TransactionWrite},
 };
 
-use super::{Browser, DateTime, Folder, cameras, newest, summary};
+use super::{DateTime, Folder, albums, newest, summary};
 use crate::{fixture::Fixture, truncation};
 
 /// 2026-12-20T09:38:12Z
@@ -49,15 +49,15 @@ fn indexed() -> Fixture {
 
 fn latest(fixture: &Fixture, folder: &str) -> Option<String> {
     let view = fixture.view();
-    let folder = Folder::open(view, folder.as_bytes()).unwrap().of_camera(view).unwrap();
-    newest(&Browser::new(view, 0), &folder).unwrap().map(|file| file.key)
+    let folder = Folder::open(view, folder.as_bytes()).unwrap();
+    newest(view, &folder).unwrap().map(|file| file.key)
 }
 
-/// The picture on the page's tile of a camera, for a viewer far from Greenwich.
+/// The picture on the page's tile of a camera.
 fn tile(fixture: &Fixture, folder: &str) -> Option<String> {
     let readable = fixture.view().readable(b"cams/").unwrap();
-    let found = cameras(&Browser::new(fixture.view(), 9 * HOUR_S), readable, b"", 50, &mut 1_000).unwrap();
-    found.cameras.into_iter().find(|camera| camera.folder == folder).map(|camera| camera.newest.key)
+    let found = albums(fixture.view(), readable, b"", 50).unwrap();
+    found.albums.into_iter().find(|camera| camera.folder == folder).map(|camera| camera.newest.key)
 }
 
 const SCHEMES: u64 = 7;
@@ -79,10 +79,10 @@ fn name(scheme: u64, clock_s: i64, number: u64) -> String {
     }
 }
 
-struct Draw(u64);
+pub(super) struct Draw(pub u64);
 
 impl Draw {
-    fn below(&mut self, end: u64) -> u64 {
+    pub fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % end
     }
@@ -291,7 +291,7 @@ fn summary_is_the_same_with_and_without_the_index() {
 #[test]
 fn truncated_picture_gives_way_only_to_a_complete_one_right_before_it() {
     let name = |number: i64| format!("cams/a/{number:05}.jpg");
-    // With the index, by reading a small folder, and by name in a large one.
+    // With the index, and by reading a small folder or the end of a large one.
     for (fixture, old) in [(indexed(), 1), (Fixture::applying([]), 1), (Fixture::applying([]), 5_100)] {
         fixture.apply((0..old).map(|number| store(&name(number), NOW_S + number)));
         let mut was_complete = true;
@@ -301,7 +301,8 @@ fn truncated_picture_gives_way_only_to_a_complete_one_right_before_it() {
             fixture.apply([write(&name(number), NOW_S + number)]);
             let expected = Some(name(if was_complete && !is_complete { number - 1 } else { number }));
             assert_eq!(latest(&fixture, "cams/a/"), expected);
-            assert_eq!(tile(&fixture, "cams/a/"), expected);
+            let has_index = state::has_picture_index(fixture.view().state).unwrap();
+            assert_eq!(tile(&fixture, "cams/a/"), expected.filter(|_| has_index));
             was_complete = is_complete;
         }
     }

@@ -25,6 +25,8 @@ pub struct History {
     pub moves: Vec<Span>,
     pub listings: Vec<Listing>,
     pub reads: Vec<Read>,
+    /// What is wrong with the web page at the end.
+    pub page_errors: Vec<String>,
     pub notifications: Vec<Notification>,
     pub heartbeats: Vec<Time>,
     /// The latest answer while the cameras were on, and when it was asked for.

@@ -77,9 +77,39 @@ impl User<'_> {
         for host in hosts {
             keys.iter().filter(|key| !self.read(host, key, READ_ATTEMPTS)).take(FAILURES_MAX).count();
         }
+        let pages =
+            hosts.iter().map(|host| (host, (0..READ_ATTEMPTS).find_map(|_| self.pictures_on_page(host))));
+        let pages: Vec<_> = pages.collect();
         // A file is known to be gone after two listings.
+        let left = self.list();
         self.list();
-        self.list();
+        for (host, shown) in pages {
+            let count = |key: &String| shown.iter().flatten().filter(|other| *other == key).count();
+            let wrong = keys.iter().filter(|key| left.contains(key) && count(key) != 1);
+            let errors = wrong.map(|key| format!("the page of {host} lists {key} {} times", count(key)));
+            self.recorder.history().page_errors.extend(errors);
+        }
+    }
+
+    /// The files of all cameras and albums; `None` if a call fails.
+    fn pictures_on_page(&self, host: &str) -> Option<Vec<String>> {
+        let all = |call: &str, query: &[(&str, &str)], list: &str, field: &str| {
+            let (mut found, mut from) = (Vec::new(), String::new());
+            loop {
+                let first = request(host, "GET", call).query("from", &from);
+                let request = query.iter().fold(first, |request, (name, value)| request.query(name, value));
+                let page: serde_json::Value = serde_json::from_slice(&self.send(request).ok()?.body).ok()?;
+                found.extend(
+                    page[list].as_array()?.iter().filter_map(|item| item[field].as_str().map(String::from)),
+                );
+                let Some(next) = page["next"].as_str() else { return Some(found) };
+                from = next.into();
+            }
+        };
+        let (since, until) = (("since", "1970-01-01T00:00:00+00:00"), ("until", "2100-01-01T00:00:00+00:00"));
+        let files = |folder: &String| all("-/day", &[("in", folder), since, until], "entries", "key");
+        let albums: Option<Vec<_>> = all("-/cameras", &[], "cameras", "folder")?.iter().map(files).collect();
+        Some(albums?.concat())
     }
 
     /// `album`: the album's current folder. Returns the result, for the timeline.

@@ -234,7 +234,9 @@ impl ExactlyOnce {
                 }
             }
             Operation::Upload(change) => return Outcome::Object(self.uploads.change(index, change)),
-            Operation::Collect | Operation::IndexPictures { .. } => return Outcome::Housekeeping,
+            Operation::Collect | Operation::IndexPictures { .. } | Operation::IndexAlbums(_) => {
+                return Outcome::Housekeeping;
+            }
             Operation::Trust(change) => {
                 let Outcome::Trust(reference) = self.reference.apply(operation) else {
                     unreachable!("{change:?}")

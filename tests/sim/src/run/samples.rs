@@ -20,11 +20,11 @@ fn is_sampled(kind: Kind) -> bool {
         | ExpireLock | ListOlder | Retire | Undelete | SetTrash | EmptyTrash | PurgeDue | PurgeForSpace => {
             false
         }
-        Backup | AddAuthority | DropAuthority | ShowNewest | WantVoters | MakeBucket | RemoveBucket
-        | SetRules | SetCors | AddKey | RevokeKey | RotateKey | HttpsAuthority | ReplaceAuthority
-        | UploadHeader | RaiseFence | AddCamera | RemoveCamera | RestoreCamera | SetCamera
-        | BeginIncident | EndIncident | AddReceiver | AddChatReceiver | RemoveReceiver | AdvanceReceiver
-        | IssueLogin | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed => true,
+        Backup | IndexAlbums | AddAuthority | DropAuthority | ShowNewest | WantVoters | MakeBucket
+        | RemoveBucket | SetRules | SetCors | AddKey | RevokeKey | RotateKey | HttpsAuthority
+        | ReplaceAuthority | UploadHeader | RaiseFence | AddCamera | RemoveCamera | RestoreCamera
+        | SetCamera | BeginIncident | EndIncident | AddReceiver | AddChatReceiver | RemoveReceiver
+        | AdvanceReceiver | IssueLogin | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed => true,
     }
 }
 

@@ -44,6 +44,7 @@ impl World {
         let is_sent =
             self.has_trash_calls() && (matches!(what, What::Undelete { .. }) || self.client_rng.chance(800));
         is_sent.then(|| Origin {
+            media: None,
             actor: Actor::Login(client as u64),
             is_admin: self.client_rng.chance(500),
             at: WallTime { ms: self.clock, is_certain: true },

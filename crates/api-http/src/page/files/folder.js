@@ -3,6 +3,7 @@
 import { read } from './calls.js';
 import { el, endless, name, parent, toFolder } from './dom.js';
 import { item } from './items.js';
+import { listTools } from './select.js';
 
 // `note`: what is said of this folder, if anything.
 /** @param {View} view @param {string} folder @param {string | null} order @param {Node | string} note */
@@ -26,7 +27,8 @@ export function folder(view, folder, order, note = '') {
       isUp ? 'Sort Z to A' : 'Sort A to Z',
     ),
   );
-  view.root.append(above || '', el('h1', { tabindex: '-1' }, name(title)), note, folder ? turn : '', list);
+  const tools = folder ? [turn, listTools(view, folder)] : [];
+  view.root.append(above || '', el('h1', { tabindex: '-1' }, name(title)), note, ...tools, list);
   view.entitle(title);
   /** @type {Next | undefined} */
   let from;

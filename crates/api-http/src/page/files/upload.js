@@ -18,7 +18,7 @@ let files = [];
 
 const mayUpload = () => cluster?.viewer.may_upload && !document.body.classList.contains('logged-out');
 // Where new albums go: an access key with a prefix can store nowhere else.
-const base = () => (cluster?.viewer.prefix || BUCKET).replace(/\/?$/, '/');
+export const base = () => (cluster?.viewer.prefix || BUCKET).replace(/\/?$/, '/');
 const album = () => choice.value || `${base()}${typed.value.trim().replace(/^\/+|\/+$/g, '')}/`;
 
 /** @param {File[]} chosen */

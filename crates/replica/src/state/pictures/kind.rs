@@ -1,4 +1,4 @@
-//! Which values the index holds. Frozen at feature level 6, so it does not use the table in `rules::media`.
+//! Which values the index holds if their commands do not say. Frozen at feature level 6, unlike `rules::media`.
 
 use super::Candidate;
 
@@ -33,10 +33,9 @@ impl Kind {
     }
 }
 
-/// False only if [`Kind::of`] has returned `None`. `is_plain`: see `Held`.
+/// False only if [`Kind::of`] has returned `None`. No command can add such a value either. `is_plain`: see `Held`.
 pub(super) fn may_be_indexed(key: &[u8], is_plain: bool) -> bool {
-    let is_known = |extension| is_among(extension, &PICTURES) || is_among(extension, &VIDEOS);
-    file_name(key).is_some_and(|name| !is_plain || extension(name).is_some_and(is_known))
+    file_name(key).is_some_and(|name| !is_plain || extension(name).is_some())
 }
 
 /// Whether a value begins like a JPEG, PNG, GIF or WebP file.

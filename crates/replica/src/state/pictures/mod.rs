@@ -1,11 +1,14 @@
-//! The index of pictures: each camera's pictures in the order of time, and its totals (feature level 6).
+//! The index of pictures. For `latest`: each camera's pictures in the order of time, and its totals (feature level 6).
+//! For the web page: the same files by album (`albums`, level 8).
 //!
 //! Invariants:
 //! - a picture or video that is written at level 6 is in the index until it is replaced or deleted. Older ones are
 //!   added in steps, in the order of their keys. Its record under `INDEX_KEYS` says whether one is there already;
-//! - other values cause no write here, and small ones without headers no read;
-//! - what `kind` and `names` return is frozen. To change it takes a new feature level.
+//! - other values cause no write here, and small ones without headers or an extension no read;
+//! - from level 8 on, commands carry what the index needs ([`Media`]). `kind` and `names` decide for those that do not,
+//!   so they are frozen.
 
+mod albums;
 mod kind;
 mod names;
 
@@ -15,11 +18,15 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
+pub use self::albums::{
+    AlbumStep, FileTime, Media, Place, TimelineItem, album_build, album_size, albums, has_albums, is_indexed,
+    media, timeline,
+};
 use self::kind::Kind;
 pub(super) use self::kind::has_picture_signature;
 pub use self::names::{EXIF_TIME, Taken, camera_of};
 use super::{
-    HeadValue, Held, Outcome, Run, decode, encode, end_of_prefix, features, heads,
+    HeadValue, Held, MOVED_ORDINAL, Outcome, Run, decode, encode, end_of_prefix, features, heads,
     layout::{INDEX_BUILD, INDEX_CAMERAS, INDEX_HOURS, INDEX_KEYS, INDEX_LISTS},
     record::Head,
 };
@@ -79,6 +86,18 @@ pub struct Listed {
 enum Indexed {
     Picture(Picture),
     Video,
+    /// It is in an album, too.
+    InAlbum(Option<Picture>, Media),
+}
+
+impl Indexed {
+    fn picture(&self) -> Option<Picture> {
+        match self {
+            Indexed::Picture(picture) => Some(*picture),
+            Indexed::Video => None,
+            Indexed::InAlbum(picture, _) => *picture,
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,7 +108,7 @@ enum Build {
 
 /// Whether the index has all pictures. Once it does, it always will.
 pub fn has_picture_index(store: &dyn StateStore) -> Result<bool, Error> {
-    Ok(matches!(build(store)?, Build::Complete))
+    Ok(matches!(build(store, INDEX_BUILD)?, Build::Complete))
 }
 
 /// The last pictures of a list before a position, the last one first. A time in big-endian is a position, too.
@@ -207,6 +226,8 @@ pub(super) struct Candidate<'a> {
     /// `None` if apply cannot see them.
     pub bytes: Option<&'a [u8]>,
     pub about: Option<&'a Metadata>,
+    /// See [`Held::is_plain`].
+    pub is_plain: bool,
     /// It was first written before this entry.
     pub is_old: bool,
     /// The arrival that it had under the key from which it is moved.
@@ -216,8 +237,17 @@ pub(super) struct Candidate<'a> {
 impl Run<'_> {
     /// Adds a value that is written now, if it is a picture or a video.
     pub(super) fn index_picture(&mut self, file: &Candidate<'_>) -> Result<(), Error> {
-        match Kind::of(file) {
-            Some(kind) if features::level(self.store)? >= levels::PICTURES => self.add_to_index(file, kind),
+        if !kind::may_be_indexed(file.key, file.is_plain) {
+            return Ok(());
+        }
+        let ordinal = if file.ordinal == MOVED_ORDINAL { 0 } else { file.ordinal };
+        let media = match &self.origin.media {
+            Some(decided) => decided.iter().find(|(at, _)| *at == ordinal).map(|(_, media)| *media),
+            None => Media::by_frozen_rules(file),
+        };
+        let Some(media) = media else { return Ok(()) };
+        match features::level(self.store)? {
+            level if level >= levels::PICTURES => self.add_to_index(file, media, level >= levels::ALBUMS),
             _ => Ok(()),
         }
     }
@@ -228,10 +258,9 @@ impl Run<'_> {
         key: &[u8],
         written: Option<WallTime>,
     ) -> Result<Option<u64>, Error> {
-        Ok(self.index_record(&[INDEX_KEYS, key].concat())?.map(|indexed| match indexed {
-            Indexed::Picture(picture) => picture.arrival_ms,
-            Indexed::Video => written.unwrap_or_default().ms,
-        }))
+        let indexed: Option<Indexed> = self.index_record(&[INDEX_KEYS, key].concat())?;
+        let written_ms = written.unwrap_or_default().ms;
+        Ok(indexed.map(|indexed| indexed.picture().map_or(written_ms, |picture| picture.arrival_ms)))
     }
 
     /// Removes a value that is replaced or deleted.
@@ -240,14 +269,17 @@ impl Run<'_> {
             return Ok(());
         }
         let own_key = [INDEX_KEYS, key].concat();
-        let Some(indexed) = self.index_record(&own_key)? else { return Ok(()) };
+        let Some(indexed) = self.index_record::<Indexed>(&own_key)? else { return Ok(()) };
         self.write_index(own_key, None);
         let camera = camera_of(key);
         let totals_key = [INDEX_CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
         (totals.files, totals.bytes) = (minus(totals.files, 1)?, totals.bytes.saturating_sub(held.meta.size));
         self.write_index(totals_key, (totals.files > 0).then(|| encode(&totals)));
-        if let Indexed::Picture(picture) = indexed {
+        if let Indexed::InAlbum(_, media) = &indexed {
+            self.remove_from_album(key, media)?;
+        }
+        if let Some(picture) = indexed.picture() {
             self.writes.extend(picture.list_keys(camera).into_iter().map(Write::Delete));
             let hour_key = picture.hour_key(camera);
             let count = minus(self.index_record(&hour_key)?.unwrap_or(0), 1)?;
@@ -266,7 +298,7 @@ impl Run<'_> {
 
     /// A step of 0 keys completes the index of a state without keys, so a new cluster needs no entry for that.
     pub(super) fn build_index(&mut self, keys: u16) -> Result<(), Error> {
-        let Build::From(mut from) = build(self.store)? else { return Ok(()) };
+        let Build::From(mut from) = build(self.store, INDEX_BUILD)? else { return Ok(()) };
         for (key, head) in heads(self.store, b"", &from, keys.into(), STEP_BYTES)? {
             let Head { meta, about, value, ordinal } = &head;
             let bytes =
@@ -279,13 +311,14 @@ impl Run<'_> {
                 size,
                 bytes,
                 about,
+                is_plain: false,
                 is_old: true,
                 arrival_ms: None,
             };
-            if let Some(kind) = Kind::of(&file)
+            if let Some(media) = Media::by_frozen_rules(&file)
                 && self.index_record::<Indexed>(&[INDEX_KEYS, &key].concat())?.is_none()
             {
-                self.add_to_index(&file, kind)?;
+                self.add_to_index(&file, media, false)?;
             }
             from = [&key[..], &[0]].concat();
         }
@@ -295,7 +328,11 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn add_to_index(&mut self, file: &Candidate<'_>, kind: Kind) -> Result<(), Error> {
+    fn add_to_index(&mut self, file: &Candidate<'_>, media: Media, in_album: bool) -> Result<(), Error> {
+        // Some cameras create an empty file before they send the picture.
+        if file.size == 0 {
+            return Ok(());
+        }
         let camera = camera_of(file.key);
         let written = file.about.map(|about| about.written).unwrap_or_default();
         let totals_key = [INDEX_CAMERAS, camera].concat();
@@ -306,21 +343,19 @@ impl Run<'_> {
         (totals.files, totals.bytes) =
             (totals.files.saturating_add(1), totals.bytes.saturating_add(file.size));
         self.write_index(totals_key, Some(encode(&totals)));
-        let indexed = match kind {
-            Kind::Video => Indexed::Video,
-            Kind::Picture => {
-                let name = &file.key[camera.len()..];
-                let taken = Taken::of(name, file.about);
-                let picture =
-                    Picture { taken, written, arrival_ms, revision: file.revision, ordinal: file.ordinal };
-                for key in picture.list_keys(camera) {
-                    self.writes.push(Write::Put(key, encode(&(picture, name))));
-                }
-                let hour_key = picture.hour_key(camera);
-                let count: u64 = self.index_record(&hour_key)?.unwrap_or(0);
-                self.write_index(hour_key, Some(encode(&count.saturating_add(1))));
-                Indexed::Picture(picture)
+        let (taken, revision, ordinal) = (media.taken, file.revision, file.ordinal);
+        let picture = (!media.is_video).then_some(Picture { taken, written, arrival_ms, revision, ordinal });
+        if let Some(picture) = picture {
+            for key in picture.list_keys(camera) {
+                self.writes.push(Write::Put(key, encode(&(picture, &file.key[camera.len()..]))));
             }
+            let hour_key = picture.hour_key(camera);
+            let count: u64 = self.index_record(&hour_key)?.unwrap_or(0);
+            self.write_index(hour_key, Some(encode(&count.saturating_add(1))));
+        }
+        let indexed = match in_album {
+            true => self.add_to_album(file, media).map(|()| Indexed::InAlbum(picture, media))?,
+            false => picture.map_or(Indexed::Video, Indexed::Picture),
         };
         self.write_index([INDEX_KEYS, file.key].concat(), Some(encode(&indexed)));
         Ok(())
@@ -345,8 +380,8 @@ impl Run<'_> {
     }
 }
 
-fn build(store: &dyn StateStore) -> Result<Build, Error> {
-    let found = store.peek(INDEX_BUILD, |record| decode(record, "progress of the index of pictures"))?;
+fn build(store: &dyn StateStore, key: &[u8]) -> Result<Build, Error> {
+    let found = store.peek(key, |record| decode(record, "progress of the index of pictures"))?;
     Ok(found.transpose()?.unwrap_or(Build::From(Vec::new())))
 }
 

@@ -1,5 +1,5 @@
-//! What the index reads from a key: its camera, and when the picture was taken. Frozen at feature level 6, unlike
-//! the parser that the web page uses.
+//! What the index reads from a key: its camera and, if the command does not say, when the picture was taken. Frozen at
+//! feature level 6, unlike `rules::name_time`.
 
 use std::ops::RangeInclusive;
 

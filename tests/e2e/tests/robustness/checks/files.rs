@@ -1,5 +1,5 @@
 //! Check 1: every acknowledged file reads back intact, unless a user or a rule deleted it. Rules delete the
-//! oldest first.
+//! oldest first. The web page lists each file once.
 //!
 //! A listing is not atomic, and a move may be under way. So a file is gone only if two listings in a row lack
 //! it, and an older file has outlived it only if the second one has that.
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::robustness::history::{History, Listing, ReadResult, Source, Span, Upload};
 
 pub fn check(history: &History) -> Vec<String> {
-    let mut violations = unreadable(history);
+    let mut violations = [unreadable(history), history.page_errors.clone()].concat();
     let stored: Vec<&Upload> = history.uploads.iter().filter(|upload| upload.error.is_none()).collect();
     let mut expected = stored.clone();
     expected.retain(|upload| !history.deleted.contains(&upload.file));

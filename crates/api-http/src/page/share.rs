@@ -1,0 +1,112 @@
+//! Links that give one file to anybody, for a limited time: `/-/shared/TOKEN/KEY`.
+//!
+//! The token is `ID.UNTIL.REVISION.MAC`. The MAC also covers the key, and is keyed with the secret of the access key
+//! `ID`. So any node can verify a link without storing it, and the link ends when that access key is revoked or
+//! rotated, or when the file is replaced.
+
+use hyper::{
+    Request, Response, StatusCode, Uri,
+    header::{CACHE_CONTROL, HeaderValue},
+};
+use node::web_access::authority;
+use s3s::{Body, S3Error, service::S3Service};
+use serde_json::json as object;
+use store::{AccessKey, Handle, Key, Keyring, Principal, Store, visible};
+
+use super::{
+    error::{PageError, Why},
+    json::json,
+    params::Params,
+};
+use crate::{
+    body::RequestBody,
+    errors::{to_s3, with_status},
+    parse::percent::{decoded, encoded},
+    s3,
+};
+
+pub const SHARED: &str = "/-/shared/";
+const VALID_MAX_S: u64 = 7 * 86_400;
+/// Domain separation from anything else derived from a secret.
+const CONTEXT: &str = "rusty-kv 2026-12-28 01:30:00 link to one file";
+
+struct Link {
+    key_id: String,
+    until_s: u64,
+    revision: u64,
+    file: String,
+}
+
+impl Link {
+    fn mac(&self, key: &AccessKey) -> blake3::Hash {
+        let Link { until_s, revision, file, .. } = self;
+        let by = blake3::derive_key(CONTEXT, key.secret.as_bytes());
+        blake3::keyed_hash(&by, format!("{}.{until_s}.{revision}/{file}", key.id).as_bytes())
+    }
+
+    fn token(&self, key: &AccessKey) -> String {
+        format!("{}.{}.{}.{}", self.key_id, self.until_s, self.revision, self.mac(key))
+    }
+
+    /// Parses a path without verifying it.
+    fn parse(path: &str) -> Option<(Link, blake3::Hash)> {
+        let (token, file) = path.strip_prefix(SHARED)?.split_once('/')?;
+        let mut parts = token.rsplitn(4, '.');
+        let mac = blake3::Hash::from_hex(parts.next()?).ok()?;
+        let (revision, until_s) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        Some((Link { key_id: parts.next()?.to_owned(), until_s, revision, file: decoded(file)? }, mac))
+    }
+}
+
+/// Returns the token for the file that the viewer has seen.
+pub async fn create(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
+    let Principal::Key(key) = store.principal() else { return Err(PageError::wrong()) };
+    let (revision, seconds) = (params.number("revision")?, params.number("seconds")?);
+    if !(1..=VALID_MAX_S).contains(&seconds) {
+        return Err(PageError::new(Why::Wrong, "a link is valid for 1 second to 7 days"));
+    }
+    if store.head(&params.key()?).await?.meta.modified != revision {
+        return Err(super::changes::changed());
+    }
+    let until_s = authority::time(store.node()).await?.0 + seconds;
+    let link = Link { key_id: key.id.clone(), until_s, revision, file: params.text("key")? };
+    Ok(json(&object!({ "token": link.token(key), "until_s": until_s })))
+}
+
+/// Answers a GET or HEAD of a link.
+pub async fn open(
+    s3: &S3Service,
+    store: &Store,
+    keyring: &Keyring,
+    mut request: Request<RequestBody>,
+) -> Result<Response<Body>, S3Error> {
+    let (link, mac) = Link::parse(request.uri().path()).ok_or_else(invalid)?;
+    let now_s = authority::time(store.node()).await.map_err(|error| to_s3(error.into()))?.0;
+    let key = keyring.find(&link.key_id).await.map_err(to_s3)?;
+    // Hashes are compared in constant time.
+    let key = key.filter(|key| link.mac(key) == mac && now_s < link.until_s).ok_or_else(invalid)?;
+    let (store, file) = (keyring.handle(key), Key::new(link.file.as_str()).map_err(|_| invalid())?);
+    // Without the query, which could name another S3 call.
+    *request.uri_mut() = Uri::try_from(format!("/{}", encoded(&link.file))).map_err(|_| invalid())?;
+    request.extensions_mut().insert(store.clone());
+    let mut response = s3::call(s3, request).await?;
+    // Checked afterwards: a key never returns to a revision, so the response is of this one.
+    let head = store.view(move |view| visible(view.head(&file))).await.map_err(to_s3)?;
+    if head.is_none_or(|head| head.meta.modified != link.revision) {
+        return Err(with_status(
+            StatusCode::NOT_FOUND,
+            "NoSuchKey",
+            "this file was deleted, moved or replaced",
+        ));
+    }
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
+    Ok(response)
+}
+
+fn invalid() -> S3Error {
+    with_status(
+        StatusCode::FORBIDDEN,
+        "AccessDenied",
+        "this link has expired or is not valid; ask for a new one",
+    )
+}

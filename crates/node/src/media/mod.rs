@@ -1,0 +1,113 @@
+//! Decides whether a file is a picture or a video, which album it is in, and what its time is.
+//!
+//! The node that receives a file decides once, from that file alone, and the result travels in the command. Apply never
+//! calls this, so these rules may change without a feature level.
+
+mod times;
+mod values;
+
+use replica::{
+    Metadata,
+    state::{CAMERA_BUCKET, Media},
+};
+use rules::{
+    media::{Kind, is_ambiguous, is_sidecar, known_type, sniff},
+    name_time::starts_with_date_folder,
+};
+
+pub use self::{
+    times::{VIDEO_TIME, is_plausible, keep_time, mtime_ns, time_of, with_mtime},
+    values::{StoredValue, of_operation, of_stored, reader, unread},
+};
+
+/// The header that marks a picture whose name and type do not say so. It is never served.
+pub const SIGNATURE: &str = "picture-signature";
+/// Enough to recognize a format.
+pub const SIGNATURE_BYTES: usize = 12;
+
+/// Returns up to so many bytes of a file from an offset on, and none if they are not at hand. It is called only for
+/// what the headers lack.
+pub type Read<'a> = &'a dyn Fn(u64, usize) -> Vec<u8>;
+
+pub fn decide(key: &[u8], about: &Metadata, read: Read<'_>) -> Option<Media> {
+    let key = str::from_utf8(key).ok()?;
+    let kind = kind_of(key, about, read)?;
+    let (time, is_dated) = time_of(key, about, Some(kind), read);
+    let (is_video, album_bytes) = (kind == Kind::Video, album_of(key).len() as u16);
+    Some(Media { is_video, album_bytes, time, is_dated, taken: times::taken(key, about) })
+}
+
+fn kind_of(key: &str, about: &Metadata, read: Read<'_>) -> Option<Kind> {
+    let (_, name) = key.rsplit_once('/').filter(|(_, name)| !name.is_empty())?;
+    let content_type = known_type(about.header("content-type"));
+    let kind = match Kind::of(name, content_type) {
+        Some(_) if is_ambiguous(name) && content_type.is_none() && camera_name(key).is_none() => None,
+        // `rusty-kv upload holiday/beach beach.jpg` leaves nothing but the bytes to go by.
+        None if content_type.is_none() && !name.contains('.') => {
+            let is_picture = about.header(SIGNATURE).is_some() || sniff(&read(0, SIGNATURE_BYTES)).is_some();
+            is_picture.then_some(Kind::Picture)
+        }
+        kind => kind,
+    };
+    kind.filter(|_| !is_sidecar(key))
+}
+
+/// The camera of a key in `cams/`. Elsewhere its folder, up to the first complete date. It ends with a slash.
+pub fn album_of(key: &str) -> &str {
+    let mut end = 0;
+    for (slash, _) in key.match_indices('/').take(if camera_name(key).is_some() { 2 } else { usize::MAX }) {
+        end = slash + 1;
+        if starts_with_date_folder(&key[end..]) {
+            break;
+        }
+    }
+    &key[..end]
+}
+
+fn camera_name(key: &str) -> Option<&str> {
+    Some(key.strip_prefix(CAMERA_BUCKET)?.strip_prefix('/')?.split_once('/')?.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_cameras_and_complete_dates_fold() {
+        for (album, rest) in [
+            ("cams/yard/", "4K0123/2026-12-20/001/jpg/1.jpg"),
+            ("cams/yard/", "thumbs/1.jpg"),
+            ("cams/", "2026/12/20/1.jpg"),
+            ("photos/2025/", "1.jpg"),
+            ("photos/2025/07/", "1.jpg"),
+            ("photos/2025-07-13 Wedding/", "1.jpg"),
+            ("photos/2025/", "2025-07-13/1.jpg"),
+            ("ftp/yard/", "20261220/images/1.jpg"),
+            ("20261220/", "1.jpg"),
+        ] {
+            assert_eq!(album_of(&format!("{album}{rest}")), album, "{rest}");
+        }
+    }
+
+    #[test]
+    fn kind_follows_from_name_type_or_bytes() {
+        let kind = |key, content_type: Option<&str>, bytes: &[u8]| {
+            let mut about = Metadata::default();
+            about.set_header("content-type", content_type.map(Into::into));
+            kind_of(key, &about, &reader(bytes))
+        };
+        for key in ["a/1.HIF", "a/1.tiff", "a/1.NEF", "v1.5/beach"] {
+            assert_eq!(kind(key, None, b"GIF89a"), Some(Kind::Picture), "{key}");
+        }
+        for key in ["a/1.3gp", "a/00001.MTS", "cams/yard/1.ts"] {
+            assert_eq!(kind(key, None, b""), Some(Kind::Video), "{key}");
+        }
+        for key in
+            ["a/._1.jpg", "a/@eaDir/1.jpg/2.jpg", "a/.thumbnails/1", "a/main.ts", "a/1.txt", "1.jpg", "a/"]
+        {
+            assert_eq!(kind(key, None, b"GIF89a"), None, "{key}");
+        }
+        assert_eq!(kind("a/1", Some("video/mp4"), b""), Some(Kind::Video));
+        assert_eq!((kind("a/1", Some("text/plain"), b"GIF89a"), kind("a/1", None, b"text")), (None, None));
+    }
+}

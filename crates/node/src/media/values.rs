@@ -1,0 +1,88 @@
+//! Applies the decision to the values of commands, and to those that are stored already.
+
+use std::cell::OnceCell;
+
+use replica::{
+    Key, Metadata, Operation, Value,
+    state::{self, Head, HeadValue, Media, PARTS_MAX, TransactionWrite},
+};
+use storage::{BlobHash, Blobs, StateStore};
+
+use super::decide;
+
+/// For [`replica::Origin::media`]. It reads no disk, so `None` is returned for commands whose values are stored already.
+pub fn of_operation(operation: &Operation) -> Option<Vec<(u16, Media)>> {
+    let one = |key: &Key, value: &Value, about: &Metadata| {
+        let bytes = if let Value::Inline(bytes) = value { &bytes[..] } else { &[] };
+        Vec::from_iter(decide(key.as_bytes(), about, &reader(bytes)).map(|media| (0, media)))
+    };
+    match operation {
+        Operation::Put { key, value, .. } => Some(one(key, value, &Metadata::default())),
+        Operation::Store { key, value, about, .. }
+        | Operation::StoreUntil { key, value, about, .. }
+        | Operation::Restore { key, value, about, .. } => Some(one(key, value, about)),
+        Operation::Transact(transaction) => {
+            let decided = (1..).zip(transaction.writes()).filter_map(|(ordinal, (key, write))| {
+                let TransactionWrite::Put { value, .. } = write else { return None };
+                Some((ordinal, decide(key.as_bytes(), transaction.about(), &reader(value))?))
+            });
+            Some(decided.collect())
+        }
+        _ => None,
+    }
+}
+
+/// Decides about a key as it is listed.
+pub fn of_stored(state: &dyn StateStore, blobs: Option<&Blobs>, key: &[u8], head: &Head) -> Option<Media> {
+    let value = OnceCell::new();
+    let load = || match &head.value {
+        HeadValue::Whole(value) => Some(value.clone()),
+        HeadValue::Hash(_) => Some(state::get(state, &Key::new(key).ok()?).ok()??.value),
+    };
+    let read = |at, length| match value.get_or_init(load) {
+        Some(value) => StoredValue { state, blobs, value }.read(at, length),
+        None => Vec::new(),
+    };
+    decide(key, head.about.as_ref().unwrap_or(&Metadata::default()), &read)
+}
+
+pub fn reader(bytes: &[u8]) -> impl Fn(u64, usize) -> Vec<u8> {
+    move |at, length| {
+        let rest = usize::try_from(at).ok().and_then(|at| bytes.get(at..)).unwrap_or_default();
+        rest[..length.min(rest.len())].to_vec()
+    }
+}
+
+/// For a decision by name and headers alone.
+pub fn unread(_: u64, _: usize) -> Vec<u8> {
+    Vec::new()
+}
+
+pub struct StoredValue<'a> {
+    pub state: &'a dyn StateStore,
+    pub blobs: Option<&'a Blobs>,
+    pub value: &'a Value,
+}
+
+impl StoredValue<'_> {
+    /// Blocks on the disk. What this board lacks reads as nothing, so the file is then dated without it.
+    pub fn read(&self, at: u64, length: usize) -> Vec<u8> {
+        let (hash, at) = match *self.value {
+            Value::Inline(ref bytes) => return reader(bytes)(at, length),
+            Value::Blob { hash, .. } => (hash, at),
+            Value::Parts { list, .. } => {
+                let (parts, mut at) =
+                    (state::parts(self.state, list, 0, PARTS_MAX.into()).unwrap_or_default(), at);
+                let part =
+                    parts.iter().find(|part| at.checked_sub(part.size).map(|left| at = left).is_none());
+                let Some(part) = part else { return Vec::new() };
+                (part.hash, at)
+            }
+        };
+        let mut bytes = vec![0; length];
+        let blob = self.blobs.and_then(|blobs| blobs.open_blob(&BlobHash(hash)).ok().flatten());
+        let read = blob.and_then(|blob| blob.read_at(at, &mut bytes).ok());
+        bytes.truncate(read.unwrap_or(0));
+        bytes
+    }
+}

@@ -1,0 +1,236 @@
+//! Albums (feature level 8): the pictures and videos of each, in the order of time. A camera is an album, too.
+//!
+//! A file's album and time come with its command, so no other file can change them. Local times and those in UTC are on
+//! separate lists, because only the viewer's time zone relates them.
+
+use raft::Index;
+use serde::{Deserialize, Serialize};
+use storage::{Scan, StateStore, Write};
+
+use super::{Build, Candidate, Indexed, Kind, Taken, build, camera_key, camera_of, kind, minus};
+use crate::{
+    Error, Key, Malformed,
+    state::{
+        Outcome, Run, decode, encode, end_of_prefix, head, heads,
+        layout::{INDEX_ALBUM_BUILD, INDEX_ALBUMS, INDEX_CAMERAS, INDEX_KEYS, INDEX_TIMELINES},
+    },
+};
+
+/// What a node has decided about a picture or a video.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Media {
+    pub is_video: bool,
+    /// Its album is this much of its key.
+    pub album_bytes: u16,
+    pub time: FileTime,
+    /// Its name has the time of day.
+    pub is_dated: bool,
+    /// `latest` has its own order, which prefers the name.
+    pub taken: Taken,
+}
+
+/// In milliseconds since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FileTime {
+    /// Listed at the local time 0.
+    Unknown,
+    /// In an unknown time zone.
+    Local(i64),
+    Utc(i64),
+}
+
+/// Adds files from before level 8. It has no effect on one that has changed since the leader looked at it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlbumStep {
+    /// With their revisions. `None` takes a file out of the index.
+    pub files: Vec<(Key, Index, Option<Media>)>,
+    /// The key at which the next step begins; `None` after the last one.
+    pub next: Option<Vec<u8>>,
+}
+
+/// A place on a list: a time, and a key without its album.
+pub type Place = (i64, Vec<u8>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TimelineItem {
+    pub place: Place,
+    pub size: u64,
+    pub revision: Index,
+    pub media: Media,
+}
+
+impl FileTime {
+    pub fn is_utc(self) -> bool {
+        matches!(self, FileTime::Utc(_))
+    }
+
+    pub fn ms(self) -> i64 {
+        match self {
+            FileTime::Unknown => 0,
+            FileTime::Local(ms) | FileTime::Utc(ms) => ms,
+        }
+    }
+}
+
+impl Media {
+    pub fn album<'k>(&self, key: &'k [u8]) -> &'k [u8] {
+        &key[..key.len().min(self.album_bytes.into())]
+    }
+
+    /// For a command from a node that did not know of level 8.
+    pub(super) fn by_frozen_rules(file: &Candidate<'_>) -> Option<Media> {
+        let (kind, camera) = (Kind::of(file)?, camera_of(file.key));
+        let taken = Taken::of(&file.key[camera.len()..], file.about);
+        let time = match (taken, file.about) {
+            (Taken::Day(ms) | Taken::Local(ms), _) => FileTime::Local(ms.cast_signed()),
+            (Taken::Utc(ms), _) => FileTime::Utc(ms.cast_signed()),
+            (Taken::Unknown, Some(about)) => FileTime::Utc(about.written.ms.cast_signed()),
+            (Taken::Unknown, None) => FileTime::Unknown,
+        };
+        Some(Media {
+            is_video: kind == Kind::Video,
+            album_bytes: camera.len() as u16,
+            time,
+            is_dated: false,
+            taken,
+        })
+    }
+
+    fn timeline_key(&self, key: &[u8]) -> Vec<u8> {
+        let album = self.album(key);
+        timeline_key(album, self.time.is_utc(), self.time.ms(), &key[album.len()..])
+    }
+}
+
+/// The key from which older files are still to be added; `None` once the albums have all.
+pub fn album_build(store: &dyn StateStore) -> Result<Option<Vec<u8>>, Error> {
+    Ok(match build(store, INDEX_ALBUM_BUILD)? {
+        Build::From(key) => Some(key),
+        Build::Complete => None,
+    })
+}
+
+pub fn has_albums(store: &dyn StateStore) -> Result<bool, Error> {
+    Ok(album_build(store)?.is_none())
+}
+
+pub fn is_indexed(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
+    Ok(indexed(store, key)?.is_some())
+}
+
+/// What was decided about a file, if it is in an album.
+pub fn media(store: &dyn StateStore, key: &[u8]) -> Result<Option<Media>, Error> {
+    Ok(if let Some(Indexed::InAlbum(_, media)) = indexed(store, key)? { Some(media) } else { None })
+}
+
+/// The albums that begin with `prefix`, from `from` on. Until they are complete, the cameras of level 6 stand in.
+pub fn albums(
+    store: &dyn StateStore,
+    prefix: &[u8],
+    from: &[u8],
+    max_items: usize,
+) -> Result<Vec<Vec<u8>>, Error> {
+    let kind = if has_albums(store)? { INDEX_ALBUMS } else { INDEX_CAMERAS };
+    let (start, end) = ([kind, from.max(prefix)].concat(), end_of_prefix(&[kind, prefix].concat()));
+    if end.as_ref().is_some_and(|end| start >= *end) {
+        return Ok(Vec::new());
+    }
+    let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
+    Ok(found.into_iter().map(|(key, _)| key[kind.len()..].to_vec()).collect())
+}
+
+pub fn album_size(store: &dyn StateStore, album: &[u8]) -> Result<u64, Error> {
+    let found = store.peek(&[INDEX_ALBUMS, album].concat(), |record| decode(record, "size of an album"))?;
+    Ok(found.transpose()?.unwrap_or(0))
+}
+
+/// The first or the last files of one of an album's lists, from one place on and before another.
+pub fn timeline(
+    store: &dyn StateStore,
+    (album, is_utc): (&[u8], bool),
+    [from, before]: [&Place; 2],
+    is_reversed: bool,
+    max_items: usize,
+) -> Result<Vec<TimelineItem>, Error> {
+    if from >= before {
+        return Ok(Vec::new());
+    }
+    let [start, end] = [from, before].map(|(ms, name)| timeline_key(album, is_utc, *ms, name));
+    let skipped = start.len() - from.1.len();
+    let scan = Scan { start, end: Some(end), max_items, max_bytes: usize::MAX };
+    let found = if is_reversed { store.scan_reverse(&scan)? } else { store.scan(&scan)? };
+    let item = |(key, record): (Vec<u8>, Vec<u8>)| {
+        let (size, revision, media): (u64, Index, Media) = decode(&record, "file of an album")?;
+        let name = key.get(skipped..).ok_or(Malformed("file of an album"))?;
+        Ok(TimelineItem { place: (media.time.ms(), name.to_vec()), size, revision, media })
+    };
+    found.into_iter().map(item).collect()
+}
+
+impl Run<'_> {
+    pub(super) fn add_to_album(&mut self, file: &Candidate<'_>, media: Media) -> Result<(), Error> {
+        self.writes
+            .push(Write::Put(media.timeline_key(file.key), encode(&(file.size, file.revision, media))));
+        let size_key = [INDEX_ALBUMS, media.album(file.key)].concat();
+        let size: u64 = self.index_record(&size_key)?.unwrap_or(0);
+        self.write_index(size_key, Some(encode(&size.saturating_add(1))));
+        Ok(())
+    }
+
+    pub(super) fn remove_from_album(&mut self, key: &[u8], media: &Media) -> Result<(), Error> {
+        self.writes.push(Write::Delete(media.timeline_key(key)));
+        let size_key = [INDEX_ALBUMS, media.album(key)].concat();
+        let size = minus(self.index_record(&size_key)?.unwrap_or(0), 1)?;
+        self.write_index(size_key, (size > 0).then(|| encode(&size)));
+        Ok(())
+    }
+
+    /// Each file keeps its order of arrival, so `latest` works throughout.
+    pub(in crate::state) fn index_older_files(&mut self, step: AlbumStep) -> Result<Outcome, Error> {
+        let Some(from) = album_build(self.store)? else { return Ok(Outcome::Housekeeping) };
+        for (key, revision, media) in &step.files {
+            let key = key.as_bytes();
+            let held = self.held(key)?;
+            let held = held
+                .filter(|held| held.meta.modified == *revision && kind::may_be_indexed(key, held.is_plain));
+            let Some(held) = held else { continue };
+            let about = head(self.store, key)?.and_then(|head| head.about);
+            let file = Candidate {
+                key,
+                revision: *revision,
+                ordinal: held.ordinal,
+                size: held.meta.size,
+                bytes: None,
+                about: about.as_ref(),
+                is_plain: held.is_plain,
+                is_old: true,
+                arrival_ms: self.picture_arrival_ms(key, about.as_ref().map(|about| about.written))?,
+            };
+            self.forget_picture(key, held)?;
+            if let Some(media) = media {
+                self.add_to_index(&file, *media, true)?;
+            }
+        }
+        // The step of an earlier leader may arrive late.
+        let build = step.next.map_or(Build::Complete, |next| Build::From(next.max(from)));
+        self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&build)));
+        Ok(Outcome::Housekeeping)
+    }
+
+    /// A new cluster needs no entry for that.
+    pub(in crate::state) fn complete_albums_if_empty(&mut self) -> Result<(), Error> {
+        if heads(self.store, b"", b"", 1, usize::MAX)?.is_empty() {
+            self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&Build::Complete)));
+        }
+        Ok(())
+    }
+}
+
+fn indexed(store: &dyn StateStore, key: &[u8]) -> Result<Option<Indexed>, Error> {
+    Ok(store.peek(&[INDEX_KEYS, key].concat(), |record| decode(record, "index of pictures"))?.transpose()?)
+}
+
+fn timeline_key(album: &[u8], is_utc: bool, ms: i64, name: &[u8]) -> Vec<u8> {
+    let ordered = ms.cast_unsigned() ^ (1 << 63);
+    camera_key(INDEX_TIMELINES, album, &[&[u8::from(is_utc)], &ordered.to_be_bytes()[..], name].concat())
+}

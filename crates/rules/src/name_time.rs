@@ -1,0 +1,169 @@
+//! Dates and times in the names of files. Nearly every camera writes them there, each in its own form:
+//! `2026-12-20T09-38-12.345Z.jpg`, `IMG_20261220_093812.jpg`, `2026/12/20/093812.jpg`.
+
+use std::ops::RangeInclusive;
+
+use time::{Date, Month};
+
+/// A camera whose clock has been reset names its pictures after 1970 or 2000.
+pub const NAME_YEARS: RangeInclusive<i64> = 2_001..=2_099;
+
+const IN_DATE: &[u8] = b"-_./";
+const BEFORE_TIME: &[u8] = b"T_-. /";
+const IN_TIME: &[u8] = b"-_.:/";
+
+/// In milliseconds since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameTime {
+    /// The day that begins then, in an unknown time zone.
+    Day(i64),
+    /// In an unknown time zone.
+    Local(i64),
+    Utc(i64),
+}
+
+impl NameTime {
+    /// The first date in a name, with the time of day if that follows.
+    pub fn find(name: &str, years: RangeInclusive<i64>) -> Option<NameTime> {
+        let name = name.as_bytes();
+        let mut starts = (0..name.len()).filter(|at| *at == 0 || !name[at - 1].is_ascii_digit());
+        starts.find_map(|at| {
+            let mut rest = Cursor(&name[at..]);
+            let midnight = rest.date(&years)?;
+            match rest.time_of_day().or_else(|| rest.dahua_time()) {
+                Some((ms, true)) => Some(NameTime::Utc(midnight + ms)),
+                Some((ms, false)) => Some(NameTime::Local(midnight + ms)),
+                // A number that goes on is no date.
+                None => rest.number(1).is_none().then_some(NameTime::Day(midnight)),
+            }
+        })
+    }
+}
+
+/// Whether a path begins with folders that are exactly one date, such as `2026-12-20/` or `2026/12/20/`. The years
+/// include those of a clock that was reset.
+pub fn starts_with_date_folder(path: &str) -> bool {
+    let mut rest = Cursor(path.as_bytes());
+    rest.date(&(1_969..=2_099)).is_some() && rest.0.starts_with(b"/")
+}
+
+/// What is left of a name.
+#[derive(Clone, Copy)]
+struct Cursor<'a>(&'a [u8]);
+
+impl Cursor<'_> {
+    /// Its midnight. `2026-12/20` and `202612/20` are dates, but `2026-12_20` is not.
+    fn date(&mut self, years: &RangeInclusive<i64>) -> Option<i64> {
+        let year = self.number(4).filter(|year| years.contains(year))?;
+        let first = self.separator(IN_DATE);
+        let month = Month::try_from(self.number(2)? as u8).ok()?;
+        let second = self.separator(IN_DATE);
+        (first == second || second == Some(b'/')).then_some(())?;
+        let date = Date::from_calendar_date(year as i32, month, self.number(2)? as u8).ok()?;
+        Some(date.midnight().assume_utc().unix_timestamp() * 1_000)
+    }
+
+    /// Milliseconds since midnight, and whether a `Z` follows.
+    fn time_of_day(mut self) -> Option<(i64, bool)> {
+        self.separator(BEFORE_TIME);
+        let hour = self.number(2).filter(|hour| *hour < 24)?;
+        let mut next = || {
+            self.separator(IN_TIME);
+            self.number(2)
+        };
+        let (minute, second) = (next()?, next()?);
+        // The digits may be a counter, in which 000060 has to stay between 000059 and 000100.
+        let seconds = hour * 3_600 + (minute * 60 + second.min(59)).min(3_599);
+        let mut fraction = self;
+        fraction.separator(b".,");
+        let (ms, rest) = fraction.number(3).map_or((0, self), |ms| (ms, fraction));
+        Some((seconds * 1_000 + ms, rest.0.starts_with(b"Z")))
+    }
+
+    /// Dahua has more folders after the day, and flags after the time: `/001/jpg/21/21/26[M][0@0][0].jpg`. A video's
+    /// name has its start and its end: `21.21.26-21.22.00[M]`.
+    fn dahua_time(self) -> Option<(i64, bool)> {
+        let flags = self.0.iter().position(|byte| *byte == b'[').filter(|_| self.0.starts_with(b"/"))?;
+        let file = self.0[..flags].iter().rposition(|byte| *byte == b'/')? + 1;
+        let start = file.min(flags.checked_sub("21/21/26".len())?);
+        self.0[..start].ends_with(b"/").then(|| Cursor(&self.0[start..flags]).time_of_day())?
+    }
+
+    fn number(&mut self, digits: usize) -> Option<i64> {
+        let (digits, rest) = self.0.split_at_checked(digits)?;
+        digits.iter().all(u8::is_ascii_digit).then(|| {
+            self.0 = rest;
+            digits.iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0'))
+        })
+    }
+
+    fn separator(&mut self, known: &[u8]) -> Option<u8> {
+        let (first, rest) = self.0.split_first().filter(|(first, _)| known.contains(first))?;
+        self.0 = rest;
+        Some(*first)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-12-20T09:38:12Z
+    const MS: i64 = 1_797_759_492_000;
+
+    fn find(name: &str) -> Option<NameTime> {
+        NameTime::find(name, NAME_YEARS)
+    }
+
+    #[test]
+    fn names_of_cameras_are_parsed() {
+        for name in [
+            "IMG_20261220_093812.jpg",
+            "Front_00_20261220093812.jpg",
+            "2026-12-20 09.38.12.png",
+            "2026_12_20-09_38_12",
+            "2026/12/20/093812.jpg",
+            "2026-12-20/09-38-12.jpg",
+            "2026-12-20T09:38:12+01:00.jpg",
+            "2026-12-20/001/jpg/09/38/12[M][0@0][0].jpg",
+            "2026-12-20/001/jpg/09/38.12[R][0@0][0].jpg",
+            "2026-12-20/pic_001/09.38.12[M][0@0][0].jpg",
+            "2026-12-20/001/dav/09/09.38.12-09.39.00[M][0@0][0].mp4",
+        ] {
+            assert_eq!(find(name), Some(NameTime::Local(MS)), "{name}");
+        }
+        assert_eq!(find("2026-12-20T09-38-12.345Z.jpg"), Some(NameTime::Utc(MS + 345)));
+        for name in
+            ["IMG-20261220-WA0003.jpg", "2026/12/20/7.jpg", "2026-12-20/[1].jpg", "2026-12-20/a/25/38/12[M]"]
+        {
+            assert_eq!(find(name), Some(NameTime::Day(MS / 86_400_000 * 86_400_000)), "{name}");
+        }
+    }
+
+    #[test]
+    fn other_numbers_are_no_dates() {
+        let names = [
+            "",
+            "IMG_0001",
+            "1797759492345",
+            "2026-02-30",
+            "12026-12-20",
+            "2026-12_20",
+            "202612201",
+            "20000101",
+        ];
+        assert_eq!(names.map(find), [None; 8]);
+    }
+
+    #[test]
+    fn only_complete_dates_are_date_folders() {
+        for path in ["2026/12/20/", "2026-12-20/a/", "20261220/", "2026-12/20/", "1970/01/01/"] {
+            assert!(starts_with_date_folder(path), "{path}");
+        }
+        for path in
+            ["2026/", "2026/12/", "2026-12-20 Wedding/", "2026/12/20", "2026/12/201/", "a/2026-12-20/"]
+        {
+            assert!(!starts_with_date_folder(path), "{path}");
+        }
+    }
+}

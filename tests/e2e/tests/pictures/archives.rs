@@ -1,0 +1,217 @@
+//! Zip archives of days, albums and selected files, as `unzip` and Python read them.
+
+use std::fs::{self, File};
+use std::io::{Read, Seek, SeekFrom, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use e2e::web::{Endpoint, Request};
+use e2e::{Cluster, Discovery, Noise, eventually, skip};
+use serde_json::{Value, json};
+
+pub const NO_READERS: &str = "unzip or python3 is not installed";
+const LIST: &str = "
+import json, sys, zipfile
+archive = zipfile.ZipFile(sys.argv[1])
+assert archive.testzip() is None
+assert all(entry.compress_type == zipfile.ZIP_STORED for entry in archive.infolist())
+def text(entry): return archive.read(entry).decode() if entry.file_size < 200 else entry.file_size
+print(json.dumps([[entry.filename, text(entry), entry.date_time] for entry in archive.infolist()]))
+";
+const ARCHIVES_MAX: usize = 3;
+/// More than the buffers between the node and a client that does not read.
+const LARGE_BYTES: u64 = 32 << 20;
+
+pub fn has_readers() -> bool {
+    [["unzip", "-v"], ["python3", "-V"]]
+        .iter()
+        .all(|[program, flag]| Command::new(program).arg(flag).output().is_ok())
+}
+
+fn unzip_accepts(path: &Path) -> bool {
+    Command::new("unzip").arg("-tq").arg(path).output().unwrap().status.success()
+}
+
+/// Each file's name, its text or else its size, and its time.
+pub fn entries(path: &Path) -> Vec<Value> {
+    assert!(unzip_accepts(path));
+    let output = Command::new("python3").args(["-c", LIST]).arg(path).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+pub fn names(entries: &[Value]) -> Vec<&str> {
+    entries.iter().map(|entry| entry[0].as_str().unwrap()).collect()
+}
+
+fn request(endpoint: &Endpoint, query: &[(&str, &str)]) -> Request {
+    let request = endpoint.request("GET", "-/download").with_password(&endpoint.key);
+    query.iter().fold(request, |request, (name, value)| request.query(name, value))
+}
+
+/// Reads the head of the response and no more. With HTTP/1.0, the rest is the archive itself.
+fn begin(request: &Request) -> TcpStream {
+    let mut socket = TcpStream::connect(&request.address).unwrap();
+    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    socket.write_all(request.head().replacen("HTTP/1.1", "HTTP/1.0", 1).as_bytes()).unwrap();
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        let mut byte = [0];
+        socket.read_exact(&mut byte).unwrap();
+        head.extend(byte);
+    }
+    assert!(head.starts_with(b"HTTP/1.0 200"), "{}", String::from_utf8_lossy(&head));
+    socket
+}
+
+/// Saves the rest of a response as a sparse file.
+fn save(socket: TcpStream, path: &Path) {
+    const BLOCK_BYTES: usize = 64 << 10;
+    let (mut file, mut block, zeros) = (File::create(path).unwrap(), Vec::new(), vec![0; BLOCK_BYTES]);
+    while (&socket).take(BLOCK_BYTES as u64).read_to_end(&mut block).unwrap() > 0 {
+        if block == zeros {
+            file.seek(SeekFrom::Current(BLOCK_BYTES as i64)).unwrap();
+        } else {
+            file.write_all(&block).unwrap();
+        }
+        block.clear();
+    }
+}
+
+async fn board(test: &str) -> (Cluster, Endpoint) {
+    let cluster = Cluster::new(test, 1, Discovery::Alone).serving_http().formed().await;
+    let key = cluster.access_key("phone", &[]).await;
+    cluster.bucket("cams").await;
+    cluster.bucket("photos").await;
+    let endpoint = cluster.endpoints(&key).remove(0);
+    (cluster, endpoint)
+}
+
+async fn copy(endpoint: &Endpoint, from: &str, to: &str) {
+    endpoint.send(endpoint.request("PUT", to).header("x-amz-copy-source", from)).await.unwrap().expect("200");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn days_albums_and_selections() {
+    if !has_readers() {
+        return skip(NO_READERS);
+    }
+    let (cluster, endpoint) = board("pictures-archives").await;
+    let path = cluster.path().join("download.zip");
+    let download = async |endpoint: &Endpoint, query: &[(&str, &str)]| {
+        fs::write(&path, request(endpoint, query).send().await.unwrap().expect("200").body).unwrap();
+        entries(&path)
+    };
+    for name in
+        ["2025-03-01T22-30-00Z", "2025-03-01T23-30-00Z", "2025-03-02/20250302_101112", "2025-03-02T23-30-00Z"]
+    {
+        endpoint.put(&format!("cams/front/{name}.jpg"), name).await.unwrap().expect("200");
+    }
+    let day = [
+        ("in", "cams/front/"),
+        ("since", "2025-03-02T00:00:00+01:00"),
+        ("until", "2025-03-03T00:00:00+01:00"),
+    ];
+    let expected = [
+        json!(["2025-03-01T23-30-00Z.jpg", "2025-03-01T23-30-00Z", [2025, 3, 2, 0, 30, 0]]),
+        json!(["2025-03-02/20250302_101112.jpg", "2025-03-02/20250302_101112", [2025, 3, 2, 10, 11, 12]]),
+    ];
+    assert_eq!(download(&endpoint, &day).await, expected);
+
+    // More than one listing returns.
+    let album: Vec<String> = (0..501).map(|number| format!("\u{e4}\u{1F4F7} {number:03}.jpg")).collect();
+    for name in &album {
+        endpoint.put(&format!("photos/Rome/{name}"), name.clone()).await.unwrap().expect("200");
+    }
+    let found = download(&endpoint, &[("in", "photos/Rome/")]).await;
+    assert_eq!(names(&found), album);
+    assert!(found.iter().all(|entry| entry[0] == entry[1]));
+
+    for (name, text) in [("../up.jpg", "up"), ("empty.txt", ""), ("EMPTY.txt", "not")] {
+        endpoint.put(&format!("photos/odd/{name}"), text).await.unwrap().expect("200");
+    }
+    let chosen = ["../up.jpg", "gone.jpg", "empty.txt", "EMPTY.txt"].map(|name| ("name", name));
+    let found = download(&endpoint, &[&[("in", "photos/odd/")], &chosen[..]].concat()).await;
+    assert_eq!(names(&found), [".._/up.jpg", "empty.txt", "EMPTY-2.txt", "MISSING.txt"]);
+    assert!(found[3][1].as_str().unwrap().ends_with("\n\nphotos/odd/gone.jpg\n"));
+
+    let key =
+        cluster.access_key("family", &["--role", "read", "--prefix", "photos/Rome/\u{e4}\u{1F4F7} 00"]).await;
+    let family = cluster.endpoints(&key).remove(0);
+    let found = download(&family, &[("in", "photos/Rome/")]).await;
+    assert_eq!(names(&found), album[..10]);
+    let camera = cluster.endpoints(&cluster.access_key("camera", &["--role", "add"]).await).remove(0);
+    for (refused, status) in [
+        (request(&family, &day), 403),
+        (request(&family, &[("in", "photos/Rome/"), ("name", &album[10])]), 403),
+        (request(&camera, &day), 403),
+        (endpoint.request("GET", "-/download").query("in", "photos/Rome/"), 401),
+        (request(&endpoint, &[("in", "photos/none/")]), 404),
+        (request(&endpoint, &day[..2]), 400),
+    ] {
+        assert_eq!(refused.send().await.unwrap().status, status, "{:?}", refused.query);
+    }
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn slow_clients_deletions_and_errors() {
+    if !has_readers() {
+        return skip(NO_READERS);
+    }
+    let (cluster, endpoint) = board("pictures-archive-faults").await;
+    let path = cluster.path().join("download.zip");
+    let [first, last] = [1, 3].map(|seed| Noise::new(seed, LARGE_BYTES).into_bytes());
+    endpoint.put("photos/a/1.mp4", first.clone()).await.unwrap().expect("200");
+    endpoint.put("photos/a/2.jpg", "two").await.unwrap().expect("200");
+    endpoint.put("photos/a/3.mp4", last.clone()).await.unwrap().expect("200");
+    let album = request(&endpoint, &[("in", "photos/a/")]);
+
+    let mut stalled: Vec<_> = (0..ARCHIVES_MAX).map(|_| begin(&album)).collect();
+    assert_eq!(album.send().await.unwrap().status, 503);
+    endpoint.put("cams/front/1.jpg", Noise::new(4, 1 << 20).into_bytes()).await.unwrap().expect("200");
+    assert!(endpoint.get("photos/a/1.mp4").await.unwrap().expect("200").body == first);
+    endpoint.send(endpoint.request("DELETE", "photos/a/2.jpg")).await.unwrap().expect("204");
+    save(stalled.remove(0), &path);
+    let found = entries(&path);
+    assert_eq!(names(&found), ["1.mp4", "3.mp4", "MISSING.txt"]);
+    assert!(found[2][1].as_str().unwrap().ends_with("\n\nphotos/a/2.jpg\n"));
+
+    // Clients that hang up return their permits.
+    let failing = begin(&album);
+    drop(stalled);
+    let size = Request { path: "/-/download-size".into(), ..album.clone() };
+    eventually(20, "a permit is free", async || size.send().await.unwrap().status, |status| *status == 200)
+        .await;
+
+    fs::remove_file(cluster.nodes[0].blob_file(blake3::hash(&last).as_bytes())).unwrap();
+    save(failing, &path);
+    assert!(fs::metadata(&path).unwrap().len() > LARGE_BYTES / 2 && !unzip_accepts(&path));
+    assert!(album.send().await.is_err(), "the response must not look complete");
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn five_gigabytes_need_little_memory() {
+    const COPIES: usize = 150;
+    if !has_readers() {
+        return skip(NO_READERS);
+    }
+    let (cluster, endpoint) = board("pictures-archive-large").await;
+    // Copies share their bytes, and the archive is saved as a sparse file.
+    endpoint.put("photos/zeros", vec![0; LARGE_BYTES as usize]).await.unwrap().expect("200");
+    for number in 0..COPIES {
+        copy(&endpoint, "photos/zeros", &format!("photos/a/{number:03}.mp4")).await;
+    }
+    let path = cluster.path().join("download.zip");
+    save(begin(&request(&endpoint, &[("in", "photos/a/")])), &path);
+    cluster.nodes[0].assert_little_memory();
+    let found = entries(&path);
+    assert!(found.len() == COPIES && found.iter().all(|entry| entry[1] == LARGE_BYTES), "{found:?}");
+    cluster.assert_no_panics();
+}
