@@ -1,6 +1,7 @@
 //! Cameras and their pictures: the web page, the command line, FTP, retention and eviction. In most tests a
 //! board dies meanwhile.
 
+mod archives;
 mod cameras;
 mod capture;
 mod capture_disks;
@@ -14,7 +15,10 @@ mod origins;
 mod page;
 mod page_albums;
 mod page_cluster;
+mod page_formats;
 mod page_https;
+mod page_lists;
+mod page_selection;
 mod page_session;
 mod page_trash;
 mod png;

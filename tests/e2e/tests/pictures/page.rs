@@ -159,7 +159,7 @@ const TRICKS: [&str; 7] = [
     "50%2e%2e%2f &amp; + #top ?a=b.png",
     "שלום <b>עולם.png",
 ];
-const TRICKY_CAMERA: &str = "cams/<script>window.struck=4</script>/";
+const TRICKY_CAMERA: &str = "cams/<img src=x onerror=window.struck=4>/";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]

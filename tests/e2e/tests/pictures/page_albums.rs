@@ -13,6 +13,8 @@ use super::page_session::{ALL_SHOWN, COUNTS, DAYS, PageSession, fill};
 use super::png::view;
 
 const MTIME_S: u64 = 1_752_401_700;
+/// Longer than all attempts of an upload would take (`TRIES_MAX` and `RETRY_MS` in queue.js).
+const OUTAGE: Duration = Duration::from_secs(12);
 const DROP: &str = "
     const dataTransfer = new DataTransfer();
     dataTransfer.items.add(new File([arguments[1]], arguments[0], { type: 'video/mp4' }));
@@ -44,7 +46,7 @@ fn photographs(cluster: &Cluster, hours: &[u32]) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn uploads_replace_nothing_and_can_be_retried() {
+async fn uploads_replace_nothing_and_outlast_an_outage() {
     let mut cluster = Cluster::new("pictures-upload", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("phone", &[]).await;
     let endpoint = cluster.endpoints(&key).swap_remove(0);
@@ -70,14 +72,26 @@ async fn uploads_replace_nothing_and_can_be_retried() {
     cluster.nodes[1].kill();
     session.browser.choose("#files", &photographs(&cluster, &[9, 15])).await;
     session.browser.click("dialog button", "Upload").await;
+    session.browser.has("#uploads li", "Waiting for the board").await;
+    session.browser.click("#uploads button", "Cancel").await;
     session.browser.shows("2 failed").await;
     session.screenshot("upload-failed").await;
-    cluster.nodes[1].start();
-    session.browser.wait_until("the board is back", COUNTS, &[json!("#trouble[hidden]"), json!(1)]).await;
     session.browser.click("#uploads button", "Retry").await;
+    tokio::time::sleep(OUTAGE).await;
+    session.screenshot("upload-waiting").await;
+    cluster.nodes[1].start();
     session.browser.shows("2 of 2 files stored").await;
     session.browser.shows("was there already").await;
     session.browser.wait_until("the new one is shown", COUNTS, &[json!("[data-key]"), json!(4)]).await;
+
+    // The node is ready for it, but the browser cannot read a file that was deleted after it was picked.
+    let deleted = photographs(&cluster, &[16]);
+    session.browser.choose("#files", &deleted).await;
+    session.browser.has("dialog h2", "Upload 1 file").await;
+    fs::remove_file(&deleted[0]).unwrap();
+    session.browser.click("dialog button", "Upload").await;
+    session.browser.has("#uploads [data-state=failed]", "the file cannot be read").await;
+    session.browser.click("#uploads button", "Close").await;
 
     session.browser.run(DROP, &[json!("clip.mp4"), json!("frames")]).await;
     session.browser.click("dialog button", "Upload").await;

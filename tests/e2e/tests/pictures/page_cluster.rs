@@ -14,6 +14,7 @@ use super::page_session::{COUNTS, logged_in, screenshots};
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 const STATUS_OF: &str = "return fetch(arguments[0]).then((response) => response.status);";
 const STATE: &str = "return fetch('/-/state').then((response) => response.text());";
+const BANNER_HEIGHT: &str = "return document.querySelector('#trouble').offsetHeight;";
 const FOCUS: &str = "return document.activeElement.closest('[data-board]')?.dataset.board ?? null;";
 
 async fn three_nodes(test: &str) -> Cluster {
@@ -176,4 +177,40 @@ async fn headline_says_that_nothing_is_stored() {
         .await;
     browser.has(".verdict", "Pictures are not being stored").await;
     screenshot(&browser, "failing").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn alerts_fold_away_and_lists_name_the_outage() {
+    let mut cluster = three_nodes("pictures-banner").await;
+    let key = cluster.access_key("phone", &[]).await;
+    let leader = cluster.settled().await;
+    let [asked, other] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
+    let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+    logged_in(&browser, &cluster.endpoints(&key)[asked]).await;
+    cluster.nodes[other].kill();
+    browser.has("[data-alert=board-down]", "member replace").await;
+    let height = async || browser.run(BANNER_HEIGHT, &[]).await.as_u64().expect("it is a number");
+    let unfolded = height().await;
+    browser.click("#trouble button", "Hide").await;
+    browser.reload().await;
+    browser.has("#trouble button", "Show").await;
+    assert!(height().await < unfolded / 2);
+    screenshot(&browser, "folded").await;
+
+    // A new alert unfolds it.
+    cluster.nodes[leader].kill();
+    browser.has("[data-alert=no-quorum]", "").await;
+    browser.has("#trouble button", "Hide").await;
+    let address = cluster.nodes[asked].http_address();
+    for view in ["?folder=docs/", "?file=docs/a.txt", ""] {
+        browser.go(&format!("http://{address}/{view}")).await;
+        browser.has("main .notice", "without a quorum").await;
+    }
+    assert!(!browser.shown().await.contains("Looking for pictures"));
+    screenshot(&browser, "start-no-quorum").await;
+    cluster.nodes[leader].start();
+    browser.has("h2", "There are no pictures to show yet").await;
+    assert_eq!(browser.errors().await, [""; 0]);
+    cluster.assert_no_panics();
 }

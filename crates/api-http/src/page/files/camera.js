@@ -1,26 +1,26 @@
 // A camera: its days, and the pictures of one day.
 
 import { read } from './calls.js';
-import { el, endless, lastPart, name, toFolder } from './dom.js';
+import { el, endless, name, toFolder } from './dom.js';
 import { folder as byName } from './folder.js';
 import { icon, item, taken, thumbnail } from './items.js';
-import { ahead, clock, dayAfter, dayOf, fullDay, midnight, month, weekday, withOffset } from './times.js';
+import { listTools } from './select.js';
+import { ahead, clock, dayAfter, dayName, dayOfFile, midnight, month, UNKNOWN_DAY, weekday, withOffset } from './times.js';
 
-const TOO_LARGE = 'This folder is too large to sort all its pictures by time.';
-const OTHERS = ' Those without a date in their names are under “All files by name”.';
+const INDEXING = 'The pictures are being indexed after an upgrade. Until then, they are listed by name.';
+const MORE_FOLDERS = 'There are more folders under “All files by name”.';
 /** @param {string} folder */
 const title = (folder) => folder.replace(/\/$/, '');
 
 // Adds items under headings: a new one begins wherever the heading changes.
-/** @type {(root: Element, level: 'h2' | 'h3', kind?: string) =>
- *   (heading: string, item: Node, href?: string) => void} */
-function headed(root, level, kind = '') {
+/** @type {(root: Element, kind?: string) => (heading: string, item: Node, href?: string) => void} */
+function headed(root, kind = '') {
   /** @type {{ heading: string, list: Element } | null} */
   let last = null;
   return (heading, item, href) => {
     if (last?.heading !== heading) {
       last = { heading, list: el('ul', { class: `grid ${kind}`, role: 'list', 'aria-label': heading }) };
-      root.append(el(level, {}, href ? el('a', { href }, heading) : heading), last.list);
+      root.append(el('h2', {}, href ? el('a', { href }, heading) : heading), last.list);
     }
     last.list.append(item);
   };
@@ -28,70 +28,40 @@ function headed(root, level, kind = '') {
 
 /** @param {View} view @param {string} folder */
 export function days(view, folder) {
-  const note = el('p', { class: 'note' });
   const body = el('div');
   const below = el('div');
-  view.root.append(el('h1', { tabindex: '-1' }, name(title(folder))), note, body, below);
+  view.root.append(el('h1', { tabindex: '-1' }, name(title(folder))), listTools(view, folder, {}), body, below);
   view.entitle(title(folder));
-  // Names may have timestamps in UTC. Then the files of one name's day belong to two days here.
+  // The node divides days by today's UTC offset. If it was another one then, a day of the node spans two here.
   /** @type {Set<string>} */
   const shown = new Set();
-  // In a large folder, each form of names has days of its own.
-  /** @type {Map<string | undefined, { heading: HTMLElement, add: ReturnType<typeof headed> }>} */
-  const forms = new Map();
-  let hasOthers = false;
+  const [addDay, addFew] = [headed(body, 'days'), headed(body)];
   /** @type {Next | undefined} */
   let next;
 
-  /** @param {string | undefined} form @param {string} example */
-  function addTo(form, example) {
-    let section = forms.get(form);
-    if (!section) {
-      const heading = el('h2', {}, 'Names like ', name(lastPart(example)));
-      const root = el('section', {}, heading);
-      body.append(root);
-      section = { heading, add: headed(root, form ? 'h3' : 'h2', 'days') };
-      forms.set(form, section);
-      // One form alone needs no explanation.
-      for (const known of forms.values()) known.heading.hidden = forms.size === 1;
-    }
-    return section.add;
-  }
-
   /** @param {Day} day */
-  function add({ form, first, noon, last }) {
-    for (const file of [last, first]) {
-      const date = new Date(file.time);
-      const day = dayOf(date);
-      const id = `${day} ${form}`;
-      if (shown.has(id)) continue;
-      shown.add(id);
-      const picture = dayOf(new Date(noon.time)) === day ? noon : file;
-      const link = el(
-        'a',
-        { href: toFolder(folder, { day, form }) },
-        thumbnail(picture),
-        el('span', { class: 'label' }, weekday(date)),
-      );
-      addTo(form, last.key)(month(date), el('li', {}, link));
+  function add({ first, noon, last, others = [] }) {
+    const covers = [noon, last, first, ...others];
+    for (const day of covers.map(dayOfFile).sort().reverse()) {
+      if (shown.has(day)) continue;
+      shown.add(day);
+      const cover = covers.find((file) => dayOfFile(file) === day) ?? noon;
+      const label = el('span', { class: 'label' }, dayName(day, weekday));
+      addDay(dayName(day, month), el('li', {}, el('a', { href: toFolder(folder, { day }) }, thumbnail(cover), label)));
     }
   }
 
   async function more() {
     const found = await read('/-/days', { in: folder, before: next, ahead: ahead() });
-    const isFirst = next === undefined;
-    hasOthers ||= found.has_others;
-    if (found.is_mixed) note.textContent = TOO_LARGE + (hasOthers ? OTHERS : '');
-    if (isFirst && !found.days.length && !found.files.length && found.next === null) {
+    const isEmpty = next === undefined && !found.days.length && !found.files.length && found.next === null;
+    if (found.is_indexing || isEmpty) {
       view.root.replaceChildren();
-      if (found.is_mixed) note.textContent = `${TOO_LARGE} They are listed by name.`;
-      byName(view, folder, null, note);
+      byName(view, folder, null, found.is_indexing ? el('p', { class: 'notice' }, INDEXING) : '');
       return false;
     }
-    const addFew = headed(body, 'h2');
     for (const file of found.files) {
-      const date = new Date(file.time);
-      addFew(fullDay(date), item(file, taken(file)), toFolder(folder, { day: dayOf(date) }));
+      const day = dayOfFile(file);
+      addFew(dayName(day), item(file, taken(file)), toFolder(folder, { day }));
     }
     found.days.forEach(add);
     next = found.next;
@@ -99,6 +69,7 @@ export function days(view, folder) {
       ...found.folders.map((other) =>
         el('p', {}, el('a', { href: toFolder(other) }, icon('folder'), name(title(other)))),
       ),
+      found.has_more_folders ? el('p', { class: 'note' }, MORE_FOLDERS) : '',
     );
     return next !== null;
   }
@@ -112,27 +83,27 @@ export function days(view, folder) {
 /** @param {View} view @param {string} folder @param {URLSearchParams} asked */
 export function day(view, folder, asked) {
   const day = asked.get('day') ?? '';
-  const form = asked.get('form') ?? undefined;
   const since = midnight(day);
   if (Number.isNaN(since.getTime())) return days(view, folder);
   const time = asked.get('until');
   const until = time ? new Date(`${day}T${time}:59`) : dayAfter(since);
-  const query = { in: folder, form, since: withOffset(since), until: withOffset(until) };
+  const query = { in: folder, since: withOffset(since), until: withOffset(until) };
 
   const beside = el('nav', { class: 'beside', 'aria-label': 'Other days' });
   const body = el('div');
   view.root.append(
     el('p', { class: 'above' }, el('a', { href: toFolder(folder) }, name(title(folder)))),
-    el('h1', { tabindex: '-1' }, fullDay(since)),
+    el('h1', { tabindex: '-1' }, dayName(day)),
     beside,
+    listTools(view, folder, { since: query.since, until: withOffset(dayAfter(since)) }),
     body,
   );
-  view.entitle(`${fullDay(since)}, ${title(folder)}`);
+  view.entitle(`${dayName(day)}, ${title(folder)}`);
 
-  /** @param {TimedFile | undefined} file @param {string} label @param {string} rel */
+  /** @param {StoredFile | undefined} file @param {string} label @param {string} rel */
   const to = (file, label, rel) =>
-    file && el('a', { rel, href: toFolder(folder, { day: dayOf(new Date(file.time)), form }) }, label);
-  /** @type {(file: TimedFile, shown: Node) => void} */
+    file && el('a', { rel, href: toFolder(folder, { day: dayOfFile(file) }) }, label);
+  /** @type {(file: StoredFile, shown: Node) => void} */
   let add;
   /** @type {Next | undefined} */
   let from;
@@ -142,34 +113,36 @@ export function day(view, folder, asked) {
     const files = found.entries.filter((entry) => 'key' in entry);
     if (from === undefined) {
       const isLong = found.next !== null;
-      const canPlay = isLong || files.filter((file) => file.kind === 'picture').length > 1;
-      const lapse = toFolder(folder, { day, form, lapse: 'play' });
+      const hasTimes = day !== UNKNOWN_DAY;
+      const canPlay = hasTimes && (isLong || files.filter((file) => file.kind === 'picture').length > 1);
+      const lapse = toFolder(folder, { day, lapse: 'play' });
       beside.append(
         canPlay ? el('a', { href: lapse, class: 'button' }, icon('play'), 'Time lapse') : '',
         to(found.before, 'Day before', 'prev') ?? '',
         to(found.after, 'Day after', 'next') ?? '',
-        isLong || time ? jump() : '',
+        hasTimes && (isLong || time) ? jump() : '',
       );
       if (!found.entries.length) body.append(el('p', {}, 'There are no pictures of this time.'));
       // A short day is seen at a glance.
-      const hours = headed(body, 'h2');
+      const hasHours = isLong && hasTimes;
+      const hours = headed(body);
       const all = el('ul', { class: 'grid', role: 'list' });
-      if (!isLong) body.append(all);
-      add = isLong ? (file, shown) => hours(hour(file), shown) : (file, shown) => all.append(shown);
+      if (!hasHours) body.append(all);
+      add = hasHours ? (file, shown) => hours(hour(file), shown) : (file, shown) => all.append(shown);
     }
     for (const file of files) add(file, item(file, taken(file)));
     from = found.next;
     return from !== null;
   }
 
-  /** @param {TimedFile} file */
-  const hour = (file) => `${clock(new Date(file.time)).slice(0, 2)}:00`;
+  /** @param {StoredFile} file */
+  const hour = (file) => `${clock(new Date(file.time ?? since)).slice(0, 2)}:00`;
 
   // The last pictures come first, and a day can have thousands.
   function jump() {
     const input = el('input', { type: 'time', value: time });
     input.addEventListener('change', () => {
-      const address = toFolder(folder, { day, form, until: input.value || undefined });
+      const address = toFolder(folder, { day, until: input.value || undefined });
       // A link, so that it is opened as all others are.
       const link = el('a', { href: address, hidden: true });
       view.root.append(link);

@@ -11,6 +11,11 @@ const TIMEOUT_MS = 8_000;
 // A static file needs no other board, so it shows sooner whether this one is gone.
 const PROBE_AFTER_MS = 1_500;
 const PROBE_TIMEOUT_MS = 3_000;
+// The key in the browser's storage for the problems that were folded away, one id a line.
+const FOLDED = 'folded';
+
+const banner = find(HTMLElement, '#trouble');
+const [list, toggle] = [find(HTMLElement, 'div', banner), find(HTMLElement, 'button', banner)];
 
 // What the node reported last, and when.
 /** @type {ClusterState | null} */
@@ -26,6 +31,7 @@ let wake = () => {};
 const isWatchedClosely = () => new URLSearchParams(location.search).has('cluster');
 
 export const lookNow = () => wake();
+export const lacksQuorum = () => !!cluster?.alerts.some(({ alert }) => alert === 'no-quorum');
 
 // Emits `state` whenever what is exported above may have changed.
 export async function watch() {
@@ -83,14 +89,62 @@ function show() {
   const text = summary();
   if (line.textContent !== text) line.textContent = text;
   const problems = found();
-  const list = find(HTMLElement, '#trouble');
   const now = problems.map((problem) => problem.textContent).join('\n');
   // Screen readers read everything again that is replaced.
   if (now !== shown) list.replaceChildren(...problems);
-  list.hidden = !problems.length;
+  banner.hidden = !problems.length;
   shown = now;
+  // A new problem unfolds the banner, and so does one that comes back.
+  if (cluster && !trouble) remember(folded().filter((id) => ids().includes(id)));
+  fold(ids().every((id) => folded().includes(id)));
+  const reason = obstacle();
+  for (const note of document.querySelectorAll('[data-waiting]')) {
+    note.textContent = reason || note.getAttribute('data-waiting');
+    note.className = reason ? 'notice' : 'waiting';
+  }
   emit('state');
 }
+
+// Why nothing can be read now, if that is so.
+function obstacle() {
+  const then = 'This page goes on by itself';
+  if (trouble?.why === 'silent') return `Nothing can be shown while the board does not answer. ${then} once it is back.`;
+  if (lacksQuorum()) return `Nothing can be shown without a quorum: most boards must be up. ${then} once they are.`;
+  return trouble && `Nothing can be shown now. ${sentence(trouble.message)} ${then}.`;
+}
+
+// Without the figures in their messages, which change all the time.
+const ids = () => [...list.querySelectorAll('p')].map(({ dataset }) => dataset.id ?? 'board');
+
+function folded() {
+  try {
+    return localStorage.getItem(FOLDED)?.split('\n') ?? [];
+  } catch {
+    return [];
+  }
+}
+
+/** @param {string[]} all */
+function remember(all) {
+  try {
+    localStorage.setItem(FOLDED, all.join('\n'));
+  } catch {
+    // A browser that stores nothing refuses the login cookie too.
+  }
+}
+
+/** @param {boolean} isFolded */
+function fold(isFolded) {
+  const count = list.children.length;
+  const label = !isFolded ? 'Hide' : count > 1 ? `Show all ${count}` : 'Show';
+  if (toggle.textContent !== label) toggle.textContent = label;
+  toggle.setAttribute('aria-expanded', String(!isFolded));
+}
+toggle.addEventListener('click', () => {
+  const isFolded = toggle.getAttribute('aria-expanded') === 'true';
+  remember(isFolded ? [...new Set([...folded(), ...ids()])] : []);
+  fold(isFolded);
+});
 
 function summary() {
   if (!cluster) return '';
@@ -115,7 +169,7 @@ function found() {
     ];
   }
   const alerts = (cluster?.alerts ?? []).map(alertOf);
-  if (trouble?.why === 'away' && !cluster?.alerts.some(({ alert }) => alert === 'no-quorum')) {
+  if (trouble?.why === 'away' && !lacksQuorum()) {
     return [problem([name(here), ' cannot answer now.'], sentence(trouble.message), others()), ...alerts];
   }
   return alerts;
@@ -127,7 +181,7 @@ export function alertOf({ alert: condition, subject, severity, message, advice, 
   // A board's name keeps its spelling.
   const text = message.startsWith(subject) ? `${message}.` : sentence(message);
   const paragraph = problem([name(text)], when, withCommands(advice));
-  Object.assign(paragraph.dataset, { alert: condition, severity });
+  Object.assign(paragraph.dataset, { alert: condition, severity, id: `${condition} ${severity} ${subject}` });
   return paragraph;
 }
 

@@ -31,8 +31,8 @@ export const name = (text) => el('bdi', {}, text);
 // The URL of a call or of a view on this page. Slashes stay readable.
 /** @param {string} path @param {Query} query */
 export function address(path, query = {}) {
-  const pairs = Object.entries(query).flatMap(([key, value]) =>
-    value === undefined || value === null ? [] : `${key}=${encodeURIComponent(value).replaceAll('%2F', '/')}`,
+  const pairs = Object.entries(query).flatMap(([key, values]) =>
+    [values ?? []].flat().map((value) => `${key}=${encodeURIComponent(value).replaceAll('%2F', '/')}`),
   );
   return path + (pairs.length ? '?' : '') + pairs.join('&');
 }
@@ -55,6 +55,9 @@ export const sentence = (line) => `${line.slice(0, 1).toUpperCase()}${line.slice
 
 /** @param {Error} error */
 export const problem = ({ message }) => el('p', { class: 'problem' }, sentence(message));
+
+// Stands in for what is being read. During an outage, cluster.js puts the reason in place of the text.
+export const waiting = (text = '') => el('p', { class: 'waiting', 'data-waiting': text }, text);
 
 /** @param {string} key */
 export const parent = (key) => key.slice(0, key.lastIndexOf('/', key.length - 2) + 1);
@@ -94,9 +97,12 @@ export function endless(more, label) {
   async function load() {
     if (isLoading) return;
     isLoading = true;
+    const note = waiting();
+    button.after(note);
     const goesOn = await more().catch((refused) => {
       button.before(problem(refused));
     });
+    note.remove();
     isLoading = false;
     watch.unobserve(button);
     // The observer says at once whether the button is still near.

@@ -1,10 +1,12 @@
 // Files in lists: small pictures, and what stands in for them.
 
 import { answered, whyNot } from './calls.js';
-import { address, el, lastPart, name, size, toFile, toFolder } from './dom.js';
+import { address, el, lastPart, name, raw, size, toFile, toFolder } from './dom.js';
 import { clock, clockWithSeconds } from './times.js';
 
 const AGAIN_MS = 3_000;
+// A picture without a thumbnail is its own tile up to this size, which is enough for the HEIC files of phones.
+const ORIGINAL_MAX_BYTES = 5_000_000;
 const KINDS = { picture: 'Picture', video: 'Video', other: 'File' };
 
 // An icon of the page's own. What it means is said by the text beside it.
@@ -19,7 +21,29 @@ export function icon(which) {
   return svg;
 }
 
-// A small picture of a file, or a sign of what it is. `onBroken` is called if the picture has no thumbnail.
+// `HEIC`; empty without an extension.
+export const formatOf = (/** @type {StoredFile} */ { key }) => key.match(/\.(\w{1,5})$/)?.[1].toUpperCase() ?? '';
+export const thumbnailUrl = (/** @type {StoredFile} */ { key, revision }) => address('/-/thumbnail', { key, revision });
+// The node's other reasons for having no thumbnail are the format and the size.
+export const isDamaged = (/** @type {Failure} */ { why, line }) => why === 'picture' && !!line?.includes('damaged');
+
+/** @type {Map<string, Promise<boolean>>} */
+const decodable = new Map();
+
+// Whether this browser shows files of this format. One file is tried, so that the others are not fetched in vain.
+/** @param {StoredFile} file */
+function canDecode(file) {
+  const format = formatOf(file);
+  const failed = async () => {
+    if ((await whyNot(raw(file.key), 'HEAD')).why) decodable.delete(format);
+    return false;
+  };
+  const result = decodable.get(format) ?? el('img', { src: raw(file.key) }).decode().then(() => true, failed);
+  decodable.set(format, result);
+  return result;
+}
+
+// A small picture of a file, or a sign of what it is. `onBroken` is called if the picture cannot be shown.
 /** @param {StoredFile} file */
 export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
   const box = el('span', { class: 'thumbnail' });
@@ -27,15 +51,25 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
     box.append(icon(file.kind), el('span', { class: 'unseen' }, alt));
     return box;
   }
-  const query = { key: file.key, revision: file.revision };
-  const image = el('img', { alt, loading: 'lazy', decoding: 'async', src: address('/-/thumbnail', query) });
+  /** @param {string} which @param {string} reason */
+  const sign = (which, reason) => box.replaceChildren(icon(which), el('span', { class: 'reason' }, reason));
+  const image = el('img', { alt, loading: 'lazy', decoding: 'async', src: thumbnailUrl(file) });
   image.addEventListener('error', async () => {
     const { src } = image;
     image.removeAttribute('src');
-    const { why, line } = await whyNot(src);
-    if (why === 'picture' || why === 'gone' || why === 'changed') {
-      box.replaceChildren(icon('broken'), el('span', { class: 'reason' }, line));
-      if (why === 'picture') onBroken();
+    const failure = await whyNot(src);
+    const { why } = failure;
+    if (why === 'gone' || why === 'changed') {
+      sign('broken', why === 'gone' ? 'Deleted' : 'Replaced');
+    } else if (isDamaged(failure)) {
+      sign('broken', 'Damaged');
+      onBroken();
+    } else if (why === 'picture') {
+      sign('picture', formatOf(file) || 'No preview');
+      if (file.size > ORIGINAL_MAX_BYTES || !(await canDecode(file))) return onBroken();
+      const original = el('img', { alt, loading: 'lazy', decoding: 'async', src: raw(file.key) });
+      original.addEventListener('error', () => sign('picture', 'No preview'));
+      box.replaceChildren(original);
     } else {
       if (why === 'silent') await answered();
       setTimeout(() => {
@@ -57,8 +91,9 @@ function fit(list, { naturalWidth, naturalHeight }) {
 }
 
 // What stands below a picture of a day. People have chosen the names that have no timestamp.
-/** @param {TimedFile} file */
+/** @param {StoredFile} file */
 export function taken(file) {
+  if (!file.time) return name(lastPart(file.key));
   const date = new Date(file.time);
   return file.is_dated ? clockWithSeconds(date) : [name(lastPart(file.key)), el('small', {}, clock(date))];
 }
@@ -81,7 +116,7 @@ export function item(entry, label) {
   const below = label ?? [name(lastPart(entry.key)), el('small', {}, size(entry.size))];
   return el(
     'li',
-    { 'data-key': entry.key },
+    { 'data-key': entry.key, 'data-revision': entry.revision },
     el('a', { href: toFile(entry.key) }, thumbnail(entry), el('span', { class: 'label' }, below)),
   );
 }

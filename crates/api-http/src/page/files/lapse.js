@@ -1,9 +1,9 @@
 // Plays the pictures of a day as a time lapse. It waits for a slow picture, and skips one that cannot be shown.
 
 import { answered, read, refusal, whyNot } from './calls.js';
-import { el, name, problem, raw, toFile, toFolder } from './dom.js';
+import { el, name, problem, raw, toFile, toFolder, waiting } from './dom.js';
 import { icon } from './items.js';
-import { clockWithSeconds, dayAfter, fullDay, midnight, withOffset } from './times.js';
+import { clockWithSeconds, dayAfter, dayName, midnight, withOffset } from './times.js';
 
 const PAGE_FILES = 500;
 const PAGES_MAX = 40;
@@ -17,21 +17,21 @@ const DURATION_S = 60;
 
 /** @param {View} view @param {string} folder @param {URLSearchParams} asked @param {{ go: Go }} navigation */
 export async function lapse(view, folder, asked, { go }) {
-  const [day, form] = [asked.get('day') ?? '', asked.get('form') ?? undefined];
+  const day = asked.get('day') ?? '';
   const since = midnight(day);
-  const home = toFolder(folder, { day, form });
-  const note = el('p', { class: 'waiting' }, 'Looking for pictures');
+  const home = toFolder(folder, { day });
+  const note = waiting('Looking for pictures');
   view.root.classList.add('one', 'lapse');
   view.root.append(
     el('p', { class: 'above' }, el('a', { href: home }, name(folder.slice(0, -1)))),
-    el('h1', { tabindex: '-1' }, fullDay(since)),
+    el('h1', { tabindex: '-1' }, dayName(day)),
     note,
   );
-  view.entitle(`Time lapse of ${fullDay(since)}`);
+  view.entitle(`Time lapse of ${dayName(day)}`);
   view.keys = { Escape: () => go(home) };
 
-  const query = { in: folder, form, since: withOffset(since), until: withOffset(dayAfter(since)), most: PAGE_FILES };
-  /** @type {TimedFile[]} */
+  const query = { in: folder, since: withOffset(since), until: withOffset(dayAfter(since)), most: PAGE_FILES };
+  /** @type {StoredFile[]} */
   const frames = [];
   /** @type {Next | undefined} */
   let next;
@@ -45,13 +45,12 @@ export async function lapse(view, folder, asked, { go }) {
     note.replaceWith(problem(refusal(error)));
     return;
   }
-  note.className = 'note';
-  note.textContent = next === null ? '' : `These are the last ${frames.length} pictures of the day.`;
+  const cut = next === null ? '' : `These are the last ${frames.length} pictures of the day.`;
+  note.replaceWith(el('p', { class: 'note' }, frames.length ? cut : 'There are no pictures of this day.'));
   if (frames.length) player(view, frames.reverse(), asked.get('lapse') !== 'paused');
-  else note.textContent = 'There are no pictures of this day.';
 }
 
-/** @param {View} view @param {TimedFile[]} frames @param {boolean} startsAtOnce */
+/** @param {View} view @param {StoredFile[]} frames @param {boolean} startsAtOnce */
 function player(view, frames, startsAtOnce) {
   const last = frames.length - 1;
   const figure = el('figure');
@@ -113,7 +112,8 @@ function player(view, frames, startsAtOnce) {
     }
     if (isShown) figure.replaceChildren(image);
     else if (!isPlaying) figure.replaceChildren(el('p', {}, icon('broken'), ' This picture cannot be shown.'));
-    time.textContent = slider.ariaValueText = clockWithSeconds(new Date(frames[at].time));
+    const taken = frames[at].time;
+    time.textContent = slider.ariaValueText = taken ? clockWithSeconds(new Date(taken)) : image.alt;
     time.href = toFile(frames[at].key);
     if (at === last || document.hidden) mark(false);
     const period = (1_000 * stride()) / Number(speed.value);

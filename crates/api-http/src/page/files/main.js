@@ -2,8 +2,7 @@
 //   /                                       the cameras and albums
 //   /?folder=kept/                          what people keep
 //   /?folder=cams/front/                    the days of a camera, or a folder
-//   /?folder=cams/front/&day=2026-12-20     the pictures of a day; of a large folder, those with names of one
-//                                           form, such as &form=IMG_20000101_000000
+//   /?folder=cams/front/&day=2026-12-20     the pictures of a day
 //   /?folder=...&day=...&lapse=play         the same as a time lapse; or &lapse=paused
 //   /?file=cams/front/1.jpg                 one file
 //   /?trash                                 what was deleted or replaced; of one bucket, /?trash=cams
@@ -79,12 +78,13 @@ function open() {
   const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [], entitle };
   const key = asked.get('file');
   const name = asked.get('folder');
+  const isDay = !Number.isNaN(midnight(asked.get('day') ?? '').getTime());
   if (key !== null) file(view, key, { go, forget });
   else if (asked.has('cluster')) overview(view);
   else if (asked.has('trash')) trash(view, asked.get('trash') ?? '');
   else if (name === null) start(view);
   else if (name === 'kept/' && !asked.has('order')) kept(view);
-  else if (asked.has('lapse') && midnight(asked.get('day') ?? '').getTime()) lapse(view, name, asked, { go });
+  else if (asked.has('lapse') && isDay) lapse(view, name, asked, { go });
   else if (asked.has('day')) day(view, name, asked);
   else if (asked.has('order') || !name) folder(view, name, asked.get('order'));
   else days(view, name);
@@ -115,6 +115,7 @@ function forget(key) {
   for (const [id, view] of views) if (view.address.startsWith('?trash')) views.delete(id);
 }
 
+events.addEventListener('removed', ({ detail }) => forget(detail));
 events.addEventListener('restored', () => {
   for (const [id, view] of views) if (!view.address.startsWith('?trash')) views.delete(id);
 });

@@ -4,7 +4,7 @@
 import { boardCard } from './boards.js';
 import { bucketList } from './buckets.js';
 import { events } from './calls.js';
-import { alertOf, cluster, lookNow, others, received, trouble } from './cluster.js';
+import { alertOf, cluster, lacksQuorum, lookNow, others, received, trouble } from './cluster.js';
 import { el, name, sentence } from './dom.js';
 import { age, clockWithSeconds, full } from './times.js';
 
@@ -41,7 +41,6 @@ export function overview(view) {
 }
 
 const isSilent = () => trouble?.why === 'silent';
-const lacksQuorum = () => !!cluster?.alerts.some(({ alert }) => alert === 'no-quorum');
 /** @param {Board[]} boards */
 const names = (boards) =>
   boards.flatMap((board, at) => [at ? (at + 1 < boards.length ? ', ' : ' and ') : '', name(board.name)]);

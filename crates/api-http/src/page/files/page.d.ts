@@ -10,10 +10,9 @@ type Failure = { why?: Why; line?: string };
 
 type Kind = 'picture' | 'video' | 'other';
 type StoredFile = { key: string; size: number; revision: number; time: string | null; is_dated: boolean; kind: Kind };
-/** A file that was selected by its time. */
-type TimedFile = StoredFile & { time: string };
 type Entry = StoredFile | { folder: string };
-type Day = { form?: string; first: TimedFile; noon: TimedFile; last: TimedFile };
+/** `others`: more files, so that there is one of each of the viewer's days that this one spans. */
+type Day = { first: StoredFile; noon: StoredFile; last: StoredFile; others?: StoredFile[] };
 /** Where the next call continues; `null` after the last one. */
 type Next = string | null;
 
@@ -89,17 +88,23 @@ interface Responses {
     cameras: { folder: string; newest: StoredFile }[];
     registered?: { name: string; folder: string }[];
     deleting?: string[];
+    is_indexing?: boolean;
     next: Next;
   };
-  '/-/days': { days: Day[]; files: TimedFile[]; folders: string[]; is_mixed: boolean; has_others: boolean; next: Next };
-  '/-/day': { entries: (TimedFile | { folder: string })[]; before?: TimedFile; after?: TimedFile; next: Next };
+  '/-/days': {
+    days: Day[];
+    files: StoredFile[];
+    folders: string[];
+    has_more_folders?: boolean;
+    is_indexing?: boolean;
+    next: Next;
+  };
+  '/-/day': { entries: Entry[]; before?: StoredFile; after?: StoredFile; next: Next };
   '/-/folder': { entries: Entry[]; next: Next };
   '/-/file': {
     file: StoredFile;
     folder: string;
     has_day: boolean;
-    day: string | null;
-    form: string | null;
     earlier: StoredFile | null;
     later: StoredFile | null;
     /** A board with an older version sends none. */
@@ -109,6 +114,9 @@ interface Responses {
   '/-/trash': { entries: TrashEntry[]; next: Next };
   '/-/move-to-trash': { id: string | null };
   '/-/restore': { key: string };
+  '/-/download-size': { files: number; bytes: number };
+  '/-/share': { token: string; until_s: number };
+  '/-/move': { key: string };
   '/-/keep': { key: string };
   '/-/upload': { key: string; is_new: boolean };
   '/-/prepare-upload': null;
@@ -119,7 +127,7 @@ interface Responses {
 
 // ---- The page's own.
 
-type Query = Record<string, string | number | null | undefined>;
+type Query = Record<string, string | string[] | number | null | undefined>;
 
 type Leaf = Node | string | false | null | undefined;
 /** What `el` accepts as a child. It flattens two levels of arrays. */
@@ -142,9 +150,9 @@ interface View {
 }
 type Go = (address: string, options?: { isBeside?: boolean }) => void;
 
-/** A camera or an album on the start page. `home`: the folder that it links to, if that is another one. */
-type Tile = { folder: string; title: string; newest?: StoredFile; camera?: string; home?: string };
-type Survey = { cameras: Tile[]; albums: Tile[]; deleting: string[] };
+/** A camera or an album on the start page. */
+type Tile = { folder: string; title: string; newest?: StoredFile; camera?: string };
+type Survey = { cameras: Tile[]; albums: Tile[]; deleting: string[]; isIndexing: boolean };
 
 interface UploadJob {
   file: File;
@@ -161,6 +169,8 @@ interface EventDetails {
   answered: null;
   refused: import('./calls.js').Refused;
   login: null;
+  /** The key of a file that was deleted or moved. */
+  removed: string;
   restored: null;
   state: null;
   /** The albums that have new files. */

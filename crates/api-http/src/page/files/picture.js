@@ -3,7 +3,6 @@
 import { answered, call, read, refusal, Refused, whyNot } from './calls.js';
 import { cluster } from './cluster.js';
 import {
-  address,
   announce,
   el,
   find,
@@ -15,9 +14,11 @@ import {
   size,
   toFile,
   toFolder,
+  waiting,
 } from './dom.js';
-import { icon } from './items.js';
-import { ahead, dayOf, full, span } from './times.js';
+import { formatOf, icon, isDamaged, thumbnailUrl } from './items.js';
+import { shareButton } from './share.js';
+import { ahead, dayOfFile, full, span, UNKNOWN_DATE } from './times.js';
 import { offerUndo } from './trash.js';
 
 const SWIPE_MIN_PX = 60;
@@ -32,7 +33,10 @@ export async function file(view, key, { go, forget }) {
   view.root.append(above, title, figure, tools);
   view.entitle(lastPart(key));
 
+  const note = waiting();
+  figure.before(note);
   const found = await read('/-/file', { key, ahead: ahead() }).catch(refusal);
+  note.remove();
   if (found instanceof Refused) {
     above.append(el('a', { href: toFolder(parent(key)) }, name(parent(key))));
     figure.append(problem(found));
@@ -40,11 +44,10 @@ export async function file(view, key, { go, forget }) {
   }
   const { file, folder, earlier, later } = found;
   const date = file.time && new Date(file.time);
-  const day = found.has_day && found.day && dayOf(new Date(found.day));
-  const home = toFolder(folder, day ? { day, form: found.form } : {});
+  const home = toFolder(folder, found.has_day ? { day: dayOfFile(file) } : {});
   // People have chosen the names that have no timestamp.
   const words = file.is_dated && date ? full(date) : lastPart(key);
-  const more = file.is_dated ? name(lastPart(key)) : date && full(date);
+  const more = file.is_dated ? name(lastPart(key)) : date ? full(date) : UNKNOWN_DATE;
   above.append(el('a', { href: home }, name(folder.replace(/\/$/, ''))));
   title.replaceChildren(file.is_dated ? words : name(words));
   view.entitle(words);
@@ -64,7 +67,7 @@ export async function file(view, key, { go, forget }) {
     links[0],
     body(file, `${words}, ${folder}`),
     links[1],
-    el('figcaption', {}, more, more && ' · ', size(file.size)),
+    el('figcaption', {}, more, ' · ', size(file.size)),
   );
 
   /** @param {StoredFile | null} other */
@@ -127,6 +130,7 @@ export async function file(view, key, { go, forget }) {
 
   tools.append(
     el('a', { href: raw(key), download: lastPart(key), class: 'button' }, icon('download'), 'Download'),
+    shareButton(file),
     key.startsWith('kept/') || cluster?.viewer.may_keep === false ? '' : keep,
     cluster?.viewer.may_delete === false ? '' : bin,
     el('p', { role: 'alert', class: 'problem' }),
@@ -135,38 +139,62 @@ export async function file(view, key, { go, forget }) {
 
 /** @param {StoredFile} file @param {string} alt */
 function body(file, alt) {
-  if (file.kind === 'video')
-    return el('video', { src: raw(file.key), controls: true, preload: 'metadata', 'aria-label': alt });
-  if (file.kind !== 'picture')
-    return el('p', { class: 'other' }, icon('other'), 'This file can be downloaded.');
+  if (file.kind === 'video') return video(file, alt);
+  if (file.kind !== 'picture') return instead(file, 'other', 'There is no preview of this file.');
   const image = el('img', { src: raw(file.key), alt });
   // The small picture is there at once.
-  const small = address('/-/thumbnail', { key: file.key, revision: file.revision });
-  image.style.backgroundImage = `url("${small}")`;
+  image.style.backgroundImage = `url("${thumbnailUrl(file)}")`;
   image.addEventListener('load', () => {
     image.style.backgroundImage = '';
   });
   image.addEventListener('error', async () => {
     const { src } = image;
     if (!src) return;
-    const { why } = await whyNot(src, 'HEAD');
-    if (why) {
-      await answered();
+    if (await outlastsOutage(src)) {
       image.src = src;
+    } else if (isDamaged(await whyNot(thumbnailUrl(file)))) {
+      image.replaceWith(instead(file, 'broken', 'This picture is damaged.'));
     } else {
-      image.replaceWith(
-        el(
-          'p',
-          { class: 'other' },
-          icon('broken'),
-          'This picture cannot be shown here. ',
-          'It may be damaged, or of a kind that this browser does not know.',
-        ),
-      );
+      image.replaceWith(instead(file, 'picture', `This browser cannot show this ${formatOf(file)} picture.`));
     }
   });
   return image;
 }
+
+/** @param {StoredFile} file @param {string} alt */
+function video(file, alt) {
+  const player = el('video', { src: raw(file.key), controls: true, preload: 'metadata', 'aria-label': alt });
+  const giveUp = () => player.replaceWith(instead(file, 'video', `This browser cannot play this ${formatOf(file)} video.`));
+  player.addEventListener('error', async () => {
+    const { currentTime, error } = player;
+    if (error?.code === MediaError.MEDIA_ERR_NETWORK) await answered();
+    else if (!(await outlastsOutage(player.src))) return giveUp();
+    player.load();
+    player.currentTime = currentTime;
+  });
+  // A browser that knows only the codec of the sound reports no error.
+  player.addEventListener('loadeddata', () => player.videoWidth || giveUp());
+  return player;
+}
+
+// Resolves to false if the node serves this URL, and otherwise to true once it is worth another try.
+/** @param {string} source */
+async function outlastsOutage(source) {
+  const { why } = await whyNot(source, 'HEAD');
+  if (why) await answered();
+  return Boolean(why);
+}
+
+// Stands in for a file that the browser cannot show.
+/** @param {StoredFile} file @param {string} which @param {string} text */
+const instead = ({ key }, which, text) =>
+  el(
+    'p',
+    { class: 'other' },
+    icon(which),
+    text,
+    el('span', {}, el('a', { href: raw(key), download: lastPart(key) }, 'Download'), ' it to open it in another app.'),
+  );
 
 /** @param {HTMLElement} element @param {() => void} toLeft @param {() => void} toRight */
 function swipes(element, toLeft, toRight) {

@@ -1,15 +1,16 @@
 // Sends files, a few at a time, and shows their progress above whatever view is open. The node replaces nothing and
-// stores no file twice, so any upload can be repeated.
+// stores no file twice, so any upload can be repeated. Uploads wait for the end of an outage, however long it is.
 
 import { call, emit, pause, refusal, Refused } from './calls.js';
 import { address, announce, el, find, lastPart, name, parent, sentence, size, toFolder } from './dom.js';
 
 // Browsers open six connections to a host, and the page needs some.
 const PARALLEL_MAX = 3;
-const TRIES_MAX = 3;
-const RETRY_MS = 1_000;
+// Attempts that fail although the node was ready, as those for an unreadable file do. An outage uses none.
+const TRIES_MAX = 5;
+const RETRY_MS = 2_000;
 /** @type {(Why | undefined)[]} */
-const TRANSIENT = ['silent', 'away', 'busy', 'unknown'];
+const OUTAGE = ['silent', 'away', 'busy'];
 // Without progress. The node may need half a minute to find a new leader.
 const STALL_MS = 60_000;
 
@@ -59,19 +60,30 @@ function next() {
 
 /** @param {UploadJob} job */
 async function run(job) {
-  job.stop = new AbortController();
+  const stop = (job.stop = new AbortController());
+  const cancelled = new Promise((resolve) => {
+    stop.signal.addEventListener('abort', resolve);
+  });
   set(job, 'sending', '0 %');
-  for (let tries = 1; job.state === 'sending'; tries++) {
+  for (let tries = 0; job.state === 'sending'; ) {
+    let wasReady = false;
     try {
-      await call('POST', '/-/prepare-upload', { key: job.key, size: job.file.size });
-      const { key, is_new: isNew } = await send(job, job.stop);
+      await Promise.race([call('POST', '/-/prepare-upload', { key: job.key, size: job.file.size }), cancelled]);
+      wasReady = true;
+      const { key, is_new: isNew } = await send(job, stop);
       const text = key === job.key ? 'Stored' : `Stored as ${lastPart(key)}`;
       set(job, 'stored', isNew ? text : 'It was there already', job.file.size);
     } catch (error) {
-      const refused = refusal(error);
-      if (job.stop.signal.aborted) set(job, 'failed', 'Cancelled.');
-      else if (TRANSIENT.includes(refused.why) && tries < TRIES_MAX) await pause(RETRY_MS * tries);
-      else set(job, 'failed', sentence(refused.message));
+      const { why, message } = refusal(error);
+      const isTransient = OUTAGE.includes(why) || why === 'unknown';
+      if (wasReady || why === 'unknown') tries++;
+      if (stop.signal.aborted) set(job, 'failed', 'Cancelled.');
+      else if (!isTransient || tries === TRIES_MAX) set(job, 'failed', sentence(message));
+      else {
+        set(job, 'sending', 'Waiting for the board');
+        show();
+        await Promise.race([pause(RETRY_MS), cancelled]);
+      }
     }
   }
   next();

@@ -3,18 +3,16 @@
 
 import { events, read } from './calls.js';
 import { cluster } from './cluster.js';
-import { el, find, name, problem, toFile, toFolder } from './dom.js';
+import { el, find, name, problem, toFile, toFolder, waiting } from './dom.js';
 import { icon, thumbnail } from './items.js';
-import { age, ahead, full } from './times.js';
+import { age, ahead, full, UNKNOWN_DATE } from './times.js';
 
-// Looking through very many folders takes several calls.
-const CALLS_MAX = 10;
-// How many earlier files are tried if the newest picture turns out to be damaged.
+// How many earlier files are tried if the newest picture cannot be shown.
 const EARLIER_MAX = 8;
 
 // The result of the last survey of all buckets.
 /** @type {Survey} */
-export let known = { cameras: [], albums: [], deleting: [] };
+export let known = { cameras: [], albums: [], deleting: [], isIndexing: false };
 
 // Finds the folders with pictures. `within`: only those in this folder, which are all albums.
 /** @type {(within?: string) => Promise<Survey>} */
@@ -23,31 +21,24 @@ export async function survey(within) {
   const folders = new Map();
   /** @type {Partial<Responses['/-/cameras']>} */
   let found = {};
-  for (let calls = 0; calls < CALLS_MAX && found.next !== null; calls++) {
+  let isIndexing = false;
+  while (found.next !== null) {
     found = await read('/-/cameras', { in: within, from: found.next, ahead: ahead() });
+    isIndexing ||= Boolean(found.is_indexing);
     for (const { folder, newest } of found.cameras ?? [])
       folders.set(folder, { folder, newest, title: folder.slice(within?.length).slice(0, -1) || folder });
   }
   const all = [...folders.values()];
-  if (within) return { cameras: [], albums: all, deleting: [] };
+  if (within) return { cameras: [], albums: all, deleting: [], isIndexing };
   // A board with an older version sends neither.
   const { registered = [], deleting = [] } = found;
-  /** @param {string} folder */
-  const inside = (folder) => all.filter((other) => other.folder.startsWith(folder));
   // Cameras that were set up with an access key alone are known by their bucket.
-  const cameras = registered.length ? registered.map((camera) => cameraOf(camera, inside(camera.folder))) : inside('cams/');
-  const albums = all.filter(({ folder }) => !cameras.some((camera) => folder.startsWith(camera.folder)));
-  known = { cameras, albums, deleting };
+  const cameras = registered.length
+    ? registered.map(({ name: camera, folder }) => ({ ...folders.get(folder), folder, title: camera, camera }))
+    : all.filter(({ folder }) => folder.startsWith('cams/'));
+  const albums = all.filter(({ folder }) => !cameras.some((camera) => camera.folder === folder));
+  known = { cameras, albums, deleting, isIndexing };
   return known;
-}
-
-// Some cameras make folders of their own.
-/** @param {{ name: string, folder: string }} camera @param {Tile[]} own */
-function cameraOf({ name: title, folder }, own) {
-  /** @param {StoredFile} [file] */
-  const time = (file) => new Date(file?.time ?? 0).getTime();
-  const [newest] = own.map((other) => other.newest).sort((a, b) => time(b) - time(a));
-  return { folder, newest, title, camera: title, home: own.length === 1 ? own[0].folder : folder };
 }
 
 /** @param {View} view */
@@ -66,8 +57,9 @@ export function start(view) {
   );
   view.root.append(title, cameraList.root, second, albumList.root);
   view.entitle('Cameras');
-  refreshed(view, undefined, ({ cameras, albums }) => {
-    cameraList.update(cameras);
+  refreshed(view, undefined, ({ cameras, albums, isIndexing }) => {
+    // "No picture yet" might not be true.
+    cameraList.update(cameras.filter(({ newest }) => newest || !isIndexing));
     albumList.update(albums);
     markSilent();
     title.textContent = albums.length && !cameras.length ? 'Albums' : 'Cameras';
@@ -91,10 +83,29 @@ export function kept(view) {
 // `show` gets each survey, and returns what stands below the tiles.
 /** @param {View} view @param {string | undefined} within @param {(found: Survey) => Node | string} show */
 function refreshed(view, within, show) {
-  const note = el('div', {}, el('p', { class: 'waiting' }, 'Looking for pictures'));
+  const note = el('div', {}, waiting('Looking for pictures'));
+  const indexing = el(
+    'p',
+    { class: 'notice', hidden: true },
+    'The pictures are being indexed after an upgrade, so some are missing here for now. All of them are in the ',
+    el('a', { href: toFolder(within ?? '', { order: within && 'up' }) }, 'folders'),
+    '.',
+  );
+  find(HTMLElement, 'h1', view.root).after(indexing);
   view.root.append(note);
+  /** @param {Survey} found */
+  const showAll = (found) => {
+    const below = show(found);
+    indexing.hidden = !found.isIndexing;
+    return found.isIndexing ? '' : below;
+  };
+  // A survey lasts as long as an outage does.
+  let isLoading = false;
   view.refresh = async () => {
-    const below = await survey(within).then(show, problem);
+    if (isLoading) return;
+    isLoading = true;
+    const below = await survey(within).then(showAll, problem);
+    isLoading = false;
     if (note.firstChild !== below) note.replaceChildren(below);
   };
   view.refresh();
@@ -168,10 +179,10 @@ function tileOf({ title, camera }, isAlbum) {
   return {
     root,
     /** @param {Tile} tile */
-    update({ folder, home = folder, newest: file }) {
-      link.href = toFolder(home);
+    update({ folder, newest: file }) {
+      link.href = toFolder(folder);
       const date = file?.time && new Date(file.time);
-      when.textContent = date ? age(date) : file ? 'time unknown' : 'No picture yet';
+      when.textContent = date ? age(date) : file ? UNKNOWN_DATE : 'No picture yet';
       if (date) {
         when.dateTime = date.toISOString();
         when.title = full(date);

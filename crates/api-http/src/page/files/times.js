@@ -27,6 +27,13 @@ export const month = (/** @type {Date} */ date) => format(date, { month: 'long',
 export const fullDay = (/** @type {Date} */ date) => format(date, { dateStyle: 'full' });
 export const full = (/** @type {Date} */ date) => `${fullDay(date)}, ${clockWithSeconds(date)}`;
 
+// The node lists pictures whose time nobody knows on this day.
+export const UNKNOWN_DAY = '1970-01-01';
+export const UNKNOWN_DATE = 'Unknown date';
+export const dayOfFile = (/** @type {StoredFile} */ { time }) => (time ? dayOf(new Date(time)) : UNKNOWN_DAY);
+/** @param {string} day @param {(date: Date) => string} write */
+export const dayName = (day, write = fullDay) => (day === UNKNOWN_DAY ? UNKNOWN_DATE : write(midnight(day)));
+
 // The time of day, with as much of the date as is needed.
 /** @param {Date} date */
 export function shortTime(date) {
