@@ -15,13 +15,16 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::{
     manifest::Manifest,
     order::{Order, ROUNDS},
-    record::{hash_of, records_of, size_of},
+    record::{content_hash, hash_of, records_of, size_of},
     store::{Kept, Store},
 };
 use crate::{
     bucket_rules::loss_by,
     exit::Exit,
-    files::report::{Report, is_fatal},
+    files::{
+        present::{Present, has_hash},
+        report::{Report, is_fatal},
+    },
     terminal::{console::Console, escape::escape, files_bar::FilesBar, slow, text::counted},
 };
 use client::{Client, Error, Kind};
@@ -123,6 +126,7 @@ impl Restorer<'_> {
         let mut blobs = Vec::new();
         let mut tasks: JoinSet<Answered> = JoinSet::new();
         let (mut batch, mut bytes) = (Batch::new(), 0);
+        let mut present = Present::new(self.client.clone(), self.prefix);
         for (number, file) in
             self.manifest.files.iter().enumerate().filter(|(number, _)| order.reads(*number, round))
         {
@@ -141,6 +145,13 @@ impl Restorer<'_> {
                 }
                 if due != Some(round) {
                     continue;
+                }
+                if self.overwrite
+                    && let Some(there) = present.find(&record.key).await?
+                    && !has_hash(self.client, &there, content_hash(&record).into()).await?
+                {
+                    report.changes.replaced.listed_at(present.now());
+                    report.changes.replacing.insert(record.key.clone());
                 }
                 bytes += bytes_of(&record);
                 if !batch.is_empty() && (batch.len() == BATCH_RECORDS || bytes > BATCH_BYTES) {
@@ -264,6 +275,9 @@ impl Restorer<'_> {
 
     pub(super) fn record_result(&self, record: &BackupRecord, result: RestoreResult, report: &mut Report) {
         let key: &Bytes = &record.key;
+        if report.changes.replacing.remove(key) && result == RestoreResult::Done {
+            report.changes.replaced.add(key);
+        }
         match result {
             RestoreResult::Done => report.done.add(size_of(record)),
             RestoreResult::Unchanged => report.unchanged.add(size_of(record)),

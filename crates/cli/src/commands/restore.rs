@@ -99,6 +99,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     };
     let ended = unless_interrupted(work).await?;
     bar.clear();
+    report.changes.report(&client, console).await;
     let mut text = format!(
         "backup {} from {}: {} ({}) {}restored",
         number,

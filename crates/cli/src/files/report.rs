@@ -1,6 +1,9 @@
 //! The results of a bulk transfer: counts, the summary, and the exit code.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::HashSet,
+    path::{Path, PathBuf},
+};
 
 use crate::{
     exit::Exit,
@@ -46,6 +49,8 @@ pub struct Report {
 pub struct Undoable {
     pub replaced: Changes,
     pub deleted: Changes,
+    /// Keys with other contents whose write is in flight, if its response does not say what it replaced.
+    pub replacing: HashSet<bytes::Bytes>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

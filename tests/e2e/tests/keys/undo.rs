@@ -91,7 +91,12 @@ async fn backups_of_eight_nights_have_every_byte() {
     let said = cluster.cli(&[&restore[..], &["--dry-run"]].concat(), 0);
     let count = |words: &str| said.matches(words).count();
     assert_eq!((count("would replace laptop/"), count("would restore laptop/")), (900, 100));
-    assert!(cluster.cli(&restore, 0).contains(": 1000 keys ("), "the dry run has restored some");
+    let said = cluster.cli(&restore, 0);
+    assert!(said.contains(": 1000 keys ("), "the dry run has restored some");
+    assert!(
+        said.contains("replaced 900 files with") && said.contains("trash restore laptop/ --since"),
+        "{said}"
+    );
     laptop.assert_recovered();
 }
 
@@ -109,4 +114,32 @@ async fn trash_has_every_byte() {
     assert!(cluster.cli(&["trash", "empty", "--yes"], 0).contains("deleted 900 files"), "the noise");
     assert!(cluster.cli(&["trash", "list", "--all"], 0).contains("nothing is in"));
     laptop.assert_recovered();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn files_that_would_be_evicted_stay_in_the_trash() {
+    let cluster = Cluster::new("undo-evicted", 1, Discovery::Alone).formed().await;
+    super::ready_client(&cluster).await;
+    cluster.cli(&["bucket", "create", "ring", "--max", "1MiB", "--when-full", "delete-oldest"], 0);
+    let upload = |name: &str, seeds: std::ops::Range<u64>| {
+        let folder = cluster.path().join(name);
+        fs::create_dir(&folder).unwrap();
+        for seed in seeds {
+            fs::write(folder.join(seed.to_string()), Noise::new(seed, 100_000).into_bytes()).unwrap();
+        }
+        cluster.cli(&["-q", "sync", folder.to_str().unwrap(), &format!("ring/{name}/")], 0);
+    };
+    let count = |command: &[&str]| cluster.cli(command, 0).matches("ring/").count();
+    upload("old", 0..9);
+    cluster.cli(&["delete", "--prefix", "ring/old/", "--yes"], 0);
+    upload("new", 9..16);
+    let planned = cluster.cli(&["trash", "restore", "ring/old/", "--dry-run"], 5);
+    assert!(planned.contains("would restore 3 files"), "{planned}");
+    let said = cluster.cli(&["trash", "restore", "ring/old/"], 5);
+    assert!(said.contains("restored 3 files") && said.contains("would delete 6 of them"), "{said}");
+    assert_eq!((count(&["list", "ring/"]), count(&["trash", "list", "ring/"])), (10, 6));
+    cluster.cli(&["bucket", "set", "ring", "--max", "2MiB"], 0);
+    assert!(cluster.cli(&["trash", "restore", "ring/old/"], 0).contains("restored 6 files"));
+    assert_eq!(count(&["list", "ring/"]), 16);
 }

@@ -45,6 +45,10 @@ impl<'a> Entries<'a> {
         Entries { prefix: self.prefix.clone(), page: VecDeque::new(), last: None, ..*self }
     }
 
+    pub fn prefix(&self) -> &[u8] {
+        &self.prefix
+    }
+
     pub async fn next(&mut self) -> Result<Option<TrashEntry>, Error> {
         if self.page.is_empty() {
             self.fetch().await?;
