@@ -90,10 +90,12 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
         Err(error) => return console.fail(&Error::file("cannot start threads", error)).code(),
     };
     let ends_itself = ends_itself(&args.verb);
+    let is_read = matches!(args.verb, Verb::Get(_) | Verb::Download(_) | Verb::List(_) | Verb::Backup(_));
+    let explain = |error| suggest_stale_read(explain_stopped_node(error, &settings), is_read);
     let exit = runtime.block_on(async {
         tokio::select! {
             done = run(args.verb, &settings, &console) => {
-                done.unwrap_or_else(|error| console.fail(&explain_stopped_node(error, &settings)))
+                done.unwrap_or_else(|error| console.fail(&explain(error)))
             }
             signal = interrupted(), if !ends_itself => signal.map_or_else(|error| console.fail(&error), |()| console.interrupted()),
         }
@@ -115,6 +117,16 @@ fn explain_stopped_node(error: Error, settings: &Settings) -> Error {
     let message =
         format!("the node of this board is stopped, and root logs in through it ({})", error.message);
     Error { message, next: socket::START.into(), ..error }
+}
+
+fn suggest_stale_read(error: Error, is_read: bool) -> Error {
+    if !is_read || error.reason != Reason::NoLeader {
+        return error;
+    }
+    let stale = "without a quorum, root on a board can read what that board has: `rusty-kv download --stale` or \
+                 `rusty-kv backup --stale`";
+    let next = if error.next.is_empty() { stale.into() } else { format!("{}; {stale}", error.next) };
+    Error { next, ..error }
 }
 
 /// Whether the command itself waits for Ctrl+C: because this is its normal end, or to say what it has done.

@@ -5,7 +5,7 @@
 //! | `state.<g>/` | generation `g` |
 //! | `state.<g>/DAMAGED` | RocksDB has found damage in generation `g`; the text says which |
 //! | `state.<g>/DISCARDED` | its other files were deleted to make space for its replacement |
-//! | `state.<g>.checkpoint.<n>/` | a frozen copy of it; its tables are hard links, so it takes little space until the original changes |
+//! | `state.<g>.checkpoint.<n>/` | a frozen copy or a fork of it; its tables are hard links, so it takes little space until the original changes |
 //!
 //! The mark of damage lies among the files that it is about, because it has to go with them. Whoever meets
 //! the damage may end at once, and only the next start can replace the state.
@@ -64,6 +64,8 @@ struct Checkpoint {
     /// The generation that it was made from, with which it shares files.
     generation: u64,
     path: PathBuf,
+    /// Only a fork may be written.
+    is_fork: bool,
     /// Absent only while it is dropped.
     state: Option<RocksState>,
 }
@@ -240,6 +242,23 @@ impl Open {
     fn state(&self) -> &RocksState {
         self.state.as_ref().expect("only dropping takes it")
     }
+
+    fn copy(&self, is_fork: bool) -> Result<Arc<dyn StateStore>, Error> {
+        let (home, generation) = (&self.home, self.generation);
+        let number = home.next_checkpoint.fetch_add(1, Ordering::Relaxed);
+        let path = home.dir.join(format!("{STATE_PREFIX}{generation}{CHECKPOINT_INFIX}{number}"));
+        remove_dir(&path)?;
+        let copy = if is_fork { RocksState::fork_to } else { RocksState::checkpoint };
+        match copy(self.state(), &path, &home.tuning) {
+            Ok(state) => {
+                Ok(Arc::new(Checkpoint { home: home.clone(), generation, path, is_fork, state: Some(state) }))
+            }
+            Err(error) => {
+                let _ = remove_dir(&path);
+                home.noting(generation, Err(error))
+            }
+        }
+    }
 }
 
 impl Drop for Open {
@@ -291,19 +310,11 @@ impl StateStore for Open {
     }
 
     fn freeze(&self) -> Result<Arc<dyn StateStore>, Error> {
-        let (home, generation) = (&self.home, self.generation);
-        let number = home.next_checkpoint.fetch_add(1, Ordering::Relaxed);
-        let path = home.dir.join(format!("{STATE_PREFIX}{generation}{CHECKPOINT_INFIX}{number}"));
-        remove_dir(&path)?;
-        match self.state().checkpoint(&path, &home.tuning) {
-            Ok(state) => {
-                Ok(Arc::new(Checkpoint { home: home.clone(), generation, path, state: Some(state) }))
-            }
-            Err(error) => {
-                let _ = remove_dir(&path);
-                home.noting(generation, Err(error))
-            }
-        }
+        self.copy(false)
+    }
+
+    fn fork(&self) -> Result<Arc<dyn StateStore>, Error> {
+        self.copy(true)
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -383,8 +394,9 @@ impl StateStore for Checkpoint {
         self.home.noting(self.generation, self.state().scan_reverse(scan))
     }
 
-    fn write(&self, _writes: Vec<Write>, _applied: LogId) -> Result<(), Error> {
-        panic!("a checkpoint is written to");
+    fn write(&self, writes: Vec<Write>, applied: LogId) -> Result<(), Error> {
+        assert!(self.is_fork, "a checkpoint is written to");
+        self.state().write(writes, applied)
     }
 
     fn flush(&self) -> Result<(), Error> {

@@ -106,6 +106,12 @@ impl RocksState {
         Ok(RocksState { fallback: self.fallback.clone(), ..copy })
     }
 
+    /// Makes a copy in `path` and opens it for writing. It does not live long enough to need compactions.
+    pub(super) fn fork_to(&self, path: &Path, tuning: &RocksTuning) -> Result<RocksState, Error> {
+        self.database.checkpoint(path)?;
+        Ok(RocksState { fallback: self.fallback.clone(), ..RocksState::open_with(path, tuning, false)? })
+    }
+
     fn view(&self) -> View<'_> {
         let db = &self.database.db;
         View { snapshot: db.snapshot(), path: db.path(), fallback: &self.fallback }

@@ -273,6 +273,12 @@ impl StateStore for MemState {
         Ok(Arc::new(self.frozen()))
     }
 
+    fn fork(&self) -> Result<Arc<dyn StateStore>, Error> {
+        let copy = self.frozen();
+        copy.disk().frozen = false;
+        Ok(Arc::new(copy))
+    }
+
     fn check(&self) -> Result<(), Error> {
         self.disk().fault.latch.check()
     }

@@ -73,6 +73,11 @@ pub trait StateStore: Send + Sync + 'static {
         panic!("a state without a home is copied");
     }
 
+    /// Like [`freeze`](StateStore::freeze), but the copy can be written. That never changes this state.
+    fn fork(&self) -> Result<Arc<dyn StateStore>, Error> {
+        panic!("a state without a home is copied");
+    }
+
     /// Returns an error once the engine has failed in the background. Cheap, as it is called every second.
     fn check(&self) -> Result<(), Error>;
 

@@ -40,6 +40,7 @@ impl Services {
 #[tonic::async_trait]
 impl backup_server::Backup for Services {
     type FreezeStream = ResponseStream<wire::FreezeResponse>;
+    type FreezeStaleStream = ResponseStream<wire::FreezeResponse>;
     type ReadValueStream = ResponseStream<wire::ReadValueResponse>;
 
     async fn freeze(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStream> {
@@ -47,19 +48,26 @@ impl backup_server::Backup for Services {
         Ok(Response::new(backup::freeze(&self.node).await?))
     }
 
+    async fn freeze_stale(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStaleStream> {
+        // Without a quorum, the node cannot know whether a login has been revoked.
+        Caller::of(&request).is_local()?;
+        Ok(Response::new(backup::freeze_stale(&self.node).await?))
+    }
+
     async fn read_keys(&self, request: Request<wire::ReadKeysRequest>) -> Reply<wire::ReadKeysResponse> {
-        self.admit_backup(&request).await?;
+        // Reading a snapshot needs no check of the feature level, which may wait for a quorum.
+        Caller::of(&request).may(Role::Admin, None)?;
         let wire::ReadKeysRequest { moment, prefix, after } = request.into_inner();
         let records = backup::read_keys(&self.node, moment, prefix, after).await?;
         Ok(Response::new(wire::ReadKeysResponse { records }))
     }
 
     async fn read_value(&self, request: Request<wire::ReadValueRequest>) -> Reply<Self::ReadValueStream> {
-        self.admit_backup(&request).await?;
-        let wire::ReadValueRequest { moment, key, offset } = request.into_inner();
+        Caller::of(&request).may(Role::Admin, None)?;
+        let wire::ReadValueRequest { moment, key, offset, local_only } = request.into_inner();
         let key = messages::key(&key)?;
         let permit = try_permit(&self.backup_values, "downloads for backups")?;
-        let chunks = backup::read_value(&self.node, moment, key, offset).await?;
+        let chunks = backup::read_value(&self.node, moment, key, offset, local_only).await?;
         let (parts, stream) = response_stream();
         tokio::spawn(async move {
             parts.give_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;

@@ -26,6 +26,9 @@ pub struct Backup {
     /// accept its logins; requires root on a board
     #[arg(long, conflicts_with_all = ["verify", "list"])]
     pub authority: bool,
+    /// Save what this board has, without a quorum; it may lack the latest writes. Requires root on a board
+    #[arg(long, conflicts_with_all = ["verify", "list", "keep", "release", "authority"])]
+    pub stale: bool,
     /// Read a backup from its disk and check that it is intact, without asking the cluster
     #[arg(long)]
     pub verify: bool,

@@ -67,6 +67,9 @@ pub struct Download {
     /// again.
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
+    /// Read what this board has, without a quorum; it may lack the latest writes. Requires root on a board
+    #[arg(long)]
+    pub stale: bool,
 }
 
 #[derive(clap::Args)]

@@ -21,6 +21,8 @@ pub const FORMAT: u32 = 1;
 /// Of a backup with `unsaved` values. Programs that do not know that field must not take it for complete. They
 /// refuse to restore it, and delete nothing in its directory.
 const FORMAT_UNSAVED: u32 = 2;
+/// Of a `stale` backup, which such programs must not take for the newest.
+const FORMAT_STALE: u32 = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -29,7 +31,7 @@ pub struct Manifest {
     pub cluster: String,
     #[serde(default)]
     pub cluster_id: String,
-    /// By the clock of the node that took the snapshot.
+    /// By the clock of the node that took the snapshot. If it is `stale`: when its last value was written.
     pub time: String,
     /// The same in milliseconds since 1970; earlier versions did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -67,6 +69,16 @@ pub struct Manifest {
     /// Hashes of values that were too large for the disk.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unsaved: BTreeSet<String>,
+    /// Set if it was read from one board, without a quorum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale: Option<Staleness>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Staleness {
+    pub board: String,
+    /// The entries after this one may never have been committed.
+    pub committed_revision: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +122,10 @@ impl Manifest {
             files: Vec::new(),
             lost: BTreeSet::new(),
             unsaved: BTreeSet::new(),
+            stale: head.stale.as_ref().map(|stale| Staleness {
+                board: stale.node_name.clone(),
+                committed_revision: stale.committed_revision,
+            }),
         }
     }
 
@@ -130,7 +146,11 @@ impl Manifest {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let format = if self.unsaved.is_empty() { FORMAT } else { FORMAT_UNSAVED };
+        let format = match self.stale {
+            Some(_) => FORMAT_STALE,
+            None if self.unsaved.is_empty() => FORMAT,
+            None => FORMAT_UNSAVED,
+        };
         let mut bytes =
             serde_json::to_vec_pretty(&Manifest { format, ..self.clone() }).expect("our own types are JSON");
         bytes.push(b'\n');
@@ -144,7 +164,7 @@ impl Manifest {
             format: u32,
         }
         let version: Version = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if ![FORMAT, FORMAT_UNSAVED].contains(&version.format) {
+        if ![FORMAT, FORMAT_UNSAVED, FORMAT_STALE].contains(&version.format) {
             return Err(format!("it has format {}, which requires a newer version", version.format));
         }
         serde_json::from_slice(bytes).map_err(|error| error.to_string())
@@ -222,7 +242,7 @@ mod tests {
         assert_eq!(Some(read.buckets[0].rules()), rules);
         assert!(Manifest::begin(&head, "c1".into(), b"").prefix().is_empty());
 
-        let later = String::from_utf8(made.encode()).unwrap().replace("\"format\": 1", "\"format\": 3");
+        let later = String::from_utf8(made.encode()).unwrap().replace("\"format\": 1", "\"format\": 4");
         assert!(Manifest::decode(later.as_bytes()).unwrap_err().contains("newer version"));
     }
 }

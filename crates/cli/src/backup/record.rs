@@ -89,6 +89,7 @@ fn record_of(line: &[u8]) -> Option<v1::BackupRecord> {
         md5: unhex(&line.md5.unwrap_or_default())?,
         parts: line.parts,
         expires: line.expires,
+        ..Default::default()
     })
 }
 

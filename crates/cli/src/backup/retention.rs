@@ -3,6 +3,7 @@
 //! A *series* is the backups of one cluster with one prefix. Promises:
 //! - a backup expires only when its series has `keep` newer ones, and `keep` is what the user last asked for;
 //! - an incomplete backup never displaces a complete one, so the last complete one always stays;
+//! - a stale backup displaces none, not even another stale one, whose board may have had more;
 //! - a backup whose successor has less than half its keys is *protected*: it stays until the user releases it;
 //! - so is one whose successor has [lost much of a folder](super::loss), but only the oldest such backup for each
 //!   folder, so that a folder that changes every day does not fill the disk;
@@ -27,6 +28,7 @@ pub struct Summary {
     pub keys: u64,
     pub bytes: u64,
     pub is_complete: bool,
+    pub is_stale: bool,
 }
 
 /// What a directory remembers. Backups are named by their files, because a number can be used again.
@@ -62,12 +64,14 @@ impl Summary {
             keys: manifest.keys,
             bytes: manifest.bytes,
             is_complete: manifest.is_complete(),
+            is_stale: manifest.stale.is_some(),
         }
     }
 
     /// Whether this backup counts as a successor of an older one.
     fn succeeds(&self, older: &Summary) -> bool {
         (&self.cluster_id, &self.prefix) == (&older.cluster_id, &older.prefix)
+            && !self.is_stale
             && (self.is_complete || !older.is_complete)
     }
 }
@@ -108,7 +112,7 @@ impl Policy {
             if has_shrunk || !self.losses(&backup.name).iter().all(is_covered) {
                 self.protected.insert(backup.name.file.clone());
             }
-            if self.protects(&backup.name) {
+            if self.protects(&backup.name) && !backup.is_stale {
                 covered.extend(self.losses(&backup.name).iter().map(|loss| slot(loss, backup.is_complete)));
             }
         }
@@ -202,6 +206,7 @@ mod tests {
             keys,
             bytes: 0,
             is_complete,
+            is_stale: false,
         }
     }
 
@@ -248,6 +253,33 @@ mod tests {
         policy.ask_for(1, b"cams/");
         prune(&mut policy, &mut backups, None);
         assert_eq!(numbers(&backups), [1, 2, 4]);
+    }
+
+    #[test]
+    fn stale_backups_displace_none_and_expire_like_others() {
+        let stale = |number, keys| Summary { is_stale: true, ..backup(number, keys, true) };
+        let mut policy = Policy { keep: Some(2), ..Policy::default() };
+        let mut backups = vec![backup(1, 9, true), backup(2, 9, true), stale(3, 9), stale(4, 9), stale(5, 1)];
+        prune(&mut policy, &mut backups, Some(&stale(6, 9)));
+        assert_eq!(numbers(&backups), [1, 2, 3, 4, 5]);
+        assert!(policy.protected.is_empty(), "a board that lags is no loss");
+        backups.extend([backup(6, 9, true), backup(7, 9, true)]);
+        prune(&mut policy, &mut backups, None);
+        assert_eq!(numbers(&backups), [6, 7]);
+    }
+
+    #[test]
+    fn a_stale_backup_does_not_take_the_protection_of_a_regular_one() {
+        let full = Folder { files: 20, file_bytes: 4, version: 0 };
+        let emptied = [Folder { files: 0, ..full }, full, full];
+        let contents = [[full; 3], [full; 3], [Folder { version: 1, ..full }, full, full], emptied];
+        let mut policy = Policy { keep: Some(1), ..Policy::default() };
+        let mut backups =
+            vec![Summary { is_stale: true, ..backup(1, 9, true) }, backup(2, 9, true), backup(3, 9, true)];
+        prune_comparing(&mut policy, &mut backups, None, |old, next| {
+            Some(compare(old, next, &contents, None))
+        });
+        assert_eq!(numbers(&backups), [1, 2, 3]);
     }
 
     #[test]

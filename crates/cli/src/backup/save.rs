@@ -4,7 +4,8 @@
 //!   read its state, a newer one is begun, on another node if this one made no progress. What is in the
 //!   folder by then is not fetched again. The number of attempts is bounded.
 //! - If the disk is full, expired backups are deleted once, and the backup is tried again.
-//! - The cluster learns only of complete backups of all keys.
+//! - The cluster learns only of complete backups of all keys, and never of stale ones.
+//! - A stale backup has one snapshot, because no other node could help.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -17,13 +18,16 @@ use super::{
     prune::{Pending, Pruned, Pruner},
     store::{Name, Store, Written, is_full},
 };
-use crate::terminal::{
-    console::Console,
-    files_bar::FilesBar,
-    slow,
-    text::{counted, size},
+use crate::{
+    files::source::Source,
+    terminal::{
+        console::Console,
+        files_bar::FilesBar,
+        slow,
+        text::{counted, size},
+    },
 };
-use client::{Client, Error, Kind, SnapshotError};
+use client::{Error, Kind, SnapshotError};
 
 /// Attempts in a row without progress: one for each of up to 7 nodes.
 const FRUITLESS_MAX: u32 = 7;
@@ -32,7 +36,7 @@ const ATTEMPTS_MAX: u32 = 50;
 const PAUSE_MS: u64 = 1_000;
 
 pub struct Saver<'a> {
-    pub client: &'a Client,
+    pub source: &'a Source,
     pub store: Arc<Store>,
     pub pruner: &'a Pruner,
     pub prefix: &'a [u8],
@@ -63,13 +67,13 @@ struct Attempts {
 impl Saver<'_> {
     /// `freed`: set if the disk was full, also if the backup fails.
     pub async fn save(&self, freed: &mut Option<Pruned>) -> Result<Saved, Error> {
-        let (mut attempts, mut is_second_look) = (Attempts::default(), false);
+        let (mut attempts, mut is_last_look) = (Attempts::default(), self.source.cluster().is_none());
         loop {
             let Pass { manifest, needed, gaps, full, missing_bytes, .. } = self.pass(&mut attempts).await?;
             let full = match full {
                 Some(error) => error,
                 // They may have been deleted meanwhile, on the nodes that had them.
-                None if !manifest.lost.is_empty() && !std::mem::replace(&mut is_second_look, true) => {
+                None if !manifest.lost.is_empty() && !std::mem::replace(&mut is_last_look, true) => {
                     self.pause(&format!("{} not found", counted(manifest.lost.len() as u64, "file"))).await;
                     continue;
                 }
@@ -91,16 +95,21 @@ impl Saver<'_> {
     async fn pass(&self, attempts: &mut Attempts) -> Result<Pass, Error> {
         loop {
             let wait = |text: &str| self.bar.beside(|| self.console.message(text));
-            let snapshot = slow::with_notice(self.client.freeze_avoiding(&attempts.avoided), wait).await?;
+            let snapshot = match self.source {
+                Source::Cluster(client) => {
+                    Arc::new(slow::with_notice(client.freeze_avoiding(&attempts.avoided), wait).await?)
+                }
+                Source::Board(snapshot) => snapshot.clone(),
+            };
             let (node, before) = (snapshot.node_id(), self.store.written());
-            match Pass::run(Arc::new(snapshot), &self.store, self.prefix, &attempts.too_large, self.bar).await
-            {
+            match Pass::run(snapshot, &self.store, self.prefix, &attempts.too_large, self.bar).await {
                 Ok(pass) => {
                     let too_large = pass.gaps.iter().filter(|gap| gap.cause == Cause::TooLarge);
                     attempts.too_large.extend(too_large.map(|gap| gap.hash));
                     return Ok(pass);
                 }
                 Err(SnapshotError::Final(error)) => return Err(error),
+                Err(error) if self.source.cluster().is_none() => return Err(error.into_error()),
                 Err(SnapshotError::Over(error) | SnapshotError::Missing(error)) => {
                     attempts.fail(node, self.store.written() != before, &error)?;
                     self.pause(&error.message).await;
@@ -118,10 +127,13 @@ impl Saver<'_> {
         let store = self.store.clone();
         let completed = spawn_blocking(move || store.complete(&manifest).map(|name| (name, manifest)));
         let (name, manifest) = completed.await.expect("writing a file does not panic")?;
-        if manifest.is_complete() && self.prefix.is_empty() {
+        if manifest.is_complete()
+            && self.prefix.is_empty()
+            && let Some(client) = self.source.cluster()
+        {
             let (revision, keys, bytes) = (manifest.revision, manifest.keys, manifest.bytes);
             let note = CompleteBackupRequest { revision, keys, bytes };
-            if let Err(error) = self.client.complete_backup(note).await {
+            if let Err(error) = client.complete_backup(note).await {
                 self.console.warn(&format!(
                     "the backup is complete, but the cluster could not record it: {}",
                     error.message

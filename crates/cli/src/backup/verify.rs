@@ -36,7 +36,7 @@ pub struct Checked {
     pub backups: u64,
     /// The numbers of backups that lack values which were too large for the disk, or lost in the cluster. That is no damage.
     pub incomplete: Vec<u64>,
-    /// The newest one that can be read.
+    /// The newest one that can be read; a stale one only if there is no other.
     pub newest: Option<(Name, Manifest)>,
     pub blobs: u64,
     /// Files with keys. `backup` counts them among the files that it writes.
@@ -112,7 +112,13 @@ impl Checked {
                     with_blobs.push((hash, incomplete.clone()));
                 }
             }
-            self.newest.get_or_insert((name, manifest));
+            if self
+                .newest
+                .as_ref()
+                .is_none_or(|(_, newest)| newest.stale.is_some() && manifest.stale.is_none())
+            {
+                self.newest = Some((name, manifest));
+            }
         }
         Ok(with_blobs)
     }

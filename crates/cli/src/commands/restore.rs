@@ -42,6 +42,17 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
             "backup {newer} cannot be read, so keys, logins and cameras that were revoked or removed before it may come back"
         ));
     }
+    if let Some(stale) = &manifest.stale {
+        console.warn(&format!(
+            "backup {number} is stale: it has only what {} had",
+            escape(stale.board.as_bytes())
+        ));
+    }
+    if let Some(later) = plan.later_stale {
+        console.warn(&format!(
+            "backup {later} is stale, and may have newer files; --number {later} restores it"
+        ));
+    }
     if !manifest.is_complete() {
         console.warn(&format!("backup {} is incomplete: some of its keys have no value", number));
     }

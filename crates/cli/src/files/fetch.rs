@@ -18,15 +18,16 @@ use crate::{
     files::{
         names::{Files, Target, target_of},
         report::{Report, is_fatal},
+        source::{Keys, Source},
     },
-    json_output, lost,
+    json_output,
     terminal::{
         console::Console,
         escape::escape,
         files_bar::{FilesBar, Share},
     },
 };
-use client::{Client, Error, Folder, Found, Item, Kind};
+use client::{Error, Folder, Found, Item, Kind};
 
 /// Maximum number of files in flight. The small ones share one connection.
 const FILES_MAX: usize = 64;
@@ -65,7 +66,7 @@ struct Shared {
 
 /// Where files come from and go to, and where progress is reported.
 pub struct Origin<'a> {
-    pub client: &'a Client,
+    pub source: &'a Source,
     pub prefix: &'a [u8],
     pub path: &'a Path,
     pub console: &'a Console,
@@ -85,7 +86,7 @@ impl Origin<'_> {
     pub async fn fetch(
         &self,
         mut page: Vec<Item>,
-        mut listing: client::Listing,
+        mut listing: Keys,
         tasks: &mut Tasks,
         report: &mut Report,
     ) -> Result<(), Error> {
@@ -112,10 +113,10 @@ impl Origin<'_> {
                 while tasks.len() >= FILES_MAX {
                     self.settle(tasks, &folder, report).await?;
                 }
-                let (client, folder, shared) = (self.client.clone(), folder.clone(), shared.clone());
+                let (source, folder, shared) = (self.source.clone(), folder.clone(), shared.clone());
                 let mut share = self.bar.begin(item.meta.size);
                 tasks.spawn(async move {
-                    let result = get(&client, &folder, &shared, &item, &path, &mut share).await;
+                    let result = get(&source, &folder, &shared, &item, &path, &mut share).await;
                     share.end();
                     Done { item, path, result }
                 });
@@ -194,7 +195,7 @@ impl PathMapper {
 }
 
 async fn get(
-    client: &Client,
+    source: &Source,
     folder: &Arc<Folder>,
     shared: &Shared,
     item: &Item,
@@ -229,6 +230,6 @@ async fn get(
     let _permit = if is_large { Some(shared.large.acquire().await.expect("nobody closes it")) } else { None };
     let mut sink = folder.sink(path, item.written).await?.with_mtime();
     let mut progress = |moved, _| share.moved(moved);
-    let found = lost::download(client, &item.key, &mut sink, &mut progress, &*shared.notify).await?;
+    let found = source.download(&item.key, &mut sink, &mut progress, &*shared.notify).await?;
     Ok(if found.is_some() { Got::Written } else { Got::Gone })
 }

@@ -3,6 +3,7 @@
 //! - `walk`: which files there are here; `present`: which keys there are in the cluster;
 //! - `names`: which file a key becomes, and which key a file;
 //! - `send`: uploads files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
+//! - `source`: whether keys are read from the cluster or from this board;
 //! - `unstored`: files that were not uploaded, whose old keys `prune` must keep;
 //! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
 //! - `watch`: stores files as they appear; `mounts`: which disks are mounted;
@@ -17,6 +18,7 @@ pub mod present;
 pub mod prune;
 pub mod report;
 pub mod send;
+pub mod source;
 pub mod unstored;
 pub mod walk;
 pub mod watch;

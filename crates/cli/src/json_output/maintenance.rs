@@ -25,6 +25,8 @@ pub struct Backup {
     /// The numbers of the backups that were deleted, and of those that stay until they are released.
     pub pruned: Vec<u64>,
     pub protected: Vec<u64>,
+    /// It was made with `--stale`. Then `time` is that of its last write, and missing blobs make it `incomplete`.
+    pub stale: bool,
 }
 
 /// One backup in a directory.
@@ -49,6 +51,8 @@ pub struct BackupContents {
     pub prefix: String,
     pub keys: u64,
     pub bytes: u64,
+    /// It was made with `--stale`.
+    pub stale: bool,
 }
 
 /// One key in one backup.

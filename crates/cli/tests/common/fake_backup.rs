@@ -18,6 +18,7 @@ fn stream<T>(messages: impl IntoIterator<Item = T>) -> Reply<Stream<T>> {
 #[tonic::async_trait]
 impl backup_server::Backup for Service {
     type FreezeStream = Stream<v1::FreezeResponse>;
+    type FreezeStaleStream = Stream<v1::FreezeResponse>;
     type ReadValueStream = Stream<v1::ReadValueResponse>;
 
     async fn freeze(&self, _: Request<v1::FreezeRequest>) -> Reply<Self::FreezeStream> {
@@ -26,6 +27,10 @@ impl backup_server::Backup for Service {
         let with_secret = |key| v1::SecretAccessKey { key: Some(key), secret: secret.clone() };
         let access_keys = keys.into_iter().map(with_secret).collect();
         stream([v1::FreezeResponse { cluster_name: "home".into(), access_keys, ..Default::default() }])
+    }
+
+    async fn freeze_stale(&self, _: Request<v1::FreezeRequest>) -> Reply<Self::FreezeStaleStream> {
+        Err(Status::unimplemented(""))
     }
 
     async fn read_keys(&self, request: Request<v1::ReadKeysRequest>) -> Reply<v1::ReadKeysResponse> {

@@ -1,18 +1,22 @@
-//! A point-in-time snapshot of the cluster.
+//! A point-in-time snapshot of the cluster, or of what one node has.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use proto::v1::{self, Reason};
 use tokio::time::{Instant, sleep};
 use tonic::Streaming;
 
-use crate::client::Client;
-use crate::cluster_id::ClusterId;
+use crate::client::{Client, Targets, check_key};
+use crate::cluster_id::{ClusterId, matches_cluster};
 use crate::connection::pool::Node;
 use crate::connection::retry::{Retry, attempt, next_message};
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
+use crate::list::Item;
+use crate::login::admission::{local, local_status};
+use crate::meta::{Meta, WallTime, mtime_from_wire};
+use crate::options::Options;
 use crate::transfer::sink::Sink;
 use crate::{Progress, explain};
 
@@ -98,14 +102,90 @@ async fn begin(
     bound: Instant,
 ) -> Result<(v1::FreezeResponse, Streaming<v1::FreezeResponse>), Fault> {
     let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
-    let mut stream = attempt(bound, Effect::None, backup.freeze(v1::FreezeRequest {})).await?;
+    first_message(bound, attempt(bound, Effect::None, backup.freeze(v1::FreezeRequest {})).await?).await
+}
+
+async fn first_message(
+    bound: Instant,
+    mut stream: Streaming<v1::FreezeResponse>,
+) -> Result<(v1::FreezeResponse, Streaming<v1::FreezeResponse>), Fault> {
     match next_message(bound, &mut stream).await? {
         Some(head) => Ok((head, stream)),
         None => Err(Fault::silent(Effect::None, "the snapshot stream ended before its first message")),
     }
 }
 
+impl SnapshotError {
+    /// For a caller that takes no newer snapshot.
+    pub fn into_error(self) -> Error {
+        let (SnapshotError::Over(error) | SnapshotError::Missing(error) | SnapshotError::Final(error)) = self;
+        error
+    }
+}
+
 impl Snapshot {
+    /// Takes a snapshot of what the node at this local socket has. That needs no quorum, so it may lack acknowledged
+    /// writes, and have some that were never acknowledged.
+    pub async fn stale(socket: &Path, options: Options) -> Result<Snapshot, Error> {
+        let node = Arc::new(Node::local(local(socket).await?, local_status(socket, options.timeout).await?));
+        let name = &node.identity.cluster_name;
+        if !matches_cluster(options.cluster.as_deref(), name, node.cluster()) {
+            let message = format!("the node of this board belongs to cluster \"{name}\"");
+            return Err(
+                Error::new(Kind::Rejected, message, "leave out --cluster").because(Reason::OtherCluster)
+            );
+        }
+        let bound = Instant::now() + options.stall;
+        let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
+        let begun = async {
+            first_message(
+                bound,
+                attempt(bound, Effect::None, backup.freeze_stale(v1::FreezeRequest {})).await?,
+            )
+            .await
+        };
+        let (head, _stream) = begun.await.map_err(|fault| {
+            let error = explain::refusal(&node.peer, &fault);
+            match fault.reason {
+                Reason::ProtocolVersion => Error {
+                    message: "the node of this board is too old for a stale read".into(),
+                    next: "upgrade rusty-kvd on this board and restart it; that needs no quorum".into(),
+                    ..error
+                },
+                Reason::TimedOut => Error { next: "allow more time with --timeout".into(), ..error },
+                _ => error,
+            }
+        })?;
+        let client = Client::connect(Targets::Given(Vec::new()), options).await?;
+        Ok(Snapshot { client, node, head, _stream })
+    }
+
+    /// As [`Snapshot::keys`], in the form of a listing with hashes.
+    pub async fn items(&self, prefix: &[u8], after: &Bytes) -> Result<Vec<Item>, Error> {
+        Ok(self.keys(prefix, after).await.map_err(SnapshotError::into_error)?.iter().map(item_of).collect())
+    }
+
+    /// As [`Client::download`], for the value that the key has in this snapshot.
+    pub async fn download_key(
+        &self,
+        key: &[u8],
+        sink: &mut Sink<'_>,
+        progress: Progress<'_>,
+    ) -> Result<Option<Meta>, Error> {
+        check_key(key)?;
+        let first =
+            self.keys(key, &Bytes::new()).await.map_err(SnapshotError::into_error)?.into_iter().next();
+        let Some(record) = first.filter(|record| record.key == key) else { return Ok(None) };
+        sink.set_mtime(record.mtime_ns.map(mtime_from_wire));
+        if record.hash.is_empty() {
+            sink.write(&record.value).await?;
+            sink.commit().await?;
+        } else {
+            self.download(&record, sink, progress).await.map_err(SnapshotError::into_error)?;
+        }
+        Ok(Some(item_of(&record).meta))
+    }
+
     /// The cluster that the snapshot belongs to.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.node.cluster()
@@ -161,7 +241,9 @@ impl Snapshot {
             // By now the node has noticed the damage, and sends another node's copy.
             if fault.reason == Reason::HashMismatch {
                 state = TransferState { offset: 0, hasher: blake3::Hasher::new() };
-                sink.rewind().await.map_err(SnapshotError::Final)?;
+                if !sink.rewind().await.map_err(SnapshotError::Final)? {
+                    return Err(self.classify(fault).await);
+                }
             }
             sleep(Duration::from_millis(PAUSE_MS)).await;
         }
@@ -174,8 +256,12 @@ impl Snapshot {
         sink: &mut Sink<'_>,
         progress: Progress<'_>,
     ) -> Result<(), Ended> {
-        let request =
-            v1::ReadValueRequest { moment: self.head.moment, key: record.key.clone(), offset: state.offset };
+        let request = v1::ReadValueRequest {
+            moment: self.head.moment,
+            key: record.key.clone(),
+            offset: state.offset,
+            local_only: self.head.stale.is_some(),
+        };
         let answer = attempt(self.bound(), Effect::None, self.node.backup().read_value(request)).await;
         let mut stream = answer.map_err(Ended::Fault)?;
         while state.offset < record.size {
@@ -209,4 +295,16 @@ impl Snapshot {
             _ => SnapshotError::Over(error),
         }
     }
+}
+
+fn item_of(record: &v1::BackupRecord) -> Item {
+    let blob = record.hash[..].try_into().ok();
+    let meta = Meta {
+        create_revision: record.create_revision,
+        modify_revision: record.modify_revision,
+        size: if blob.is_some() { record.size } else { record.value.len() as u64 },
+        hash: blob,
+    };
+    let hash = blob.unwrap_or_else(|| blake3::hash(&record.value).into());
+    Item { key: record.key.clone(), meta, written: record.written.map(WallTime::from_wire), hash: Some(hash) }
 }

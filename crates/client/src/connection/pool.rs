@@ -111,6 +111,12 @@ struct State {
 type Slot = tokio::sync::Mutex<Option<Arc<Node>>>;
 
 impl Node {
+    /// The node of this board, at its own socket.
+    pub fn local(channel: Channel, identity: StatusResponse) -> Node {
+        let peer = Peer { host: "localhost".into(), port: u16::try_from(identity.port).unwrap_or_default() };
+        Node { peer, identity, lane: 0, channel, line: Mutex::new(Line::Closed) }
+    }
+
     pub fn kv(&self) -> KvClient<Channel> {
         KvClient::new(self.channel.clone())
     }

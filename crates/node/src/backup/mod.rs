@@ -1,6 +1,7 @@
 //! The node's side of backup and restore.
 //!
 //! - `snapshot`: the frozen state that a backup reads;
+//! - `stale`: that state without a quorum;
 //! - `records`: keys with their metadata, in wire form;
 //! - `restore`: writes them back;
 //! - `last`: the last complete backup.
@@ -9,8 +10,9 @@ mod last;
 mod records;
 mod restore;
 mod snapshot;
+mod stale;
 
 pub use last::{complete, follow_backups};
 pub use records::Restored;
 pub use restore::{restore, restore_access_key};
-pub use snapshot::{freeze, read_keys, read_value};
+pub use snapshot::{freeze, freeze_stale, read_keys, read_value};

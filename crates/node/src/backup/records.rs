@@ -8,7 +8,7 @@ use replica::{
 };
 use storage::StateStore;
 
-use crate::{Error, clock, error::rejected};
+use crate::{Error, clock, error::rejected, media};
 
 const PAGE_ITEMS: usize = 512;
 /// Bytes of keys and small values per page. The record that exceeds the limit ends the page.
@@ -71,6 +71,7 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
         }
     };
     let written = record.about.as_ref().map(|about| crate::convert::time_to_wire(about.written));
+    let mtime_ns = record.about.as_ref().and_then(media::mtime_ns);
     let Metadata { etag, headers, .. } = record.about.unwrap_or_default();
     let (md5, parts) = match etag {
         Etag::OfValue => (Bytes::new(), 0),
@@ -79,7 +80,20 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
     };
     let headers = headers.into_iter().map(|(name, value)| wire::HttpHeader { name, value }).collect();
     let expires = record.expires.unwrap_or(0);
-    wire::BackupRecord { key: key.into(), value, hash, size, written, headers, md5, parts, expires }
+    wire::BackupRecord {
+        key: key.into(),
+        value,
+        hash,
+        size,
+        written,
+        headers,
+        md5,
+        parts,
+        expires,
+        create_revision: record.created,
+        modify_revision: record.modified,
+        mtime_ns,
+    }
 }
 
 impl Restored {

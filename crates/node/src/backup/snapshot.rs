@@ -12,17 +12,22 @@ use replica::{
     Key,
     state::{self, AccessKey},
 };
-use storage::{SpaceState, StateStore};
+use storage::StateStore;
 use tokio::time::{Instant, sleep};
 
-use super::records::{page, value_of};
+use super::{
+    records::{page, value_of},
+    stale::{check_space, last_write, replayed},
+};
 use crate::{
-    Error, Node, clock,
-    convert::{cors, logins, receivers, shown, shown_bucket, shown_camera},
+    Error, Node,
+    blobs::is_here,
+    clock,
+    convert::{cors, logins, receivers, shown, shown_bucket, shown_camera, time_to_wire},
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
-    requests::{blocking, read_barrier},
-    shared::backup_snapshots::BackupSnapshot,
+    requests::{blocking, member, read_barrier, read_state},
+    shared::backup_snapshots::{BackupSnapshot, Slot},
     stream::{ResponseStream, Unread, response_stream},
 };
 
@@ -51,7 +56,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
     let secret = |key: AccessKey| wire::SecretAccessKey { key: Some(shown(&key)), secret: key.secret };
     Ok(wire::FreezeResponse {
         revision: state.applied()?.index,
-        time: Some(crate::convert::time_to_wire(clock::now())),
+        time: Some(time_to_wire(clock::now())),
         // The time in the state is that of the last entry, which may be an hour old.
         expiry_time: state::expiry_time(state)?.max(expiry_time),
         buckets: state::buckets(state)?.into_iter().map(shown_bucket).collect(),
@@ -78,21 +83,39 @@ fn cors_of(state: &dyn StateStore) -> Result<Vec<wire::BucketCors>, replica::Err
 
 /// Takes a snapshot. The first message describes it; a second one is the error that ends it.
 pub async fn freeze(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
-    if node.disk.space.borrow().state == SpaceState::Floor {
-        let message = "the disk of this node is too full for a backup; delete data or free space there";
-        return Err(not_executed(Reason::NoRoom, message));
-    }
-    let mut slot = node.backup_snapshots.begin().ok_or_else(|| {
-        not_executed(Reason::Overloaded, "too many backups are in progress on this node; try again")
-    })?;
+    let slot = take_slot(node)?;
     read_barrier(node).await?;
-    let (state, cluster_name) = (node.state.get(), node.config.cluster_name.to_string());
-    let clock = node.timekeeper.clock();
+    let frozen = read_state(node, |state| Ok(state.freeze()?)).await?;
+    open(node, slot, frozen, None).await
+}
+
+/// As [`freeze`], but without a quorum. A node that was removed from its cluster may do this too.
+pub async fn freeze_stale(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
+    let member = node.member().map_or_else(|| member(node), Ok)?;
+    let slot = take_slot(node)?;
+    let committed_revision = member.engine.known_commit();
+    let stale = wire::Staleness { node_name: node.config.node_name.to_string(), committed_revision };
+    open(node, slot, replayed(node, member).await?, Some(stale)).await
+}
+
+fn take_slot(node: &Node) -> Result<Slot, Error> {
+    check_space(node)?;
+    node.backup_snapshots.begin().ok_or_else(|| {
+        not_executed(Reason::Overloaded, "too many backups are in progress on this node; try again")
+    })
+}
+
+async fn open(
+    node: &Arc<Node>,
+    mut slot: Slot,
+    frozen: Arc<dyn StateStore>,
+    stale: Option<wire::Staleness>,
+) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
+    let (cluster_name, clock) = (node.config.cluster_name.to_string(), node.timekeeper.clock());
     let (frozen, head) = blocking(move || {
-        let frozen = state.freeze()?;
-        let head =
-            wire::FreezeResponse { cluster_name, ..head_of(&*frozen, clock.estimate(Instant::now()))? };
-        Ok((frozen, head))
+        let head = head_of(&*frozen, clock.estimate(Instant::now()))?;
+        let time = if stale.is_some() { last_write(&*frozen)?.map(time_to_wire) } else { head.time };
+        Ok((frozen, wire::FreezeResponse { cluster_name, time, stale, ..head }))
     })
     .await?;
     let id = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
@@ -135,12 +158,23 @@ pub async fn read_keys(
 }
 
 /// The bytes of a large value of a snapshot, from `offset` on.
-pub async fn read_value(node: &Arc<Node>, id: u64, key: Key, offset: u64) -> Result<Outgoing, Error> {
+pub async fn read_value(
+    node: &Arc<Node>,
+    id: u64,
+    key: Key,
+    offset: u64,
+    local_only: bool,
+) -> Result<Outgoing, Error> {
     let snapshot = get(node, id)?;
     let found = blocking(move || value_of(&*snapshot.state, &key)).await?;
     let Some((blobs, size)) = found.filter(|(_, size)| offset <= *size) else {
         return Err(rejected(Reason::Malformed, "the snapshot has no such large value"));
     };
+    for blob in &blobs {
+        if local_only && !is_here(node, *blob).await {
+            return Err(not_executed(Reason::BlobMissing, "this board has no intact copy of the value"));
+        }
+    }
     Ok(outgoing_blobs(node, blobs, offset, size - offset))
 }
 

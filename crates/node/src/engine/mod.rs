@@ -28,7 +28,7 @@ mod watchdog;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, Weak,
         atomic::{AtomicBool, Ordering},
         mpsc,
     },
@@ -36,7 +36,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use raft::{DiskSpace, NodeId, RoleName};
+use raft::{DiskSpace, Index, NodeId, RoleName};
 use replica::{
     Input, Replica, Reply,
     state::{Applier, Rules},
@@ -92,6 +92,9 @@ pub struct Engine {
     /// The queue of the apply thread. It is dropped to let that thread end.
     repairs: Mutex<Option<mpsc::Sender<apply::Job>>>,
     thread: Mutex<Option<thread::JoinHandle<()>>>,
+    log: Weak<dyn LogStore>,
+    /// The index in the anchor at the start.
+    anchored: Index,
 }
 
 /// Called when this node has become suspect. Makes sure that it never takes part again under its id.
@@ -125,6 +128,7 @@ impl Engine {
         let inbox = Arc::new(Inbox::new(around.requests_max));
         let (publish, status) = watch::channel(Arc::new(EngineStatus::of(&replica)));
         let Stores { log, home, state, generation, anchor } = stores;
+        let (weak_log, anchored) = (Arc::downgrade(&log), anchor.read().reached.index);
         let fatal = around.fatal;
         let is_blocked = Arc::new(AtomicBool::new(false));
         let apply = apply::Apply {
@@ -200,7 +204,19 @@ impl Engine {
             is_blocked,
             repairs,
             thread: Mutex::new(Some(thread)),
+            log: weak_log,
+            anchored,
         }
+    }
+
+    /// For reading; `None` once the engine has stopped.
+    pub fn log(&self) -> Option<Arc<dyn LogStore>> {
+        self.log.upgrade()
+    }
+
+    /// The last index known to be committed. After a restart, the core learns that only from a leader.
+    pub fn known_commit(&self) -> Index {
+        self.status().commit.max(self.anchored)
     }
 
     pub fn inbox(&self) -> &Arc<Inbox> {

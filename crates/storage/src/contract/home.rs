@@ -15,6 +15,7 @@ macro_rules! home_contract {
             a_checkpoint_stays_as_it_was_while_the_original_goes_on
             a_checkpoint_outlives_later_ones_and_the_generation_itself
             a_checkpoint_is_never_written
+            a_fork_and_its_original_are_independent
             a_staged_state_that_was_flushed_is_there_after_a_crash
             a_staged_state_that_was_never_flushed_does_not_count
             staging_again_begins_empty
@@ -99,6 +100,21 @@ pub fn a_checkpoint_is_never_written<D: HomeDisk>() {
     let write = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(frozen.write(vec![], at(2)))));
     assert!(write.is_err());
     assert_eq!(found(&*disk.home().checkpoint(0).unwrap()), holds(b"x", 1));
+}
+
+pub fn a_fork_and_its_original_are_independent<D: HomeDisk>() {
+    let mut disk = D::create();
+    let state = disk.home().open(0).unwrap();
+    put(&*state, b"old", 1);
+    let fork = state.fork().unwrap();
+    put(&*state, b"new", 2);
+    state.flush().unwrap();
+    assert_eq!(found(&*fork), holds(b"old", 1));
+    put(&*fork, b"forked", 3);
+    assert_eq!((found(&*fork), found(&*state)), (holds(b"forked", 3), holds(b"new", 2)));
+    drop((fork, state));
+    disk.crash();
+    assert_eq!(found(&*disk.home().open(0).unwrap()), holds(b"new", 2));
 }
 
 pub fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: HomeDisk>() {

@@ -13,6 +13,7 @@ mod backup_disk;
 mod expiry;
 mod locks;
 mod scrub;
+mod stale;
 mod state_repair;
 mod transactions;
 mod undo;

@@ -72,7 +72,8 @@ fn row(backup: &ListedBackup) -> [String; 7] {
         ],
         None => ["-"; 5].map(String::from),
     };
-    let state = format!("{}{}", backup.state, if backup.protected { ", protected" } else { "" });
+    let stale = if backup.contents.as_ref().is_some_and(|has| has.stale) { ", stale" } else { "" };
+    let state = format!("{}{stale}{}", backup.state, if backup.protected { ", protected" } else { "" });
     [backup.number.to_string(), time, keys, bytes, cluster, prefix, state]
 }
 
@@ -120,6 +121,7 @@ fn listed_json(backup: &Summary, protected: bool) -> ListedBackup {
         prefix: escape(&backup.prefix),
         keys: backup.keys,
         bytes: backup.bytes,
+        stale: backup.is_stale,
     };
     let state = if backup.is_complete { "complete" } else { "incomplete" };
     ListedBackup { number: backup.name.number, state, protected, contents: Some(contents) }

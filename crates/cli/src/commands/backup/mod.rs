@@ -25,9 +25,8 @@ use crate::{
         save::{Saved, Saver},
         store::{Store, Use},
     },
-    connect::connect,
     exit::Exit,
-    files::with_transfer_timeout,
+    files::source::Source,
     interrupt::unless_interrupted,
     json_output,
     local_node::socket,
@@ -60,8 +59,11 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         return inspect::list(args.dir, console).await;
     }
     umask(OTHERS);
-    let client = with_transfer_timeout(connect(settings).await?);
-    let authority = if args.authority { Some(authority_of(&client, settings).await?) } else { None };
+    let source = Source::open(args.stale, settings, console).await?.with_transfer_timeout();
+    let authority = match source.cluster() {
+        Some(client) if args.authority => Some(authority_of(client, settings).await?),
+        _ => None,
+    };
     let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
     let (dir, kept_prefix, begun) = (args.dir.clone(), prefix.clone(), Instant::now());
     let opened = spawn_blocking(move || {
@@ -71,7 +73,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     let (store, pruner) = opened.await.expect("reading files does not panic")?;
     let bar = FilesBar::new(console);
     let saver =
-        Saver { client: &client, store: store.clone(), pruner: &pruner, prefix: &prefix, console, bar: &bar };
+        Saver { source: &source, store: store.clone(), pruner: &pruner, prefix: &prefix, console, bar: &bar };
     let mut freed = None;
     let saved = unless_interrupted(saver.save(&mut freed)).await?;
     bar.clear();
@@ -86,25 +88,10 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     };
     let saved = saved.inspect_err(|_| report_kept(&freed, &store, console))?;
     let time = begun.elapsed();
-    let login = client.options.login.as_ref();
-    let outdated = login.and_then(|login| {
-        authority::outdated(&args.dir, login.cluster_id, |authority| client.is_trusted_by(authority))
-    });
-    if let (None, Some(path)) = (&authority, outdated) {
-        console.warn(&format!(
-            "{} has an authority that `ca rotate` has replaced: a cluster made with it would accept the \
-             logins of that time. Save the current one with --authority, or delete the file",
-            path.display()
-        ));
-    }
     if authority.is_none()
-        && let Some(path) = outdated_https(&client, &args.dir).await
+        && let Some(client) = source.cluster()
     {
-        console.warn(&format!(
-            "{} has an authority that `ca rotate --https` has replaced: devices would not trust a cluster made \
-             with it. Save the current one with --authority",
-            path.display()
-        ));
+        warn_of_outdated_authorities(client, &args.dir, console).await;
     }
     if let Some(authority) = authority {
         let store = store.clone();
@@ -132,6 +119,27 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         console.warn(&format!("this backup is empty: no key begins with \"{}\"", escape(&prefix)));
     }
     report_gaps(&saved, console).map(|()| Exit::Done)
+}
+
+async fn warn_of_outdated_authorities(client: &Client, dir: &Path, console: &Console) {
+    let login = client.options.login.as_ref();
+    let outdated = login.and_then(|login| {
+        authority::outdated(dir, login.cluster_id, |authority| client.is_trusted_by(authority))
+    });
+    if let Some(path) = outdated {
+        console.warn(&format!(
+            "{} has an authority that `ca rotate` has replaced: a cluster made with it would accept the \
+             logins of that time. Save the current one with --authority, or delete the file",
+            path.display()
+        ));
+    }
+    if let Some(path) = outdated_https(client, dir).await {
+        console.warn(&format!(
+            "{} has an authority that `ca rotate --https` has replaced: devices would not trust a cluster made \
+             with it. Save the current one with --authority",
+            path.display()
+        ));
+    }
 }
 
 /// The saved authorities of this cluster, if their root for https is no longer the cluster's. A failed request
@@ -214,16 +222,29 @@ fn why_protected(losses: &[FolderLoss]) -> String {
 
 /// Names the keys whose values are missing, and fails if there are any.
 fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
+    let Saved { manifest, name, .. } = saved;
     for gap in &saved.gaps {
         let key = escape(&gap.key);
         console.warn(&match gap.cause {
+            Cause::Lost if manifest.stale.is_some() => {
+                format!("{key} is in the backup without its value: this board has no intact copy")
+            }
             Cause::Lost => format!("{key} is in the backup without its value: no node has it"),
             Cause::TooLarge => {
                 format!("{key} is not saved: {} is too large for a file on this disk", size(gap.size))
             }
         });
     }
-    let Saved { manifest, name, .. } = saved;
+    if !manifest.lost.is_empty() && manifest.stale.is_some() {
+        let blobs = counted(manifest.lost.len() as u64, "file");
+        let message =
+            format!("backup {} is incomplete: this board lacks {blobs}; all others are saved", name.number);
+        return Err(Error::new(
+            Kind::Verification,
+            message,
+            "another board or an older backup may have them",
+        ));
+    }
     if !manifest.lost.is_empty() {
         let blobs = counted(manifest.lost.len() as u64, "file");
         let message = format!(
@@ -263,7 +284,8 @@ fn summary(saved: &Saved, time: Duration) -> String {
     let (manifest, written) = (&saved.manifest, saved.written);
     let rate = if written.bytes > 0 { format!(", {}", rate(written.bytes, time)) } else { String::new() };
     format!(
-        "backup {} of \"{}\" from {}: {} ({}); new: {} ({}){rate}",
+        "{}backup {} of \"{}\" from {}: {} ({}); new: {} ({}){rate}",
+        if manifest.stale.is_some() { "stale " } else { "" },
         saved.name.number,
         escape(manifest.cluster.as_bytes()),
         manifest.time,
@@ -275,8 +297,9 @@ fn summary(saved: &Saved, time: Duration) -> String {
 }
 
 fn to_json(saved: &Saved, pruned: &Pruned) -> json_output::Backup {
+    let stale = saved.manifest.stale.is_some();
     json_output::Backup {
-        result: match (saved.manifest.is_complete(), saved.manifest.lost.is_empty()) {
+        result: match (saved.manifest.is_complete(), saved.manifest.lost.is_empty() || stale) {
             (true, _) => "done",
             (false, true) => "incomplete",
             (false, false) => "lost",
@@ -291,5 +314,6 @@ fn to_json(saved: &Saved, pruned: &Pruned) -> json_output::Backup {
         missing: saved.gaps.iter().map(|gap| escape(&gap.key)).collect(),
         pruned: pruned.deleted.iter().map(|backup| backup.name.number).collect(),
         protected: pruned.protected.iter().map(|(backup, _)| backup.name.number).collect(),
+        stale,
     }
 }

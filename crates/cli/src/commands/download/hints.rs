@@ -13,7 +13,8 @@ use client::{Client, Error, Kind};
 
 /// The words of a `download`.
 pub struct Asked<'a> {
-    pub client: &'a Client,
+    /// `None` for a stale read, which gets no hints that need a lookup.
+    pub client: Option<&'a Client>,
     pub key: &'a [u8],
     pub file: Option<&'a Path>,
     pub console: &'a Console,
@@ -26,7 +27,8 @@ impl Asked<'_> {
         if let Some(line) = self.turned_round().await {
             return format!("{found}; {line}");
         }
-        if !is_folder(self.client, self.key, self.console).await {
+        let Some(client) = self.client else { return format!("{found} on this board") };
+        if !is_folder(client, self.key, self.console).await {
             return found;
         }
         let prefix = quote(&escape(&as_folder(self.key.to_vec())));
@@ -48,8 +50,7 @@ impl Asked<'_> {
     /// none with that of the key.
     async fn turned_round(&self) -> Option<String> {
         let file = self.file?;
-        let is_turned = is_key(self.client, file.as_os_str().as_bytes(), self.console).await
-            && !is_key(self.client, self.key, self.console).await;
+        let is_turned = self.is_key(file.as_os_str().as_bytes()).await && !self.is_key(self.key).await;
         let line = || format!("rusty-kv download {} {}", word(file), quote(&escape(self.key)));
         is_turned.then(|| format!("the key comes before the file: {}", line()))
     }
@@ -60,12 +61,17 @@ impl Asked<'_> {
         let message = format!("cannot write to {}: it is a file", file.display());
         let name = file.file_name().unwrap_or_default().as_bytes();
         let key = [self.key, name].concat();
-        let next = match is_key(self.client, &key, self.console).await {
+        let next = match self.is_key(&key).await {
             true => format!("for this file alone: rusty-kv download {} {}", quote(&escape(&key)), word(file)),
             false => "name a folder".into(),
         };
         let next = format!("{} means everything below it; {next}", escape(self.key));
         Error::new(Kind::File, message, next)
+    }
+
+    async fn is_key(&self, key: &[u8]) -> bool {
+        let Some(client) = self.client else { return false };
+        is_key(client, key, self.console).await
     }
 }
 

@@ -13,23 +13,22 @@ use tokio::time::timeout;
 
 use crate::{
     args::Download,
-    commands::get::{fetch, show, stream},
-    connect::connect,
+    commands::get::{show, stream},
     exit::Exit,
     files::{
         conclude,
         fetch::{Origin, Tasks},
         names::last_part,
         report::{Action, Report},
-        with_transfer_timeout,
+        source::Source,
     },
     interrupt::unless_interrupted,
     json_output,
     operands::escaped_key::meant,
     settings::Settings,
-    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
+    terminal::{bar::Bar, console::Console, escape::escape, files_bar::FilesBar, quote::quote},
 };
-use client::{Client, Error, Kind, Sink};
+use client::{Client, Error, Kind, Meta, Sink};
 use hints::Asked;
 
 /// How long half-written files may take to be removed after Ctrl+C.
@@ -49,24 +48,35 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
             let next = format!("to write to this one: rusty-kv download {key} .");
             return Err(Error::new(Kind::Usage, "name the folder to write to", next));
         };
-        return many(&args.key.0, folder, settings, console).await;
+        let source = Source::open(args.stale, settings, console).await?.with_transfer_timeout();
+        return many(&source, &args.key.0, folder, console).await;
     }
     if args.file.is_none() {
         own_name(&args.key.0)?;
     }
-    let client = connect(settings).await?;
-    let key = meant(&client, args.key.0).await?;
-    one(&client, &key, args.file, console).await
+    let source = Source::open(args.stale, settings, console).await?;
+    let key = match source.cluster() {
+        Some(client) => meant(client, args.key.0).await?,
+        None => args.key.0,
+    };
+    one(&source, &key, args.file, console).await
 }
 
-async fn one(client: &Client, key: &[u8], file: Option<PathBuf>, console: &Console) -> Result<Exit, Error> {
+async fn one(source: &Source, key: &[u8], file: Option<PathBuf>, console: &Console) -> Result<Exit, Error> {
+    let asked = Asked { client: source.cluster(), key, file: file.as_deref(), console };
     if file.as_deref() == Some(Path::new("-")) {
-        if std::io::stdout().is_terminal() {
-            return show(client, key, false, console).await;
-        }
-        return stream(client, key, console).await;
+        return match (source.cluster(), std::io::stdout().is_terminal()) {
+            (Some(client), true) => show(client, key, false, console).await,
+            (Some(client), false) => stream(client, key, console).await,
+            (None, true) => Err(Error::new(Kind::Usage, "stdout is a terminal", "name a file instead of -")),
+            (None, false) => {
+                match fetch(source, key, &mut Sink::file(Path::new("/dev/stdout")).await?, console).await? {
+                    Some(_) => Ok(Exit::Done),
+                    None => Ok(console.no("absent", &asked.absent().await)),
+                }
+            }
+        };
     }
-    let asked = Asked { client, key, file: file.as_deref(), console };
     let file = match &file {
         Some(folder) if folder.is_dir() => folder.join(own_name(key)?),
         Some(file) => file.clone(),
@@ -77,7 +87,7 @@ async fn one(client: &Client, key: &[u8], file: Option<PathBuf>, console: &Conso
         Ok(sink) => sink.with_mtime(),
         Err(error) => return Err(asked.unwritable(&file, error).await),
     };
-    let Some(meta) = fetch(client, key, &mut sink, console).await? else {
+    let Some(meta) = fetch(source, key, &mut sink, console).await? else {
         return Ok(console.no("absent", &asked.absent().await));
     };
     let file_name = file.to_string_lossy();
@@ -91,6 +101,18 @@ async fn one(client: &Client, key: &[u8], file: Option<PathBuf>, console: &Conso
     Ok(Exit::Done)
 }
 
+/// Writes a value as it arrives, with a progress bar.
+async fn fetch(
+    source: &Source,
+    key: &[u8],
+    sink: &mut Sink<'_>,
+    console: &Console,
+) -> Result<Option<Meta>, Error> {
+    let bar = Bar::new(console);
+    let notify = |text: &str| bar.beside(|| console.message(&format!("rusty-kv: {text}")));
+    source.download(key, sink, &mut |done, total| bar.moved(done, total), &notify).await
+}
+
 /// The last part of a key, as the name of its file.
 fn own_name(key: &[u8]) -> Result<&Path, Error> {
     match last_part(key) {
@@ -102,27 +124,28 @@ fn own_name(key: &[u8]) -> Result<&Path, Error> {
     }
 }
 
-async fn many(prefix: &[u8], folder: &Path, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let client = with_transfer_timeout(connect(settings).await?);
-    let mut listing = client.list(prefix, b"", None).with_hashes();
+async fn many(source: &Source, prefix: &[u8], folder: &Path, console: &Console) -> Result<Exit, Error> {
+    let mut listing = source.list(prefix);
     let Some(first) = listing.next_page().await? else {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
     };
     // A key may end in a slash and be a value like any other.
     if first.len() == 1 && first[0].key == prefix && first[0].meta.size > 0 && !folder.is_dir() {
-        return one(&client, prefix, Some(folder.into()), console).await;
+        return one(source, prefix, Some(folder.into()), console).await;
     }
     if folder.exists() && !folder.is_dir() {
-        let asked = Asked { client: &client, key: prefix, file: Some(folder), console };
+        let asked = Asked { client: source.cluster(), key: prefix, file: Some(folder), console };
         return Err(asked.no_folder(folder).await);
     }
     let is_new = !folder.exists();
     let bar = FilesBar::new(console);
-    if bar.is_shown() {
+    if bar.is_shown()
+        && let Some(client) = source.cluster()
+    {
         tokio::spawn(count(client.clone(), prefix.to_vec(), bar.clone()));
     }
     let (mut tasks, mut report) = (Tasks::new(), Report::default());
-    let origin = Origin { client: &client, prefix, path: folder, console, bar: &bar };
+    let origin = Origin { source, prefix, path: folder, console, bar: &bar };
     let ended = unless_interrupted(origin.fetch(first, listing, &mut tasks, &mut report)).await?;
     // What is half written is removed.
     let _best_effort = timeout(Duration::from_millis(REMOVAL_MS), tasks.shutdown()).await;

@@ -1,0 +1,102 @@
+//! Where `download` and `backup` read from: the cluster, or with `--stale` only the node of this board.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::{
+    connect::connect,
+    local_node::socket,
+    lost,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        text::{clean, timestamp},
+    },
+};
+use client::{Client, Error, Item, Kind, Listing, Meta, Progress, Sink, Snapshot};
+
+#[derive(Clone)]
+pub enum Source {
+    Cluster(Client),
+    Board(Arc<Snapshot>),
+}
+
+/// The keys below a prefix, with their hashes.
+pub enum Keys {
+    Cluster(Box<Listing>),
+    Board { snapshot: Arc<Snapshot>, prefix: Vec<u8>, after: Bytes },
+}
+
+impl Source {
+    /// For a stale read, also warns as of when the data is.
+    pub async fn open(is_stale: bool, settings: &Settings, console: &Console) -> Result<Source, Error> {
+        if !is_stale {
+            return connect(settings).await.map(Source::Cluster);
+        }
+        if settings.peers.is_some() {
+            let message = "--stale reads only from the node of this board, not over the network";
+            let next = "run it as root on that board, without --addr, RUSTY_KV_ADDR or `addr` in client.toml";
+            return Err(Error::new(Kind::Usage, message, next));
+        }
+        let snapshot = Snapshot::stale(&socket::path(None)?, settings.options()).await?;
+        let head = &snapshot.head;
+        console.warn(&format!(
+            "stale read: {} has the data as of revision {}{}; what the cluster stored later is missing",
+            clean(head.stale.as_ref().map_or("this board", |stale| &stale.node_name)),
+            head.revision,
+            head.time.map_or(String::new(), |time| format!(", last written {}", timestamp(time.ms))),
+        ));
+        Ok(Source::Board(Arc::new(snapshot)))
+    }
+
+    pub fn with_transfer_timeout(self) -> Source {
+        match self {
+            Source::Cluster(client) => Source::Cluster(super::with_transfer_timeout(client)),
+            board => board,
+        }
+    }
+
+    /// `None` for a stale read, which must not wait for the cluster.
+    pub fn cluster(&self) -> Option<&Client> {
+        if let Source::Cluster(client) = self { Some(client) } else { None }
+    }
+
+    pub fn list(&self, prefix: &[u8]) -> Keys {
+        match self {
+            Source::Cluster(client) => Keys::Cluster(Box::new(client.list(prefix, b"", None).with_hashes())),
+            Source::Board(snapshot) => {
+                Keys::Board { snapshot: snapshot.clone(), prefix: prefix.to_vec(), after: Bytes::new() }
+            }
+        }
+    }
+
+    /// See [`lost::download`].
+    pub async fn download(
+        &self,
+        key: &[u8],
+        sink: &mut Sink<'_>,
+        progress: Progress<'_>,
+        notify: &(dyn Fn(&str) + Sync),
+    ) -> Result<Option<Meta>, Error> {
+        match self {
+            Source::Cluster(client) => lost::download(client, key, sink, progress, notify).await,
+            Source::Board(snapshot) => snapshot.download_key(key, sink, progress).await,
+        }
+    }
+}
+
+impl Keys {
+    /// At least one key; `None` at the end.
+    pub async fn next_page(&mut self) -> Result<Option<Vec<Item>>, Error> {
+        match self {
+            Keys::Cluster(listing) => listing.next_page().await,
+            Keys::Board { snapshot, prefix, after } => {
+                let page = snapshot.items(prefix, after).await?;
+                let Some(last) = page.last() else { return Ok(None) };
+                *after = last.key.clone();
+                Ok(Some(page))
+            }
+        }
+    }
+}
