@@ -168,7 +168,7 @@ async fn add(controller: &Controller<'_>) {
     assert_eq!(new.exec(&["systemctl", "show", "--value", "--property", "RuntimeWatchdogUSec"], 0), "15s\n");
     new.exec(&["sh", "-c", "grep -q '^overlay / .*noatime' /proc/mounts"], 0);
     // journald logs where it writes and how much space it may use.
-    let on_disk = "^System Journal \\(/var/log/journal/.* max 64.0M";
+    let on_disk = "^System Journal \\(/var/log/journal/.* max 64(\\.0)?M";
     new.exec(&["journalctl", "--quiet", "--unit", "systemd-journald", "--grep", on_disk], 0);
     let asked = new.exec(&["cat", "/run/asked"], 0);
     assert!(

@@ -31,7 +31,8 @@ board_files:
       Type=oneshot
       RemainAfterExit=yes
       RuntimeDirectory=rusty-kv-noatime
-      ExecStart=/bin/mount -o remount,noatime /
+      # With `bind`, only the mount's flags change. An overlay file system refuses to be reconfigured.
+      ExecStart=/bin/mount -o remount,bind,noatime /
   - path: /etc/systemd/system/rusty-kv-zram.service
     wanted: "{{ board_zram | bool }}"
     text: |
