@@ -50,3 +50,9 @@
         name: rusty_kv.cluster.node
         tasks_from: backup
       when: inventory_hostname == node
+
+    - name: Set its mirrors
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.node
+        tasks_from: mirrors
+      when: inventory_hostname == node

@@ -55,6 +55,14 @@
         node_backup_dir: ""
       when: inventory_hostname == node and node_seen.installed | default('') | length > 0
 
+    - name: Disable its mirrors
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.node
+        tasks_from: mirrors
+      vars:
+        node_mirrors: {}
+      when: inventory_hostname == node and node_seen.installed | default('') | length > 0
+
     - name: Show the remaining steps
       ansible.builtin.debug:
         msg: >-

@@ -64,6 +64,11 @@
         name: rusty_kv.cluster.node
         tasks_from: backup
 
+    - name: Set the mirrors
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.node
+        tasks_from: mirrors
+
     - name: Check the shared address
       ansible.builtin.include_role:
         name: rusty_kv.cluster.node

@@ -2,9 +2,9 @@
 
 use std::{env, path::PathBuf};
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "error", "kv", "raft", "trust", "admin", "objects", "page", "keys", "locks", "backup", "scrub",
-    "cameras", "alerts", "trash",
+    "cameras", "alerts", "trash", "mirrors",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

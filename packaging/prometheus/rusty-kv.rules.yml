@@ -176,6 +176,15 @@ groups:
             Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` on the board with the
             disk.
 
+      - alert: RustyKvMirrorBehind
+        expr: max by (subject) (rusty_kv_alert{alert="mirror-behind"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.subject }} is behind, or no board runs it"
+          description: >-
+            `journalctl -u 'rusty-kv-mirror@*'` on a board says why.
+
       # The remaining rules exist only here. All other alerts are silent about a node whose metrics do not arrive.
       - alert: RustyKvScrapeFails
         expr: up{job="rusty-kv"} == 0

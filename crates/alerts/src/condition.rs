@@ -22,6 +22,7 @@ pub enum Condition {
     RetentionShort,
     TrashPurged,
     BackupOld,
+    MirrorBehind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +35,7 @@ pub enum Severity {
 
 impl Condition {
     /// The most severe first.
-    pub const ALL: [Condition; 18] = [
+    pub const ALL: [Condition; 19] = [
         Condition::NoQuorum,
         Condition::UploadsFailing,
         Condition::AddressUnheld,
@@ -53,6 +54,7 @@ impl Condition {
         Condition::RetentionShort,
         Condition::TrashPurged,
         Condition::BackupOld,
+        Condition::MirrorBehind,
     ];
 
     pub fn name(self) -> &'static str {
@@ -75,6 +77,7 @@ impl Condition {
             Condition::RetentionShort => "retention-short",
             Condition::TrashPurged => "trash-purged",
             Condition::BackupOld => "backup-old",
+            Condition::MirrorBehind => "mirror-behind",
         }
     }
 
@@ -162,6 +165,10 @@ impl Condition {
             Condition::BackupOld => {
                 "Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` \
                  on the board with the disk."
+            }
+            Condition::MirrorBehind => {
+                "`journalctl -u 'rusty-kv-mirror@*'` on a board says why. If you no longer want this mirror: \
+                 `rusty-kv mirror remove NAME`."
             }
         };
         advice.to_owned()

@@ -51,6 +51,19 @@ pub struct Data {
     /// The buckets whose trashes have lost files for space.
     pub purged: Vec<(String, replica::state::Purged)>,
     pub last_backup_ms: Option<u64>,
+    pub mirrors: Vec<MirrorFacts>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct MirrorFacts {
+    pub name: String,
+    pub limit_s: u64,
+    pub has_worker: bool,
+    pub is_waiting: bool,
+    /// For how long this node has seen it without a worker, or with the same oldest revision unsent.
+    pub stuck: Duration,
+    /// That time began with progress or a change of its state, rather than with the watching.
+    pub saw_progress: bool,
 }
 
 #[derive(Clone, Debug, Default)]

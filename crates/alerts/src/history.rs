@@ -6,10 +6,10 @@ use std::{
 };
 
 use raft::NodeId;
-use replica::WallTime;
+use replica::{WallTime, state::MirrorStatus};
 
 use crate::{
-    facts::{BucketFacts, CameraFacts, Data, is_short},
+    facts::{BucketFacts, CameraFacts, Data, MirrorFacts, is_short},
     stored::{Stored, StoredBucket},
 };
 
@@ -25,6 +25,7 @@ pub struct History {
     serving_since: Option<Instant>,
     cameras: BTreeMap<String, Watched<Vec<WallTime>>>,
     buckets: BTreeMap<String, Watched<StoredBucket>>,
+    mirrors: BTreeMap<String, Watched<MirrorStatus>>,
 }
 
 /// Something that is watched for an event.
@@ -86,6 +87,17 @@ impl History {
             let watched = Watched::next(buckets.remove(&bucket.name), bucket.clone(), now, is_early);
             self.buckets.insert(bucket.name.clone(), watched);
         }
+        let mut mirrors = std::mem::take(&mut self.mirrors);
+        for status in &stored.mirrors {
+            let (name, complete) = (&status.mirror.settings.name, status.mirror.position.complete());
+            let was_well = |before: &MirrorStatus| {
+                before.worker.is_some() && before.waiting_since.is_none()
+                    || before.mirror.position.complete() < complete
+            };
+            let mut watched = Watched::next(mirrors.remove(name), status.clone(), now, was_well);
+            watched.saw_event &= is_live;
+            self.mirrors.insert(name.clone(), watched);
+        }
     }
 
     pub fn last_up(&self, now: Instant) -> BTreeMap<NodeId, Duration> {
@@ -121,7 +133,16 @@ impl History {
             quiet: now - watched.since,
             saw_early_deletion: watched.saw_event,
         });
+        let mirrors = self.mirrors.iter().map(|(name, watched)| MirrorFacts {
+            name: name.clone(),
+            limit_s: watched.last.mirror.settings.alert_after_s,
+            has_worker: watched.last.worker.is_some(),
+            is_waiting: watched.last.waiting_since.is_some(),
+            stuck: now - watched.since,
+            saw_progress: watched.saw_event,
+        });
         Data {
+            mirrors: mirrors.collect(),
             cameras: cameras.collect(),
             buckets: buckets.collect(),
             evictable_bytes: stored.evictable_bytes,

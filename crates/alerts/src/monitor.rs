@@ -251,6 +251,7 @@ impl Inner {
         // Other readers of the state report its errors.
         if let Ok(Ok(stored)) = read {
             self.history.note_stored(&stored, Instant::now());
+            node.alerts().note_mirrors(stored.mirrors.clone());
             (self.stored, self.stored_at) = (stored, Some(at));
         }
     }

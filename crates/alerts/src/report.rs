@@ -104,7 +104,7 @@ impl Report {
             let prefix = match alert.condition {
                 Condition::CameraSilent => format!("{CAMERA_BUCKET}/{}/", alert.subject),
                 Condition::RetentionShort => format!("{}/", alert.subject),
-                Condition::DataLost | Condition::BackupOld => String::new(),
+                Condition::DataLost | Condition::BackupOld | Condition::MirrorBehind => String::new(),
                 _ => return true,
             };
             principal.may(Access::Read, prefix.as_bytes())

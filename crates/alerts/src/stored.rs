@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use raft::{Index, NodeId};
 use replica::{
     Error,
-    state::{self, Camera, CameraWatch, Incident, Purged, WhenFull},
+    state::{self, Camera, CameraWatch, Incident, MirrorStatus, Purged, WhenFull},
 };
 use storage::StateStore;
 
@@ -23,6 +23,7 @@ pub struct Stored {
     /// The buckets whose trashes have lost files for space.
     pub purged: Vec<(String, Purged)>,
     pub last_backup_ms: Option<u64>,
+    pub mirrors: Vec<MirrorStatus>,
     pub expiry_time: u64,
 }
 
@@ -52,6 +53,7 @@ impl Stored {
                 .filter_map(|trash| Some((trash.name, trash.purged?)))
                 .collect(),
             last_backup_ms: state::last_backup(state)?.map(|note| note.at.ms),
+            mirrors: state::mirrors(state)?,
             ..Stored::default()
         };
         let cameras = if state::has_picture_index(state)? { state::cameras(state)? } else { Vec::new() };

@@ -7,9 +7,9 @@ use node::{Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_
 use proto::v1::{
     DESCRIPTORS, admin_server::AdminServer, alerts_server::AlertsServer, backup_server::BackupServer,
     cameras_server::CamerasServer, keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer,
-    logins_server::LoginsServer, notifications_server::NotificationsServer, objects_server::ObjectsServer,
-    page_server::PageServer, raft_server::RaftServer, scrub_server::ScrubServer, trash_server::TrashServer,
-    trust_server::TrustServer,
+    logins_server::LoginsServer, mirrors_server::MirrorsServer, notifications_server::NotificationsServer,
+    objects_server::ObjectsServer, page_server::PageServer, raft_server::RaftServer,
+    scrub_server::ScrubServer, trash_server::TrashServer, trust_server::TrustServer,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, service::interceptor::InterceptedService, transport::Server};
@@ -80,6 +80,7 @@ pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStre
         .add_service(ObjectsServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
         .add_service(CamerasServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
         .add_service(TrashServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(MirrorsServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
         .add_service(PageServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
         .add_service(KeysServer::new(ours.clone()).max_decoding_message_size(TRANSACTION_MESSAGE_MAX_BYTES))
         .add_service(LocksServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
@@ -206,6 +207,7 @@ mod tests {
             "rustykv.v1.Objects",
             "rustykv.v1.Cameras",
             "rustykv.v1.Trash",
+            "rustykv.v1.Mirrors",
             "rustykv.v1.Page",
             "rustykv.v1.Keys",
             "rustykv.v1.Locks",

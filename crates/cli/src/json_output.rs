@@ -28,6 +28,7 @@
 //! | `restore` | one [`Restored`], at its end; with `--dry-run` before it one [`Write`] per key that would be written |
 //! | `bucket set --dry-run` | one `{"name", "dry_run", "objects", "bytes", "uncertain"}`: what would be deleted, and how many of these have an uncertain age |
 //! | `trash list` | one [`TrashEntry`] per line |
+//! | `mirror list` | one object per mirror: `name`, `prefix`, `to`, `behind_s`, `missed`, and `worker` if a board runs it |
 //! | `trash restore` | one [`RestoredFile`] per line |
 //! | `trash empty` | one `{"result": "done", "files", "bytes"}` |
 //! | `camera add` | one [`NewCamera`] |

@@ -141,6 +141,7 @@ fn ends_itself(verb: &Verb) -> bool {
         | Verb::Elect(_)
         | Verb::Backup(_)
         | Verb::Restore(_) => true,
+        Verb::Mirror(args) => args.command.is_none(),
         Verb::Upload(args) => args.to.is_some() && !args.is_stdin_only(),
         Verb::Download(args) => args.is_for_many(),
         _ => false,
@@ -166,6 +167,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Elect(args) => lock::elect(args, settings, console).await,
         Verb::Backup(args) => commands::backup::backup(args, settings, console).await,
         Verb::Restore(args) => restore::restore(args, settings, console).await,
+        Verb::Mirror(args) => commands::mirror::run(args, settings, console).await,
         Verb::Trash(command) => commands::trash::run(command, settings, console).await,
         Verb::Scrub => scrub::scrub(settings, console).await,
         Verb::Notify(command) => commands::notify::run(command, settings, console).await,

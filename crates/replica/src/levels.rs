@@ -47,3 +47,4 @@ pub const CHAT_RECEIVERS: u32 = 8;
 pub const TRASH: u32 = 8;
 /// Commands carry the kind and the time of their files, and the index has albums.
 pub const ALBUMS: u32 = 8;
+pub const MIRRORS: u32 = 8;

@@ -23,7 +23,6 @@ mod key;
 pub mod levels;
 mod member;
 mod object;
-mod origin;
 mod retention;
 pub mod state;
 
@@ -34,11 +33,11 @@ pub use member::{
     ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Limits, Replica, Reply, Suspect, Ticket,
 };
 pub use object::{Etag, HEADERS_MAX_BYTES, Metadata, WallTime};
-pub use origin::{Actor, Origin};
 pub use retention::Keep;
 pub use state::{
     AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome,
     command::{Command, Condition, INLINE_VALUE_MAX_BYTES, Operation, Stamp, Value},
+    origin::{Actor, Origin},
     spec::{Batching, NewData, Proposer, Spec},
 };
 

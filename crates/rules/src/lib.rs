@@ -15,6 +15,12 @@ pub const TRASH_DEFAULT_S: u64 = 7 * 24 * 3_600;
 /// Entries of a trash that one request restores, and that one request or log entry purges.
 pub const TRASH_RESTORED_MAX: usize = 64;
 pub const TRASH_PURGED_MAX: usize = 250;
+/// Ranges of revisions that a mirror's position names as not sent yet.
+pub const MIRROR_GAPS_MAX: usize = 256;
+/// What S3 responds if the role `add` finds a name taken, and what may follow it. Mirrors of other clusters read these.
+pub const EXISTS: &str = "there is such an object already";
+pub const EXISTS_SAME: &str = " with this size and modification time";
+pub const EXISTS_DIFFERENT: &str = " with another size or modification time";
 
 /// A camera whose `silent_after_s` is at least this is not watched. Older nodes simply wait that long.
 pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;

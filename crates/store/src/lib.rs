@@ -30,6 +30,7 @@ mod handle;
 mod https;
 pub mod keys;
 pub mod media_type;
+mod mirrors;
 mod multipart;
 mod outcomes;
 mod principal;

@@ -12,8 +12,9 @@ use crate::workspace;
 const FROM_DEBIAN: [Unpacked; 3] = [
     Unpacked { dir: "nginx", packages: &["nginx"], program: "usr/sbin/nginx" },
     Unpacked { dir: "restic", packages: &["restic"], program: "usr/bin/restic" },
-    Unpacked { dir: "rclone", packages: &["rclone"], program: "usr/bin/rclone" },
+    RCLONE,
 ];
+const RCLONE: Unpacked = Unpacked { dir: "rclone", packages: &["rclone"], program: "usr/bin/rclone" };
 
 /// In their newest versions, because new ones have sent what other servers did not understand. The last two
 /// are for programs that speak gRPC.
@@ -33,6 +34,12 @@ pub fn fetch() {
         if let Err(message) = outcome {
             println!("{message}");
         }
+    }
+}
+
+pub fn fetch_rclone() {
+    if let Err(message) = RCLONE.fetch() {
+        println!("{message}");
     }
 }
 

@@ -94,9 +94,9 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "keys",
-        about: "watches, transactions, keys that expire, locks, backups and damaged disks, while nodes die",
+        about: "watches, transactions, keys that expire, locks, backups, mirrors and damaged disks, while nodes die",
         packages: packages::KEYS,
-        minutes: 10,
+        minutes: 16,
         steps: keys,
     },
     Stage {
@@ -328,10 +328,11 @@ fn http(profile: Profile) -> Vec<Step> {
 }
 
 fn keys(profile: Profile) -> Vec<Step> {
-    // The test of the example in Python reports what is missing as skipped.
+    // The tests of the example in Python and of mirrors report what is missing as skipped.
     if let Err(message) = http_clients::python() {
         println!("{message}");
     }
+    http_clients::fetch_rclone();
     vec![build(profile), e2e_tests(profile, &["keys::"])]
 }
 
@@ -389,6 +390,8 @@ fn among_packages(dir: &Path, script: &str) -> Command {
 }
 
 fn board(profile: Profile) -> Vec<Step> {
+    // For rclone, without which the test of the mirror reports that it was skipped.
+    http_clients::fetch_rclone();
     vec![build(profile), pack(profile), e2e_tests(profile, &["board::"])]
 }
 
@@ -409,6 +412,7 @@ fn container(profile: Profile) -> Vec<Step> {
 const ANSIBLE_LINTERS: &str = "ansible-lint==26.11.0 yamllint==1.38.0";
 
 fn ansible(profile: Profile) -> Vec<Step> {
+    http_clients::fetch_rclone();
     let dir = collection::tools_dir();
     // Installs the collection as its users do. The linter looks there for the roles that playbooks name.
     let install = format!(

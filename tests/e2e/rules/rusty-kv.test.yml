@@ -40,6 +40,7 @@ tests:
       - {series: 'rusty_kv_alert{instance="pi1",alert="camera-silent",subject="",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="retention-short",subject="cams",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="trash-purged",subject="cams",severity="warning"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="mirror-behind",subject="offsite",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="backup-old",subject="home",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="uploads-failing",subject="home",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="address-unheld",subject="home",severity="critical"}', values: "1x60"}
@@ -77,6 +78,7 @@ tests:
           - {labels: '{alertname="RustyKvCameraSilent"}', value: 1}
           - {labels: '{alertname="RustyKvRetentionShort"}', value: 1}
           - {labels: '{alertname="RustyKvTrashPurged"}', value: 1}
+          - {labels: '{alertname="RustyKvMirrorBehind"}', value: 1}
     alert_rule_test:
       - alertname: RustyKvMemberSilent
         eval_time: 10m

@@ -51,7 +51,8 @@ mod tls;
 
 pub use admission::{admit_request, connect_with, fake_identity};
 pub use binaries::{
-    binary, board_binary, control_server, dist_dir, installed, packages, promtool, release_dir, target_dir,
+    binary, board_binary, control_server, dist_dir, http_client, installed, packages, promtool, release_dir,
+    target_dir,
 };
 pub use card::Card;
 pub use churn::{Accepted, MemberChurn};

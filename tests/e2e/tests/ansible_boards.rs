@@ -10,9 +10,9 @@ use std::process::Command;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
-use e2e::boards::{Board, Debian, Testbed};
+use e2e::boards::{Board, Debian, GIVEN, Testbed};
 use e2e::controller::{Controller, Recorder, Run};
-use e2e::{eventually, skip, target_dir, token_in};
+use e2e::{eventually, http_client, skip, target_dir, token_in};
 use serde_json::{Map, Value as Json};
 
 /// All tuning options.
@@ -73,6 +73,7 @@ async fn add_replace_and_remove_boards() {
     refuse(&controller);
     let recorder = Recorder::start(&controller, "boards that come and go").await;
     add(&controller).await;
+    mirror(&controller, &testbed).await;
     pull_a_plug(&controller).await;
     replace(&mut controller).await;
     remove(&mut controller);
@@ -96,6 +97,30 @@ async fn form(controller: &Controller<'_>) {
     laptop.install("rusty-kv-cli");
     let token = token_in(&first.exec(&["rusty-kv", "token", "new", "--client"], 0));
     laptop.exec(&["runuser", "-u", "pi", "--", "rusty-kv", "login", &token], 0);
+}
+
+/// A mirror is set up, left alone, and stopped. The boards have no source for rclone, so they get it beforehand.
+async fn mirror(controller: &Controller<'_>, testbed: &Testbed) {
+    let Some(rclone) = http_client("rclone") else { return skip("rclone could not be fetched") };
+    fs::copy(rclone, testbed.given().join("rclone")).unwrap();
+    let boards = &controller.boards;
+    boards.iter().for_each(|board| drop(board.shell(&format!("install {GIVEN}/rclone /usr/bin/"))));
+    boards[0].shell("rusty-kv bucket create cams && rusty-kv set cams/1.txt one");
+    let wanted = serde_json::json!({
+        "node_mirrors": {"offsite": {"prefix": "cams/", "to": "away:it's here", "options": "--bwlimit 1M"}},
+        "node_rclone_config": "[away]\ntype = alias\nremote = /srv\n",
+    });
+    let changes = |more: &[&str]| {
+        let steps = controller.play("site", more).assert_success().steps_that_changed();
+        steps.iter().filter(|step| step.contains("mirror") || step.contains("remotes")).count()
+    };
+    assert!(changes(&["-e", &wanted.to_string()]) > 0);
+    let has_arrived =
+        async || boards.iter().any(|board| board.run(&["cat", "/srv/it's here/1.txt"]).stdout == b"one");
+    eventually(LIMIT_S, "the file is at the remote", has_arrived, |has| *has).await;
+    assert_eq!(changes(&["-e", &wanted.to_string()]), 0);
+    assert_eq!(changes(&[]), boards.len(), "each board stops it");
+    boards[0].shell("rusty-kv mirror remove offsite && rusty-kv delete cams/1.txt");
 }
 
 /// Boards that could not work or would do harm: nothing is installed, and the message says what to do.

@@ -4,6 +4,7 @@
 mod address;
 mod cloud_init;
 mod failover;
+mod mirror;
 mod network_manager;
 mod sudo;
 

@@ -192,6 +192,31 @@ impl Fields<'_> {
         BucketChange::Purge { ids: (0..=self.below(4)).map(|_| self.trashed(&name)).collect(), name, cause }
     }
 
+    pub fn mirror_settings(&mut self) -> state::MirrorSettings {
+        let prefix = format!("{}/", self.bucket()).into();
+        state::MirrorSettings {
+            name: self.name(),
+            prefix,
+            remote: self.text(),
+            fingerprint: self.below(2),
+            alert_after_s: self.number(),
+        }
+    }
+
+    pub fn mirror_position(&mut self) -> state::MirrorChange {
+        let known = self.existing(state::mirrors(self.state)).map(|known| known.mirror);
+        let name = known.as_ref().map_or_else(|| self.name(), |known| known.settings.name.clone());
+        let (fingerprint, head) =
+            (self.current(known.map(|known| known.settings.fingerprint)), self.below(900));
+        let gaps = Vec::from_iter(self.maybe(|f| (f.below(head + 1), head)));
+        state::MirrorChange::Save {
+            name,
+            fingerprint,
+            position: state::MirrorPosition { head, gaps },
+            at: self.time(),
+        }
+    }
+
     pub fn cors(&mut self) -> Vec<CorsRule> {
         let rule = |f: &mut Self| CorsRule {
             id: f.maybe(Fields::text),

@@ -12,7 +12,7 @@ use replica::{
     Origin, TokenGrant, TokenRecord, TrustChange,
     state::{
         self, AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
-        NewSecret, NotifyChange, PurgeCause,
+        MirrorChange, NewSecret, NotifyChange, PurgeCause,
         ReceiverFormat::{Discord, Heartbeat, Json, Ntfy, Slack, Telegram},
         ReceiverSettings, UploadChange,
     },
@@ -139,6 +139,10 @@ kinds! { |f|
     EmptyTrash: Bucket(BucketChange::Purge { cause: PurgeCause::Asked, .. }) => Bucket(f.purge(PurgeCause::Asked)),
     PurgeDue: Bucket(BucketChange::Purge { cause: PurgeCause::Due, .. }) => Bucket(f.purge(PurgeCause::Due)),
     PurgeForSpace: Bucket(BucketChange::Purge { cause: PurgeCause::Space, .. }) => Bucket(f.purge(PurgeCause::Space)),
+
+    StartMirror: Mirror(MirrorChange::Start { .. }) => Mirror(MirrorChange::Start { settings: f.mirror_settings(), at: f.time() }),
+    SaveMirror: Mirror(MirrorChange::Save { .. }) => Mirror(f.mirror_position()),
+    RemoveMirror: Mirror(MirrorChange::Remove { .. }) => Mirror(MirrorChange::Remove { name: f.name() }),
 
     AddKey: Access(AccessChange::Add(_)) => Access(AccessChange::Add(f.access_key())),
     RevokeKey: Access(AccessChange::Revoke { .. }) => Access(AccessChange::Revoke { id: f.key_id() }),

@@ -23,5 +23,11 @@ node_allow_interruption: false
 # A directory for a nightly backup of the whole cluster, such as /mnt/usb/home. Set it only for the board that has the disk. Empty: no backup.
 node_backup_dir: ""
 
+# Mirrors by name, such as {offsite: {prefix: cams/, to: "offsite:cams", options: "--bwlimit 500k"}}. Set them for all boards.
+node_mirrors: {}
+
+# The text of the mirrors' rclone.conf. It has secrets, so keep it in a vault. Empty: the file is left as it is.
+node_rclone_config: ""
+
 # Seconds to wait for the cluster to become healthy after each board.
 node_patience_s: 300

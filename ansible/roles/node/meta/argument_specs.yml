@@ -44,6 +44,16 @@ argument_specs:
           - Seven backups are kept, or as many as C(rusty-kv backup DIR --keep N) last asked for. The role does not change that.
         type: str
         default: ""
+      node_mirrors:
+        description:
+          - Mirrors by name, each with C(prefix), C(to) and optionally C(options). Those of earlier runs that are missing here are stopped.
+          - The cluster alerts about a stopped mirror until C(rusty-kv mirror remove NAME).
+        type: dict
+        default: {}
+      node_rclone_config:
+        description: The text of the mirrors' C(rclone.conf). If it is empty, the file is left as it is.
+        type: str
+        default: ""
       node_patience_s:
         description: Seconds to wait for the cluster to become healthy after each board.
         type: int

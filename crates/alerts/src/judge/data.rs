@@ -1,4 +1,4 @@
-//! The conditions of what is stored: cameras, retention and backups.
+//! The conditions of what is stored: cameras, retention, backups and mirrors.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use replica::state::Purged;
 use super::verdicts::{AlertCheck, Subject, Verdicts};
 use crate::{
     condition::Condition,
-    facts::{BucketFacts, CameraFacts, Facts, is_plausible, is_short},
+    facts::{BucketFacts, CameraFacts, Facts, MirrorFacts, is_plausible, is_short},
     report::Alert,
 };
 
@@ -37,6 +37,7 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
                 Condition::RetentionShort,
                 Condition::TrashPurged,
                 Condition::BackupOld,
+                Condition::MirrorBehind,
             ] {
                 verdicts.add_unknown(condition);
             }
@@ -57,6 +58,14 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
     }
     for (name, purged) in &data.purged {
         verdicts.add(Condition::TrashPurged, Subject::named(name), trash_purged(facts, name, *purged));
+    }
+    for mirror in &data.mirrors {
+        let (condition, subject) = (Condition::MirrorBehind, Subject::named(&mirror.name));
+        verdicts.add(
+            condition,
+            subject,
+            mirror_behind(facts, mirror, verdicts.open(condition, subject).is_some()),
+        );
     }
     let (condition, subject) = (Condition::BackupOld, Subject::named(&facts.own().cluster_name));
     verdicts.add(
@@ -120,6 +129,16 @@ fn backup_old(facts: &Facts, last_ms: Option<u64>, open: Option<&Alert>) -> Aler
     }
     let message = format!("the last backup is more than {} old", span(BACKUP_OLD_S));
     AlertCheck::Holds { message, since_ms: Some(due_ms) }
+}
+
+/// Only progress ends the alert, not a restart. After an outage of the cluster, a mirror gets its full time again.
+fn mirror_behind(facts: &Facts, mirror: &MirrorFacts, is_open: bool) -> AlertCheck {
+    let is_due =
+        mirror.stuck.min(facts.serving).as_secs() >= mirror.limit_s || is_open && !mirror.saw_progress;
+    AlertCheck::when(is_due && (mirror.is_waiting || !mirror.has_worker), || match mirror.has_worker {
+        true => format!("the mirror {} is more than {} behind", mirror.name, span(mirror.limit_s)),
+        false => format!("no board runs the mirror {}: it is stopped, or its remote fails", mirror.name),
+    })
 }
 
 /// A duration in the largest unit of which it has at least two, rounded down.

@@ -130,6 +130,32 @@ fn purged_trash_is_reported_for_a_day() {
 }
 
 #[test]
+fn mirror_is_behind_while_it_is_stuck_or_stopped() {
+    for (has_worker, is_waiting, stuck_s, is_behind) in [
+        (true, false, 900, false),
+        (true, true, 599, false),
+        (true, true, 600, true),
+        (false, false, 599, false),
+        (false, false, 600, true),
+    ] {
+        let (mut facts, name, stuck) = (healthy(), "away".into(), Duration::from_secs(stuck_s));
+        facts.stored().mirrors = vec![crate::facts::MirrorFacts {
+            name,
+            limit_s: 600,
+            has_worker,
+            is_waiting,
+            stuck,
+            saw_progress: true,
+        }];
+        assert_eq!(
+            facts.alerts() == ["mirror-behind away"],
+            is_behind,
+            "{has_worker} {is_waiting} {stuck_s}"
+        );
+    }
+}
+
+#[test]
 fn status_thresholds() {
     type Change = fn(&mut StatusResponse);
     let cases: [(Change, &[&str]); 13] = [

@@ -11,6 +11,7 @@ mod kv;
 mod locks;
 mod logins;
 mod messages;
+mod mirrors;
 mod notifications;
 mod objects;
 mod page;

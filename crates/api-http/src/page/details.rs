@@ -12,8 +12,17 @@ pub struct Details {
     /// With its domain.
     shared_name: Option<String>,
     backup_age_s: Option<u64>,
+    mirrors: Vec<MirrorDetails>,
     /// What the alerts do not cover now.
     unchecked: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct MirrorDetails {
+    name: String,
+    is_running: bool,
+    behind_s: u64,
+    missed: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -46,7 +55,14 @@ struct Readings {
 impl Details {
     pub fn of(node: &Node, report: &Report) -> Details {
         let shared = &node.config().network.shared;
+        let mirrors = node.alerts().mirrors().into_iter().map(|status| MirrorDetails {
+            is_running: status.worker.is_some(),
+            behind_s: status.behind_s(store::now()),
+            missed: status.mirror.missed,
+            name: status.mirror.settings.name,
+        });
         Details {
+            mirrors: mirrors.collect(),
             boards: report.boards.iter().map(|board| BoardDetails::of(node, board)).collect(),
             shared_address: shared.address.map(|address| address.to_string()),
             shared_name: shared.name.as_ref().map(|name| format!("{name}.local")),

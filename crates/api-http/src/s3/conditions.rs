@@ -156,6 +156,8 @@ pub enum Precondition {
     Same(Vec<ETagCondition>),
 }
 
+const MTIME: &str = "x-amz-meta-mtime";
+
 impl Precondition {
     /// What the client demands, and what its access key does: some may only store new objects.
     pub fn of(headers: &HeaderMap, store: &Handle, key: &Key) -> S3Result<Precondition> {
@@ -177,14 +179,38 @@ impl Precondition {
     /// The state evaluates it when the write is applied. A check here alone would let two clients both see the old
     /// object and both replace it.
     pub async fn condition(&self, store: &Handle, bucket: &str, key: &Key) -> S3Result<Condition> {
+        self.condition_for(store, bucket, key, &HeaderMap::new(), None).await
+    }
+
+    /// With what the request says of the new object. rclone cannot read with the role `add`, so a refusal tells it
+    /// whether the object that is there has the same modification time and size, which is how it compares files.
+    pub async fn condition_for(
+        &self,
+        store: &Handle,
+        bucket: &str,
+        key: &Key,
+        headers: &HeaderMap,
+        size: Option<u64>,
+    ) -> S3Result<Condition> {
         match self {
             Precondition::Nothing => store.bucket(bucket).await.map(|_| Condition::Always).map_err(to_s3),
             Precondition::Absent(code) => match store.existing(key).await.map_err(to_s3)? {
                 None => Ok(Condition::Absent),
-                Some(_) if *code == S3ErrorCode::AccessDenied => Err(s3_error!(
-                    AccessDenied,
-                    "there is such an object already, and this access key only adds files (role add)"
-                )),
+                Some(old) if *code == S3ErrorCode::AccessDenied => {
+                    let old_time = old.about.as_ref().and_then(|about| about.header(MTIME));
+                    let compared = match headers.get(MTIME).map(|time| time.to_str().ok()) {
+                        None => "",
+                        Some(time) if time == old_time && size.is_none_or(|size| size == old.meta.size) => {
+                            rules::EXISTS_SAME
+                        }
+                        Some(_) => rules::EXISTS_DIFFERENT,
+                    };
+                    let exists = rules::EXISTS;
+                    Err(s3_error!(
+                        AccessDenied,
+                        "{exists}{compared}, and this access key only adds files (role add)"
+                    ))
+                }
                 Some(_) => Err(S3Error::with_message(code.clone(), "there is such an object already")),
             },
             Precondition::Same(wanted) => match store.find(key).await.map_err(to_s3)?.record {

@@ -76,7 +76,7 @@ pub async fn write(
     // Looked at before the bytes come, so that none are sent in vain.
     let condition = match may_rename {
         true => store.existing(&key).await.map(|_| Condition::Absent).map_err(to_s3)?,
-        false => demand.condition(store, bucket, &key).await?,
+        false => demand.condition_for(store, bucket, &key, headers, size).await?,
     };
     let upload = store.upload(&key, size).await.map_err(to_s3)?;
     let (mut uploaded, mut sums) = receive(upload, body, promise).await?;

@@ -42,7 +42,7 @@ pub async fn begin(
     let key = object_key(&input.bucket, &input.key)?;
     let demand = Precondition::of(&request.headers, store, &key)?;
     let headers = kept(&request.headers, request.credentials.is_some())?;
-    demand.condition(store, &input.bucket, &key).await?;
+    demand.condition_for(store, &input.bucket, &key, &request.headers, None).await?;
 
     let about = Metadata { headers, ..Metadata::written(now()) };
     let id = store.begin_multipart(key, about).await.map_err(to_s3)?;

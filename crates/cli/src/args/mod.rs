@@ -12,6 +12,7 @@ mod http;
 mod inspect;
 mod keys;
 mod login;
+mod mirror;
 mod notify;
 mod trash;
 mod units;
@@ -44,6 +45,7 @@ pub use http::{
 pub use inspect::{Df, Doctor, Du, Inspect, Stat};
 pub use keys::{Lock, Txn, Watch};
 pub use login::{Login, LoginCommand};
+pub use mirror::{Mirror, MirrorCommand};
 pub use notify::{AddReceiver, Notify, NotifyFormat};
 pub use trash::{EmptyTrash, ListTrash, RestoreTrash, Trash};
 pub use units::{parse_age, parse_duration};
@@ -154,6 +156,8 @@ pub enum Verb {
     Backup(Backup),
     /// Restore keys, files and buckets from a backup
     Restore(Restore),
+    /// Keep copying new files to another site, with rclone; list and remove mirrors
+    Mirror(Mirror),
     /// Verify all stored files and values now, and repair damaged copies
     Scrub,
     /// Add, list, change and remove cameras

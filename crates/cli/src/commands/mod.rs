@@ -25,6 +25,7 @@ pub mod lock;
 pub mod login;
 pub mod member;
 pub mod member_list;
+pub mod mirror;
 pub mod notify;
 pub mod page;
 pub mod powertest;

@@ -1,10 +1,11 @@
-//! Administrative requests: alerts, members, buckets and access keys, cameras, logins, scrubbing, tokens, trashes.
+//! Administrative requests: alerts, members, buckets and access keys, cameras, logins, mirrors, scrubbing, tokens, trashes.
 
 pub mod alerts;
 pub mod cameras;
 mod change;
 pub mod logins;
 pub mod members;
+pub mod mirrors;
 pub mod notifications;
 pub mod objects;
 pub mod scrub;

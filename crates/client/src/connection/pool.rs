@@ -27,6 +27,7 @@ use proto::v1::keys_client::KeysClient;
 use proto::v1::kv_client::KvClient;
 use proto::v1::locks_client::LocksClient;
 use proto::v1::logins_client::LoginsClient;
+use proto::v1::mirrors_client::MirrorsClient;
 use proto::v1::notifications_client::NotificationsClient;
 use proto::v1::objects_client::ObjectsClient;
 use proto::v1::page_client::PageClient;
@@ -155,6 +156,10 @@ impl Node {
 
     pub fn cameras(&self) -> CamerasClient<Channel> {
         CamerasClient::new(self.channel.clone())
+    }
+
+    pub fn mirrors(&self) -> MirrorsClient<Channel> {
+        MirrorsClient::new(self.channel.clone())
     }
 
     pub fn trash(&self) -> TrashClient<Channel> {

@@ -90,6 +90,12 @@ impl Client {
             .because(Reason::Changed))
     }
 
+    /// The modification time that was stored with a key's value, if it has one.
+    pub async fn modified(&self, key: &[u8]) -> Result<Option<std::time::SystemTime>, Error> {
+        let found = self.get_within(key, self.options.stall).await?;
+        Ok(found.and_then(|(_, mtime_ns)| mtime_ns).map(mtime_from_wire))
+    }
+
     /// Fetches one revision. Returns false if the key has another one by now.
     async fn fetch(
         &self,

@@ -59,7 +59,7 @@ pub struct Look<'a> {
     status: Option<Arc<EngineStatus>>,
 }
 
-pub static FAMILIES: [Family; 40] = [
+pub static FAMILIES: [Family; 42] = [
     Family {
         name: "rusty_kv_build_info",
         kind: Kind::Gauge,
@@ -356,6 +356,21 @@ pub static FAMILIES: [Family; 40] = [
         read: |look| look.node.last_backup.age_s().into_iter().flat_map(one).collect(),
     },
     Family {
+        name: "rusty_kv_mirror_behind_seconds",
+        kind: Kind::Gauge,
+        labels: &["mirror"],
+        help: "For how long the oldest file that a mirror has not recorded as sent has waited. It records at most \
+               once a minute.",
+        read: |look| look.mirrors(|status| status.behind_s(crate::clock::now())),
+    },
+    Family {
+        name: "rusty_kv_mirror_missed_files_total",
+        kind: Kind::Counter,
+        labels: &["mirror"],
+        help: "Files that the rules of a bucket have deleted before its mirror recorded them as sent.",
+        read: |look| look.mirrors(|status| status.mirror.missed),
+    },
+    Family {
         name: "rusty_kv_certificate_left_seconds",
         kind: Kind::Gauge,
         labels: &[],
@@ -395,6 +410,11 @@ impl Look<'_> {
     fn buckets(&self, read: impl Fn(&BucketUsage) -> u64) -> Vec<Sample> {
         let buckets = self.node.counts.buckets().into_iter();
         buckets.filter_map(|bucket| Some(labelled([bucket.name], read(&bucket.usage?)))).collect()
+    }
+
+    fn mirrors(&self, read: impl Fn(&replica::state::MirrorStatus) -> u64) -> Vec<Sample> {
+        let mirrors = self.node.alerts().mirrors();
+        mirrors.iter().map(|status| labelled([&status.mirror.settings.name], read(status))).collect()
     }
 
     /// A peer with no contact since this process started counts as silent for all that time.

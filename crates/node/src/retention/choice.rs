@@ -89,8 +89,7 @@ impl Lists {
         {
             return Ok(Some(choice));
         }
-        let unlisted =
-            buckets.iter().find(|bucket| bucket.is_being_listed && bucket.rules != BucketRules::default());
+        let unlisted = buckets.iter().find(|bucket| bucket.is_being_listed);
         if let Some(bucket) = unlisted {
             let change = BucketChange::ListOlder { name: bucket.name.clone() };
             return Ok(Some(Choice { change, values: 0, bytes: 0, shared_bytes: 0 }));

@@ -6,11 +6,13 @@ use std::{
 };
 
 use raft::NodeId;
+use replica::state::MirrorStatus;
 
 #[derive(Debug, Default)]
 pub struct Alerts {
     published: Mutex<Published>,
     outage: Mutex<Outage>,
+    mirrors: Mutex<Vec<MirrorStatus>>,
 }
 
 /// The last time without a leader. A node's start counts as one.
@@ -32,6 +34,15 @@ pub struct Published {
 impl Alerts {
     pub fn publish(&self, published: Published) {
         *self.published.lock().unwrap() = published;
+    }
+
+    pub fn note_mirrors(&self, mirrors: Vec<MirrorStatus>) {
+        *self.mirrors.lock().unwrap() = mirrors;
+    }
+
+    /// As of the last few seconds.
+    pub fn mirrors(&self) -> Vec<MirrorStatus> {
+        self.mirrors.lock().unwrap().clone()
     }
 
     /// `None` while there is no leader.

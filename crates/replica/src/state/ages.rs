@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    BucketUsage, Head, Held, KEYS, Meta, ObjectOutcome, Run, Why,
+    BucketRules, BucketUsage, Head, Held, KEYS, Meta, ObjectOutcome, Run, Why,
     buckets::{self, Ruled},
     decode, encode, end_of_prefix, features,
     layout::AGES,
@@ -102,12 +102,21 @@ impl Run<'_> {
         old: Option<Held>,
         size: u64,
     ) -> Result<bool, Error> {
+        Ok(self.grows_beyond(key, old, size, BucketRules::refuses_above)? || self.never_fits(key, size)?)
+    }
+
+    /// Whether the value would make the key's bucket grow, and be larger than this limit of its rules.
+    pub(super) fn grows_beyond(
+        &mut self,
+        key: &[u8],
+        old: Option<Held>,
+        size: u64,
+        limit: fn(&BucketRules) -> Option<u64>,
+    ) -> Result<bool, Error> {
         let Some(listing) = self.listing(key)? else { return Ok(false) };
         let replaced = old.filter(|old| listing.has(key, old.meta.modified)).map_or(0, |old| old.meta.size);
         let then = listing.usage.bytes.saturating_sub(replaced).saturating_add(size);
-        let overfills =
-            size > replaced && listing.ruled.rules.refuses_above().is_some_and(|most| then > most);
-        Ok(overfills || self.never_fits(key, size)?)
+        Ok(size > replaced && limit(&listing.ruled.rules).is_some_and(|most| then > most))
     }
 
     /// Whether so many bytes of one entry exceed the size of a bucket that deletes its oldest values, which would
@@ -212,7 +221,7 @@ impl Run<'_> {
         name: &str,
         revisions: &[Index],
     ) -> Result<ObjectOutcome, Error> {
-        let (mut last, mut outcome) = (0, ObjectOutcome::Unchanged);
+        let (mut last, mut retired) = (0, Vec::new());
         for revision in revisions.iter().copied() {
             if self.writes.len() >= RETIRE_WRITES_MAX {
                 break;
@@ -231,10 +240,11 @@ impl Run<'_> {
                     listing.usage.retired_bytes = listing.usage.retired_bytes.saturating_add(held.meta.size);
                 }
                 self.remove(index, &aged.key, held, Why::Rule)?;
-                outcome = ObjectOutcome::Changed;
+                retired.push((aged.key, held.meta.modified));
             }
         }
-        Ok(outcome)
+        self.count_missed(&retired)?;
+        Ok(if retired.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed })
     }
 
     /// The values of a bucket with this revision: one, or those that a transaction wrote together.
@@ -307,7 +317,7 @@ pub(super) fn usage_key(bucket: &[u8]) -> Vec<u8> {
 }
 
 /// `ordinal`: see [`Record::ordinal`].
-fn aged_key(bucket: &[u8], revision: Index, ordinal: u16) -> Vec<u8> {
+pub(super) fn aged_key(bucket: &[u8], revision: Index, ordinal: u16) -> Vec<u8> {
     let alone = [&usage_key(bucket)[..], b"/", &revision.to_be_bytes()].concat();
     if ordinal == 0 { alone } else { [&alone[..], &ordinal.to_be_bytes()].concat() }
 }

@@ -354,6 +354,7 @@ impl<'a> Run<'a> {
             Operation::Used { used, at } => self.note_use(used, at).map(Outcome::Object),
             Operation::Backup(note) => self.note_backup(&note),
             Operation::Incident(change) => self.change_incidents(change),
+            Operation::Mirror(change) => self.change_mirrors(id.index, change).map(Outcome::Object),
             Operation::Camera(change) => self.change_cameras(id.index, change).map(Outcome::Object),
         }
     }

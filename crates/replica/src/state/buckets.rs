@@ -270,6 +270,24 @@ impl Run<'_> {
         Ok(ObjectOutcome::Changed)
     }
 
+    /// Starts the list by age of this key's bucket, as rules would. Returns false if there is no such bucket.
+    pub(super) fn list_bucket_by_age(
+        &mut self,
+        index: Index,
+        key: &[u8],
+        now: WallTime,
+    ) -> Result<bool, Error> {
+        let name = bucket_of(key).and_then(|name| str::from_utf8(name).ok());
+        let Some(known) = name.map(|name| bucket(self.store, name)).transpose()?.flatten() else {
+            return Ok(false);
+        };
+        if known.usage.is_none() {
+            let ruled = self.first_rules(index, known.made, known.rules, now)?;
+            self.writes.push(put_ruled(known.name.as_bytes(), &ruled));
+        }
+        Ok(true)
+    }
+
     fn first_rules(
         &self,
         index: Index,

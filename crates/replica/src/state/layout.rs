@@ -96,6 +96,8 @@ prefixes! { NAMES: &[u8];
     INCIDENTS = b"mincident";
     /// id -> a receiver of notifications, with its outbox (7).
     RECEIVERS = b"areceiver";
+    /// name -> a mirror, with its position (8).
+    MIRRORS = b"mmirror";
     /// The last id of a receiver (7).
     LAST_RECEIVER = b"mreceivers";
 

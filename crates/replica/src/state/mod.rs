@@ -28,7 +28,9 @@ mod layout;
 mod locks;
 mod logins;
 mod members;
+mod mirrors;
 mod moves;
+pub(crate) mod origin;
 mod outcome;
 mod pictures;
 mod receivers;
@@ -82,6 +84,10 @@ pub use logins::{
     LOGIN_NAME_MAX_BYTES, LOGIN_RECORDS_MAX, LOGINS_MAX, Login, LoginChange, is_listed, login, logins,
 };
 pub use members::{is_removed, membership};
+pub use mirrors::{
+    MIRRORS_MAX, Mirror, MirrorChange, MirrorPosition, MirrorSettings, MirrorStatus, Revisions, WrittenFiles,
+    mirror_lock, mirrors, written_files,
+};
 pub use moves::{MOVED_ORDINAL, is_same_bucket};
 pub use outcome::{ObjectOutcome, Outcome};
 pub use pictures::{

@@ -96,7 +96,7 @@ impl Run<'_> {
     }
 }
 
-fn move_key(key: &[u8], revision: Index) -> Result<Vec<u8>, Malformed> {
+pub(super) fn move_key(key: &[u8], revision: Index) -> Result<Vec<u8>, Malformed> {
     let bucket = buckets::bucket_of(key).ok_or(Malformed("move"))?;
     Ok([&[MOVES], bucket, b"/", &revision.to_be_bytes()].concat())
 }

@@ -3,8 +3,8 @@
 //! No match here has a `_` arm, so a new command or sub-command does not compile until it has its row.
 
 use super::{
-    AccessChange, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange, NotifyChange,
-    PurgeCause, ReceiverFormat, TokenGrant, Transaction, TrustChange, UploadChange, Used,
+    AccessChange, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange, MirrorChange,
+    NotifyChange, PurgeCause, ReceiverFormat, TokenGrant, Transaction, TrustChange, UploadChange, Used,
 };
 use crate::{Command, Key, Operation, Value, levels};
 use Batching::{Alone, Shared};
@@ -173,6 +173,9 @@ impl<B: AsRef<[u8]>> Operation<B> {
             Self::Login(LoginChange::Issue(_) | LoginChange::Revoke { .. } | LoginChange::Restore(_)) => {
                 spec(levels::LOGINS, AnyNode, Alone)
             }
+            Self::Mirror(
+                MirrorChange::Start { .. } | MirrorChange::Save { .. } | MirrorChange::Remove { .. },
+            ) => spec(levels::MIRRORS, AnyNode, Alone),
             Self::Used { used: Used::Login(_) | Used::AccessKey(_), .. } => {
                 spec(levels::USES, AnyNode, Alone)
             }

@@ -10,6 +10,7 @@ mod fixture;
 mod incidents;
 mod locks;
 mod logins;
+mod mirrors;
 mod moves;
 mod pictures;
 mod receivers;

@@ -112,6 +112,20 @@ impl Program {
 }
 
 impl Running {
+    /// As a power cut would.
+    pub fn kill_with_children(self) {
+        self.signal(Signal::STOP);
+        let parent = format!("\nPPid:\t{}\n", self.child.id());
+        for process in fs::read_dir("/proc").unwrap().flatten() {
+            if fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent))
+                && let Some(child) =
+                    process.file_name().to_str().and_then(|pid| Pid::from_raw(pid.parse().ok()?))
+            {
+                let _may_have_ended = kill_process(child, Signal::KILL);
+            }
+        }
+    }
+
     pub fn is_over(&mut self) -> bool {
         self.child.try_wait().expect("it can be waited for").is_some()
     }

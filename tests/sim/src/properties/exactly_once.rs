@@ -300,6 +300,7 @@ impl ExactlyOnce {
             | Operation::Incident(_)
             | Operation::Notify(_)
             | Operation::Login(_)
+            | Operation::Mirror(_)
             | Operation::Used { .. } => return self.reference.apply(operation),
         };
         if let Operation::Copy { from, revision, .. } | Operation::Move { from, revision, .. } = operation
@@ -319,7 +320,7 @@ impl ExactlyOnce {
         let size = self.new_size(operation);
         if size.is_some_and(|size| {
             self.retention.as_ref().is_some_and(|rules| {
-                rules.refuses(&self.now, &key, size)
+                rules.refuses(&self.now, &key, size, matches!(operation, Operation::Undelete { .. }))
                     || is_in_bucket(&key) && rules.never_fits(self.level, size)
             })
         }) {

@@ -74,8 +74,9 @@ impl Retention {
     }
 
     /// Whether a value of this size would make the bucket too large.
-    pub fn refuses(&self, keys: &Keys, key: &[u8], size: u64) -> bool {
-        let Some(most) = self.rules.refuses_above().filter(|_| is_in_bucket(key)) else { return false };
+    pub fn refuses(&self, keys: &Keys, key: &[u8], size: u64, is_undelete: bool) -> bool {
+        let most = if is_undelete { self.rules.max_bytes } else { self.rules.refuses_above() };
+        let Some(most) = most.filter(|_| is_in_bucket(key)) else { return false };
         let counted = keys.iter().filter(|(key, record)| self.counts(key, record));
         let (mut others, mut replaced) = (0, 0);
         for (other, record) in counted {

@@ -24,7 +24,8 @@ fn is_sampled(kind: Kind) -> bool {
         | RemoveBucket | SetRules | SetCors | AddKey | RevokeKey | RotateKey | HttpsAuthority
         | ReplaceAuthority | UploadHeader | RaiseFence | AddCamera | RemoveCamera | RestoreCamera
         | SetCamera | BeginIncident | EndIncident | AddReceiver | AddChatReceiver | RemoveReceiver
-        | AdvanceReceiver | IssueLogin | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed => true,
+        | AdvanceReceiver | IssueLogin | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed | StartMirror
+        | SaveMirror | RemoveMirror => true,
     }
 }
 

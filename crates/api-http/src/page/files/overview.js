@@ -1,12 +1,12 @@
-// The cluster view: one verdict, the alerts, the boards, the buckets and the last backup. It shows what cluster.js
-// polls. An access key for one folder gets no details, and sees only which boards are up.
+// The cluster view: one verdict, the alerts, the boards, the buckets, the last backup and the mirrors. It shows what
+// cluster.js polls. An access key for one folder gets no details, and sees only which boards are up.
 
 import { boardCard } from './boards.js';
 import { bucketList } from './buckets.js';
 import { events } from './calls.js';
 import { alertOf, cluster, lacksQuorum, lookNow, others, received, trouble } from './cluster.js';
 import { el, name, sentence } from './dom.js';
-import { age, clockWithSeconds, full } from './times.js';
+import { age, clockWithSeconds, full, span } from './times.js';
 
 let update = () => {};
 events.addEventListener('state', () => update());
@@ -106,7 +106,18 @@ function sections(cluster, buckets) {
     ...shown,
     section('buckets', 'Buckets', buckets.content(lacksQuorum())),
     section('backup', 'Last backup', backup(details)),
+    Object.assign(section('backup', 'Mirrors', details.mirrors.map(mirror)), { hidden: !details.mirrors.length }),
   ];
+}
+
+/** @param {Details['mirrors'][number]} mirror */
+function mirror({ name: title, is_running: isRunning, behind_s: seconds, missed }) {
+  const facts = [
+    isRunning ? '' : 'not running',
+    seconds ? `at most ${span(seconds)} behind` : 'up to date',
+    missed ? `files deleted before they were sent: ${missed}` : '',
+  ];
+  return el('p', isRunning ? {} : { class: 'problem' }, `${title}: ${facts.filter(Boolean).join(', ')}`);
 }
 
 /** @param {Details} details */

@@ -68,6 +68,7 @@ interface Details {
   shared_address: string | null;
   shared_name: string | null;
   backup_age_s: number | null;
+  mirrors: { name: string; is_running: boolean; behind_s: number; missed: number }[];
   unchecked: string[];
 }
 interface ClusterState {

@@ -3,7 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{WallTime, state::Media};
+use super::Media;
+use crate::WallTime;
 
 /// The default stands in for a command without an origin, so it has no privileges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,145 @@
+//! Every board runs `mirror`, and the one that holds its lock works.
+//!
+//! Only a process that reaches the remote asks for the lock, and it gives the lock back when it no longer does. No failure
+//! of the remote or the cluster ends a mirror that has started.
+
+use std::time::Duration;
+
+use proto::v1::{MirrorSettings, Reason};
+use rustix::system::uname;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{batch::Sender, rclone::Rclone, worker::Worker};
+use crate::{
+    args::Mirror,
+    connect::connect,
+    exit::Exit,
+    files::with_transfer_timeout,
+    folders::as_folder,
+    interrupt::interrupted,
+    settings::Settings,
+    terminal::{console::Console, escape::escape},
+};
+use client::{Answer, Client, Error, Kind, Lock};
+
+/// Another board takes over after this time, and after an election if the leader was lost too.
+const LEASE: Duration = Duration::from_secs(20);
+const LOCK_WAIT: Duration = Duration::from_secs(50);
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// After failing for so long, the pause is the longer one.
+const LONG_FAILURE: Duration = Duration::from_secs(600);
+const LONG_RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// The time that rclone gets to finish at a stop, because it may leave half a file.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+
+pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let (prefix, to) = args.prefix.zip(args.to).expect("clap requires them");
+    let mirror = settings_of(as_folder(prefix.0), &to, args.name, args.alert_after);
+    let rclone = Rclone::find(to, args.bwlimit).await?;
+    let client = with_transfer_timeout(connect(settings).await?);
+    // Before the remote is tried, so that a mirror that never works has an alert too.
+    client.start_mirror(mirror.clone()).await?;
+    console.message(&format!(
+        "the mirror {} copies {} to {}",
+        mirror.name,
+        escape(&mirror.prefix),
+        mirror.remote
+    ));
+    if client.list(&mirror.prefix, b"", Some(1)).next_page().await?.is_none_or(|page| page.is_empty()) {
+        console.warn(&format!("rusty-kv: warning: no file is in {} yet", escape(&mirror.prefix)));
+    }
+    let stopped = interrupted();
+    tokio::pin!(stopped);
+    let (mut reported, mut failing_since, mut pause) = (String::new(), None, Duration::ZERO);
+    loop {
+        let elected = tokio::select! {
+            elected = async { sleep(pause).await; elect(&client, &mirror, &rclone, console).await } => elected,
+            stopped = &mut stopped => return stopped.map(|()| Exit::Done),
+        };
+        let error = match elected {
+            Err(error) if error.reason == Reason::Permission => return Err(error),
+            Err(error) => error,
+            Ok((lock, worker)) => {
+                console.message("this process sends the files now");
+                (reported, failing_since) = (String::new(), None);
+                let work = worker.run();
+                tokio::pin!(work);
+                let failure = tokio::select! {
+                    ended = &mut work => ended.err(),
+                    () = lock.expiring() => Some(Error::new(Kind::NotExecuted, "the cluster has not renewed the lock", "")),
+                    _ = &mut stopped => {
+                        worker.stop();
+                        let _sent_again_otherwise = timeout(STOP_TIMEOUT, async { work.await.and(worker.save().await) }).await;
+                        None
+                    }
+                };
+                let _expires_otherwise = lock.release().await;
+                match failure {
+                    Some(error) => error,
+                    None => return Ok(Exit::Done),
+                }
+            }
+        };
+        if error.message != reported {
+            console.fail(&error);
+            console.warn("  the mirror keeps trying");
+            reported = error.message;
+        }
+        let is_long = failing_since.get_or_insert_with(Instant::now).elapsed() > LONG_FAILURE;
+        pause = if is_long { LONG_RETRY_PAUSE } else { RETRY_PAUSE };
+    }
+}
+
+async fn elect<'a>(
+    client: &'a Client,
+    mirror: &'a MirrorSettings,
+    rclone: &'a Rclone,
+    console: &'a Console,
+) -> Result<(Box<Lock>, Worker<'a>), Error> {
+    let sender = Sender::probed(client, rclone, &mirror.prefix).await?;
+    let who = uname().nodename().to_string_lossy().into_owned();
+    let mut queue = client.queue_for_lock(&format!("mirror/{}", mirror.name), &who, LEASE)?;
+    let lock = loop {
+        if let Answer::Taken(lock) = queue.acquire(LOCK_WAIT).await? {
+            break lock;
+        }
+    };
+    client.start_mirror(mirror.clone()).await?;
+    let stored =
+        client.list_mirrors().await?.into_iter().find(|stored| stored.settings.as_ref() == Some(mirror));
+    let stored = stored.ok_or_else(|| {
+        Error::new(Kind::NotExecuted, "another board has other settings for this mirror", "")
+    })?;
+    Ok((lock, Worker::new(client, sender, stored, console)))
+}
+
+fn settings_of(prefix: Vec<u8>, to: &str, name: Option<String>, alert_after: Duration) -> MirrorSettings {
+    let hash = blake3::Hasher::new().update(&prefix).update(b"\0").update(to.as_bytes()).finalize();
+    let bucket =
+        prefix.iter().take_while(|byte| byte.is_ascii_alphanumeric()).take(32).map(|byte| char::from(*byte));
+    // A connection string has its parameters, and so its secrets, after a comma.
+    let remote = match to.split_once(',') {
+        Some((backend, rest)) if rest.contains(':') && !backend.contains('/') => format!("{backend},..."),
+        _ => to.into(),
+    };
+    MirrorSettings {
+        name: name.unwrap_or_else(|| format!("{}-{}", bucket.collect::<String>(), &hash.to_hex()[..6])),
+        prefix: prefix.into(),
+        remote,
+        fingerprint: u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer")),
+        alert_after_s: alert_after.as_secs(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cluster_learns_no_secret_of_a_connection_string() {
+        let of = |to| settings_of(b"cams/front/".into(), to, None, Duration::ZERO);
+        assert_eq!(of(":s3,secret_access_key='a:b':bucket").remote, ":s3,...");
+        assert_eq!(of("offsite:a,b").remote, "offsite:a,b");
+        assert!(of("a:1").name.starts_with("cams-") && of("a:1").name != of("a:2").name);
+    }
+}

@@ -1,0 +1,86 @@
+//! The names that a file can have at the remote. Pure.
+//!
+//! The first is its key below the prefix. The others contain its hash, so a file of that name is this one, or a part of it.
+
+use std::fmt::Write as _;
+
+/// File systems take 255, and the hash needs some.
+const PART_MAX_BYTES: usize = 220;
+const EXTENSION_MAX_BYTES: usize = 10;
+/// Too many for two versions of a key to share them.
+const HASH_BYTES: usize = 8;
+
+/// Name number 0 is `None` if the key is no path as it is.
+pub fn name_of(key: &[u8], hash: &[u8], number: u32) -> Option<String> {
+    let path = key.split(|byte| *byte == b'/').map(part_of).collect::<Vec<_>>().join("/");
+    if number == 0 {
+        return Some(path).filter(|path| path.as_bytes() == key);
+    }
+    let start = path.rfind('/').map_or(0, |slash| slash + 1);
+    let dot = path.rfind('.').filter(|dot| *dot > start && path.len() - dot <= EXTENSION_MAX_BYTES);
+    let (stem, extension) = path.split_at(dot.unwrap_or(path.len()));
+    let again = if number > 1 { format!("-{number}") } else { String::new() };
+    Some(format!("{stem}-{}{again}{extension}", hex::encode(&hash[..HASH_BYTES.min(hash.len())])))
+}
+
+fn part_of(part: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in part.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            // rclone uses these for characters that a remote forbids, and would report such a file under another name.
+            let is_rewritten =
+                matches!(character, '\u{2400}'..='\u{2421}' | '\u{201b}' | '\u{ff0e}' | '\u{ff0f}');
+            if character.is_control() || is_rewritten {
+                escape(character.to_string().as_bytes(), &mut text)
+            } else {
+                text.push(character)
+            }
+        }
+        escape(chunk.invalid(), &mut text);
+    }
+    text.truncate(text.floor_char_boundary(PART_MAX_BYTES));
+    if matches!(&text[..], "" | "." | "..") { format!("%{text}") } else { text }
+}
+
+fn escape(bytes: &[u8], text: &mut String) {
+    bytes.iter().for_each(|byte| write!(text, "%{byte:02X}").expect("a string takes everything"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_names_keep_the_folder_and_the_extension() {
+        let names = |key: &str| [0, 1, 2].map(|number| name_of(key.as_bytes(), &[0xab; 32], number).unwrap());
+        assert_eq!(
+            names("a.b/ü 1.jpg"),
+            ["a.b/ü 1.jpg", "a.b/ü 1-abababababababab.jpg", "a.b/ü 1-abababababababab-2.jpg"]
+        );
+        assert_eq!(names("a.b/.c")[1], "a.b/.c-abababababababab");
+    }
+
+    #[test]
+    fn every_key_has_a_name_inside_the_remote() {
+        for key in [
+            &b"../a"[..],
+            b"/a",
+            b"a//b",
+            b"a/",
+            b"",
+            b"a/./b",
+            b"a\nb",
+            b"\xff.jpg",
+            "a／b".as_bytes(),
+            &[b'x'; 300],
+        ] {
+            assert_eq!(name_of(key, &[1; 32], 0), None);
+            let name = name_of(key, &[1; 32], 9).unwrap();
+            assert!(
+                name.split('/').all(|part| !matches!(part, "" | "." | "..") && part.len() < 256),
+                "{name}"
+            );
+            assert!(name.bytes().all(|byte| byte.is_ascii_graphic()), "{name}");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Which revisions the remote lacks: those after the head, and those in the gaps. Pure.
+//!
+//! A revision never counts as sent unless it was. Beyond the limit of gaps, the closest two are joined, and the files
+//! between them are sent twice.
+
+use proto::v1::{MirrorPosition, Revisions};
+use rules::MIRROR_GAPS_MAX;
+
+/// Records that the files of `range` were sent, except for those with the revisions `left`.
+pub fn complete(position: &mut MirrorPosition, range: Revisions, left: &[u64]) {
+    let mut gaps = std::mem::take(&mut position.gaps);
+    gaps.push(Revisions { after: position.head, through: range.through });
+    position.head = position.head.max(range.through);
+    let outside = |gap: Revisions| {
+        [
+            Revisions { through: gap.through.min(range.after), ..gap },
+            Revisions { after: gap.after.max(range.through), ..gap },
+        ]
+    };
+    let left = left.iter().map(|revision| Revisions { after: revision - 1, through: *revision });
+    let mut gaps: Vec<_> =
+        gaps.into_iter().flat_map(outside).chain(left).filter(|gap| gap.after < gap.through).collect();
+    gaps.sort_unstable_by_key(|gap| gap.after);
+    while let Some(second) =
+        (1..gaps.len()).min_by_key(|at| gaps[*at].after.saturating_sub(gaps[at - 1].through))
+        && (gaps.len() > MIRROR_GAPS_MAX || gaps[second].after <= gaps[second - 1].through)
+    {
+        gaps[second - 1].through = gaps[second - 1].through.max(gaps[second].through);
+        gaps.remove(second);
+    }
+    position.gaps = gaps;
+}
+
+/// The newest part of a gap that does not end after `through`.
+pub fn newest_gap(position: &MirrorPosition, through: u64) -> Option<Revisions> {
+    let gap = position.gaps.iter().rfind(|gap| gap.after < through)?;
+    Some(Revisions { through: gap.through.min(through), ..*gap })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REVISIONS: u64 = 2_000;
+
+    #[test]
+    fn position_lacks_exactly_what_was_not_sent_until_it_has_too_many_gaps() {
+        let mut has_crossed_limit = false;
+        for seed in 0..20_u64 {
+            let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
+            let mut below = |end: u64| {
+                let mut bytes = [0; 8];
+                random.fill(&mut bytes);
+                u64::from_le_bytes(bytes) % end
+            };
+            let (mut position, mut is_sent) =
+                (MirrorPosition::default(), vec![false; REVISIONS as usize + 1]);
+            let mut is_exact = true;
+            for _ in 0..60 {
+                let after = below(REVISIONS);
+                let through = (after + below(100)).min(REVISIONS);
+                let left: Vec<u64> = (after + 1..=through).filter(|_| below(20) < seed / 2).collect();
+                (after + 1..=through)
+                    .for_each(|revision| is_sent[revision as usize] = !left.contains(&revision));
+                complete(&mut position, Revisions { after, through }, &left);
+                is_exact &= position.gaps.len() < MIRROR_GAPS_MAX;
+                assert!(position.gaps.len() <= MIRROR_GAPS_MAX);
+                assert!(
+                    position
+                        .gaps
+                        .iter()
+                        .flat_map(|gap| [gap.after, gap.through])
+                        .chain([position.head])
+                        .is_sorted()
+                );
+                for revision in 1..=REVISIONS {
+                    let lacks = revision > position.head
+                        || newest_gap(&position, revision).is_some_and(|gap| gap.through == revision);
+                    assert!(
+                        lacks != is_sent[revision as usize] || lacks && !is_exact,
+                        "seed {seed}: {revision}"
+                    );
+                }
+            }
+            has_crossed_limit |= !is_exact;
+        }
+        assert!(has_crossed_limit);
+    }
+}

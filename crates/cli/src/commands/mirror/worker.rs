@@ -1,0 +1,205 @@
+//! Sends new files and the backlog at the same time, each the newest first, so that no backlog and no large file delays
+//! a new picture. A file that fails stays in the backlog, and holds up no other.
+
+use std::{
+    cell::{Cell, RefCell},
+    time::Duration,
+};
+
+use proto::v1::{
+    ListWrittenFilesResponse as Page, Mirror, MirrorPosition, MirrorSettings, Revisions, WrittenFile,
+};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
+
+use super::{
+    batch::{STAGED_MAX_BYTES, Sender},
+    position::{complete, newest_gap},
+};
+use crate::terminal::{console::Console, escape::escape, text::counted};
+use client::{Client, Error};
+
+const POLL_PERIOD: Duration = Duration::from_secs(2);
+const SAVE_PERIOD: Duration = Duration::from_secs(60);
+/// Few enough to pass a slow uplink in seconds.
+const NEW_BATCH_BYTES: u64 = 4 << 20;
+/// The pause of the backlog after a batch of which nothing arrived, and before it tries such files again.
+const FAILURE_PAUSE: Duration = Duration::from_secs(10);
+
+pub struct Worker<'a> {
+    client: &'a Client,
+    sender: Sender<'a>,
+    console: &'a Console,
+    settings: MirrorSettings,
+    position: RefCell<MirrorPosition>,
+    /// Files were written or sent since the position was saved.
+    is_changed: Cell<bool>,
+    /// The backlog continues at this revision, downwards.
+    cursor: Cell<u64>,
+    is_stopping: Cell<bool>,
+    last_warning: RefCell<String>,
+}
+
+impl<'a> Worker<'a> {
+    pub fn new(client: &'a Client, sender: Sender<'a>, stored: Mirror, console: &'a Console) -> Worker<'a> {
+        if stored.missed > 0 {
+            console.warn(&format!(
+                "the bucket's rules have deleted {} before they were sent",
+                counted(stored.missed, "file")
+            ));
+        }
+        Worker {
+            client,
+            sender,
+            console,
+            settings: stored.settings.unwrap_or_default(),
+            position: stored.position.unwrap_or_default().into(),
+            is_changed: false.into(),
+            cursor: u64::MAX.into(),
+            is_stopping: false.into(),
+            last_warning: RefCell::default(),
+        }
+    }
+
+    /// Returns when the remote or the cluster fails, or after [`Worker::stop`].
+    pub async fn run(&self) -> Result<(), Error> {
+        tokio::try_join!(self.send_new(), self.send_backlog(), self.keep_saving()).map(drop)
+    }
+
+    pub fn stop(&self) {
+        self.is_stopping.set(true);
+    }
+
+    pub async fn save(&self) -> Result<(), Error> {
+        if !self.is_changed.replace(false) {
+            return Ok(());
+        }
+        let position = self.position.borrow().clone();
+        // rclone syncs nothing, and a remote may be a wrapper around any local disk.
+        spawn_blocking(rustix::fs::sync).await.expect("syncing does not panic");
+        self.client.save_mirror(&self.settings.name, self.settings.fingerprint, position).await
+    }
+
+    async fn keep_saving(&self) -> Result<(), Error> {
+        while self.pause(POLL_PERIOD).await {
+            if self.is_changed.get() {
+                self.save().await?;
+                self.pause(SAVE_PERIOD).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn send_new(&self) -> Result<(), Error> {
+        loop {
+            let after = self.position.borrow().head;
+            let page = self
+                .client
+                .list_written_files(&self.settings.prefix, Revisions { after, through: u64::MAX })
+                .await?;
+            let has_writes = page.has_writes;
+            if let Some((range, files)) = first_batch(page, NEW_BATCH_BYTES) {
+                let (large, small): (Vec<_>, Vec<_>) =
+                    files.into_iter().partition(|file| file.size > STAGED_MAX_BYTES);
+                let mut left = self.send(&small).await?;
+                left.extend(large.iter().map(|file| file.revision));
+                complete(&mut self.position.borrow_mut(), range, &left);
+                self.is_changed.update(|is_changed| is_changed || has_writes);
+                if range.after > after || !left.is_empty() {
+                    self.cursor.set(u64::MAX);
+                }
+            }
+            if !self.pause(POLL_PERIOD).await {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn send_backlog(&self) -> Result<(), Error> {
+        let mut pause = Duration::ZERO;
+        while self.pause(pause).await {
+            let gap = newest_gap(&self.position.borrow(), self.cursor.get());
+            let Some(gap) = gap else {
+                let has_failures =
+                    self.cursor.replace(u64::MAX) < u64::MAX && !self.position.borrow().gaps.is_empty();
+                pause = if has_failures { FAILURE_PAUSE } else { POLL_PERIOD };
+                continue;
+            };
+            pause = POLL_PERIOD;
+            let page = self.client.list_written_files(&self.settings.prefix, gap).await?;
+            let Some((range, files)) = first_batch(page, STAGED_MAX_BYTES) else { continue };
+            self.cursor.set(range.after);
+            let left = self.send(&files).await?;
+            complete(&mut self.position.borrow_mut(), range, &left);
+            let is_progress = files.is_empty() || left.len() < files.len();
+            self.is_changed.update(|is_changed| is_changed || is_progress);
+            pause = if is_progress { Duration::ZERO } else { FAILURE_PAUSE };
+        }
+        Ok(())
+    }
+
+    /// Returns the revisions of the files that failed, unless the remote fails as a whole.
+    async fn send(&self, files: &[WrittenFile]) -> Result<Vec<u64>, Error> {
+        let failures = self.sender.send(files).await?;
+        if let Some((file, why)) = failures.first() {
+            if failures.len() == files.len() {
+                self.sender.probe().await?;
+            }
+            if self.last_warning.replace(why.clone()) != *why {
+                let (count, key) = (counted(failures.len() as u64, "file"), escape(&file.key));
+                self.console.warn(&format!("rusty-kv: cannot send {count} for now, such as {key}: {why}"));
+            }
+        }
+        Ok(failures.iter().map(|(file, _)| file.revision).collect())
+    }
+
+    /// Returns false if the worker is to stop.
+    async fn pause(&self, time: Duration) -> bool {
+        let end = Instant::now() + time;
+        while !self.is_stopping.get() && Instant::now() < end {
+            sleep(POLL_PERIOD.min(end - Instant::now())).await;
+        }
+        !self.is_stopping.get()
+    }
+}
+
+/// The first file of a page, and as many more as fit, with the revisions that they cover. `None` if the cluster is still
+/// listing the bucket.
+fn first_batch(page: Page, max_bytes: u64) -> Option<(Revisions, Vec<WrittenFile>)> {
+    let (mut range, mut files, mut bytes) = (page.revisions?, Vec::<WrittenFile>::new(), 0_u64);
+    for file in page.files {
+        bytes = bytes.saturating_add(file.size);
+        // The files of a transaction share their revision, and are small.
+        if bytes > max_bytes && files.last().is_some_and(|last| last.revision != file.revision) {
+            range.after = file.revision;
+            break;
+        }
+        files.push(file);
+    }
+    Some((range, files))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batch_is_bounded_and_covers_whole_revisions() {
+        let batch = |files: &[(u64, u64)]| {
+            let files =
+                files.iter().map(|&(revision, size)| WrittenFile { revision, size, ..Default::default() });
+            let page = Page {
+                revisions: Some(Revisions { after: 1, through: 9 }),
+                files: files.collect(),
+                has_writes: true,
+            };
+            first_batch(page, 10).map(|(range, files)| (range.after, files.len()))
+        };
+        assert_eq!(batch(&[(8, 5), (6, 5)]), Some((1, 2)));
+        assert_eq!(batch(&[(8, 5), (6, 5), (4, 1)]), Some((4, 2)));
+        assert_eq!(batch(&[(8, 99), (6, 0)]), Some((6, 1)), "a large file is alone");
+        assert_eq!(batch(&[(8, 9), (8, 9), (6, 9)]), Some((6, 2)));
+    }
+}

@@ -1,0 +1,77 @@
+//! What `rusty-kv mirror` keeps in the cluster. Any node answers these requests, from feature level 8 on. All of them can
+//! be repeated, and are sent again if a response was lost.
+
+use proto::v1::{self, Reason};
+
+use crate::client::Client;
+use crate::connection::retry::Retry;
+use crate::error::{Error, Kind};
+use crate::fault::Effect;
+
+impl Client {
+    /// The mirrors whose files this user may read.
+    pub async fn list_mirrors(&self) -> Result<Vec<v1::Mirror>, Error> {
+        let listed = Retry::of_operator(&self.pool, self.options.timeout).send(
+            Effect::None,
+            Retry::attempt_bound,
+            v1::ListMirrorsRequest {},
+            async |node, request| node.mirrors().list_mirrors(request).await,
+        );
+        listed.await.map(|listed| listed.mirrors).map_err(advise)
+    }
+
+    /// Records a mirror. One of this name keeps its position only if the fingerprint is the same.
+    pub async fn start_mirror(&self, settings: v1::MirrorSettings) -> Result<(), Error> {
+        let request = v1::StartMirrorRequest { settings: Some(settings) };
+        self.send_change(advise, request, async |node, request| node.mirrors().start_mirror(request).await)
+            .await
+            .map(drop)
+    }
+
+    /// One page of the files below `prefix` that got their keys at these revisions, from their end.
+    pub async fn list_written_files(
+        &self,
+        prefix: &[u8],
+        revisions: v1::Revisions,
+    ) -> Result<v1::ListWrittenFilesResponse, Error> {
+        let listed = Retry::of_operator(&self.pool, self.options.timeout).send(
+            Effect::None,
+            Retry::attempt_bound,
+            v1::ListWrittenFilesRequest { prefix: prefix.to_vec().into(), revisions: Some(revisions) },
+            async |node, request| node.mirrors().list_written_files(request).await,
+        );
+        listed.await.map_err(advise)
+    }
+
+    /// Fails if the mirror was removed, or has another fingerprint.
+    pub async fn save_mirror(
+        &self,
+        name: &str,
+        fingerprint: u64,
+        position: v1::MirrorPosition,
+    ) -> Result<(), Error> {
+        let request = v1::SaveMirrorRequest { name: name.into(), fingerprint, position: Some(position) };
+        self.send_change(advise, request, async |node, request| node.mirrors().save_mirror(request).await)
+            .await
+            .map(drop)
+    }
+
+    /// Returns whether the last attempt found it. Fails while it has a worker.
+    pub async fn remove_mirror(&self, name: &str) -> Result<bool, Error> {
+        let request = v1::RemoveMirrorRequest { name: name.into() };
+        let done = self
+            .send_change(advise, request, async |node, request| node.mirrors().remove_mirror(request).await);
+        done.await.map(|done| done.removed)
+    }
+}
+
+fn advise(error: Error) -> Error {
+    let next = match (error.kind, error.reason) {
+        (Kind::Unknown, _) => "run the command again, which is safe",
+        (_, Reason::Busy | Reason::ProtocolVersion) => {
+            "a mirror needs feature level 8: try again when all members are up and have this version"
+        }
+        _ => return error,
+    };
+    Error { next: next.into(), ..error }
+}

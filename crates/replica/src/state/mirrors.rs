@@ -1,0 +1,242 @@
+//! Mirrors (level 8): how far each has copied the files of a folder to its remote.
+//!
+//! A position consists of revisions, and the bucket's lists by age and of moves name the files that have them. So a
+//! write costs nothing more for a mirror. Backups leave mirrors out, because another cluster has other revisions.
+
+use raft::Index;
+use serde::{Deserialize, Serialize};
+use storage::{Scan, StateStore};
+
+use super::{
+    Aged, Head, ObjectOutcome, Run, TRANSACTION_KEYS_MAX, Table,
+    ages::aged_key,
+    bucket_of, decode, head, layout, lock,
+    moves::{Arrival, move_key},
+};
+use crate::{Error, Malformed, WallTime};
+
+pub const MIRRORS_MAX: usize = 16;
+/// Entries of each list that one page reads. It exceeds what one revision has.
+const PAGE_ITEMS: usize = 2 * TRANSACTION_KEYS_MAX;
+
+const MIRRORS: Table<str, Mirror> = Table::new(layout::MIRRORS, "mirror");
+
+/// The revisions after the first, up to and including the second.
+pub type Revisions = (Index, Index);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MirrorChange {
+    /// A mirror of this name keeps its position only if the fingerprint is the same.
+    Start {
+        settings: MirrorSettings,
+        at: WallTime,
+    },
+    Save {
+        name: String,
+        fingerprint: u64,
+        position: MirrorPosition,
+        at: WallTime,
+    },
+    Remove {
+        name: String,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorSettings {
+    pub name: String,
+    pub prefix: Vec<u8>,
+    /// For people, without secrets.
+    pub remote: String,
+    /// Of the prefix and the remote.
+    pub fingerprint: u64,
+    pub alert_after_s: u64,
+}
+
+/// The remote has the files up to the revision `head`, except for those in the gaps.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorPosition {
+    pub head: Index,
+    /// Ascending.
+    pub gaps: Vec<Revisions>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mirror {
+    pub settings: MirrorSettings,
+    pub position: MirrorPosition,
+    /// When it last had no gaps, or else when it started.
+    pub caught_up: WallTime,
+    /// Files that rules have deleted before the position covered them.
+    pub missed: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirrorStatus {
+    pub mirror: Mirror,
+    /// Who holds its lock.
+    pub worker: Option<String>,
+    /// `None` if nothing waits.
+    pub waiting_since: Option<WallTime>,
+}
+
+/// The files below a prefix that got their keys at some revisions.
+#[derive(Debug)]
+pub struct WrittenFiles {
+    pub revisions: Revisions,
+    /// The newest first.
+    pub files: Vec<(Vec<u8>, Head)>,
+    /// The bucket has files of these revisions, maybe in other folders.
+    pub has_writes: bool,
+}
+
+impl MirrorPosition {
+    /// The remote has everything up to this revision.
+    pub fn complete(&self) -> Index {
+        self.gaps.first().map_or(self.head, |(after, _)| *after)
+    }
+
+    fn lacks(&self, revision: Index) -> bool {
+        revision > self.head
+            || self.gaps.iter().any(|(after, through)| *after < revision && revision <= *through)
+    }
+}
+
+impl MirrorStatus {
+    pub fn behind_s(&self, now: WallTime) -> u64 {
+        self.waiting_since.map_or(0, |since| now.ms.saturating_sub(since.ms) / 1_000)
+    }
+}
+
+pub fn mirror_lock(name: &str) -> String {
+    format!("mirror/{name}")
+}
+
+pub fn mirrors(store: &dyn StateStore) -> Result<Vec<MirrorStatus>, Error> {
+    let status = |mirror: Mirror| {
+        let worker = lock(store, &mirror_lock(&mirror.settings.name))?.map(|lock| lock.who);
+        Ok(MirrorStatus { worker, waiting_since: waiting_since(store, &mirror)?, mirror })
+    };
+    MIRRORS.list(store, MIRRORS_MAX)?.into_iter().map(status).collect()
+}
+
+fn waiting_since(store: &dyn StateStore, mirror: &Mirror) -> Result<Option<WallTime>, Error> {
+    let [ages, moves] = lists(&mirror.settings.prefix, (mirror.position.complete(), Index::MAX), 1)?;
+    let Some((_, first)) = store.scan(&ages)?.pop() else {
+        return Ok((!store.scan(&moves)?.is_empty()).then_some(mirror.caught_up));
+    };
+    let first = head(store, &decode::<Aged>(&first, "age of a value")?.key)?;
+    let written = first.and_then(|head| head.about).map(|about| about.written);
+    Ok(Some(written.filter(|written| written.ms > mirror.caught_up.ms).unwrap_or(mirror.caught_up)))
+}
+
+/// One page from the end of these revisions. The bucket's list by age must be complete.
+pub fn written_files(
+    store: &dyn StateStore,
+    prefix: &[u8],
+    wanted: Revisions,
+) -> Result<WrittenFiles, Error> {
+    let bucket = bucket_of(prefix).ok_or(Malformed("mirror"))?;
+    let (mut after, through) = (wanted.0, wanted.1.min(store.applied()?.index).max(wanted.0));
+    let [ages, moves] = lists(prefix, (after, through), PAGE_ITEMS)?;
+    let mut found = Vec::new();
+    for (scan, is_moves) in [(ages, false), (moves, true)] {
+        let page = store.scan_reverse(&scan)?;
+        for (number, (key, record)) in (1..).zip(page) {
+            let revision = key[scan.start.len() - 8..].first_chunk().ok_or(Malformed("revision"))?;
+            let revision = Index::from_be_bytes(*revision);
+            let aged = match is_moves {
+                true => decode(&record, "move")
+                    .map(|(first, ordinal): Arrival| store.get(&aged_key(bucket, first, ordinal)))??,
+                false => Some(record),
+            };
+            if let Some(aged) = aged {
+                found.push((revision, decode::<Aged>(&aged, "age of a value")?.key));
+            }
+            // The rest of this revision is on the next page.
+            if number == PAGE_ITEMS {
+                after = after.max(revision);
+            }
+        }
+    }
+    found.retain(|(revision, _)| *revision > after);
+    found.sort_unstable_by(|one, other| other.cmp(one));
+    let mut page =
+        WrittenFiles { revisions: (after, through), files: Vec::new(), has_writes: !found.is_empty() };
+    for (revision, key) in found.into_iter().filter(|(_, key)| key.starts_with(prefix)) {
+        // One that was moved or replaced has a later revision.
+        page.files
+            .extend(head(store, &key)?.filter(|head| head.meta.modified == revision).map(|head| (key, head)));
+    }
+    Ok(page)
+}
+
+/// These revisions of the bucket's list by age, and of its list of moves.
+fn lists(prefix: &[u8], (after, through): Revisions, max_items: usize) -> Result<[Scan; 2], Malformed> {
+    let bucket = bucket_of(prefix).ok_or(Malformed("mirror"))?;
+    let (first, end) = (after.saturating_add(1), through.saturating_add(1));
+    let scan = |start, end| Scan { start, end: Some(end), max_items, max_bytes: usize::MAX };
+    Ok([
+        scan(aged_key(bucket, first, 0), aged_key(bucket, end, 0)),
+        scan(move_key(prefix, first)?, move_key(prefix, end)?),
+    ])
+}
+
+impl Run<'_> {
+    pub(super) fn change_mirrors(
+        &mut self,
+        index: Index,
+        change: MirrorChange,
+    ) -> Result<ObjectOutcome, Error> {
+        let mirror = match change {
+            MirrorChange::Start { settings, at } => {
+                let known = MIRRORS.get(self.store, &settings.name)?;
+                if known.is_none() && MIRRORS.list(self.store, MIRRORS_MAX)?.len() >= MIRRORS_MAX {
+                    return Ok(ObjectOutcome::TooMany);
+                }
+                if !self.list_bucket_by_age(index, &settings.prefix, at)? {
+                    return Ok(ObjectOutcome::NoBucket);
+                }
+                match known.filter(|known| known.settings.fingerprint == settings.fingerprint) {
+                    Some(known) => Mirror { settings, ..known },
+                    None => {
+                        Mirror { settings, position: MirrorPosition::default(), caught_up: at, missed: 0 }
+                    }
+                }
+            }
+            MirrorChange::Save { name, fingerprint, position, at } => {
+                let Some(known) =
+                    MIRRORS.get(self.store, &name)?.filter(|known| known.settings.fingerprint == fingerprint)
+                else {
+                    return Ok(ObjectOutcome::SourceChanged);
+                };
+                Mirror {
+                    caught_up: if position.gaps.is_empty() { at } else { known.caught_up },
+                    position,
+                    ..known
+                }
+            }
+            MirrorChange::Remove { name } => {
+                let known = MIRRORS.get(self.store, &name)?;
+                self.writes.extend(known.as_ref().map(|_| MIRRORS.delete(&name)));
+                return Ok(if known.is_some() { ObjectOutcome::Changed } else { ObjectOutcome::Unchanged });
+            }
+        };
+        self.writes.push(MIRRORS.put(&mirror.settings.name, &mirror));
+        Ok(ObjectOutcome::Changed)
+    }
+
+    /// `retired`: the keys and revisions of all that this entry has deleted by rules.
+    pub(super) fn count_missed(&mut self, retired: &[(Vec<u8>, Index)]) -> Result<(), Error> {
+        for mut mirror in MIRRORS.list(self.store, MIRRORS_MAX)? {
+            let is_missed = |(key, revision): &&(Vec<u8>, Index)| {
+                key.starts_with(&mirror.settings.prefix) && mirror.position.lacks(*revision)
+            };
+            if let missed @ 1.. = retired.iter().filter(is_missed).count() {
+                mirror.missed = mirror.missed.saturating_add(missed as u64);
+                self.writes.push(MIRRORS.put(&mirror.settings.name, &mirror));
+            }
+        }
+        Ok(())
+    }
+}

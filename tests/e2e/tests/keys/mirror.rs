@@ -1,0 +1,252 @@
+//! Mirrors with real rclone: to an encrypted folder, and to a second cluster whose access key may only add.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime};
+
+use e2e::web::{AccessKey, Program, Running};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below, skip};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::{LIMIT_S, ready_client};
+
+const NO_RCLONE: &str = "rclone could not be fetched";
+/// More than a batch holds, so it is streamed.
+const VIDEO_BYTES: u64 = 13 << 20;
+/// The shortest time after which a mirror alerts, and the time to notice that.
+const ALERT_LIMIT_S: u64 = 90 + LIMIT_S;
+
+/// A cluster with the bucket `cams`, and what was stored in it.
+struct Home {
+    cluster: Cluster,
+    rclone: Program,
+    cli: Program,
+    stored: Vec<Stored>,
+}
+
+#[derive(Debug)]
+struct Stored {
+    name: String,
+    hash: [u8; 32],
+    modified: SystemTime,
+}
+
+impl Home {
+    async fn new(test: &str, nodes: usize) -> Option<Home> {
+        let discovery = if nodes == 1 { Discovery::Alone } else { Discovery::Peers };
+        let cluster = Cluster::new(test, nodes, discovery).formed().await;
+        let rclone = Program::find("rclone", cluster.path())?;
+        ready_client(&cluster).await;
+        cluster.cli(&["bucket", "create", "cams"], 0);
+        let cli = Program::cli(&cluster, cluster.path()).with("PATH", &rclone.folder());
+        Some(Home { cluster, rclone, cli, stored: Vec::new() })
+    }
+
+    fn encrypt(&self, remote: &str) {
+        self.rclone.run_ok(&[
+            "config",
+            "create",
+            "secret",
+            "crypt",
+            &format!("remote={remote}"),
+            "password=swordfish",
+        ]);
+    }
+
+    fn befriend(&self, name: &str, friend: &Cluster, key: &AccessKey) {
+        let endpoint = format!("endpoint=http://{}", friend.nodes[0].http_address());
+        let (id, secret) = (format!("access_key_id={}", key.id), format!("secret_access_key={}", key.secret));
+        self.rclone.run_ok(&["config", "create", name, "s3", "provider=Minio", &endpoint, &id, &secret]);
+    }
+
+    fn mirror(&self, to: &str, more: &[&str]) -> Running {
+        // A process that is killed leaves its batch there.
+        let cli = self.cli.clone().with("RUNTIME_DIRECTORY", self.cluster.path().to_str().unwrap());
+        cli.start(&[&["mirror", "cams", "--to", to, "--name", "away", "--alert-after", "90s"], more].concat())
+    }
+
+    fn store(&mut self, name: &str, bytes: u64) {
+        let seed = self.stored.len() as u64;
+        let (path, modified) = (
+            self.cluster.path().join("file"),
+            SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000 + seed),
+        );
+        fs::write(&path, Noise::new(seed, bytes).into_bytes()).unwrap();
+        File::open(&path).unwrap().set_modified(modified).unwrap();
+        self.cluster.cli(&["--timeout", "60s", "upload", &format!("cams/{name}"), path.to_str().unwrap()], 0);
+        self.stored.push(Stored { name: name.into(), hash: Noise::new(seed, bytes).hash(), modified });
+    }
+
+    /// Waits until `from` has every version of every file with its time, and returns the names there.
+    async fn assert_arrives(&self, from: &str) -> Vec<String> {
+        let (folder, start) = (self.cluster.path().join("back"), Instant::now());
+        let missing = async || {
+            self.rclone.run(&["sync", "--retries=1", from, folder.to_str().unwrap()]);
+            let read = |(path, meta): (_, fs::Metadata)| {
+                (*blake3::hash(&fs::read(&path).unwrap()).as_bytes(), (meta.modified().unwrap(), path))
+            };
+            let found: BTreeMap<_, _> = files_below(&folder).into_iter().map(read).collect();
+            let is_there = |file: &Stored| {
+                let stem = folder.join(file.name.split('.').next().unwrap());
+                found.get(&file.hash).is_some_and(|(modified, path)| {
+                    *modified == file.modified && path.to_str().unwrap().starts_with(stem.to_str().unwrap())
+                })
+            };
+            Vec::from_iter(self.stored.iter().filter(|file| !is_there(file)).map(|file| file.name.clone()))
+        };
+        eventually(LIMIT_S, "the remote has all files", missing, Vec::is_empty).await;
+        println!("the remote has all files after {:.1?}", start.elapsed());
+        let name = |path: &Path| path.strip_prefix(&folder).unwrap().to_str().unwrap().to_owned();
+        let mut names: Vec<_> = files_below(&folder).iter().map(|(path, _)| name(path)).collect();
+        names.retain(|name| name != ".rusty-kv-mirror");
+        names.sort();
+        names
+    }
+
+    fn status(&self) -> Value {
+        serde_json::from_slice(&self.cluster.command(&["mirror", "list", "-o", "json"]).stdout)
+            .unwrap_or_default()
+    }
+
+    async fn assert_caught_up(&self) {
+        eventually(
+            LIMIT_S,
+            "the position is saved",
+            async || self.status(),
+            |status| status["behind_s"] == 0,
+        )
+        .await;
+    }
+
+    async fn assert_alert(&self, is_raised: bool) {
+        let alerts =
+            async || String::from_utf8(self.cluster.command(&["alerts", "-o", "json"]).stdout).unwrap();
+        eventually(ALERT_LIMIT_S, "the alert changes", alerts, |alerts| {
+            alerts.contains("mirror-behind") == is_raised
+        })
+        .await;
+    }
+}
+
+async fn assert_prints(mirror: &Running, text: &str) {
+    eventually(LIMIT_S, text, async || mirror.printed().concat(), |printed| printed.contains(text)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn pictures_survive_the_loss_of_all_boards() {
+    let Some(mut home) = Home::new("mirror-loss", 3).await else { return skip(NO_RCLONE) };
+    let remote = home.cluster.path().join("remote");
+    home.encrypt(remote.to_str().unwrap());
+    home.store("old.jpg", 100);
+    let working = home.mirror("secret:", &["--bwlimit", "100k"]);
+    assert_prints(&working, "sends the files now").await;
+    let _spare = home.mirror("secret:", &[]);
+    assert_eq!(home.assert_arrives("secret:").await, ["old.jpg"]);
+    assert!(home.cluster.cli(&["mirror", "remove", "away"], 5).contains("stop it on every board"));
+
+    // The slow remote keeps the batch open until the leader and the mirror die.
+    (0..4).for_each(|number| home.store(&format!("front/{number}.jpg"), 1 << 20));
+    let has_begun = async || files_below(&remote).len();
+    eventually(LIMIT_S, "a file is on its way", has_begun, |files| *files > 2).await;
+    working.kill_with_children();
+    let leader = home.cluster.settled().await;
+    home.cluster.nodes[leader].kill();
+    home.store("front/new.jpg", 200_000);
+    home.assert_arrives("secret:").await;
+
+    home.store("old.jpg", 100);
+    home.store("video.mp4", VIDEO_BYTES);
+    home.cluster.cli(&["delete", "cams/front/new.jpg"], 0);
+    home.store("front/new.jpg", 200_000);
+    home.store("front/upload", 5);
+    home.cluster.cli(&["move", "cams/front/upload", "cams/front/upload.jpg"], 0);
+    home.assert_arrives("secret:").await;
+    home.assert_caught_up().await;
+    home.cluster.assert_no_panics();
+
+    // Nothing is left but the remote and its password.
+    let stored = std::mem::take(&mut home.stored);
+    home.cluster.nodes.iter_mut().filter(|node| node.is_running()).for_each(|node| node.kill());
+    let mut new = Home::new("mirror-new", 1).await.unwrap();
+    new.encrypt(remote.to_str().unwrap());
+    new.stored = stored;
+    let names = new.assert_arrives("secret:").await;
+    new.cluster.cli(&["sync", new.cluster.path().join("back").to_str().unwrap(), "cams/"], 0);
+    let _again = new.mirror("secret:", &[]);
+    new.assert_caught_up().await;
+    let again = new.assert_arrives("secret:").await;
+    assert_eq!(
+        again.into_iter().filter(|name| !name.starts_with(".rusty-kv-mirror")).collect::<Vec<_>>(),
+        names
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn friend_who_only_lets_us_add_goes_away_and_returns() {
+    let Some(mut home) = Home::new("mirror-home", 1).await else { return skip(NO_RCLONE) };
+    let mut friend = Cluster::new("mirror-friend", 1, Discovery::Alone).serving_http().formed().await;
+    friend.bucket("ours").await;
+    let (add, read) = (
+        friend.access_key("add", &["--role", "add"]).await,
+        friend.access_key("read", &["--role", "read"]).await,
+    );
+    home.befriend("reading", &friend, &read);
+    home.befriend("friend", &friend, &AccessKey { secret: "wrong".into(), ..add.clone() });
+    home.store("a.jpg", 5 << 20);
+    home.store("video.mp4", VIDEO_BYTES);
+    let mirror = home.mirror("friend:ours/cams", &[]);
+    assert_prints(&mirror, "SignatureDoesNotMatch").await;
+    home.befriend("friend", &friend, &add);
+    assert_eq!(home.assert_arrives("reading:ours/cams").await, ["a.jpg", "video.mp4"]);
+
+    // Without its position, it sends both again.
+    mirror.signal(Signal::TERM);
+    mirror.end().assert_success();
+    home.cluster.cli(&["mirror", "remove", "away"], 0);
+    let _mirror = home.mirror("friend:ours/cams", &[]);
+    home.assert_caught_up().await;
+    assert_eq!(home.assert_arrives("reading:ours/cams").await, ["a.jpg", "video.mp4"]);
+
+    friend.nodes[0].kill();
+    home.cluster.cli(&["delete", "cams/a.jpg"], 0);
+    home.store("a.jpg", 5 << 20);
+    home.assert_alert(true).await;
+    friend.nodes[0].start();
+    assert_eq!(home.assert_arrives("reading:ours/cams").await.len(), 3);
+    home.assert_alert(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn full_remote_is_reported_and_newest_files_go_first() {
+    let Some(mut home) = Home::new("mirror-full", 1).await else { return skip(NO_RCLONE) };
+    let disk = match SmallDisk::mount(home.cluster.path(), "disk", 64 << 20) {
+        Ok(disk) => disk,
+        Err(reason) => return skip(&reason),
+    };
+    let remote = disk.path().join("cams");
+    (0..20).for_each(|number| home.store(&format!("{number:02}.jpg"), 1 << 20));
+    let mirror = home.mirror(remote.to_str().unwrap(), &[]);
+    assert_prints(&mirror, "is no folder").await;
+    disk.fill_but(8 << 20);
+    fs::create_dir(&remote).unwrap();
+    assert_prints(&mirror, "no space left").await;
+    let sent: Vec<_> = (0..20).filter(|number| remote.join(format!("{number:02}.jpg")).exists()).collect();
+    assert!(sent.ends_with(&[16, 17, 18, 19]) && sent[0] > 3, "{sent:?}");
+
+    // Retention does not wait.
+    home.cluster
+        .cli(&["bucket", "set", "cams", "--max", "18MiB", "--when-full", "delete-oldest", "--yes"], 0);
+    home.assert_alert(true).await;
+    let left = home.cluster.cli(&["list", "cams/"], 0);
+    home.stored.retain(|file| left.contains(&file.name));
+    assert!(home.stored.len() < 20);
+    assert_eq!(home.status()["missed"], 20 - home.stored.len());
+    disk.free_up();
+    home.assert_arrives(remote.to_str().unwrap()).await;
+    home.assert_alert(false).await;
+}
