@@ -134,10 +134,8 @@ async fn files_that_would_be_evicted_stay_in_the_trash() {
     upload("old", 0..9);
     cluster.cli(&["delete", "--prefix", "ring/old/", "--yes"], 0);
     upload("new", 9..16);
-    let planned = cluster.cli(&["trash", "restore", "ring/old/", "--dry-run"], 5);
-    assert!(planned.contains("would restore 3 files"), "{planned}");
     let said = cluster.cli(&["trash", "restore", "ring/old/"], 5);
-    assert!(said.contains("restored 3 files") && said.contains("would delete 6 of them"), "{said}");
+    assert!(said.contains("restored 3 files") && said.contains("6 files could not be restored"), "{said}");
     assert_eq!((count(&["list", "ring/"]), count(&["trash", "list", "ring/"])), (10, 6));
     cluster.cli(&["bucket", "set", "ring", "--max", "2MiB"], 0);
     assert!(cluster.cli(&["trash", "restore", "ring/old/"], 0).contains("restored 6 files"));

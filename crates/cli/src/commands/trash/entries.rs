@@ -45,10 +45,6 @@ impl<'a> Entries<'a> {
         Entries { prefix: self.prefix.clone(), page: VecDeque::new(), last: None, ..*self }
     }
 
-    pub fn prefix(&self) -> &[u8] {
-        &self.prefix
-    }
-
     pub async fn next(&mut self) -> Result<Option<TrashEntry>, Error> {
         if self.page.is_empty() {
             self.fetch().await?;

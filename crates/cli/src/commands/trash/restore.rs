@@ -1,11 +1,8 @@
 //! `trash restore`: chooses one entry of each key, and has it restored.
 //!
-//! - A file stays in the trash if its bucket would evict it, or newer ones for it.
-//! - Memory grows with the number of entries only in buckets with `delete-oldest`.
+//! - Memory does not grow with the number of entries.
 //! - A second run, also after an interruption, restores nothing twice, and undoes nothing that the first has done.
 //! - What was moved and then deleted comes back under its last name only.
-
-use std::collections::HashSet;
 
 use proto::v1::{RestoredEntry, TrashEntry};
 
@@ -13,10 +10,6 @@ use super::entries::{Entries, bucket_name, deleted_ms};
 use crate::{
     args::RestoreTrash,
     exit::Exit,
-    files::{
-        eviction::{Dated, Evicting, Incoming},
-        present::Present,
-    },
     json_output::{self, RestoredFile},
     terminal::{console::Console, escape::escape, spinner::Spinner, text::counted},
 };
@@ -59,42 +52,6 @@ impl Choice {
     }
 }
 
-/// The chosen entry of each key.
-struct Chosen<'a> {
-    entries: Entries<'a>,
-    wanted: Wanted,
-    /// The first entry of the next key.
-    ahead: Option<TrashEntry>,
-    has_moved: bool,
-    has_restored: bool,
-}
-
-impl<'a> Chosen<'a> {
-    fn new(entries: Entries<'a>, wanted: Wanted) -> Chosen<'a> {
-        Chosen { entries, wanted, ahead: None, has_moved: false, has_restored: false }
-    }
-
-    /// The next one that a move has made, or the next other one.
-    async fn next(&mut self, moved: bool) -> Result<Option<TrashEntry>, Error> {
-        if self.ahead.is_none() {
-            self.ahead = self.entries.next().await?;
-        }
-        while let Some(key) = self.ahead.as_ref().map(|entry| entry.key.clone()) {
-            let mut choice = Choice::default();
-            while let Some(entry) = self.ahead.take_if(|entry| entry.key == key) {
-                self.has_moved |= entry.moved;
-                self.has_restored |= entry.hidden && entry.restored;
-                choice.consider(entry, self.wanted);
-                self.ahead = self.entries.next().await?;
-            }
-            if let Some(entry) = choice.entry.filter(|entry| entry.moved == moved) {
-                return Ok(Some(entry));
-            }
-        }
-        Ok(None)
-    }
-}
-
 fn written_ms(entry: &TrashEntry) -> u64 {
     entry.written.unwrap_or_default().ms
 }
@@ -110,8 +67,6 @@ struct Restorer<'a> {
     renamed: u64,
     unchanged: u64,
     failed: u64,
-    /// Of the failed ones, those that their bucket has no space for.
-    too_old: u64,
 }
 
 pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> Result<Exit, Error> {
@@ -121,7 +76,7 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
         Some(ms) if args.overwrite => Wanted::AsAt(ms),
         Some(ms) => Wanted::FirstSince(ms),
     };
-    let (spinner, batch) = (Spinner::new(console), Vec::new());
+    let (spinner, batch, second) = (Spinner::new(console), Vec::new(), entries.again());
     let mut restorer = Restorer {
         client,
         args: &args,
@@ -132,21 +87,20 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
         renamed: 0,
         unchanged: 0,
         failed: 0,
-        too_old: 0,
     };
     // Restoring a file under its last name hides the entries of its moves, and replacing it there shows them.
-    let seen = restorer.pass(&entries, wanted, false).await?;
+    let seen = restorer.pass(entries, wanted, false).await?;
     if seen.has_moved {
-        restorer.pass(&entries, wanted, true).await?;
+        restorer.pass(second.again(), wanted, true).await?;
     }
-    let Restorer { spinner, restored, renamed, unchanged, failed, too_old, .. } = restorer;
+    let Restorer { spinner, restored, renamed, unchanged, failed, .. } = restorer;
     drop(spinner);
     if restored + unchanged + failed == 0 {
         if seen.has_restored {
             console.message("nothing is left to restore; --since TIME chooses earlier versions");
             return Ok(Exit::Done);
         }
-        return Ok(console.no("absent", &entries.nothing(args.since.is_some()).await));
+        return Ok(console.no("absent", &second.nothing(args.since.is_some()).await));
     }
     let mut summary =
         format!("{} {}", if args.dry_run { "would restore" } else { "restored" }, counted(restored, "file"));
@@ -157,63 +111,49 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
         summary += &format!("; {unchanged} had these contents already");
     }
     console.message(&summary);
-    if failed == 0 {
-        return Ok(Exit::Done);
+    match failed {
+        0 => Ok(Exit::Done),
+        _ => {
+            let next = "if the bucket is full, raise its limit with `rusty-kv bucket set BUCKET --max SIZE`, and run this again";
+            Err(Error::new(
+                Kind::Rejected,
+                format!("{} could not be restored", counted(failed, "file")),
+                next,
+            ))
+        }
     }
-    let mut message = format!("{} could not be restored", counted(failed, "file"));
-    if too_old > 0 {
-        message += &format!(
-            "; the bucket is full, and its rule delete-oldest would delete {too_old} of them, or newer files"
-        );
-    }
-    let next = "if the bucket is full, `rusty-kv bucket set BUCKET --max SIZE` raises its limit; then run this again";
-    Err(Error::new(Kind::Rejected, message, next))
 }
 
-impl<'a> Restorer<'a> {
+#[derive(Default)]
+struct Seen {
+    has_moved: bool,
+    has_restored: bool,
+}
+
+impl Restorer<'_> {
     /// Restores the chosen entries that moves have made, or all others.
     async fn pass(
         &mut self,
-        entries: &Entries<'a>,
+        mut entries: Entries<'_>,
         wanted: Wanted,
-        moved: bool,
-    ) -> Result<Chosen<'a>, Error> {
-        let too_old = self.find_too_old(Chosen::new(entries.again(), wanted), moved).await?;
-        let mut chosen = Chosen::new(entries.again(), wanted);
-        while let Some(entry) = chosen.next(moved).await? {
-            if too_old.contains(&entry.id) {
-                self.too_old += 1;
-                self.failed += 1;
-                let (key, error) = (json_output::bytes("key", &entry.key), "the bucket is full".into());
-                let name = Default::default();
-                self.console.json(&RestoredFile { result: "failed", key, size: entry.size, name, error })?;
-            } else {
-                self.push(entry).await?;
+        takes_moved: bool,
+    ) -> Result<Seen, Error> {
+        let (mut seen, mut key, mut choice) = (Seen::default(), None, Choice::default());
+        loop {
+            let entry = entries.next().await?;
+            if entry.as_ref().map(|entry| &entry.key) != key.as_ref()
+                && let Some(chosen) = std::mem::take(&mut choice).entry
+                && chosen.moved == takes_moved
+            {
+                self.push(chosen).await?;
             }
+            let Some(entry) = entry else { break };
+            seen.has_moved |= entry.moved;
+            seen.has_restored |= entry.hidden && entry.restored;
+            key = Some(entry.key.clone());
+            choice.consider(entry, wanted);
         }
-        self.flush().await.map(|()| chosen)
-    }
-
-    /// The ids of the entries that would be evicted at once, which would take them out of the trash too.
-    async fn find_too_old(&self, mut chosen: Chosen<'_>, moved: bool) -> Result<HashSet<u64>, Error> {
-        let evicting = Evicting::find(self.client).await?.on_disk();
-        let prefix = chosen.entries.prefix().to_vec();
-        let mut present = Present::new(self.client.clone(), &prefix);
-        let (mut ids, mut incoming) = (Vec::new(), Vec::new());
-        while !evicting.is_empty()
-            && let Some(entry) = chosen.next(moved).await?
-        {
-            let Some(bucket) = evicting.bucket_of(&entry.key, 0) else { continue };
-            let replaced = if self.args.overwrite { present.find(&entry.key).await? } else { None };
-            let bytes = entry.size.saturating_sub(replaced.map_or(0, |item| item.meta.size));
-            if bytes > 0 {
-                ids.push(entry.id);
-                incoming.push(Incoming { bucket, file: Dated { bytes, time_ms: written_ms(&entry) } });
-            }
-        }
-        let skipped =
-            evicting.skipped(&incoming, &prefix, |item, _| item.written.map_or(0, |at| at.ms)).await?;
-        Ok(ids.into_iter().zip(skipped).filter_map(|(id, is_skipped)| is_skipped.then_some(id)).collect())
+        self.flush().await.map(|()| seen)
     }
 
     async fn push(&mut self, entry: TrashEntry) -> Result<(), Error> {

@@ -30,8 +30,6 @@ const BURST_FACTOR: u64 = 3;
 pub struct Evicting<'a> {
     client: &'a Client,
     buckets: Vec<Bucket>,
-    /// The files take no further disk space, so only the buckets' own sizes count.
-    is_on_disk: bool,
 }
 
 /// A file that would make a bucket grow by `file.bytes`.
@@ -47,12 +45,7 @@ impl<'a> Evicting<'a> {
         let mut buckets = crate::folders::buckets(client).await?;
         buckets
             .retain(|bucket| bucket.rules.is_some_and(|rules| rules.when_full() == WhenFull::DeleteOldest));
-        Ok(Evicting { client, buckets, is_on_disk: false })
-    }
-
-    /// For files whose bytes the disks hold already.
-    pub fn on_disk(self) -> Evicting<'a> {
-        Evicting { is_on_disk: true, ..self }
+        Ok(Evicting { client, buckets })
     }
 
     /// Reads again what the buckets hold.
@@ -96,7 +89,7 @@ impl<'a> Evicting<'a> {
         newest_first.sort_by_key(|at| Reverse(incoming[*at].file.time_ms));
         let total = |files: &[usize]| files.iter().map(|at| incoming[*at].file.bytes).sum();
         // Each bucket's own size, and then the disks, which all of them share.
-        for only in (0..self.buckets.len()).map(Some).chain((!self.is_on_disk).then_some(None)) {
+        for only in (0..self.buckets.len()).map(Some).chain([None]) {
             let is_concerned =
                 |at: &usize| !skipped[*at] && only.is_none_or(|only| incoming[*at].bucket == only);
             let files: Vec<usize> = newest_first.iter().copied().filter(is_concerned).collect();

@@ -121,7 +121,9 @@ impl Run<'_> {
         if !condition.holds(old) {
             return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
         }
-        if self.overfills_bucket(key, old, entry.head.meta.size)? {
+        // Also with `delete-oldest`, which would evict this value or others, and the entries of their age.
+        let size = entry.head.meta.size;
+        if self.grows_beyond(key, old, size, |rules| rules.max_bytes)? || self.never_fits(key, size)? {
             return Ok(Outcome::Object(ObjectOutcome::BucketFull));
         }
         // The value may be damaged, so it is read before anything changes.
