@@ -3,7 +3,10 @@
 //! The line covers every key that was counted, and its time is a node's, from before the first of these writes. So it
 //! does not depend on this machine's clock.
 
-use std::io::{IsTerminal as _, stderr, stdin};
+use std::{
+    collections::BTreeSet,
+    io::{IsTerminal as _, stderr, stdin},
+};
 
 use client::{Client, Error, WallTime};
 use proto::v1::Bucket;
@@ -19,8 +22,11 @@ use crate::{
     },
 };
 
+const ONLY_BUCKETS: &str = "this cannot be undone, because only buckets have a trash";
 /// Keys that a message names.
 const NAMED_MAX: usize = 3;
+/// Top-level folders that are remembered. Further ones get no line.
+const FOLDERS_MAX: usize = 1_000;
 
 /// Keys whose contents are gone. Its size does not grow with their number.
 #[derive(Default)]
@@ -30,6 +36,8 @@ pub struct Changes {
     named: Vec<Vec<u8>>,
     /// What all keys begin with.
     common: Vec<u8>,
+    /// The top-level folders of the keys; an empty name for keys outside of folders.
+    folders: BTreeSet<Vec<u8>>,
     since: Option<WallTime>,
     /// The key or the prefix that the new contents have left.
     moved_from: Option<Vec<u8>>,
@@ -51,6 +59,11 @@ impl Changes {
         }
         self.common.truncate(self.common.iter().zip(key).take_while(|(a, b)| a == b).count());
         self.count += 1;
+        if self.folders.len() < FOLDERS_MAX {
+            self.folders.insert(
+                key[..key.iter().position(|byte| *byte == b'/').map_or(0, |slash| slash + 1)].to_vec(),
+            );
+        }
         self.named.insert(self.named.partition_point(|named| named[..] < *key), key.to_vec());
         self.named.truncate(NAMED_MAX);
     }
@@ -101,9 +114,28 @@ impl Changes {
                 }
             }
             (Some(Some(bucket)), _) => no_trash(bucket),
-            _ => "this cannot be undone, because only buckets have a trash".into(),
+            (Some(None), Some(_)) => self.undo_in_each(buckets.unwrap_or_default()),
+            _ => ONLY_BUCKETS.into(),
         };
         format!("replaced {}\n  {advice}", self.listed())
+    }
+
+    /// For keys that are not all in one bucket.
+    fn undo_in_each(&self, buckets: &[Bucket]) -> String {
+        let with_trash = self
+            .folders
+            .iter()
+            .filter(|folder| bucket_of(buckets, folder).is_some_and(|bucket| bucket.trash_s > 0));
+        let overwrite = if self.moved_from.is_some() { "" } else { " --overwrite" };
+        let mut lines: Vec<String> = with_trash
+            .filter_map(|folder| Some(format!("to undo: {}{overwrite}", self.restore(folder)?)))
+            .collect();
+        if lines.is_empty() {
+            lines.push(ONLY_BUCKETS.into());
+        } else if lines.len() < self.folders.len() {
+            lines.push("the other keys have no trash".into());
+        }
+        lines.join("\n  ")
     }
 
     /// Undoing a move has to restore its source too, or the moved files would be left in the trash. `None` if it cannot.
@@ -219,6 +251,20 @@ mod tests {
             |source: &[u8]| changes(&[b"b/anna/1"]).moved_from(Some(source)).replaced(Some(&buckets));
         assert!(advice(b"b/ben/").contains("--overwrite && rusty-kv trash restore b/ben/ --since"));
         assert!(advice(b"c/ben/").contains("restore b/anna/1") && !advice(b"c/ben/").contains("--overwrite"));
+    }
+
+    #[test]
+    fn replacement_across_buckets_gets_a_line_for_each_trash() {
+        let buckets = [bucket("b", 60), bucket("c", 60), bucket("untouched", 60)];
+        let text = changes(&[b"b/1", b"c/1", b"plain"]).replaced(Some(&buckets));
+        assert!(
+            text.contains("restore b/ ") && text.contains("restore c/ ") && text.contains("other keys"),
+            "{text}"
+        );
+        assert!(!text.contains("untouched") && !text.contains(ONLY_BUCKETS), "{text}");
+        let mut many = Changes::default();
+        (0..=FOLDERS_MAX).for_each(|number| many.add(format!("{number}/a").as_bytes()));
+        assert_eq!(many.folders.len(), FOLDERS_MAX);
     }
 
     #[test]
