@@ -65,11 +65,14 @@ pub fn subalbums(view: View<'_>, folder: &Folder<'_>, most: usize) -> Result<(Ve
     Ok((found, false))
 }
 
-/// What `latest` returns, if that is in this album.
+/// For a camera, what `latest` returns, if that is in this album. Its order knows no times before 2001.
 fn cover(view: View<'_>, name: &str) -> Result<Option<File>> {
     let folder = Folder::open(view, name.as_bytes())?;
     let latest = newest::cover(view, &folder)?;
     match (latest, Timeline::open(view, name, 0)?) {
+        (latest, Some(timeline)) if !name.starts_with("cams/") => {
+            newest::unless_truncated(view, &folder, timeline.cover()?, |_| Ok(latest))
+        }
         (Some(file), timeline) if timeline.is_none() || file.album() == name => Ok(Some(file)),
         (_, Some(timeline)) => timeline.cover(),
         (_, None) => newest::by_reading(view, &folder, &is_media),

@@ -52,7 +52,7 @@ pub fn newest(view: View<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
 
 /// `last`, or the picture before it if only `last` lacks its end marker. It looks no further back, so a camera that
 /// never writes the marker still shows its newest picture.
-fn unless_truncated(
+pub(super) fn unless_truncated(
     view: View<'_>,
     folder: &Folder<'_>,
     last: Option<File>,
