@@ -104,8 +104,8 @@ async fn mirror(controller: &Controller<'_>, testbed: &Testbed) {
     let Some(rclone) = http_client("rclone") else { return skip("rclone could not be fetched") };
     fs::copy(rclone, testbed.given().join("rclone")).unwrap();
     let boards = &controller.boards;
-    boards.iter().for_each(|board| drop(board.shell(&format!("install {GIVEN}/rclone /usr/bin/"))));
-    boards[0].shell("rusty-kv bucket create cams && rusty-kv set cams/1.txt one");
+    boards.iter().for_each(|board| drop(board.shell(&format!("sudo install {GIVEN}/rclone /usr/bin/"))));
+    boards[0].shell("sudo rusty-kv bucket create cams && sudo rusty-kv set cams/1.txt one");
     let wanted = serde_json::json!({
         "node_mirrors": {"offsite": {"prefix": "cams/", "to": "away:it's here", "options": "--bwlimit 1M"}},
         "node_rclone_config": "[away]\ntype = alias\nremote = /srv\n",
@@ -120,7 +120,7 @@ async fn mirror(controller: &Controller<'_>, testbed: &Testbed) {
     eventually(LIMIT_S, "the file is at the remote", has_arrived, |has| *has).await;
     assert_eq!(changes(&["-e", &wanted.to_string()]), 0);
     assert_eq!(changes(&[]), boards.len(), "each board stops it");
-    boards[0].shell("rusty-kv mirror remove offsite && rusty-kv delete cams/1.txt");
+    boards[0].shell("sudo rusty-kv mirror remove offsite && sudo rusty-kv delete cams/1.txt");
 }
 
 /// Boards that could not work or would do harm: nothing is installed, and the message says what to do.

@@ -17,6 +17,7 @@ use crate::{
 use client::{Client, Error, Item, Kind, Listing, Meta, Progress, Sink, Snapshot};
 
 #[derive(Clone)]
+#[expect(clippy::large_enum_variant, reason = "a command has one, and a copy for each file in flight")]
 pub enum Source {
     Cluster(Client),
     Board(Arc<Snapshot>),

@@ -33,8 +33,8 @@ async fn another_board_takes_over() {
     assert!(printed.contains("apt install rclone"), "{printed}");
     for board in &boards {
         board.shell(&format!(
-            "install {GIVEN}/rclone /usr/bin/ && install -d -m 700 /etc/rusty-kv/mirror && \
-             {RCLONE} config create secret crypt remote=/srv/remote password=swordfish"
+            "sudo install {GIVEN}/rclone /usr/bin/ && sudo install -d -m 700 /etc/rusty-kv/mirror && \
+             sudo {RCLONE} config create secret crypt remote=/srv/remote password=swordfish"
         ));
         board.write("/etc/rusty-kv/mirror/offsite.conf", SETTINGS);
         board.exec(&["systemctl", "enable", "--now", UNIT], 0);
@@ -57,7 +57,7 @@ async fn another_board_takes_over() {
 async fn arrives<'a>(boards: &[&'a Board<'a>], name: &str) -> &'a Board<'a> {
     let start = Instant::now();
     boards[0].shell(&format!(
-        "head -c 300000 /dev/urandom >/tmp/picture && rusty-kv --timeout 60s upload cams/{name} /tmp/picture"
+        "head -c 300000 /dev/urandom >/tmp/picture && sudo rusty-kv --timeout 60s upload cams/{name} /tmp/picture"
     ));
     let picture = boards[0].run(&["cat", "/tmp/picture"]).stdout;
     let has_it =
