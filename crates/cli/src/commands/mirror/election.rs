@@ -104,13 +104,19 @@ async fn elect<'a>(
             break lock;
         }
     };
+    match position(client, mirror).await {
+        Ok(stored) => Ok((lock, Worker::new(client, sender, stored, console))),
+        // Otherwise the next attempt would wait for the end of the lease.
+        Err(error) => lock.release().await.and(Err(error)),
+    }
+}
+
+async fn position(client: &Client, mirror: &MirrorSettings) -> Result<proto::v1::Mirror, Error> {
     client.start_mirror(mirror.clone()).await?;
     let stored =
         client.list_mirrors().await?.into_iter().find(|stored| stored.settings.as_ref() == Some(mirror));
-    let stored = stored.ok_or_else(|| {
-        Error::new(Kind::NotExecuted, "another board has other settings for this mirror", "")
-    })?;
-    Ok((lock, Worker::new(client, sender, stored, console)))
+    stored
+        .ok_or_else(|| Error::new(Kind::NotExecuted, "another board has other settings for this mirror", ""))
 }
 
 fn settings_of(prefix: Vec<u8>, to: &str, name: Option<String>, alert_after: Duration) -> MirrorSettings {

@@ -129,6 +129,7 @@ impl Run {
                 "info" if msg.starts_with("Copied") => Verdict::Done,
                 "debug" | "info" | "notice" | "warning" => continue,
                 _ if msg.contains(rules::EXISTS_SAME) => Verdict::Done,
+                _ if msg.ends_with(": is a directory") => Verdict::Differs,
                 _ if msg.contains(rules::EXISTS_DIFFERENT)
                     || msg.contains("immutable file modified")
                     || msg.contains("between immutable objects") =>
@@ -176,6 +177,7 @@ mod tests {
             ["", rules::EXISTS_SAME, rules::EXISTS_DIFFERENT].map(refusal),
             [Verdict::Exists, Verdict::Done, Verdict::Differs]
         );
+        assert_eq!(verdict("Failed to copy: open /srv/a: is a directory"), Verdict::Differs);
         assert!(matches!(verdict("Failed to copy: 403 AccessDenied"), Verdict::Failed(_)));
         let fatal = Run::parse(false, "2026/12/20 10:00:00 Failed to create file system");
         assert_eq!(
