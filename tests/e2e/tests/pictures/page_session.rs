@@ -46,7 +46,8 @@ pub async fn logged_in(browser: &Browser, endpoint: &Endpoint) {
     browser.fill("input[name=id]", &endpoint.key.id).await;
     browser.fill("input[name=secret]", &endpoint.key.secret).await;
     browser.press(keys::ENTER).await;
-    browser.has("h1", "Cameras").await;
+    let is_start = "return /Cameras|Albums/.test(document.querySelector('h1')?.textContent);";
+    browser.wait_until("the start page is shown", is_start, &[]).await;
 }
 
 fn path(day: &str, hour: u32) -> String {
