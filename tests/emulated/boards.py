@@ -10,10 +10,12 @@ NETWORK = "10.77.0"
 BOOT_TIMEOUT_S = 900
 COMMAND_TIMEOUT_S = 900
 # About a card of class 10.
-THROTTLE = {"bps-read": 20_000_000, "bps-write": 10_000_000, "iops-read": 1500, "iops-write": 100}
+BANDWIDTH = "throttling.bps-read=20000000,throttling.bps-write=10000000"
+# Not for QEMU's SD card: it makes a request of each sector, and stops all processors until that is done.
+IOPS = "throttling.iops-read=1500,throttling.iops-write=100"
 
-VIRT = "-M virt -m 512 -smp 2 -drive if=none,id=card,{card} -device virtio-blk-device,drive=card"
-VIRT += " -device virtio-net-device,netdev=lan,mac={mac}"
+VIRT = "-M virt -m 512 -smp 2 -drive if=none,id=card,{card}," + IOPS
+VIRT += " -device virtio-blk-device,drive=card -device virtio-net-device,netdev=lan,mac={mac}"
 # Each model's kernel, QEMU's options and the kernel's.
 MODELS = {
     "a53": ("4k", f"{VIRT} -cpu cortex-a53", "console=ttyAMA0"),
@@ -79,9 +81,7 @@ class Board:
     def power_on(self):
         """Returns once the board has finished booting."""
         kernel, machine, options = MODELS[self.model]
-        card = f"file={self.card},format=qcow2" + "".join(
-            f",throttling.{key}={limit}" for key, limit in THROTTLE.items()
-        )
+        card = f"file={self.card},format=qcow2,{BANDWIDTH}"
         mac = f"52:54:00:77:00:0{self.number}"
         command = [*self._tool("qemu-system-aarch64"), *(word.format(card=card, mac=mac) for word in machine.split())]
         command += [
