@@ -21,10 +21,11 @@ MODELS = {
     "a53": ("4k", f"{VIRT} -cpu cortex-a53", "console=ttyAMA0"),
     "pi5": ("16k", f"{VIRT} -cpu cortex-a76", "console=ttyAMA0"),
     # The first serial port belongs to Bluetooth. The power driver panics, because QEMU lacks its registers.
+    # cdc_subset races cdc_ether for QEMU's network adapter, and cannot drive it.
     "pi3": (
         "4k",
         "-M raspi3ap -dtb 4k.dtb -drive if=sd,{card} -device usb-net,netdev=lan,mac={mac} -serial null",
-        "console=ttyS1,115200 initcall_blacklist=bcm2835_pm_driver_init",
+        "console=ttyS1,115200 initcall_blacklist=bcm2835_pm_driver_init module_blacklist=cdc_subset",
     ),
 }
 
