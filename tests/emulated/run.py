@@ -289,7 +289,7 @@ def power_is_cut_during_apt_upgrade(site):
 
 
 def one_board_stores_pictures(site):
-    site.boards[0].run("sudo rusty-kv cluster create --voters 1")
+    site.admin("cluster create --voters 1")
     site.wait_until_healthy()
     make_logins(site)
     with site.camera(site.boards[0].address):

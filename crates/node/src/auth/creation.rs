@@ -7,7 +7,7 @@
 //! 3. Once this node is the leader, it writes the authority to the log.
 //! 4. The key is removed from the credentials, because the replicated state now holds it.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use proto::v1::{self as wire, Reason};
 use raft::{Membership, RoleName};
@@ -31,6 +31,9 @@ const VOTERS_DEFAULT: u8 = 3;
 const VOTERS_MAX: u32 = 7;
 /// Lifetime of the token that `cluster create` prints.
 const FIRST_TOKEN_TTL_S: u64 = 86_400;
+/// Covers the first election and slow cards. It is long, so that the caller's timeout decides: only this response has
+/// the first token.
+const FOUNDING_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Makes this node the first voter of a new closed cluster, or reports that it already belongs to one. If the
 /// authorities of an earlier cluster are given, the new one reuses them.
@@ -199,7 +202,7 @@ async fn until_founded(node: &Arc<Node>) -> Result<(), Error> {
     let mut credentials = node.tls.watch();
     let founded = credentials
         .wait_for(|secured| secured.as_ref().is_some_and(|secured| secured.credentials.founding.is_none()));
-    match tokio::time::timeout(std::time::Duration::from_secs(10), founded).await {
+    match tokio::time::timeout(FOUNDING_TIMEOUT, founded).await {
         Ok(Ok(_)) => Ok(()),
         _ => Err(not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again")),
     }

@@ -102,6 +102,20 @@ impl Boards {
     }
 }
 
+#[tokio::test]
+#[ignore = "runs the cluster"]
+async fn create_waits_for_a_slow_first_election() {
+    let scratch = Scratch::new("slow-create");
+    let [port] = free_ports();
+    let mut node = Node::new(scratch.path(), "board", port);
+    node.args = ["--interface", "lo", "--election-ms", "12000-15000"].map(Into::into).to_vec();
+    node.start();
+    let boards = Boards { scratch, nodes: vec![node] };
+    boards.all_are_up().await;
+    let printed = expect_exit(&boards.on_board(0, &["cluster", "create"]), 0);
+    assert!(printed.contains("cluster join rkv1."), "{printed}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn tokens_and_logins_control_access() {
