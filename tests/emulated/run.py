@@ -29,6 +29,8 @@ shared_address = "{SHARED}"
 """.encode()
 # Five times the election timeouts of the package: the boards share this machine, and are emulated.
 TIMING = b"[timing]\nheartbeat_ms = 500\nelection_min_ms = 5000\nelection_max_ms = 10000\n"
+# Likewise. This watchdog counts from exec, and a booting board can take longer than its 10 s to load the program.
+ADDRESS_WATCHDOG = b"[Service]\nWatchdogSec=50\n"
 
 
 def commands(page, heading):
@@ -112,6 +114,7 @@ def flash_and_install(site):
         for package in site.packages:
             board.write(package.name, package.read_bytes())
         board.write("/etc/rusty-kv/conf.d/timing.toml", TIMING)
+        board.write("/etc/systemd/system/rusty-kv-address.service.d/timing.conf", ADDRESS_WATCHDOG)
         board.run(install)
         board.run("systemctl is-active rusty-kv")
         return board.run("uname -m; getconf PAGESIZE").text.split()
@@ -327,7 +330,11 @@ def main():
                 if board.qemu and board.qemu.poll() is None:
                     journal = board.run("sudo journalctl --no-pager", check=False).stdout
                     (site.dir / f"{board.name}.journal").write_bytes(journal)
-            print(f"test {part}::{step.__name__} ... FAILED\nconsoles and journals are in {site.dir}")
+            # The next part flashes new cards.
+            kept = site.dir.with_name(f"cards-failed-{part}")
+            shutil.rmtree(kept, ignore_errors=True)
+            site.dir.rename(kept)
+            print(f"test {part}::{step.__name__} ... FAILED\nconsoles and journals are in {kept}")
             print(f"test result: FAILED. {passed} passed; 1 failed; 0 ignored")
             return 1
         print(f"test {part}::{step.__name__} ... ok <{time.monotonic() - began:.3f}s>")
