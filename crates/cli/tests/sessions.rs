@@ -66,7 +66,8 @@ async fn writes_one_after_the_other_share_a_session_with_rising_numbers() {
     assert_eq!(stamps, [1, 2, 3, 4, 5].map(|serial| (session, 42, serial)));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// On one thread, so that no write can finish within its first poll.
+#[tokio::test]
 async fn writes_at_the_same_time_have_different_sessions_and_one_given_up_keeps_its_own() {
     let node = Fake::start();
     let client = client(&[&node], TIMEOUT).await;
@@ -86,7 +87,8 @@ async fn writes_at_the_same_time_have_different_sessions_and_one_given_up_keeps_
     }
     client.set(b"k", "w", None).await.unwrap();
     let mut meanwhile = pin!(client.set(b"k", "x", None));
-    std::future::poll_fn(|cx| std::task::Poll::Ready(meanwhile.as_mut().poll(cx).is_pending())).await;
+    let first_poll = std::future::poll_fn(|cx| std::task::Poll::Ready(meanwhile.as_mut().poll(cx))).await;
+    assert!(first_poll.is_pending());
     client.set(b"k", "y", None).await.unwrap();
     meanwhile.await.unwrap();
     let stamps = node.stamps();
