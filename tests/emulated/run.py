@@ -29,7 +29,7 @@ shared_address = "{SHARED}"
 """.encode()
 # Five times the election timeouts of the package: the boards share this machine, and are emulated.
 TIMING = b"[timing]\nheartbeat_ms = 500\nelection_min_ms = 5000\nelection_max_ms = 10000\n"
-# Likewise. This watchdog counts from exec, and a booting board can take longer than its 10 s to load the program.
+# Five times the unit's watchdog. It counts from exec, and can expire while an emulated board is busy booting.
 ADDRESS_WATCHDOG = b"[Service]\nWatchdogSec=50\n"
 
 
@@ -330,7 +330,7 @@ def main():
                 if board.qemu and board.qemu.poll() is None:
                     journal = board.run("sudo journalctl --no-pager", check=False).stdout
                     (site.dir / f"{board.name}.journal").write_bytes(journal)
-            # The next part flashes new cards.
+            # Otherwise the next part would delete the consoles when it flashes its cards.
             kept = site.dir.with_name(f"cards-failed-{part}")
             shutil.rmtree(kept, ignore_errors=True)
             site.dir.rename(kept)

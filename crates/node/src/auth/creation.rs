@@ -31,8 +31,8 @@ const VOTERS_DEFAULT: u8 = 3;
 const VOTERS_MAX: u32 = 7;
 /// Lifetime of the token that `cluster create` prints.
 const FIRST_TOKEN_TTL_S: u64 = 86_400;
-/// Covers the first election and slow cards. It is long, so that the caller's timeout decides: only this response has
-/// the first token.
+/// Limit for the first election and the first write. It exceeds the command line's default timeout, because a
+/// repeated `cluster create` returns no token.
 const FOUNDING_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Makes this node the first voter of a new closed cluster, or reports that it already belongs to one. If the
