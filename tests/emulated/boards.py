@@ -28,6 +28,8 @@ MODELS = {
         "console=ttyS1,115200 initcall_blacklist=bcm2835_pm_driver_init module_blacklist=cdc_subset",
     ),
 }
+# In some boots, Linux misses that the adapter is attached to QEMU's USB controller. The Pi 3 then has no network.
+USB_ADAPTER_LOST = b".usb: Not connected"
 
 
 def run(command, *, check=True, stdin=None, **options):
@@ -70,7 +72,8 @@ class Board:
         self.number, self.model, self.images = number, model, images
         self.name, self.address = f"pi{number}", f"{NETWORK}.{number}"
         self.card = cards / f"{self.name}-{model}.qcow2"
-        self.qemu = None
+        self.console = self.card.with_suffix(".log")
+        self.qemu, self.boot_offset = None, 0
 
     def _tool(self, name):
         libraries = self.images / "qemu/usr/lib/x86_64-linux-gnu"
@@ -79,8 +82,7 @@ class Board:
     def flash(self):
         run([*self._tool("qemu-img"), "create", "-f", "qcow2", "-F", "raw", "-b", self.images / "card.img", self.card])
 
-    def power_on(self):
-        """Returns once the board has finished booting."""
+    def _start_qemu(self):
         kernel, machine, options = MODELS[self.model]
         card = f"file={self.card},format=qcow2,{BANDWIDTH}"
         mac = f"52:54:00:77:00:0{self.number}"
@@ -97,11 +99,20 @@ class Board:
         ]
         command += ["-append", f"{options} ro systemd.hostname={self.name} systemd.default_device_timeout_sec=600"]
         command += ["-netdev", f"tap,id=lan,ifname=tap{self.number},script=no,downscript=no", "-serial", "stdio"]
-        with self.card.with_suffix(".log").open("ab") as log:
+        with self.console.open("ab") as log:
+            self.boot_offset = log.tell()
             self.qemu = subprocess.Popen(command, cwd=self.images, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
+    def power_on(self):
+        """Returns once the board has finished booting."""
+        self._start_qemu()
+
         def has_booted():
-            assert self.qemu.poll() is None, f"QEMU has ended; see {log.name}"
+            assert self.qemu.poll() is None, f"QEMU has ended; see {self.console}"
+            if USB_ADAPTER_LOST in self.console.read_bytes()[self.boot_offset :]:
+                print(f"    {self.name} boots again: it did not find its network adapter")
+                self.cut_power()
+                self._start_qemu()
             return self.run("systemctl is-system-running --wait", check=False).stdout.strip() in (
                 b"running",
                 b"degraded",
