@@ -30,6 +30,7 @@ MODELS = {
 }
 # In some boots, Linux misses that the adapter is attached to QEMU's USB controller. The Pi 3 then has no network.
 USB_ADAPTER_LOST = b".usb: Not connected"
+BOOT_ATTEMPTS = 5
 
 
 def run(command, *, check=True, stdin=None, **options):
@@ -71,7 +72,9 @@ class Board:
     def __init__(self, number, model, images: Path, cards: Path):
         self.number, self.model, self.images = number, model, images
         self.name, self.address = f"pi{number}", f"{NETWORK}.{number}"
-        self.card = cards / f"{self.name}-{model}.qcow2"
+        # QEMU's SD card never flushes, so killing QEMU would lose the tables of a qcow2 file, and synced data with them.
+        self.format = "raw" if model == "pi3" else "qcow2"
+        self.card = cards / f"{self.name}-{model}.{self.format}"
         self.console = self.card.with_suffix(".log")
         self.qemu, self.boot_offset = None, 0
 
@@ -80,11 +83,15 @@ class Board:
         return [libraries / "ld-linux-x86-64.so.2", "--library-path", libraries, self.images / "qemu/usr/bin" / name]
 
     def flash(self):
-        run([*self._tool("qemu-img"), "create", "-f", "qcow2", "-F", "raw", "-b", self.images / "card.img", self.card])
+        image = self.images / "card.img"
+        if self.format == "raw":
+            run(["cp", "--sparse=always", image, self.card])
+        else:
+            run([*self._tool("qemu-img"), "create", "-f", "qcow2", "-F", "raw", "-b", image, self.card])
 
     def _start_qemu(self):
         kernel, machine, options = MODELS[self.model]
-        card = f"file={self.card},format=qcow2,{BANDWIDTH}"
+        card = f"file={self.card},format={self.format},{BANDWIDTH}"
         mac = f"52:54:00:77:00:0{self.number}"
         command = [*self._tool("qemu-system-aarch64"), *(word.format(card=card, mac=mac) for word in machine.split())]
         command += [
@@ -105,20 +112,23 @@ class Board:
 
     def power_on(self):
         """Returns once the board has finished booting."""
-        self._start_qemu()
+
+        def adapter_is_lost():
+            return USB_ADAPTER_LOST in self.console.read_bytes()[self.boot_offset :]
 
         def has_booted():
             assert self.qemu.poll() is None, f"QEMU has ended; see {self.console}"
-            if USB_ADAPTER_LOST in self.console.read_bytes()[self.boot_offset :]:
-                print(f"    {self.name} boots again: it did not find its network adapter")
-                self.cut_power()
-                self._start_qemu()
-            return self.run("systemctl is-system-running --wait", check=False).stdout.strip() in (
-                b"running",
-                b"degraded",
-            )
+            state = self.run("systemctl is-system-running --wait", check=False).stdout.strip()
+            return state in (b"running", b"degraded")
 
-        eventually(f"{self.name} boots", has_booted, BOOT_TIMEOUT_S)
+        for _ in range(BOOT_ATTEMPTS):
+            self._start_qemu()
+            eventually(f"{self.name} boots", lambda: adapter_is_lost() or has_booted(), BOOT_TIMEOUT_S)
+            if not adapter_is_lost():
+                return
+            print(f"    {self.name} did not find its network adapter")
+            self.cut_power()
+        raise AssertionError(f"{self.name} had no network in {BOOT_ATTEMPTS} boots")
 
     def cut_power(self):
         """The board's memory is lost, with its page cache."""
