@@ -72,7 +72,7 @@ class Board:
     def __init__(self, number, model, images: Path, cards: Path):
         self.number, self.model, self.images = number, model, images
         self.name, self.address = f"pi{number}", f"{NETWORK}.{number}"
-        # QEMU's SD card never flushes, so killing QEMU would lose the tables of a qcow2 file, and synced data with them.
+        # On a qcow2 file, QEMU's SD card loses synced data when QEMU is killed. On a raw file it does not.
         self.format = "raw" if model == "pi3" else "qcow2"
         self.card = cards / f"{self.name}-{model}.{self.format}"
         self.console = self.card.with_suffix(".log")
