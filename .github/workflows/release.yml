@@ -69,6 +69,8 @@ jobs:
     uses: ./.github/workflows/xtask.yml
     with:
       artifact: release
+      # The other parts run weekly: on a slow runner, their time limits could stop a good release.
+      emulated-parts: cluster
       xtask: test ${{ matrix.stage }} --from target/candidate --no-skips --deadline 5h
 
   # Fails if the release exists, so a second build of a version replaces nothing that is published.

@@ -1,4 +1,4 @@
-# Every stage, the check of dependencies, and new seeds for the stage `robustness` and the simulator.
+# Every stage, the Dockerfile, the check of dependencies, and new seeds for the stage `robustness` and the simulator.
 name: Weekly
 
 on:
@@ -26,6 +26,26 @@ jobs:
       # Each run has its own twelve seeds.
       robustness-seeds: ${{ github.run_number }}00-${{ github.run_number }}11
       robustness-seconds: "600"
+
+  released:
+    uses: ./.github/workflows/xtask.yml
+    with:
+      build-released: true
+      xtask: test released --no-skips --deadline 2h
+
+  dockerfile:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: docker build --output dist .
+      - run: ls dist/rusty-kv_*_arm64.deb dist/rusty-kv-cli_*_arm64.deb
 
   deny:
     uses: ./.github/workflows/xtask.yml

@@ -13,6 +13,14 @@ on:
         description: An artifact of this run, to download to target/candidate first
         type: string
         default: ""
+      build-released:
+        description: Build the programs of the released versions first
+        type: boolean
+        default: false
+      emulated-parts:
+        description: The parts of the stage emulated, instead of all
+        type: string
+        default: ""
       robustness-seeds:
         description: The seeds of the stage robustness, instead of its short run
         type: string
@@ -51,7 +59,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-          # The stage `install` lets cargo clone this checkout, so it must not be shallow.
+          # The stage `install` lets cargo clone this checkout, and released versions are built from its history.
           fetch-depth: 0
       - run: .github/prepare-container
       # xtask fetches actionlint, cargo-deny, docker-compose and ntfy from conda-forge with it.
@@ -76,10 +84,13 @@ jobs:
         with:
           name: ${{ inputs.artifact }}
           path: target/candidate
+      - if: inputs.build-released
+        run: cargo xtask build-released
       - name: Run xtask
         shell: bash
         env:
           ARGUMENTS: ${{ inputs.xtask }}
+          RUSTY_KV_EMULATED_PARTS: ${{ inputs.emulated-parts }}
           RUSTY_KV_ROBUSTNESS_SEEDS: ${{ inputs.robustness-seeds }}
           RUSTY_KV_ROBUSTNESS_SECONDS: ${{ inputs.robustness-seconds }}
         run: |

@@ -29,6 +29,7 @@ mod interrupt;
 pub mod json_output;
 mod local_node;
 mod lost;
+mod manual;
 mod membership;
 mod operands;
 mod second_copies;
@@ -70,6 +71,13 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     {
         lock::watchdog::main(name);
         return 0;
+    }
+    if let [_, flag, dir] = &argv[..]
+        && flag == manual::FLAG
+    {
+        let Err(error) = manual::write(dir.as_ref()) else { return 0 };
+        let error = Error::file("cannot write the manual", error);
+        return Console::new(Default::default(), false).fail(&error).code();
     }
     env_logger::Builder::new().filter_level(log::LevelFilter::Off).parse_default_env().init();
     let args = match args::parse(argv) {

@@ -5,8 +5,9 @@ use std::env;
 use std::process::Command;
 
 use crate::arch::Arch;
-use crate::cargo_deb;
+use crate::cargo_tools::CARGO_DEB;
 use crate::dist;
+use crate::released;
 use crate::step::{Kind, Step};
 use crate::workspace::{self, Profile};
 
@@ -30,30 +31,28 @@ pub fn with_cargo(profile: Profile) -> Step {
     command.arg(format!("file://{}", root.display())).args(["rusty-kv", "rusty-kvd"]);
     command.arg("--root").arg(dir.join("dest")).arg("--target-dir").arg(dir.join("build"));
     command.args((profile == Profile::Dev).then_some("--debug"));
-    // As in .cargo/config.toml, which this command does not read. It saves compiling RocksDB again.
-    let compiler = format!("CXX_{}_unknown_linux_gnu", env::consts::ARCH);
-    command.env(compiler, root.join("crates/xtask/compiler/cxx"));
-    command.env(workspace::ROCKSDB_CACHE_VARIABLE, workspace::rocksdb_cache());
+    workspace::share_rocksdb(&mut command);
     Step { name: "install", command, kind: Kind::Preparation }
 }
 
 /// The steps that run `tests` with the previous release's packages: those that the user has named, or else ones that
-/// are made from its programs next to the checkout. Without either, there are no steps.
+/// are made from its programs. Without either, there are no steps.
 pub fn with_previous(mut tests: Step) -> Vec<Step> {
     if let Some(named) = env::var_os(PREVIOUS_VARIABLE).and_then(|dir| std::path::absolute(dir).ok()) {
         // Tests run in another directory.
         tests.command.env(PREVIOUS_VARIABLE, named);
         return vec![tests];
     }
-    let programs = workspace::root().join("../shared/released").join(PREVIOUS);
+    let programs = released::dir().join(PREVIOUS);
     if !programs.is_dir() || Arch::host() != Arch::Amd64 {
         println!(
-            "To also test the upgrade from the previous release, set {PREVIOUS_VARIABLE} to its packages."
+            "To also test the upgrade from the previous release, run `cargo xtask build-released`, or set \
+             {PREVIOUS_VARIABLE} to its packages."
         );
         return Vec::new();
     }
     // If it cannot be installed, the step fails.
-    let cargo_deb = cargo_deb::installed().inspect_err(|message| println!("{message}")).unwrap_or_default();
+    let cargo_deb = CARGO_DEB.install().inspect_err(|message| println!("{message}")).unwrap_or_default();
     let packages = workspace::target_dir().join("previous").join(PREVIOUS);
     tests.command.env(PREVIOUS_VARIABLE, &packages);
     let mut command = Command::new(workspace::root().join("tests/released/make-packages"));

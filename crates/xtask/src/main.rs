@@ -8,7 +8,7 @@ mod apt;
 mod arch;
 mod args;
 mod bench;
-mod cargo_deb;
+mod cargo_tools;
 mod collection;
 mod conda;
 mod cross;
@@ -22,8 +22,10 @@ mod http_clients;
 mod image;
 mod install;
 mod janitor;
+mod jobs;
 mod key;
 mod lint;
+mod manuals;
 mod nodes;
 mod notices;
 mod npm;
@@ -32,8 +34,10 @@ mod pictures;
 mod push_images;
 mod python;
 mod release;
+mod released;
 mod repo;
 mod shell;
+mod shipped;
 mod soak;
 mod stage;
 mod step;
@@ -57,10 +61,12 @@ fn main() -> ExitCode {
         Command::Demo { keep } => demo::run(keep),
         Command::Bench(args) => bench::run(&args),
         Command::Soak(args) => soak::run(&args),
+        Command::BuildReleased { versions } => released::build(&versions),
         Command::Deny => deny::run(),
         Command::PushImages(args) => push_images::run(&args),
-        Command::Cross => cross::run(),
-        Command::Dist { arch, for_tests } => dist::run(arch, for_tests),
+        Command::Cross => shipped::cross_build(),
+        Command::Dist { arch, for_tests: None } => dist::run(arch),
+        Command::Dist { for_tests: Some(profile), .. } => dist::for_tests(profile),
         Command::Image(args) => image::run(args),
         Command::Repo(args) => repo::run(&args),
         Command::Release(args) => release::run(&args),

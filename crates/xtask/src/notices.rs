@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::arch::Arch;
 use crate::shell;
 use crate::workspace;
 
@@ -18,11 +19,13 @@ const LEFT_OUT: [&str; 3] =
     ["Version 2.0, January 2004", "GNU GENERAL PUBLIC LICENSE", "GNU AFFERO GENERAL PUBLIC LICENSE"];
 
 /// The notices for the binary of a workspace crate: each text once, with the crates that it covers.
-pub fn of(package: &str) -> Result<String, String> {
+pub fn of(package: &str, arch: Arch) -> Result<String, String> {
     let tree = [
         "tree",
         "--package",
         package,
+        "--target",
+        arch.triple(),
         "--edges",
         "normal,no-proc-macro",
         "--prefix",

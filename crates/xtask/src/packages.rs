@@ -2,12 +2,12 @@
 //! stages need.
 //!
 //! Checks first what is missing, so that a complete machine runs no package manager and needs no network.
-//! Every command is printed before it runs. On systems other than Debian, it only lists what is missing and
-//! lets the build continue.
+//! Every command is printed before it runs. Without apt, or without the right to use it, the error names what is
+//! missing.
 
 use std::env;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
@@ -221,7 +221,15 @@ pub const REGISTRY: &[Package] =
     &[Package { name: "skopeo", why: "copies images to a registry", present: || has_tool("skopeo") }];
 
 /// Needed to build programs for the boards in a container.
-pub const IMAGES: &[Package] = &[MMDEBSTRAP];
+pub const IMAGES: &[Package] = &[
+    MMDEBSTRAP,
+    DEBIAN_KEYRING,
+    Package {
+        name: "uidmap",
+        why: "lets mmdebstrap work without root",
+        present: || is_root() || has_tool("newuidmap"),
+    },
+];
 
 const ARM64_BINUTILS: Package = Package {
     name: "binutils-aarch64-linux-gnu",
@@ -229,8 +237,17 @@ const ARM64_BINUTILS: Package = Package {
     present: || has_tool("aarch64-linux-gnu-objdump"),
 };
 
-/// Needed to make packages of the programs for the boards.
-pub const ARM64: &[Package] = &[ARM64_BINUTILS];
+const DPKG_DEV: Package = Package {
+    name: "dpkg-dev",
+    why: "inspects and repacks Debian packages",
+    present: || has_tool("dpkg-shlibdeps"),
+};
+
+/// Needed to make packages for this machine's architecture.
+pub const PACKAGING: &[Package] = &[DPKG_DEV];
+
+/// Needed to make packages for the boards on a PC.
+pub const CROSS_PACKAGING: &[Package] = &[DPKG_DEV, ARM64_BINUTILS];
 
 /// Needed to test those packages.
 pub const ARM64_TESTS: &[Package] = &[
@@ -265,26 +282,45 @@ pub const EMULATED: &[Package] = &[
 /// Needed for a release, beside those for packages, images and the repository.
 pub const RELEASE: &[Package] = &[ENGINE, PYTHON_VENV];
 
+pub fn missing_names(needed: &[Package]) -> Vec<&'static str> {
+    needed.iter().filter(|package| !(package.present)()).map(|package| package.name).collect()
+}
+
 /// Installs the packages of `needed` that are missing.
 pub fn install_missing(needed: &[Package]) -> Result<(), String> {
-    let missing: Vec<&Package> = needed.iter().filter(|package| !(package.present)()).collect();
+    let missing = missing_names(needed);
     if missing.is_empty() {
         return Ok(());
     }
-    for package in &missing {
+    for package in needed.iter().filter(|package| missing.contains(&package.name)) {
         println!("missing: {} ({})", package.name, package.why);
     }
+    let install = [&["install", "--yes", "--no-install-recommends"], &missing[..]].concat();
+    update_lists().and_then(|()| apt_get(&install)).map_err(|reason| {
+        format!(
+            "{reason}.\nInstall these packages (the names are Debian's), and try again: {}",
+            missing.join(" ")
+        )
+    })
+}
+
+/// Trying again would not help with these errors, and sudo would ask for the password each time.
+fn check_access_to_apt() -> Result<(), String> {
     if !has_tool("apt-get") {
-        println!("no apt-get here: install these yourself if something fails");
+        return Err("this machine has no apt".into());
+    }
+    if is_root() {
         return Ok(());
     }
-    update_lists()?;
-    let mut install = vec!["install", "--yes", "--no-install-recommends"];
-    install.extend(missing.iter().map(|package| package.name));
-    apt_get(&install)
+    match Command::new("sudo").args(["apt-get", "--version"]).stdout(Stdio::null()).status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(_) => Err("apt needs root, and sudo refused".into()),
+        Err(_) => Err("apt needs root, and this machine has no sudo".into()),
+    }
 }
 
 pub fn update_lists() -> Result<(), String> {
+    check_access_to_apt()?;
     for _ in 1..UPDATES_MAX {
         if apt_get(&["update"]).is_ok() {
             return Ok(());

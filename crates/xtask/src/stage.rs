@@ -10,7 +10,6 @@ use std::process::Command;
 use crate::arch::Arch;
 use crate::collection;
 use crate::conda;
-use crate::cross;
 use crate::dist;
 use crate::emulators;
 use crate::engine::Engine;
@@ -20,6 +19,8 @@ use crate::lint;
 use crate::npm;
 use crate::packages::{self, Package};
 use crate::pictures;
+use crate::released;
+use crate::shipped;
 use crate::step::{Kind, RELEASE_VARIABLE, Step};
 use crate::unpacked::Unpacked;
 use crate::workspace::{self, Profile};
@@ -79,7 +80,7 @@ pub const ALL: &[Stage] = &[
     Stage {
         name: "released",
         about: "the same commands and requests with each released version and with this one, compared; \
-                needs the released programs",
+                needs `cargo xtask build-released` first",
         packages: packages::RELEASED,
         minutes: 3,
         steps: released,
@@ -220,7 +221,7 @@ impl Stage {
         self.minutes
             + match self.name {
                 "sim" => 0,
-                "arm64" | "emulated" => profile.first_build_minutes() + cross::first_build_minutes(),
+                "arm64" | "emulated" => profile.first_build_minutes() + shipped::first_build_minutes(),
                 _ => profile.first_build_minutes(),
             }
     }
@@ -306,8 +307,7 @@ fn robustness(profile: Profile) -> Vec<Step> {
 }
 
 fn released(profile: Profile) -> Vec<Step> {
-    let mut command = Command::new("python3");
-    command.arg("-B").arg(workspace::root().join("tests/released/comparison/compare.py"));
+    let mut command = released::script("compare.py");
     command.args(["server", "client"].map(|program| profile.dir().join(program)));
     vec![build(profile), Step { name: "compare", command, kind: Kind::Tests(&[]) }]
 }
@@ -495,15 +495,20 @@ fn emulated(profile: Profile) -> Vec<Step> {
     let mut card = Command::new(tests.join("make-card"));
     card.arg(&images);
     let mut steps = vec![build(profile), dist, Step { name: "card", command: card, kind: Kind::Preparation }];
-    let wanted = std::env::var("RUSTY_KV_EMULATED_PARTS").ok();
-    for name in ["cluster", "power", "turns", "pi3"] {
+    for name in emulated_parts(&std::env::var(EMULATED_PARTS_VARIABLE).unwrap_or_default()) {
         let mut command = among_packages(&dist::dir(), r#"exec python3 -B "$@""#);
         command.arg(tests.join("run.py")).arg(name).arg(&images).arg(".").arg(profile.dir().join("client"));
-        if wanted.as_ref().is_none_or(|wanted| wanted.split(',').any(|part| part == name)) {
-            steps.push(Step { name, command, kind: Kind::Tests(&[]) });
-        }
+        steps.push(Step { name, command, kind: Kind::Tests(&[]) });
     }
     steps
+}
+
+pub const EMULATED_PARTS_VARIABLE: &str = "RUSTY_KV_EMULATED_PARTS";
+
+/// The parts that this list names, or all if it is empty, as a workflow's unset input is.
+pub fn emulated_parts(list: &str) -> Vec<&'static str> {
+    let is_wanted = |part: &&str| list.is_empty() || list.split(',').any(|name| name == *part);
+    ["cluster", "power", "turns", "pi3"].into_iter().filter(is_wanted).collect()
 }
 
 fn arm64(profile: Profile) -> Vec<Step> {

@@ -8,8 +8,8 @@ use crate::args::Command;
 use crate::stage;
 use crate::workspace;
 
-/// Needs the released programs, which GitHub's runners do not have.
-const LOCAL_STAGE: &str = "released";
+/// Needs a build of every released version, which takes too long for each push.
+const WEEKLY_STAGE: &str = "released";
 
 fn read(name: &str) -> String {
     fs::read_to_string(workspace::root().join(".github/workflows").join(name)).unwrap()
@@ -59,7 +59,7 @@ fn stages(calls: &[Command]) -> Vec<&'static str> {
 #[test]
 fn pushes_run_the_default_stages() {
     let mut expected = [&["lint"], &stage::DEFAULT[..]].concat();
-    expected.retain(|name| *name != LOCAL_STAGE);
+    expected.retain(|name| *name != WEEKLY_STAGE);
     assert_eq!(stages(&calls("test.yml")), expected);
 }
 
@@ -67,7 +67,6 @@ fn pushes_run_the_default_stages() {
 fn weekly_run_has_every_stage() {
     let all = Command::parse_from(["xtask", "test", "all", "--no-skips"]);
     let (mut weekly, mut all) = (stages(&calls("weekly.yml")), stages(&[all]));
-    all.retain(|name| *name != LOCAL_STAGE);
     weekly.sort_unstable();
     all.sort_unstable();
     assert_eq!(weekly, all, "update the matrix in .github/workflows/weekly.yml");
@@ -86,6 +85,19 @@ fn release_tests_its_files_and_creates_no_key() {
     for stage in ["package", "board", "ansible", "arm64", "emulated"] {
         assert!(tested.contains(&stage), "{stage}");
     }
+}
+
+#[test]
+fn only_the_emulated_cluster_gates_a_release() {
+    let parts = |name| {
+        let text = read(name);
+        let list = text.lines().find_map(|line| line.trim().strip_prefix("emulated-parts: "));
+        stage::emulated_parts(list.unwrap_or_default())
+    };
+    assert_eq!(parts("release.yml"), ["cluster"]);
+    assert_eq!(parts("weekly.yml"), ["cluster", "power", "turns", "pi3"]);
+    let passed_on = [stage::EMULATED_PARTS_VARIABLE, ": ${{ inputs.emulated-parts }}"].concat();
+    assert!(read("xtask.yml").contains(&passed_on));
 }
 
 #[test]

@@ -119,6 +119,13 @@ fn bin_args<'a>(programs: &[&'a str]) -> impl Iterator<Item = &'a str> {
     programs.iter().flat_map(|program| ["--bin", program])
 }
 
+/// Saves compiling RocksDB again in a build that does not read this checkout's .cargo/config.toml.
+pub fn share_rocksdb(build: &mut Command) {
+    let compiler = format!("CXX_{}_unknown_linux_gnu", env::consts::ARCH);
+    build.env(compiler, root().join("crates/xtask/compiler/cxx"));
+    build.env(ROCKSDB_CACHE_VARIABLE, rocksdb_cache());
+}
+
 pub fn rocksdb_cache() -> PathBuf {
     env::var_os(ROCKSDB_CACHE_VARIABLE).map_or_else(|| target_dir().join("rocksdb"), PathBuf::from)
 }

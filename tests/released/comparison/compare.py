@@ -42,6 +42,7 @@ RELEASES = [
 NEW = "Unreleased"
 PROGRAMS_VARIABLE = "RUSTY_KV_TEST_RELEASED"
 CHECKOUT = script.ROOT.parent.parent
+PROGRAMS = Path(os.environ.get(PROGRAMS_VARIABLE) or CHECKOUT / "target/released")
 # The runs mostly wait, for elections and timeouts.
 PARALLEL_RUNS = 6
 EXIT_UNKNOWN = "4"
@@ -141,7 +142,7 @@ def check_rules() -> Results:
 
 def reason_to_skip(released: Path) -> str | None:
     if missing := [release.commit for release in RELEASES if not (released / release.commit).is_dir()]:
-        return f"{released} lacks the released programs {', '.join(missing)}; {PROGRAMS_VARIABLE} names another folder"
+        return f"{released} lacks the released programs {', '.join(missing)}; run `cargo xtask build-released`"
     if platform.machine() != "x86_64":
         return "the released programs are for amd64"
     return None if sandbox.is_available() else "the comparison needs root or user namespaces"
@@ -150,14 +151,13 @@ def reason_to_skip(released: Path) -> str | None:
 def main() -> int:
     server, client, *names = sys.argv[1:]
     scripts = [script.SCRIPTS / f"{name}.txt" for name in names] or sorted(script.SCRIPTS.glob("*.txt"))
-    released = Path(os.environ.get(PROGRAMS_VARIABLE, CHECKOUT.parent / "shared/released"))
     intended = judge.parse_intended((script.ROOT / "intended.txt").read_text())
     changelog = (CHECKOUT / "CHANGELOG.md").read_text()
     results = check_rules()
     results["changelog_has_intended_differences"] = [str(line) for line in intended if not line.is_in(changelog)]
-    reason = reason_to_skip(released)
+    reason = reason_to_skip(PROGRAMS)
     if not reason:
-        runs = observe_all(released, [Path(server).resolve(), Path(client).resolve()], scripts)
+        runs = observe_all(PROGRAMS, [Path(server).resolve(), Path(client).resolve()], scripts)
         results |= compare_all(runs, scripts, intended, is_complete=not names)
     for name, faults in results.items():
         print(f"test {name} ... {'FAILED' if faults else 'ok'}", *faults, sep="\n    ")

@@ -14,7 +14,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use discovery::Scope;
 use node::peers::lan::WITHOUT_MDNS;
 
-use crate::process::{describe_config, describe_data, logging, offline, owner, run};
+use crate::process::{describe_config, describe_data, logging, manual, offline, owner, run};
 use config::{Config, ConfigError, GivenFlag, KEYS, Key, Kind, Request, Surroundings};
 
 const EXIT_USAGE: u8 = 2;
@@ -40,7 +40,13 @@ pub fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|first| first == decoder::FLAG) {
         return decoder::main();
     }
-    let (verb, request) = match parse(std::env::args_os()) {
+    let argv: Vec<OsString> = std::env::args_os().collect();
+    if let [_, flag, dir] = &argv[..]
+        && flag == manual::FLAG
+    {
+        return manual::main(&command(), dir.as_ref());
+    }
+    let (verb, request) = match parse(argv) {
         Ok(asked) => asked,
         Err(error) => {
             // Help and version are "errors" of clap that go to stdout. It does not matter if the pipe is

@@ -13,3 +13,4 @@ pub mod run;
 mod allocator;
 mod describe_config;
 mod describe_data;
+mod manual;

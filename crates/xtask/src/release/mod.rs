@@ -14,13 +14,13 @@ use std::process::Command;
 use crate::arch::Arch;
 use crate::args::ReleaseArgs;
 use crate::collection;
-use crate::cross;
 use crate::dist;
 use crate::image;
 use crate::key::Key;
 use crate::packages;
 use crate::repo;
 use crate::shell;
+use crate::shipped::{self, Build};
 use crate::workspace;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -45,12 +45,12 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     let dir = out.with_added_extension("unfinished");
     let removed = if dir.exists() { fs::remove_dir_all(&dir) } else { Ok(()) };
     removed.and_then(|()| fs::create_dir_all(&dir)).map_err(|error| format!("{}: {error}", dir.display()))?;
-    if cross::first_build_minutes() > 0 {
+    if shipped::first_build_minutes() > 0 {
         println!("The first release takes over an hour on two cores.");
     }
     collection::build(&dir)?;
     for arch in [Arch::Arm64, Arch::Amd64] {
-        dist::with_cross(arch, &dir)?;
+        dist::build_into(&Build::for_debian_12(arch)?, &dir)?;
         let mut archive = Command::new(root.join("packaging/make-archive"));
         shell::run(archive.arg(&dir).args([VERSION, arch.name()]))?;
         image::build(arch, &dir, &image::path_in(&dir, arch))?;

@@ -1,0 +1,47 @@
+//! Tools that cargo compiles into the target directory, when they are first needed.
+
+use std::path::PathBuf;
+
+use crate::jobs;
+use crate::shell;
+use crate::workspace;
+
+pub struct Tool {
+    name: &'static str,
+    version: &'static str,
+}
+
+/// Makes the Debian packages.
+pub const CARGO_DEB: Tool = Tool { name: "cargo-deb", version: "3.8.0" };
+/// The newest release. `packaging/cross/shim` is written for it.
+pub const CROSS: Tool = Tool { name: "cross", version: "0.2.5" };
+
+impl Tool {
+    /// Returns the path of the program.
+    pub fn install(&self) -> Result<PathBuf, String> {
+        if !self.program().is_file() {
+            let mut install = workspace::cargo();
+            install.args(["install", self.name, "--locked", "--version", self.version]);
+            // Optimizing these tools would take longer than they run.
+            install.arg("--debug").env("CARGO_PROFILE_DEV_DEBUG", "false");
+            install.arg("--jobs").arg(jobs::count()).arg("--root").arg(self.dir());
+            // A separate target directory, so that this build and one of the workspace do not wait for each other.
+            install.arg("--target-dir").arg(workspace::target_dir().join("tools"));
+            shell::run(&mut install)?;
+        }
+        Ok(self.program())
+    }
+
+    /// Describes what [`install`](Self::install) would add.
+    pub fn missing(&self) -> Option<String> {
+        (!self.program().is_file()).then(|| format!("{} in {}", self.name, self.dir().display()))
+    }
+
+    pub fn dir(&self) -> PathBuf {
+        workspace::target_dir().join(self.name).join(self.version)
+    }
+
+    fn program(&self) -> PathBuf {
+        self.dir().join("bin").join(self.name)
+    }
+}

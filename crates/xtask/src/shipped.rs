@@ -1,0 +1,171 @@
+//! Builds the programs that are shipped, with their manuals.
+//!
+//! Whichever compilers a machine uses, this is one call of cargo with the same arguments. So RocksDB and the workspace
+//! are compiled once, and are optimized as in a release.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::arch::Arch;
+use crate::cargo_tools::CROSS;
+use crate::cross::{self, Cross};
+use crate::engine::Engine;
+use crate::jobs;
+use crate::manuals;
+use crate::packages::{self, Package};
+use crate::shell;
+use crate::workspace;
+
+/// Each has the name of its crate.
+pub const PROGRAMS: [&str; 2] = ["rusty-kvd", "rusty-kv"];
+/// From an empty target directory to the packages, on two cores of a PC.
+pub const FIRST_BUILD_MINUTES: u64 = 30;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Compilers {
+    /// Those of Debian 12, in a container.
+    Container,
+    /// The same ones, installed on this machine, which runs Debian 12.
+    Debian12,
+    /// Those of `cargo build`. The programs may need libraries as new as this machine's.
+    Native,
+}
+
+pub struct Build {
+    pub arch: Arch,
+    pub compilers: Compilers,
+}
+
+/// `cargo xtask cross`.
+pub fn cross_build() -> Result<(), String> {
+    let build = Build::new(Arch::Arm64)?;
+    build.run()?;
+    println!("the programs for the boards are in {}", build.programs_dir().display());
+    Ok(())
+}
+
+/// How many minutes longer the first cross-build takes than later ones.
+pub fn first_build_minutes() -> u64 {
+    let build = Build { arch: Arch::Arm64, compilers: Compilers::Container };
+    if build.is_first() { FIRST_BUILD_MINUTES } else { 0 }
+}
+
+impl Build {
+    /// Uses the machine's own compilers if it has that architecture.
+    pub fn new(arch: Arch) -> Result<Build, String> {
+        if arch.is_foreign() {
+            return Build::for_debian_12(arch);
+        }
+        Ok(Build { arch, compilers: Compilers::Native })
+    }
+
+    /// The programs run on Debian 12, whatever this machine runs.
+    pub fn for_debian_12(arch: Arch) -> Result<Build, String> {
+        if Arch::host() != Arch::Amd64 {
+            return Err(
+                "this needs an amd64 machine; `cargo xtask dist` builds the arm64 packages here".into()
+            );
+        }
+        if Engine::is_available() {
+            return Ok(Build { arch, compilers: Compilers::Container });
+        }
+        if is_debian_12() {
+            return Ok(Build { arch, compilers: Compilers::Debian12 });
+        }
+        Err("this needs Debian 12, or Docker; `docker version` must work without sudo".into())
+    }
+
+    /// The Debian packages that this machine needs.
+    pub fn packages(&self) -> &'static [Package] {
+        match self.compilers {
+            Compilers::Container => packages::IMAGES,
+            Compilers::Debian12 => &[],
+            Compilers::Native => packages::BUILD,
+        }
+    }
+
+    /// Describes what [`run`](Self::run) installs besides those packages.
+    pub fn missing_tools(&self) -> Vec<String> {
+        match self.compilers {
+            Compilers::Container => {
+                let image = format!("the Docker image {} (2.5 GB), unless it exists", cross::image());
+                [image].into_iter().chain(CROSS.missing()).collect()
+            }
+            Compilers::Debian12 if !has_debian_compilers() => {
+                vec!["with apt: the compilers and arm64 libraries in packaging/cross/install (2 GB)".into()]
+            }
+            Compilers::Debian12 | Compilers::Native => Vec::new(),
+        }
+    }
+
+    pub fn is_first(&self) -> bool {
+        !self.programs_dir().join("rusty-kvd").is_file()
+    }
+
+    /// Apart from the ordinary release build, which these would replace.
+    pub fn target_dir(&self) -> PathBuf {
+        let name = if self.compilers == Compilers::Native { "shipped" } else { "cross" };
+        let dir = workspace::target_dir().join(name);
+        // The programs contain this path. The Dockerfile links it to the one that `cross` uses.
+        dir.canonicalize().unwrap_or(dir)
+    }
+
+    pub fn programs_dir(&self) -> PathBuf {
+        self.target_dir().join(self.arch.triple()).join("release")
+    }
+
+    /// Installs whatever needs root, so that sudo asks for a password only at the start.
+    pub fn install_packages(&self) -> Result<(), String> {
+        if self.compilers == Compilers::Debian12 && !has_debian_compilers() {
+            packages::as_root(&[&cross::folder().join("install").to_string_lossy()])?;
+        }
+        packages::install_missing(self.packages())
+    }
+
+    pub fn run(&self) -> Result<(), String> {
+        self.install_packages()?;
+        shell::run(workspace::cargo().args(["fetch", "--locked"]))?;
+        match self.compilers {
+            Compilers::Container => {
+                let cross = Cross::prepare()?;
+                self.compile(cross.cargo()?)?;
+                cross.run_script(&manuals::script(self.arch), &self.programs_dir())
+            }
+            Compilers::Debian12 => {
+                self.compile(debian_cargo())?;
+                manuals::write(self.arch, &self.programs_dir())
+            }
+            Compilers::Native => {
+                let mut cargo = workspace::cargo();
+                cargo.env(workspace::ROCKSDB_CACHE_VARIABLE, workspace::rocksdb_cache());
+                self.compile(cargo)?;
+                manuals::write(self.arch, &self.programs_dir())
+            }
+        }
+    }
+
+    fn compile(&self, mut cargo: Command) -> Result<(), String> {
+        cargo.args(["build", "--release", "--locked", "--target", self.arch.triple()]);
+        cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
+        cargo.args(workspace::AS_SHIPPED).arg("--jobs").arg(jobs::count());
+        shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))
+    }
+}
+
+fn debian_cargo() -> Command {
+    let mut cargo = workspace::cargo_like("/usr/bin/cargo");
+    // The path leaves out rustup, which would use its own compiler.
+    cargo.env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
+    // As in Cross.toml.
+    cargo.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", "aarch64-linux-gnu-gcc");
+    cargo
+}
+
+fn has_debian_compilers() -> bool {
+    Path::new("/usr/lib/rustlib").join(Arch::Arm64.triple()).is_dir() && packages::has_tool("qemu-aarch64")
+}
+
+pub fn is_debian_12() -> bool {
+    fs::read_to_string("/etc/os-release").is_ok_and(|text| text.contains("VERSION_CODENAME=bookworm"))
+}
