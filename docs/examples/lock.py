@@ -1,8 +1,9 @@
-"""Runs a command while this machine holds a lock of an open rusty-kv cluster.
+"""Runs a command while this machine holds a lock of a rusty-kv cluster.
 
     pip install grpcio-reflection
     python3 lock.py HOST:PORT,HOST:PORT,... NAME COMMAND...
 
+For a closed cluster, run `rusty-kv login export DIR`, and set RUSTY_KV_TLS=DIR.
 The nodes describe their services themselves, so this needs no generated code.
 Unlike `rusty-kv lock`, this covers only the command itself, not what it starts: a
 script should end with `exec`.
@@ -17,6 +18,7 @@ import socket
 import subprocess
 import sys
 import time
+from pathlib import Path
 from typing import Any
 
 import grpc
@@ -32,11 +34,26 @@ RENEW_INTERVAL_S = 5
 TIMEOUT_S = 2
 
 
+def connect(address: str) -> grpc.Channel:
+    """Uses the exported login in the directory $RUSTY_KV_TLS, if that is set."""
+    directory = os.environ.get("RUSTY_KV_TLS")
+    if not directory:
+        return grpc.insecure_channel(address)
+    credentials = grpc.ssl_channel_credentials(
+        root_certificates=Path(directory, "ca.pem").read_bytes(),
+        private_key=Path(directory, "key.pem").read_bytes(),
+        certificate_chain=Path(directory, "cert.pem").read_bytes(),
+    )
+    name = Path(directory, "server-name").read_text().strip()
+    options = [("grpc.ssl_target_name_override", name)]
+    return grpc.secure_channel(address, credentials, options)
+
+
 class Locks:
     """The service of the node that leads."""
 
     def __init__(self, addresses: list[str]) -> None:
-        self.nodes = [grpc.insecure_channel(address) for address in addresses]
+        self.nodes = [connect(address) for address in addresses]
         for node in self.nodes:
             try:
                 pool = DescriptorPool(ProtoReflectionDescriptorDatabase(node))
@@ -44,7 +61,7 @@ class Locks:
                 return
             except (grpc.RpcError, KeyError):
                 continue
-        sys.exit("no node of a rusty-kv cluster answers there")
+        sys.exit("no node answers there; a closed cluster needs a valid login in RUSTY_KV_TLS")
 
     def call(self, method: str, until: float, **fields: Any) -> Any:
         """Asks one node after the other, because only the leader answers."""

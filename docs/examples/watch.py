@@ -3,13 +3,16 @@
     pip install grpcio grpcio-reflection
     python watch.py photos/ pi1:50051 pi2:50051 pi3:50051
 
+For a closed cluster, run `rusty-kv login export DIR`, and set RUSTY_KV_TLS=DIR.
 The nodes describe their messages themselves, so no generated code is needed.
 """
 
+import os
 import sys
 import time
 from collections.abc import Iterator
 from itertools import cycle
+from pathlib import Path
 from typing import Any
 
 import grpc
@@ -22,6 +25,21 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import (
 PING = [("grpc.keepalive_time_ms", 10_000), ("grpc.keepalive_timeout_ms", 5_000)]
 
 
+def connect(address: str) -> grpc.Channel:
+    """Uses the exported login in the directory $RUSTY_KV_TLS, if that is set."""
+    directory = os.environ.get("RUSTY_KV_TLS")
+    if not directory:
+        return grpc.insecure_channel(address, PING)
+    credentials = grpc.ssl_channel_credentials(
+        root_certificates=Path(directory, "ca.pem").read_bytes(),
+        private_key=Path(directory, "key.pem").read_bytes(),
+        certificate_chain=Path(directory, "cert.pem").read_bytes(),
+    )
+    name = Path(directory, "server-name").read_text().strip()
+    options = [*PING, ("grpc.ssl_target_name_override", name)]
+    return grpc.secure_channel(address, credentials, options)
+
+
 def message(pool: DescriptorPool, name: str) -> Any:
     """Returns the class of a message; its fields are those of proto/rustykv/v1/keys.proto."""
     return GetMessageClass(pool.FindMessageTypeByName(f"rustykv.v1.{name}"))
@@ -32,7 +50,7 @@ def watch(prefix: bytes, nodes: list[str]) -> Iterator[Any]:
     after: int | None = None  # everything up to this revision has been yielded
     too_old = 0
     for node in cycle(nodes):
-        with grpc.insecure_channel(node, PING) as channel:
+        with connect(node) as channel:
             try:
                 grpc.channel_ready_future(channel).result(timeout=2)
                 pool = DescriptorPool(ProtoReflectionDescriptorDatabase(channel))

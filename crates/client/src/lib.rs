@@ -75,6 +75,7 @@ pub use list::{Item, Listing};
 pub use locks::{Answer, Lock, LockHolder, LockQueue};
 pub use login::{
     admission,
+    export::ExportedLogin,
     file::{Login, Logins},
 };
 pub use meta::{Condition, Meta, WallTime};

@@ -46,10 +46,14 @@ pub(crate) fn only_uri<'a>(cert: &EndEntityCert<'a>) -> Result<&'a str, Error> {
 
 /// A certificate as text (RFC 7468).
 pub fn to_pem(der: &[u8]) -> String {
+    labelled_pem("CERTIFICATE", der)
+}
+
+pub(crate) fn labelled_pem(label: &str, der: &[u8]) -> String {
     const LINE_CHARS: usize = 64;
     let text = STANDARD.encode(der);
     let lines: Vec<_> = text.as_bytes().chunks(LINE_CHARS).map(String::from_utf8_lossy).collect();
-    format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }
 
 /// The last second in which the certificate is valid.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use crate::certificate::{expires, issued};
+use crate::certificate::{expires, issued, labelled_pem};
 use crate::verifier::Verifier;
 use crate::{Error, Subject, UnixSecs, Who, hash_of, subject_of};
 
@@ -51,6 +51,11 @@ impl Credentials {
 
     fn signed(&self) -> Result<&Vec<u8>, Error> {
         self.authorities.iter().find(|authority| signed_by(&self.leaf, authority)).ok_or(Error::NoSigner)
+    }
+
+    /// The private key as text (RFC 7468).
+    pub fn key_pem(&self) -> String {
+        labelled_pem("PRIVATE KEY", &self.key)
     }
 
     pub(crate) fn key(&self) -> PrivateKeyDer<'static> {

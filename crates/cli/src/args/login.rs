@@ -1,5 +1,7 @@
 //! The commands for logins.
 
+use std::path::PathBuf;
+
 use clap::Subcommand;
 
 #[derive(clap::Args)]
@@ -32,5 +34,11 @@ pub enum LoginCommand {
         /// If several logins have this name, revoke them all
         #[arg(long)]
         all: bool,
+    },
+    /// Write this user's login as PEM files, for a gRPC program in another language
+    #[command(override_usage = "rusty-kv login export [OPTIONS] <DIR>")]
+    Export {
+        /// The directory for ca.pem, cert.pem, key.pem and server-name; an earlier export is replaced
+        dir: PathBuf,
     },
 }

@@ -2,7 +2,7 @@
 //! user's configuration directory.
 //!
 //! Invariants:
-//! - The key is made here and never leaves the machine. Only its owner can read the file. A file that others
+//! - The key is made here and is never sent anywhere. Only its owner can read the file. A file that others
 //!   can read is refused, as ssh does, because the key may have been copied.
 //! - A file that cannot be used is reported, not skipped, so that a user who has logged in is not treated as
 //!   one who has not.
@@ -44,7 +44,7 @@ pub struct Login {
     pub cluster_name: String,
     /// Where the cluster's nodes were.
     pub peers: Vec<Peer>,
-    credentials: Credentials,
+    pub(super) credentials: Credentials,
     time_s: u64,
     /// Where the login is stored, if it is.
     store: Option<Logins>,
@@ -363,7 +363,7 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     Ok(login)
 }
 
-fn replace(dir: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn replace(dir: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temp = dir.join(format!(".{:08x}.tmp", random()));
     let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp)?;
     let written = file.write_all(bytes).and_then(|()| file.sync_all());

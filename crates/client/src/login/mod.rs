@@ -1,4 +1,5 @@
 //! Logins to closed clusters: how they are obtained and stored.
 
 pub mod admission;
+pub mod export;
 pub mod file;

@@ -11,6 +11,7 @@ mod backup;
 mod backup_ca;
 mod backup_disk;
 mod expiry;
+mod exported_login;
 mod locks;
 mod long_running;
 mod manual;

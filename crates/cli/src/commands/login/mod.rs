@@ -1,5 +1,6 @@
 //! `login`, `logout` and `whoami`: the login of this user, on this machine, to a closed cluster.
 
+mod export;
 mod manage;
 
 pub use manage::named;
@@ -22,6 +23,7 @@ pub async fn run(args: Args, settings: &Settings, console: &Console) -> Result<E
     match (args.command, args.token) {
         (None, token) => login(&token.unwrap_or_default(), settings, console).await,
         (Some(_), Some(_)) => Err(Error::new(Kind::Usage, "give either a token or a command", "")),
+        (Some(LoginCommand::Export { dir }), None) => export::run(&dir, settings, console).await,
         (Some(LoginCommand::List { all }), None) => manage::list(all, settings, console).await,
         (Some(LoginCommand::Revoke { login, all }), None) => {
             manage::revoke(&login, all, settings, console).await
