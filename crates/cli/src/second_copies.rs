@@ -11,11 +11,25 @@ use proto::v1::StatusResponse;
 use crate::survey::LOOK_MS;
 
 /// Below it there is no trash, and above it values are shared.
-pub const COPYING_LEVEL: u32 = 8;
+const COPYING_LEVEL: u32 = 8;
 /// The copies may take 1/n of the space that is free before eviction begins, which an old leader starts early for them.
 const HEADROOM_DIVISOR: u64 = 4;
 /// They may always take 1/n of the low mark, so that a few files can be moved on a full card.
 const GRACE_DIVISOR: u64 = 64;
+/// Whether a copy shares a smaller value depends on when that was written, which a listing does not show.
+const TINY_BYTES: u64 = 4 << 10;
+/// Up to this total, copies of tiny values count as shared, so that a few can be copied on a full card.
+const TINY_GRACE_BYTES: u64 = 4 << 20;
+
+/// The size below which a value may be stored again at this level. `copied`: the sizes of the values that are copied
+/// and not moved, because the nodes guard only moves.
+pub fn stored_again_below(level: u32, copied: impl Iterator<Item = u64>) -> u64 {
+    if level <= COPYING_LEVEL {
+        return INLINE_VALUE_BYTES as u64 + 1;
+    }
+    let tiny_bytes: u64 = copied.filter(|bytes| *bytes < TINY_BYTES).sum();
+    if tiny_bytes > TINY_GRACE_BYTES { TINY_BYTES } else { 0 }
+}
 
 /// The default has no limit.
 #[derive(Default)]
@@ -54,4 +68,19 @@ impl SecondCopies {
 fn allowed_bytes(status: &StatusResponse) -> u64 {
     let headroom_bytes = status.free_bytes.saturating_sub(status.low_mark_bytes + status.low_mark_bytes / 2);
     (headroom_bytes / HEADROOM_DIVISOR).max(status.low_mark_bytes / GRACE_DIVISOR)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter::repeat_n;
+
+    use super::*;
+
+    #[test]
+    fn many_tiny_copies_count_as_new_data() {
+        assert_eq!(stored_again_below(9, repeat_n(2_048, 2_048)), 0);
+        assert_eq!(stored_again_below(9, repeat_n(2_048, 2_049)), 4_096);
+        assert_eq!(stored_again_below(9, repeat_n(4_096, 10_000)), 0);
+        assert_eq!(stored_again_below(8, repeat_n(2_048, 1)), 65_537);
+    }
 }

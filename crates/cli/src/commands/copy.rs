@@ -27,15 +27,14 @@ use crate::{
         missing::is_folder,
         target::{Target, differ},
     },
-    second_copies::{COPYING_LEVEL, SecondCopies},
+    second_copies::{SecondCopies, stored_again_below},
     settings::Settings,
     survey::LOOK_MS,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
     undo::{Changes, must_ask},
 };
 use client::{
-    Client, ClusterView, Condition, Copied, Deleted, Error, INLINE_VALUE_BYTES, Item, Kind, Meta, Moved,
-    Value, Written,
+    Client, ClusterView, Condition, Copied, Deleted, Error, Item, Kind, Meta, Moved, Value, Written,
 };
 use proto::v1::Reason;
 
@@ -304,17 +303,16 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: Action)
     if action == Action::Move && evicting.bucket_of(from, 0) == Some(bucket) {
         return Ok(());
     }
-    let is_stored_once = feature_level(client).await > COPYING_LEVEL;
     let time_of = |item: &Item| item.written.map_or(0, |written| written.ms);
-    let (mut listing, mut incoming) = (client.list(from, b"", None), Vec::new());
+    let mut listing = client.list(from, b"", None);
+    let mut files = Vec::new();
     while let Some(page) = listing.next_page().await? {
-        for item in &page {
-            let file = Dated { bytes: item.meta.size, time_ms: time_of(item) };
-            let is_small = file.bytes <= INLINE_VALUE_BYTES as u64;
-            let needs_disk = is_small && !is_stored_once;
-            incoming.push(Incoming { bucket, file, needs_disk });
-        }
+        files.extend(page.iter().map(|item| Dated { bytes: item.meta.size, time_ms: time_of(item) }));
     }
+    let copied = files.iter().filter(|_| action == Action::Copy).map(|file| file.bytes);
+    let shared_min_bytes = stored_again_below(feature_level(client).await, copied);
+    let describe = |file: Dated| Incoming { bucket, file, needs_disk: file.bytes < shared_min_bytes };
+    let incoming: Vec<_> = files.into_iter().map(describe).collect();
     let skipped = evicting.skipped(&incoming, to, |item, _| time_of(item)).await?;
     match skipped.into_iter().filter(|is_skipped| *is_skipped).count() {
         0 => Ok(()),
