@@ -88,6 +88,7 @@ pub struct Upload {
     existing: Option<Head>,
     /// What the session last sent under this name, if that is still stored.
     previous: Option<SentFile>,
+    previous_hash: Option<[u8; 32]>,
     base: Base,
     /// Whether the access key may replace any file.
     may_change: bool,
@@ -117,12 +118,16 @@ impl Upload {
 
         let store = session.admit(user).await?;
         let existing = store.existing(&key).await?;
-        if let Some(sent) = &previous {
-            let revision = store.existing(&sent.key).await?.map(|head| head.meta.modified);
-            previous.take_if(|sent| revision != Some(sent.revision));
-        }
+        let stored = match &previous {
+            Some(sent) if sent.key != key => store.existing(&sent.key).await?,
+            Some(_) => existing.clone(),
+            None => None,
+        };
+        previous.take_if(|sent| stored.as_ref().is_none_or(|head| head.meta.modified != sent.revision));
+        let previous_hash = stored.filter(|_| previous.is_some()).map(|head| head.hash());
         let may_change = store.principal().may(Access::Change, key.as_bytes());
-        let mut upload = Upload { store, key, mode, existing, previous, base: Base::Nothing, may_change };
+        let mut upload =
+            Upload { store, key, mode, existing, previous, previous_hash, base: Base::Nothing, may_change };
         upload.base = upload.choose_base(unfinished)?;
         Ok(upload)
     }
@@ -193,11 +198,12 @@ impl Upload {
 
     /// Stores the file under its name, or else under a free one.
     async fn commit(&self, uploaded: &mut Uploaded, shape: &Shape) -> Result<SentFile, FtpError> {
-        let written = now();
+        let about = self.metadata();
+        let written = about.written;
         if let Some(condition) = self.condition(uploaded.size(), shape) {
             let revision = self.existing.as_ref().map(|head| head.meta.modified);
             let store = self.store.clone().owning(&self.key, revision);
-            match store.put(self.key.clone(), uploaded, condition, Metadata::written(written)).await {
+            match store.put(self.key.clone(), uploaded, condition, about.clone()).await {
                 Err(Error::ConditionFalse(_)) if !self.may_change => {}
                 Err(Error::ConditionFalse(_)) if condition == Condition::Absent => {
                     return Err(FtpError::new(550, "there is another file of this name by now"));
@@ -207,10 +213,7 @@ impl Upload {
         }
         if let Some(SentFile { key, revision, .. }) = self.continued_in_place(uploaded.size()) {
             let store = self.store.clone().owning(key, Some(*revision));
-            match store
-                .put(key.clone(), uploaded, Condition::Revision(*revision), Metadata::written(written))
-                .await
-            {
+            match store.put(key.clone(), uploaded, Condition::Revision(*revision), about.clone()).await {
                 Err(Error::ConditionFalse(_)) => {}
                 stored => {
                     return Ok(SentFile {
@@ -222,7 +225,7 @@ impl Upload {
         }
         // The reply may promise that an equal file is there, and the transfer may have taken minutes.
         self.store.expire_barrier();
-        let added = self.store.add(&self.name(), uploaded, Metadata::written(written)).await;
+        let added = self.store.add(&self.name(), uploaded, about).await;
         let added = added.map_err(FtpError::of_free_name)?;
         let key = Key::new(added.key).map_err(|_| FtpError::bad_name())?;
         Ok(SentFile {
@@ -230,6 +233,15 @@ impl Upload {
             is_own: added.is_new,
             ..SentFile::new(key, added.meta, written)
         })
+    }
+
+    fn metadata(&self) -> Metadata {
+        let mut about = Metadata::written(now());
+        let keeps_all = matches!(&self.base, Base::Stored(sent, kept_bytes) if *kept_bytes == sent.size);
+        if let Some(hash) = self.previous_hash.filter(|_| keeps_all) {
+            about.set_continues(hash);
+        }
+        about
     }
 
     /// The own file that keeps its free name as it grows to `size`. With a new name for each piece, the trash would take

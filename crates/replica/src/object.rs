@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 /// Total size of the names and values of one object's headers.
 pub const HEADERS_MAX_BYTES: usize = 8 << 10;
+/// The hash of the value that an append has extended. No version serves it, and no client can set it.
+const CONTINUES_HEADER: &str = "continues";
 
 /// Known of every value that was written at feature level 1 or above.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +57,15 @@ impl Metadata {
         if let Some(value) = value.filter(|value| bytes + name.len() + value.len() <= HEADERS_MAX_BYTES) {
             self.headers.push((name.to_owned(), value));
         }
+    }
+
+    /// Notes that the value begins with all bytes of the value that has this hash.
+    pub fn set_continues(&mut self, hash: [u8; 32]) {
+        self.set_header(CONTINUES_HEADER, Some(blake3::Hash::from(hash).to_string()));
+    }
+
+    pub(crate) fn continues(&self, hash: [u8; 32]) -> bool {
+        self.header(CONTINUES_HEADER) == Some(blake3::Hash::from(hash).to_hex().as_str())
     }
 
     /// Length of the headers in a command, which precedes each text by its length.

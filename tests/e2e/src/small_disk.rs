@@ -62,6 +62,9 @@ impl SmallDisk {
             .expect("a file can be made");
         let len = filler.metadata().expect("just opened").len();
         let more = self.free_bytes().saturating_sub(bytes);
+        if more == 0 {
+            return;
+        }
         rustix::fs::fallocate(&filler, rustix::fs::FallocateFlags::empty(), len, more)
             .expect("there is enough free space");
         filler.sync_all().expect("it can be synced");

@@ -67,6 +67,8 @@ pub struct Choice {
     pub bytes: u64,
     /// What the buckets with `delete-oldest` lose for space.
     pub evicted_bytes: u64,
+    /// They purge short-lived versions.
+    pub is_short_lived: bool,
 }
 
 /// Files and entries that go together, and what that frees.
@@ -170,6 +172,7 @@ impl<'a> Deletion<'a> {
         }
         (values > 0).then_some(Choice {
             changes,
+            is_short_lived: false,
             values,
             bytes: self.freed_bytes,
             evicted_bytes: self.evicted_bytes,

@@ -166,8 +166,10 @@ impl Keeper {
             let need = if can_free { self.need(node, member).await } else { Need::default() };
             node.disk.headroom.measured(can_free.then_some(need.headroom_bytes));
             // After a failure, the lists have passed entries that are still there.
-            let is_done =
-                self.apply_rules(node, need).await.inspect_err(|_| self.leading.lists = Lists::default())?;
+            let is_done = self
+                .apply_rules(node, member, need)
+                .await
+                .inspect_err(|_| self.leading.lists = Lists::default())?;
             if need.collect || need.bytes > 0 || self.is_collection_due(node) {
                 member.engine.inbox().complete([Input::CollectSoon]);
             }
@@ -296,7 +298,12 @@ impl Keeper {
     }
 
     /// Makes the changes that are due. Returns true if none remain.
-    async fn apply_rules(&mut self, node: &Arc<Node>, mut need: Need) -> Result<bool, Error> {
+    async fn apply_rules(
+        &mut self,
+        node: &Arc<Node>,
+        member: &Member,
+        mut need: Need,
+    ) -> Result<bool, Error> {
         // A choice for space moves on in the lists, so it is made only once.
         if need.bytes == 0 && self.next(node, need).await?.is_none() {
             return Ok(true);
@@ -324,6 +331,11 @@ impl Keeper {
                 need.note_freed(choice.bytes);
             } else {
                 sleep(started.elapsed() * REST_FACTOR).await;
+            }
+            // Versions that replace each other give their space back, so no picture is evicted ahead for them.
+            if choice.is_short_lived {
+                self.inflow.discount(choice.bytes);
+                self.leading.making.lower(&mut need, self.load(node, member));
             }
         }
         Ok(false)

@@ -94,7 +94,7 @@ impl Order {
                 if step == Step::Oldest { std::mem::take(&mut oldest) } else { OldestFiles::default() };
             let search = Search::begin(state, seen, step, self.0.entry(step).or_default())?;
             if let Some(choice) = search.choose(files, quota)? {
-                return Ok(Some(choice));
+                return Ok(Some(Choice { is_short_lived: step == Step::ShortLived, ..choice }));
             }
         }
         // Then an entry that was passed over has become the only copy.

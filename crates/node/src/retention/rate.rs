@@ -38,6 +38,14 @@ impl Inflow {
         self.bytes += grown(|totals| totals.blob_bytes) + small;
         self.rate.note(self.bytes, now);
     }
+
+    /// Takes back up to `bytes` of what has arrived recently, the latest first.
+    pub fn discount(&mut self, bytes: u64) {
+        self.bytes -= bytes.min(self.rate.recent_bytes());
+        for (_, total) in &mut self.rate.0 {
+            *total = self.bytes.min(*total);
+        }
+    }
 }
 
 /// Readings of a counter, in order.
@@ -119,6 +127,21 @@ mod tests {
             Totals { blob_bytes: 0, logged_bytes: 600_000, taken_in_bytes: 18_000_000, restores: 4_000 };
         inflow.note(restored, start + Duration::from_secs(1));
         assert_eq!(inflow.rate.recent_bytes(), 0);
+    }
+
+    #[test]
+    fn a_discount_does_not_hide_later_bytes() {
+        let start = Instant::now();
+        let mut inflow = Inflow::default();
+        let mut after = |second, blob_bytes, discount_bytes| {
+            inflow.note(Totals { blob_bytes, ..Totals::default() }, start + Duration::from_secs(second));
+            inflow.discount(discount_bytes);
+            inflow.rate.recent_bytes()
+        };
+        assert_eq!(after(0, 0, 0), 0);
+        assert_eq!(after(1, 1_000, 900), 100);
+        assert_eq!(after(2, 1_000, 5_000), 0);
+        assert_eq!(after(3, 1_300, 0), 300);
     }
 
     #[test]

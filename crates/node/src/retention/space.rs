@@ -90,6 +90,8 @@ pub struct Load {
 pub struct Need {
     /// Bytes to evict.
     pub bytes: u64,
+    /// The spare space of the fullest disk, once it has reclaimed what was deleted.
+    pub soon_bytes: i64,
     /// The space of deleted values should be reclaimed now.
     pub collect: bool,
     /// Disks are nearly full, so check more often.
@@ -121,6 +123,7 @@ impl Need {
 
     pub fn note_freed(&mut self, bytes: u64) {
         self.bytes = self.bytes.saturating_sub(bytes);
+        self.soon_bytes = self.soon_bytes.saturating_add_unsigned(bytes);
         self.urgent_bytes = self.urgent_bytes.saturating_sub(bytes);
     }
 }
@@ -239,12 +242,20 @@ impl Making {
         let collect = has_garbage && (spare < mark || is_much);
         Need {
             bytes,
+            soon_bytes: soon,
             collect,
             is_near: spare < 3 * mark,
             urgent_bytes: (margin(load.low_mark_bytes) / URGENT_MARGIN_DIVISOR).saturating_sub_signed(soon),
             headroom_bytes: soon.saturating_sub(mark),
             allowance_bytes: load.allowance_bytes(soon),
         }
+    }
+
+    /// Lowers a need that is being met to what a smaller `load` calls for.
+    pub fn lower(&self, need: &mut Need, load: Load) {
+        let (mark, portion) = self.marks(load, need.soon_bytes);
+        let wanted_bytes = portion.saturating_add_signed(mark.saturating_sub(need.soon_bytes));
+        need.bytes = need.bytes.min(wanted_bytes);
     }
 
     /// The spare space below which eviction starts, and how much extra it then evicts.

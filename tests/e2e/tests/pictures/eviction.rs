@@ -2,13 +2,15 @@
 //! old files that come back, and not for other files that fill the disk.
 
 use std::fs::{self, File};
-use std::io::Write as _;
+use std::io::{BufRead as _, Write as _};
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
 use e2e::{Cluster, Discovery, Noise, SmallDisk, client_command, eventually, skip};
 use rustix::process::Signal;
+
+use super::ftp_protocol::Ftp;
 
 const MB: u64 = 1_000_000;
 const LIMIT_S: u64 = 90;
@@ -224,5 +226,46 @@ async fn growing_log_file_leaves_the_newest_half() {
         output.contains("other files take")
     })
     .await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn video_in_pieces_evicts_nothing_if_it_fits() {
+    const PICTURES: u64 = 200;
+    let mut cluster = Cluster::new("eviction-pieces", 1, Discovery::Alone).with_usual_marks().serving_ftp();
+    let card = match SmallDisk::mount(cluster.path(), "card", 600 << 20) {
+        Ok(card) => card,
+        Err(reason) => return skip(&reason),
+    };
+    cluster.nodes[0].set_data_dir(&card.path().join("data"));
+    let mut cluster = with_rule(cluster, &["--trash", "7d"]).await;
+    let key = cluster.access_key("camera", &["--role", "add", "--prefix", "cams/"]).await;
+    let client = cluster.client(Duration::from_secs(30)).await;
+    for number in 0..PICTURES {
+        Noise::new(number, MB).store(&client, &format!("cams/{number:03}.jpg")).await;
+    }
+    // A restart ends the burst of the pictures.
+    assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
+    cluster.start();
+    cluster.settled().await;
+    // The video has 5 MB, and all its beginnings have 120 MB.
+    let low_mark_bytes = cluster.kv(0).status().await.unwrap().low_mark_bytes;
+    card.fill_but(low_mark_bytes * 3 / 2 + 60 * MB);
+
+    let mut ftp = Ftp::login(&cluster, &key);
+    for piece in 0..50 {
+        ftp.upload("APPE video.dav", &Noise::new(PICTURES + piece, MB / 10).into_bytes());
+    }
+    let entries = async || cluster.command(&["trash", "list", "cams/"]).stdout.lines().count();
+    eventually(LIMIT_S, "beginnings are purged", entries, |entries| *entries < 40).await;
+    assert_eq!(keys(&cluster).len() as u64, PICTURES + 1);
+
+    let squeeze = async || {
+        card.fill_but(low_mark_bytes + MB);
+        keys(&cluster).len() as u64
+    };
+    eventually(LIMIT_S, "pictures are evicted", squeeze, |left| *left < PICTURES).await;
+    assert_eq!(entries().await, 1, "only the first piece outlasts a picture");
     cluster.assert_no_panics();
 }

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     Error, WallTime, levels,
-    state::{ObjectOutcome, Run, ages::RETIRE_WRITES_MAX, bucket},
+    state::{ObjectOutcome, Run, ages::RETIRE_WRITES_MAX, bucket, head},
 };
 
 /// A version that was replaced sooner than this is short-lived.
@@ -19,11 +19,17 @@ const SHORT_LIFE_S: u64 = 3_600;
 const SHORT_LIFE_EXPIRY_MAX_S: i64 = 3 * 3_600;
 
 /// Whether the entry was live for under an hour, and is neither the earliest nor the newest one of its key. Those are
-/// a webcam's old frames, and the beginnings of a growing video.
+/// a webcam's old frames, and the beginnings of a growing video. The newest one counts too if the live file begins with
+/// its bytes, or else each video that came in pieces would take twice its size.
 pub fn is_short_lived(store: &dyn StateStore, entry: &TrashEntry) -> Result<bool, Error> {
     Ok(had_short_life(entry)
         && store.get(&entry.list_key(TrashList::Later))?.is_some()
-        && entry_after(store, &entry.key, entry.id)?.is_some())
+        && (entry_after(store, &entry.key, entry.id)?.is_some() || is_continued(store, entry)?))
+}
+
+fn is_continued(store: &dyn StateStore, entry: &TrashEntry) -> Result<bool, Error> {
+    let live = head(store, &entry.key)?.and_then(|live| live.about);
+    Ok(live.is_some_and(|about| about.continues(entry.head.hash())))
 }
 
 /// Only the boards' clocks are exact enough. A life counts as long if a time is unknown, or if the expiry time shows

@@ -5,7 +5,10 @@ use super::*;
 const HOUR_MS: u64 = 3_600_000;
 
 fn overwrite_at(db: &MemState, ms: u64) {
-    let about = about(ms);
+    overwrite(db, about(ms));
+}
+
+fn overwrite(db: &MemState, about: replica::Metadata) {
     let origin = Origin { at: about.written, ..WRITER };
     run_by(
         db,
@@ -34,6 +37,19 @@ fn the_earliest_the_newest_and_those_of_an_hour_stay() {
         overwrite_at(&db, ms);
     }
     assert_eq!(left(&db), [(2, None), (HOUR_MS + 4, Some(4)), (2 * HOUR_MS + 4, Some(2 * HOUR_MS + 3))]);
+}
+
+#[test]
+fn the_newest_goes_only_if_the_live_file_continues_it() {
+    for (is_continued, ms, entries) in [(true, 3, 1), (false, 3, 2), (true, HOUR_MS + 3, 2)] {
+        let db = with_trash();
+        overwrite_at(&db, 1);
+        overwrite_at(&db, 2);
+        let mut appended = about(ms);
+        appended.set_continues(if is_continued { trashed(&db)[0].head.hash() } else { [0xee; 32] });
+        overwrite(&db, appended);
+        assert_eq!(left(&db).len(), entries, "{is_continued} {ms}");
+    }
 }
 
 #[test]
