@@ -23,7 +23,9 @@ async fn each_way_gives_the_files_with_their_times() {
         .replace("/mnt/usb/home", "usb")
         .replace("/mnt/card/var/lib/rusty-kv", &card);
     let blocks: Vec<&str> = page.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect();
-    let [from_cluster, from_backup, start_node, from_card] = blocks[..] else { panic!("{blocks:?}") };
+    let [from_cluster, from_backup, start_node, from_card, all_from_card] = blocks[..] else {
+        panic!("{blocks:?}")
+    };
     fs::create_dir(home.join("bin")).unwrap();
     symlink(binary("client"), home.join("bin/rusty-kv")).unwrap();
     symlink(binary("server"), home.join("bin/rusty-kvd")).unwrap();
@@ -54,8 +56,13 @@ async fn each_way_gives_the_files_with_their_times() {
     shell().run_ok(&["-ec", from_backup]);
     take_pictures_from("pictures/cams");
 
-    let _node = shell().start(&["-ec", &start_node.replace("env unshare", "exec unshare")]);
+    // With this default, the computer's disk counts as full.
+    let nearly_full = shell().with("RUSTY_KV_STORAGE_LOW_MARK_MIB", "1048576");
+    let (prepare, start) = start_node.trim_end().rsplit_once('\n').unwrap();
+    let _node = nearly_full.start(&["-ec", &format!("{prepare}\nexec {start}")]);
     let until_started = "for _ in $(seq 60); do sh -ec \"$0\" && exit; sleep 1; done; exit 1";
     shell().run_ok(&["-c", until_started, from_card]);
     take_pictures_from("pictures");
+    shell().run_ok(&["-ec", all_from_card]);
+    take_pictures_from("pictures/cams");
 }
