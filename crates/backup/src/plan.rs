@@ -81,7 +81,7 @@ fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Ma
             Err(_) if !newest.is_empty() => continue,
             Err(why) => {
                 let message = format!("backup {} cannot be used: {why}", name.number);
-                let next = format!("choose another with --number: {}", numbers(store)?);
+                let next = offer_readable(store, "choose another with --number")?;
                 return Err(Error::new(Kind::Verification, message, next));
             }
         };
@@ -115,7 +115,7 @@ fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Ma
             Error::new(Kind::Usage, message, format!("add --prefix {}", quote(&only)))
         }
         (None, Some(number)) => {
-            let next = format!("available: {}", numbers(store)?);
+            let next = offer_readable(store, "available")?;
             Error::new(Kind::File, format!("there is no backup {number}"), next)
         }
         (None, None) => {
@@ -124,10 +124,15 @@ fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Ma
     })
 }
 
-/// All backups, the oldest first.
-fn numbers(store: &Store) -> Result<String, Error> {
-    let numbers: Vec<String> = store.manifests()?.iter().map(|name| name.number.to_string()).collect();
-    Ok(numbers.join(", "))
+/// Lists the backups whose manifests can be read, the oldest first.
+fn offer_readable(store: &Store, introduction: &str) -> Result<String, Error> {
+    let mut names = store.manifests()?;
+    names.retain(|name| matches!(store.manifest(name), Ok(Ok(_))));
+    if names.is_empty() {
+        return Ok("this directory has no readable backup".into());
+    }
+    let numbers: Vec<String> = names.iter().map(|name| name.number.to_string()).collect();
+    Ok(format!("{introduction}: {}", numbers.join(", ")))
 }
 
 #[cfg(test)]

@@ -342,3 +342,19 @@ fn overwrite_asks_on_a_terminal_and_names_the_folders() {
     assert!(!restore("--yes", "").contains("continue?"));
     assert_eq!(node.value(b"photos/rome-edited/1").unwrap(), b"old");
 }
+
+#[test]
+fn a_damaged_backup_is_not_offered() {
+    let user = User::new("offered");
+    let node = Fake::start();
+    run(&user, &node, &["backup"], 0);
+    run(&user, &node, &["backup"], 0);
+    let entries = fs::read_dir(user.home.join("b/moments")).unwrap();
+    let mut manifests: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    manifests.sort();
+    for advice in ["--number: 1\n", "no readable backup"] {
+        fs::write(manifests.pop().unwrap(), "").unwrap();
+        let (_, said) = run(&user, &node, &["restore"], 6);
+        assert!(said.contains(advice), "{said}");
+    }
+}
