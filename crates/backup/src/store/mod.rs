@@ -97,13 +97,9 @@ pub enum Use {
 impl Store {
     pub fn open(dir: &Path, for_: Use) -> Result<Store, Error> {
         let cannot = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
-        if for_ != Use::Write && !dir.join(MANIFESTS).is_dir() {
-            mounts::check_listed(dir)?;
-            let message = format!("there is no backup in {}", dir.display());
-            return Err(Error::new(Kind::File, message, "name the folder that `rusty-kv backup` wrote to"));
-        }
-        if for_ == Use::Write {
-            prepare(dir)?;
+        match for_ {
+            Use::Read | Use::Verify => check_is_backup(dir)?,
+            Use::Write => prepare(dir)?,
         }
         let folder = Arc::new(Folder::open(dir).map_err(cannot)?);
         let lock = File::open(dir).map_err(cannot)?;
@@ -483,6 +479,23 @@ pub fn names_in(dir: &Path) -> io::Result<Vec<String>> {
         }
         Err(error) => Err(error),
     }
+}
+
+/// Never reports a backup as absent that only cannot be read, because its owner might then erase the disk.
+fn check_is_backup(dir: &Path) -> Result<(), Error> {
+    let Err(error) = fs::read_dir(dir.join(MANIFESTS)) else { return Ok(()) };
+    mounts::check_listed(dir)?;
+    let next = match error.kind() {
+        ErrorKind::NotFound | ErrorKind::NotADirectory => {
+            let message = format!("there is no backup in {}", dir.display());
+            return Err(Error::new(Kind::File, message, "name the folder that `rusty-kv backup` wrote to"));
+        }
+        ErrorKind::PermissionDenied => {
+            "only the user who made a backup can read it; run the command with sudo"
+        }
+        _ => "check the disk and its cable, and mount it again",
+    };
+    Err(Error::new(Kind::File, format!("cannot open the backup {}: {error}", dir.display()), next))
 }
 
 #[cfg(test)]
