@@ -164,9 +164,9 @@ impl Saver<'_> {
         };
         let dir = self.store.quoted();
         let next = format!(
-            "use a larger disk, or keep fewer backups: `rusty-kv backup {dir} --keep N`. The last complete \
-             backup, protected ones and those of other clusters stay in any case; `rusty-kv backup --list \
-             {dir}` shows them"
+            "delete other files on it, use a larger disk, or keep fewer backups: `rusty-kv backup {dir} --keep \
+             N`. The last complete backup, protected ones and those of other clusters stay in any case; \
+             `rusty-kv backup --list {dir}` shows them"
         );
         Error::new(Kind::File, format!("the backup's disk is full{rest}: {}", error.message), next)
     }

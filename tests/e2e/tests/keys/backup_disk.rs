@@ -1,11 +1,13 @@
-//! Backups on a real file system that is full, damaged under the page cache, or not mounted.
+//! Backups on a real file system that is full, damaged under the page cache, unreadable, or not mounted.
 
 use std::fs;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, chown};
 use std::process::Command;
 use std::time::Duration;
 
-use e2e::{Card, Cluster, Discovery, Noise, client_command, output_text, skip};
+use e2e::{Card, Cluster, Discovery, Noise, client_command, eventually, output_text, skip};
+
+use crate::keys::LIMIT_S;
 
 const CARD_BYTES: u64 = 96 << 20;
 
@@ -160,4 +162,57 @@ async fn a_protected_backup_gives_up_the_cameras_on_a_full_disk() {
     backup(&["--verify"], 0);
     run(&cluster, &card.enter(), &["restore", &dir, "--number", "1"], 0);
     cluster.cli(&["stat", "test/picture"], 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn a_release_ends_the_alert_on_a_full_disk() {
+    let cluster = Cluster::new("released", 1, Discovery::Alone).formed().await;
+    let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
+        Ok(card) => card,
+        Err(reason) => return skip(&reason),
+    };
+    let timeout = Duration::from_secs(30);
+    let client = cluster.client(timeout).await;
+    let dir = card.path().join("home").to_str().unwrap().to_owned();
+    let backup =
+        |args: &[&str], code| run(&cluster, &card.enter(), &[&["backup", &dir], args].concat(), code);
+    let is_raised = async || {
+        let survey = client.survey(timeout).await;
+        let alerts = client.list_alerts(&survey, timeout).await.unwrap().unwrap().alerts;
+        alerts.iter().any(|alert| alert.alert == "backup-protected")
+    };
+    for file in 0..20 {
+        client.set(format!("photos/{file}").as_bytes(), format!("photo {file}"), None).await.unwrap();
+    }
+    backup(&[], 0);
+    cluster.cli(&["rm", "--prefix", "photos/", "--yes"], 0);
+    backup(&[], 0);
+
+    let disk = rustix::fs::statvfs(card.seen_from_outside()).unwrap();
+    let filler = vec![0; (disk.f_bavail * disk.f_frsize * 9 / 10) as usize];
+    fs::write(card.seen_from_outside().join("filler"), filler).unwrap();
+    Noise::new(1, CARD_BYTES / 4).store(&client, "video").await;
+    assert!(backup(&[], 7).contains("delete other files"));
+    eventually(LIMIT_S, "the alert is raised", &is_raised, |is_raised| *is_raised).await;
+    backup(&["--release", "1"], 7);
+    eventually(LIMIT_S, "the alert ends", &is_raised, |is_raised| !is_raised).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn another_users_backup_is_not_reported_as_absent() {
+    const NOBODY: u32 = 65_534;
+    let cluster = Cluster::new("denied", 1, Discovery::Alone).formed().await;
+    let dir = cluster.path().join("home").to_str().unwrap().to_owned();
+    cluster.cli(&["backup", &dir], 0);
+    if chown(&dir, Some(NOBODY), None).is_err() {
+        return skip("changing the owner needs root");
+    }
+    let unprivileged =
+        ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"].map(String::from);
+    for command in [&["backup", "--list", &dir][..], &["backup", "--verify", &dir], &["restore", &dir]] {
+        let printed = run(&cluster, &unprivileged, command, 7);
+        assert!(printed.contains("Permission denied") && printed.contains("sudo"), "{printed}");
+    }
 }

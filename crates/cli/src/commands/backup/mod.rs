@@ -86,6 +86,13 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     let mut freed = None;
     let saved = unless_interrupted(saver.save(&mut freed)).await?;
     bar.clear();
+    // A release holds even if the new backup does not fit, and cannot be repeated.
+    if let Some(Err(_)) = &saved
+        && let Some(freed) = &freed
+        && let Some(client) = source.cluster()
+    {
+        unless_interrupted(alert::report(client, &args.dir, freed, &*on_terminal(console, &bar))).await?;
+    }
     let freed = freed.unwrap_or_default();
     if !freed.deleted.is_empty() {
         console.warn(&format!("the disk was full; deleted {}", named(&freed.deleted)));
