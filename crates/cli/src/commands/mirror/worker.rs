@@ -43,6 +43,8 @@ pub struct Worker<'a> {
     cursor: Cell<u64>,
     /// No file has arrived since one failed at this time.
     failing_since: Cell<Option<Instant>>,
+    /// New files were left to the backlog without an attempt.
+    has_untried: Cell<bool>,
     /// Files were saved as sent since the last search for a file to read back.
     has_saved: Cell<bool>,
     is_stopping: Cell<bool>,
@@ -67,6 +69,7 @@ impl<'a> Worker<'a> {
             is_changed: false.into(),
             cursor: u64::MAX.into(),
             failing_since: None.into(),
+            has_untried: false.into(),
             has_saved: false.into(),
             is_stopping: false.into(),
             last_warning: RefCell::default(),
@@ -133,7 +136,8 @@ impl<'a> Worker<'a> {
     /// Waits before the backlog is tried again, but no longer than needed once a new file has arrived.
     async fn back_off(&self) {
         let start = Instant::now();
-        let pause = || failure_pause(self.failing_since.get().map_or(Duration::ZERO, |since| start - since));
+        let failing_for = || self.failing_since.get().map_or(Duration::ZERO, |since| start - since);
+        let pause = || failure_pause(failing_for(), self.has_untried.get());
         while start.elapsed() < pause() && self.pause(POLL_PERIOD).await {}
     }
 
@@ -152,6 +156,9 @@ impl<'a> Worker<'a> {
                 left.extend(large.iter().map(|file| file.revision));
                 complete(&mut self.position.borrow_mut(), range, &left);
                 self.is_changed.update(|is_changed| is_changed || has_writes);
+                if range.after > after || !large.is_empty() {
+                    self.has_untried.set(true);
+                }
                 if range.after > after || !left.is_empty() {
                     self.cursor.set(u64::MAX);
                 }
@@ -165,6 +172,9 @@ impl<'a> Worker<'a> {
     async fn send_backlog(&self) -> Result<(), Error> {
         let mut pause = Duration::ZERO;
         while self.pause(pause).await {
+            if self.cursor.get() == u64::MAX {
+                self.has_untried.set(false);
+            }
             let gap = newest_gap(&self.position.borrow(), self.cursor.get());
             let Some(gap) = gap else {
                 let has_failures =
@@ -219,7 +229,11 @@ impl<'a> Worker<'a> {
     }
 }
 
-fn failure_pause(failing_for: Duration) -> Duration {
+fn failure_pause(failing_for: Duration, has_untried: bool) -> Duration {
+    // One rejected file looks like a remote that rejects everything, until another file is tried.
+    if has_untried {
+        return FAILURE_PAUSE;
+    }
     (failing_for / BACK_OFF_DIVISOR).clamp(FAILURE_PAUSE, FAILURE_PAUSE_MAX)
 }
 
@@ -255,8 +269,13 @@ mod tests {
 
     #[test]
     fn pause_grows_while_everything_fails() {
-        let pauses = [0, 400, 86_400].map(|seconds| failure_pause(Duration::from_secs(seconds)));
+        let pauses = [0, 400, 86_400].map(|seconds| failure_pause(Duration::from_secs(seconds), false));
         assert_eq!(pauses, [FAILURE_PAUSE, Duration::from_secs(100), FAILURE_PAUSE_MAX]);
+    }
+
+    #[test]
+    fn rejected_file_does_not_hold_up_a_new_video() {
+        assert_eq!(failure_pause(Duration::from_hours(24), true), FAILURE_PAUSE);
     }
 
     #[test]
