@@ -9,10 +9,11 @@ use rustix::system::uname;
 use super::{
     batch::STAGED_MAX_BYTES,
     compare::{Found, find},
-    names::is_folder,
+    names::{is_folder, name_of_file},
     position::covers,
     proof::{
-        Identity, is_marker_due, is_read_back_due, is_recent, judge_absence, marker_name, note_board, now_ms,
+        Identity, is_marker_due, is_read_back_due, is_recent_file, judge_absence, marker_name, note_board,
+        now_ms,
     },
     record,
     remote::{Access, Remote, sync_disks},
@@ -70,10 +71,12 @@ impl Audit<'_> {
             marked = self.write_marker(if identity == Identity::Same { proof.copy_id } else { 0 }).await?;
         }
         let has_matched = proof.has_matched || has_files(self.client, &self.settings.prefix).await?;
+        let is_outdated = self.lacks_newest_file(&stored).await?;
         record::update(self.client, &stored, None, |proof| {
             (proof.copy_id, proof.marked_ms) = marked;
             proof.is_uncertain |= identity != Identity::Same || self.remote.access() != Access::Read;
             proof.has_matched |= has_matched;
+            proof.is_incomplete |= is_outdated;
         })
         .await
     }
@@ -106,7 +109,10 @@ impl Audit<'_> {
         } else if has_sent {
             self.require_copy(&stored).await?;
         }
+        // The files of this save would hide that loss from all later checks.
+        let is_outdated = has_sent && self.lacks_newest_file(&stored).await?;
         record::update(self.client, &stored, Some(position), |proof| {
+            proof.is_incomplete |= is_outdated;
             proof.has_matched |= has_sent;
             proof.is_uncertain |= !can_read;
         })
@@ -127,7 +133,7 @@ impl Audit<'_> {
         let is_intact = match found {
             Found::Same => true,
             // It may have expired, and then the marker is the only recent file. That one has just been read.
-            Found::Nothing => !is_recent(file.written.unwrap_or_default().ms, now_ms()),
+            Found::Nothing => !is_recent_file(&file, now_ms()),
             Found::Other => false,
             Found::SameSize => return Ok(true),
             Found::Failed(why) => return Err(remote_fails(&why)),
@@ -190,25 +196,52 @@ impl Audit<'_> {
         format!("sudo rusty-kv mirror check {} --send", self.settings.name)
     }
 
+    /// Whether the remote has the marker, but not the newest file that counts as sent. That shows an earlier state of the
+    /// right copy, such as a snapshot or a cloned disk.
+    async fn lacks_newest_file(&self, stored: &Mirror) -> Result<bool, Error> {
+        let Some(proof) = &stored.proof else { return Ok(false) };
+        let Some(marker) = marker_name(proof) else { return Ok(false) };
+        if proof.is_incomplete || !proof.has_matched || self.remote.access() != Access::Read {
+            return Ok(false);
+        }
+        let files = self.newest_sent_files(stored).await?;
+        let Some(file) = files.iter().find(|file| is_recent_file(file, now_ms())) else { return Ok(false) };
+        // A file gets a later name only if name 1 is taken.
+        let mut names: Vec<_> =
+            (0..=1).filter_map(|number| name_of_file(&self.settings.prefix, file, number)).collect();
+        if !self.remote.look_up(&names[..1]).await?.is_empty() {
+            return Ok(false);
+        }
+        // In one lookup, so that a disk that is away for a moment does not count.
+        names.push(marker.clone());
+        let found = self.remote.look_up(&names).await?;
+        Ok(found.len() == 1 && found.get(&marker).is_some_and(Result::is_ok))
+    }
+
     /// Looks for the newest file that counts as sent, but prefers a picture to a video that is little newer.
     async fn find_recent_file(&self, stored: &Mirror) -> Result<Option<(WrittenFile, Found)>, Error> {
+        let files = self.newest_sent_files(stored).await?;
+        let rank = |file: &WrittenFile| (!is_recent_file(file, now_ms()), file.size > STAGED_MAX_BYTES);
+        let Some(file) = files.into_iter().min_by_key(rank) else { return Ok(None) };
+        let found = find(self.remote, &self.settings.prefix, std::slice::from_ref(&file)).await?.remove(0);
+        Ok(Some((file, found)))
+    }
+
+    /// At most one page, the newest first.
+    async fn newest_sent_files(&self, stored: &Mirror) -> Result<Vec<WrittenFile>, Error> {
         let position = stored.position.clone().unwrap_or_default();
-        let prefix = &self.settings.prefix;
+        let mut files = Vec::new();
         let mut through = position.head;
-        while through > 0 {
-            let page = self.client.list_written_files(prefix, Revisions { after: 0, through }).await?;
+        while files.is_empty() && through > 0 {
+            let page = self
+                .client
+                .list_written_files(&self.settings.prefix, Revisions { after: 0, through })
+                .await?;
             through = page.revisions.unwrap_or_default().after;
-            let sent =
-                page.files.into_iter().filter(|file| covers(&position, file.revision) && !is_folder(file));
-            let rank = |file: &WrittenFile| {
-                (!is_recent(file.written.unwrap_or_default().ms, now_ms()), file.size > STAGED_MAX_BYTES)
-            };
-            if let Some(file) = sent.min_by_key(rank) {
-                let found = find(self.remote, prefix, std::slice::from_ref(&file)).await?.remove(0);
-                return Ok(Some((file, found)));
-            }
+            files = page.files;
+            files.retain(|file| covers(&position, file.revision) && !is_folder(file));
         }
-        Ok(None)
+        Ok(files)
     }
 }
 

@@ -15,7 +15,7 @@ use super::{
     election::fingerprint_of,
     names::is_folder,
     position::covers,
-    proof::{Identity, now_ms},
+    proof::{Identity, is_recent_file, now_ms},
     rclone::Rclone,
     record,
     remote::{Access, Remote, sync_disks},
@@ -47,6 +47,8 @@ struct Check<'a> {
     /// `None` without `--send`.
     sender: Option<Sender<'a>>,
     tally: Tally,
+    /// A file was damaged, or was missing although it is too recent to have expired.
+    has_loss: bool,
 }
 
 pub async fn run(args: &MirrorCheck, client: &Client, console: &Console) -> Result<Exit, Error> {
@@ -75,7 +77,7 @@ pub async fn run(args: &MirrorCheck, client: &Client, console: &Console) -> Resu
         console.warn("the mirror's marker is not at this remote, which becomes the mirror's copy now");
     }
     let sender = args.send.then(|| Sender::new(client, &remote, &settings.prefix));
-    let mut check = Check { audit, console, sender, tally: Tally::default() };
+    let mut check = Check { audit, console, sender, tally: Tally::default(), has_loss: false };
     let stored = audit.stored().await?;
     check.compare_all(&stored).await?;
     check.conclude(&stored).await
@@ -153,7 +155,10 @@ impl Check<'_> {
         for (file, found) in files.into_iter().zip(results) {
             match found {
                 Found::Same => self.tally.intact += 1,
-                Found::Nothing | Found::Other => missing.push(file),
+                Found::Nothing | Found::Other => {
+                    self.has_loss |= found == Found::Other || is_recent_file(&file, now_ms());
+                    missing.push(file);
+                }
                 Found::SameSize => self.note_unreadable(&file, "the remote does not hand it out")?,
                 Found::Failed(why) => self.note_unreadable(&file, &why)?,
             }
@@ -227,8 +232,8 @@ impl Check<'_> {
         }
         let Tally { intact, missing, unreadable, .. } = self.tally;
         record::update(self.audit.client, &stored, None, |proof| {
-            // Missing files may have expired, so they raise no alert.
             if missing > 0 {
+                proof.is_incomplete |= self.has_loss;
                 return;
             }
             proof.is_incomplete = false;

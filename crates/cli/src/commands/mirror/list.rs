@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{
     audit::has_files,
-    proof::{now_ms, verified_ms},
+    proof::{needs_comparison, now_ms, verified_ms},
 };
 use crate::{
     exit::Exit,
@@ -37,6 +37,13 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
         if let Some(warning) = unmatched {
             facts["never_matched"] = json!(true);
             warnings.push(warning);
+        }
+        if proof.as_ref().is_some_and(needs_comparison) {
+            let name = clean(&name);
+            warnings.push(format!(
+                "the mirror {name} could not confirm its copy, which may lack older files; \
+                 `sudo rusty-kv mirror check {name}` compares them"
+            ));
         }
         console.json(&json_output::with("prefix", &prefix, facts))?;
         rows.push([

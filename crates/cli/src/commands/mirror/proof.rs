@@ -5,7 +5,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use proto::v1::MirrorProof;
+use proto::v1::{MirrorProof, WrittenFile};
 use rules::MIRROR_STRAY_BOARDS_MAX;
 use time::OffsetDateTime;
 
@@ -44,7 +44,11 @@ pub fn judge_absence(proof: &MirrorProof, written_ms: u64, now_ms: u64) -> Ident
     }
 }
 
-pub fn is_recent(written_ms: u64, now_ms: u64) -> bool {
+pub fn is_recent_file(file: &WrittenFile, now_ms: u64) -> bool {
+    is_recent(file.written.unwrap_or_default().ms, now_ms)
+}
+
+fn is_recent(written_ms: u64, now_ms: u64) -> bool {
     distance(written_ms, now_ms) < RECENT
 }
 
@@ -60,6 +64,11 @@ pub fn is_read_back_due(proof: &MirrorProof, now_ms: u64) -> bool {
 pub fn verified_ms(proof: &MirrorProof) -> Option<u64> {
     let is_in_doubt = proof.is_uncertain || proof.is_incomplete || !proof.stray_boards.is_empty();
     (proof.read_back_ms > 0 && !is_in_doubt).then_some(proof.read_back_ms)
+}
+
+/// Whether a copy that could be read is in a doubt that raises no alert, and that only `mirror check` ends.
+pub fn needs_comparison(proof: &MirrorProof) -> bool {
+    proof.is_uncertain && proof.read_back_ms > 0
 }
 
 pub fn note_board(proof: &mut MirrorProof, board: &str, identity: Identity) {

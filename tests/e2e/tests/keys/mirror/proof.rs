@@ -233,8 +233,41 @@ async fn damage_and_loss_are_reported_but_expiry_is_not() {
     assert!(!mirror.printed().concat().contains(REFUSAL));
     stop(mirror);
     assert_eq!(files_below(&remote).len(), 1, "only a marker is written");
+    let warnings = String::from_utf8(home.cluster.command(&["mirror", "list"]).stderr).unwrap();
+    assert!(warnings.contains("mirror check away"), "a new disk looks the same: {warnings}");
 
     home.inflict(Fault::Emptied).await;
     assert_prints(&home.mirror(to, &[]), REFUSAL).await;
     home.assert_alert("mirror-broken", true).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn copy_with_the_marker_but_without_recent_files_is_not_verified() {
+    let Some(mut home) = Home::new("mirror-outdated", 1).await else { return skip(NO_RCLONE) };
+    let remote = home.place("real");
+    fs::create_dir_all(&remote).unwrap();
+    let to = remote.to_str().unwrap();
+    let assert_noticed = |home: &Home, by: &str| {
+        assert!(home.status()["verified_ms"].is_null(), "{by} has missed the loss");
+        home.cli.run_ok(&["mirror", "check", "away", "--send"]);
+        assert!(home.status()["verified_ms"].is_u64());
+    };
+    home.store("old.jpg", 100);
+    let mirror = home.checked_mirror(to).await;
+    home.assert_verified().await;
+
+    fs::remove_file(remote.join("old.jpg")).unwrap();
+    home.store("new.jpg", 100);
+    eventually(LIMIT_S, "it is sent", async || remote.join("new.jpg").exists(), |exists| *exists).await;
+    stop(mirror);
+    assert_noticed(&home, "the next save");
+
+    fs::remove_file(remote.join("new.jpg")).unwrap();
+    stop(home.checked_mirror(to).await);
+    assert_noticed(&home, "the takeover");
+
+    fs::remove_file(remote.join("old.jpg")).unwrap();
+    home.cli.run(&["mirror", "check", "away"]).assert_failure("1 missing");
+    assert_noticed(&home, "the comparison");
 }
