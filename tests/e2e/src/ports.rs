@@ -11,6 +11,8 @@ use crate::lan::Namespace;
 /// could otherwise use a node's port just when the node restarts.
 const FIRST: u16 = 21_000;
 const COUNT: u16 = 11_000;
+/// The distance between the first ports of processes with consecutive ids. It has no common divisor with [`COUNT`].
+const STRIDE: u64 = 4_201;
 
 /// Ports that differ from all others that this process was given.
 pub fn free_ports<const N: usize>() -> [u16; N] {
@@ -19,8 +21,8 @@ pub fn free_ports<const N: usize>() -> [u16; N] {
 
 pub fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Test binaries that run one after the other start at different ports.
-    let start = (std::process::id() % u32::from(COUNT)) as u16;
+    // Test binaries that start together have nearly the same ids, and must not choose the same ports.
+    let start = (u64::from(std::process::id()) * STRIDE % u64::from(COUNT)) as u16;
     for _ in 0..COUNT {
         let port = FIRST + (start + NEXT.fetch_add(1, Ordering::Relaxed) % COUNT) % COUNT;
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
