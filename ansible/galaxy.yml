@@ -19,4 +19,8 @@ homepage: https://github.com/rusty-kv/rusty-kv
 issues: https://github.com/rusty-kv/rusty-kv/issues
 build_ignore:
   - .ansible
+  # These run only from a clone.
+  - collections
+  - rollout
+  - rollout.yml
   - "*.tar.gz"

@@ -13,6 +13,8 @@
 - name: Serve packages to the boards
   hosts: rusty_kv_repository
   become: true
+  any_errors_fatal: true
+  max_fail_percentage: 0
   gather_facts: false
   tasks:
     - name: Make a signed repository and serve it

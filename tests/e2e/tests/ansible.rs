@@ -1,6 +1,8 @@
 //! Ansible forms a cluster of boards and changes it during writes, over SSH and with the playbooks, as the
 //! README of the collection describes.
 
+mod rollout;
+
 use std::fs;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt as _;

@@ -21,6 +21,8 @@
     state: stopped
     enabled: false
   loop: "{{ node_backup_timers | difference(['rusty-kv-backup@.timer', node_backup_wanted.stdout | default('')]) }}"
+  # Without an inventory, backups are set up by hand.
+  when: node_by_rollout is undefined
 
 - name: Back up every night
   ansible.builtin.systemd_service:

@@ -105,6 +105,7 @@
     group: root
     mode: "0644"
   register: repo_service
+  when: repo_is_served
 
 - name: Serve the repository
   ansible.builtin.systemd_service:
@@ -112,3 +113,4 @@
     state: "{{ 'restarted' if repo_service is changed else 'started' }}"
     enabled: true
     daemon_reload: true
+  when: repo_is_served

@@ -133,28 +133,51 @@ impl<'a> Controller<'a> {
         playbook.wait().expect("it was killed");
     }
 
+    /// Runs a command line in `dir`, with Ansible but without the collection. SSH knows the boards as `NAME.local`.
+    pub fn shell(&self, dir: &Path, line: &str) -> Run {
+        let mut hosts = String::new();
+        for board in &self.boards {
+            let addresses = board.address();
+            let own = addresses.split(' ').next().unwrap_or_default();
+            hosts += &format!("Host {}.local\n  HostName {own}\n", board.name);
+        }
+        let ssh_config = self.home().join("ssh_config");
+        fs::write(&ssh_config, hosts).expect("the scratch directory is writable");
+        let mut command = self.command(Path::new("sh"), &ssh_config);
+        command.arg("-c").arg(format!("PATH=$0:$PATH; {line}")).arg(target_dir().join("ansible/venv/bin"));
+        command.current_dir(dir).env("ANSIBLE_COLLECTIONS_PATH", self.home().join("no-collections"));
+        Run::of(command)
+    }
+
     /// Returns the command without running it.
     fn playbook(&self, name: &str, more: &[&str]) -> Command {
-        let (home, ansible) = (self.home.path(), target_dir().join("ansible"));
-        let ssh = format!(
-            "-F none -o ControlMaster=auto -o ControlPersist=60s -o StrictHostKeyChecking=accept-new -o \
-             UserKnownHostsFile={}",
-            home.join("known_hosts").display()
-        );
-        let mut command = Command::new(ansible.join("venv/bin/ansible-playbook"));
+        let ansible = target_dir().join("ansible");
+        let mut command = self.command(&ansible.join("venv/bin/ansible-playbook"), Path::new("none"));
         command
             .arg(format!("rusty_kv.cluster.{name}"))
             .arg("--inventory")
-            .arg(home.join("inventory.json"))
+            .arg(self.home().join("inventory.json"))
             .args(more);
+        command.env("ANSIBLE_COLLECTIONS_PATH", ansible.join("collections"));
+        command
+    }
+
+    /// A program in the environment of the controller's user.
+    fn command(&self, program: &Path, ssh_config: &Path) -> Command {
+        let home = self.home();
+        let ssh = format!(
+            "-F {} -o ControlMaster=auto -o ControlPersist=60s -o StrictHostKeyChecking=accept-new -o \
+             UserKnownHostsFile={}",
+            ssh_config.display(),
+            home.join("known_hosts").display()
+        );
+        let mut command = Command::new(program);
         command
             .env_clear()
             .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
             .env("HOME", home)
             .env("LC_ALL", "C.UTF-8");
-        command
-            .env("ANSIBLE_COLLECTIONS_PATH", ansible.join("collections"))
-            .env("ANSIBLE_PRIVATE_KEY_FILE", home.join("key"));
+        command.env("ANSIBLE_PRIVATE_KEY_FILE", home.join("key"));
         command.env("ANSIBLE_SSH_ARGS", ssh).env("ANSIBLE_NOCOLOR", "true");
         command.stdin(Stdio::null());
         command

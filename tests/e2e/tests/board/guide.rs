@@ -21,7 +21,7 @@ const PICTURE: &[u8] = include_bytes!("../../../../docs/images/page.jpg");
 /// How the commands begin that are not run.
 const SKIPPED: &[&str] = &[
     // The stage has built the packages, and the test copies them.
-    "cargo xtask release ",
+    "cargo xtask dist ",
     "for board in pi1 pi2 pi3; do scp ",
     "ssh pi@",
     // The test's disk is formatted already.
