@@ -22,6 +22,7 @@ const STRANGERS: &str = "AAAAAAAAAAAAAAAAAAAAAA";
 const SKIPPED: &[&str] = &[
     "apt install rclone",
     "journalctl ",
+    "grep 'weak key'",
     // The page quotes the unit, whose own command is run.
     "rusty-kv mirror cams/ --to",
 ];
