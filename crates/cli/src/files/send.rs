@@ -55,6 +55,8 @@ const READ_TRIES: u32 = 3;
 const READ_PAUSE_MS: u64 = 300;
 /// How often a file waits its turn at nodes that are busy with the uploads of others.
 const BUSY_TRIES: u32 = 20;
+/// How often a file is offered to full disks if its bucket evicts. One try lasts two seconds, and an eviction longer.
+const FULL_TRIES: u32 = 8;
 /// Time limit for asking the nodes which values are lost.
 const SURVEY_MS: u64 = 1_000;
 
@@ -112,6 +114,13 @@ struct Task {
     there: Option<Item>,
     is_only_new: bool,
     is_dry_run: bool,
+    when_full: WhenFull,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum WhenFull {
+    Fail,
+    AwaitEviction,
 }
 
 type Done = (Bytes, LocalFile, Result<Sent, Error>);
@@ -159,7 +168,7 @@ impl Destination<'_> {
             let there = present.find(&self.key_of(&file)).await?;
             report.changes.replaced.listed_at(present.now());
             if self.is_only_new && there.is_some() {
-                self.start((file, there), uploads, report).await?;
+                self.start((file, there), WhenFull::Fail, uploads, report).await?;
                 continue;
             }
             let by_age = match &mut by_age {
@@ -167,7 +176,7 @@ impl Destination<'_> {
                 None => by_age.insert(ByAge::new(self.client, self.prefix, self.is_watching).await?),
             };
             match by_age.hold((file, there)) {
-                Some(candidate) => self.start(candidate, uploads, report).await?,
+                Some(candidate) => self.start(candidate, WhenFull::Fail, uploads, report).await?,
                 None if by_age.is_full() => self.start_held(by_age, uploads, report).await?,
                 None => {}
             }
@@ -197,7 +206,7 @@ impl Destination<'_> {
             {
                 self.settle(joined.expect("an upload does not panic"), report)?;
             }
-            self.start((file, there), uploads, report).await?;
+            self.start((file, there), WhenFull::AwaitEviction, uploads, report).await?;
         }
         Ok(())
     }
@@ -206,6 +215,7 @@ impl Destination<'_> {
     async fn start(
         &self,
         (file, there): Candidate,
+        when_full: WhenFull,
         uploads: &mut Uploads,
         report: &mut Report,
     ) -> Result<(), Error> {
@@ -218,6 +228,7 @@ impl Destination<'_> {
             there,
             is_only_new: self.is_only_new,
             is_dry_run: self.is_dry_run,
+            when_full,
         };
         tasks.spawn(task.run(self.bar.clone()));
         let mut done = if tasks.len() < FILES_MAX { tasks.try_join_next() } else { tasks.join_next().await };
@@ -336,6 +347,7 @@ impl Task {
             return Ok(stored);
         }
         let (mut reads, mut turns) = (1, 1);
+        let mut offers = 1;
         loop {
             let error = match self.put(condition, share).await {
                 Ok(Written::Done(_)) => return Ok(stored),
@@ -352,6 +364,11 @@ impl Task {
                 && turns < BUSY_TRIES
             {
                 turns += 1;
+            } else if (error.kind, error.reason) == (Kind::NotExecuted, Reason::NoRoom)
+                && self.when_full == WhenFull::AwaitEviction
+                && offers < FULL_TRIES
+            {
+                offers += 1;
             } else {
                 return Err(error);
             }

@@ -269,3 +269,33 @@ async fn video_in_pieces_evicts_nothing_if_it_fits() {
     assert_eq!(entries().await, 1, "only the first piece outlasts a picture");
     cluster.assert_no_panics();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn sync_waits_for_space_but_not_for_ever() {
+    const SLOW_EVICTION: Duration = Duration::from_secs(5);
+    let mut cluster = Cluster::new("eviction-slow", 1, Discovery::Alone).with_usual_marks();
+    let card = match SmallDisk::mount(cluster.path(), "card", 256 << 20) {
+        Ok(card) => card,
+        Err(reason) => return skip(&reason),
+    };
+    cluster.nodes[0].set_data_dir(&card.path().join("data"));
+    let cluster = with_rule(cluster, &[]).await;
+    let folder = cluster.path().join("camera");
+    fs::create_dir(&folder).unwrap();
+    shoot(&folder, 1);
+    let status = async || cluster.kv(0).status().await.unwrap();
+    card.fill_but(status().await.low_mark_bytes * 3 / 4);
+    eventually(LIMIT_S, "the disk is full", status, |status| status.free_bytes < status.low_mark_bytes).await;
+
+    let sync = ["sync", text(&folder), "cams/", "--evict-newer"];
+    cluster.cli(&sync, 3);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            std::thread::sleep(SLOW_EVICTION);
+            card.free_up();
+        });
+        cluster.cli(&sync, 0);
+    });
+    assert_eq!(keys(&cluster), ["1.jpg"]);
+}
