@@ -33,6 +33,8 @@ const KEYS: u64 = 48;
 const CUTS_PER_RANGE: usize = 10;
 /// Writes 2 MiB at once.
 const VOLLEY_WRITES: u64 = 32;
+/// Long enough for a volley to arrive, and then to be synced.
+const STALL: Duration = Duration::from_millis(700);
 /// A cut happens at a pseudorandom time within this many milliseconds after the start of a volley, a node or
 /// an election.
 const VOLLEY_MS: u64 = 60;
@@ -152,6 +154,7 @@ impl PowerTest {
                 self.wait_up_to(START_MS).await;
                 self.count.in_start += 1;
             } else {
+                self.provoke_large_sync().await?;
                 let leader = self.power.leader().await?;
                 self.warm_up().await?;
                 self.propose().await?;
@@ -185,6 +188,7 @@ impl PowerTest {
                     self.count.in_election += 1;
                 }
                 _ => {
+                    self.provoke_large_sync().await?;
                     self.power.leader().await?;
                     self.warm_up().await?;
                     self.propose().await?;
@@ -200,6 +204,22 @@ impl PowerTest {
             self.check_blobs_on_disk()?;
             self.power.start(&all)?;
         }
+        Ok(())
+    }
+
+    /// A disk that is faster than the CPU syncs a volley in small parts, unless it stalls meanwhile.
+    async fn provoke_large_sync(&mut self) -> Result<(), Loss> {
+        let leader = self.power.leader().await?;
+        if self.power.log_checker().large_syncs > 0 {
+            return Ok(());
+        }
+        self.warm_up().await?;
+        let volley = async {
+            self.load.volley(VOLLEY_WRITES);
+            tokio::time::sleep(STALL).await;
+        };
+        self.power.stall(leader, volley).await;
+        tokio::time::sleep(STALL).await;
         Ok(())
     }
 

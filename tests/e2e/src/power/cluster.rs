@@ -168,6 +168,13 @@ impl PowerCluster {
         Ok(())
     }
 
+    /// Makes all writes to this node's card wait until `meanwhile` has ended.
+    pub async fn stall(&mut self, index: usize, meanwhile: impl Future<Output = ()>) {
+        self.cards[index].freeze();
+        meanwhile.await;
+        self.cards[index].thaw();
+    }
+
     pub fn all(&self) -> Vec<usize> {
         (0..self.cluster.nodes.len()).collect()
     }
