@@ -5,6 +5,7 @@ mod proof;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -261,4 +262,31 @@ async fn full_remote_is_reported_and_newest_files_go_first() {
     disk.free_up();
     home.assert_arrives(remote.to_str().unwrap()).await;
     home.assert_alert("mirror-behind", false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn stop_during_a_takeover_releases_the_lock() {
+    let Some(mut home) = Home::new("mirror-stop", 1).await else { return skip(NO_RCLONE) };
+    let slow = home.cluster.path().join("slow");
+    let called = slow.join("called");
+    let script = format!(
+        "#!/bin/sh\n/bin/sleep 1\n: >'{}'\nexec '{}/rclone' \"$@\"\n",
+        called.display(),
+        home.rclone.folder()
+    );
+    fs::create_dir(&slow).unwrap();
+    fs::write(slow.join("rclone"), script).unwrap();
+    fs::set_permissions(slow.join("rclone"), fs::Permissions::from_mode(0o755)).unwrap();
+    home.cli = home.cli.with("PATH", slow.to_str().unwrap());
+    home.encrypt(home.cluster.path().join("remote").to_str().unwrap());
+
+    let mirror = home.mirror("secret:", &[]);
+    eventually(LIMIT_S, "it has the lock", async || home.status(), |status| status["worker"].is_string())
+        .await;
+    fs::remove_file(&called).unwrap();
+    eventually(LIMIT_S, "it checks the copy", async || called.exists(), |is_called| *is_called).await;
+    mirror.signal(Signal::TERM);
+    mirror.end().assert_success();
+    home.cluster.cli(&["mirror", "remove", "away"], 0);
 }

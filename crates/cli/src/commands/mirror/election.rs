@@ -62,8 +62,23 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
     let (mut reported, mut failing_since, mut pause) = (String::new(), None, Duration::ZERO);
     loop {
         let elected = tokio::select! {
-            elected = async { sleep(pause).await; elect(audit, console).await } => elected,
+            elected = async { sleep(pause).await; elect(audit).await } => elected,
             stopped = &mut stopped => return stopped.map(|()| Exit::Done),
+        };
+        let elected = match elected {
+            Ok(lock) => tokio::select! {
+                stored = take_over(audit) => match stored {
+                    Ok(stored) => Ok((lock, Worker::new(audit, stored, console))),
+                    // Otherwise the next attempt would wait for the end of the lease.
+                    Err(error) => lock.release().await.and(Err(error)),
+                },
+                // Boards are stopped one after the other, so the next one is often just taking over.
+                stopped = &mut stopped => {
+                    let _expires_otherwise = lock.release().await;
+                    return stopped.map(|()| Exit::Done);
+                }
+            },
+            Err(error) => Err(error),
         };
         let error = match elected {
             Err(error) if matches!(error.reason, Reason::Permission | Reason::OtherCluster) => {
@@ -107,24 +122,19 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
     }
 }
 
-async fn elect<'a>(audit: Audit<'a>, console: &'a Console) -> Result<(Box<Lock>, Worker<'a>), Error> {
+async fn elect(audit: Audit<'_>) -> Result<Box<Lock>, Error> {
     audit.check_as_spare().await?;
     let mut checked = Instant::now();
     let mut queue =
         audit.client.queue_for_lock(&format!("mirror/{}", audit.settings.name), &board_name(), LEASE)?;
-    let lock = loop {
+    loop {
         if let Answer::Taken(lock) = queue.acquire(LOCK_WAIT).await? {
-            break lock;
+            return Ok(lock);
         }
         if checked.elapsed() >= CHECK_PERIOD {
             audit.check_as_spare().await?;
             checked = Instant::now();
         }
-    };
-    match take_over(audit).await {
-        Ok(stored) => Ok((lock, Worker::new(audit, stored, console))),
-        // Otherwise the next attempt would wait for the end of the lease.
-        Err(error) => lock.release().await.and(Err(error)),
     }
 }
 
