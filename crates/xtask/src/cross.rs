@@ -20,25 +20,26 @@ use crate::workspace;
 pub struct Cross {
     engine: Engine,
     container: String,
+    program: PathBuf,
 }
 
 impl Cross {
-    /// Makes the image unless it exists.
+    /// Makes the image and installs `cross`, unless they exist.
     pub fn prepare() -> Result<Cross, String> {
         let container = format!("rusty-kv-cross-{}", std::process::id());
         let engine = Engine::find_or_start(&container)?;
         shell::run(engine.attach(&mut Command::new(folder().join("make-image"))))?;
-        Ok(Cross { engine, container })
+        Ok(Cross { engine, container, program: CROSS.install()? })
     }
 
     /// A command that takes cargo's arguments.
-    pub fn cargo(&self) -> Result<Command, String> {
-        let mut cross = workspace::cargo_like(CROSS.install()?);
+    pub fn cargo(&self) -> Command {
+        let mut cross = workspace::cargo_like(&self.program);
         cross.env("PATH", workspace::path_with(&folder().join("shim")));
         cross.env("CROSS_CUSTOM_TOOLCHAIN", "1").env("XARGO_HOME", CROSS.dir().join("xargo"));
         cross.env("CROSS_CONTAINER_OPTS", format!("--network none --name {}", self.container));
         self.engine.attach(&mut cross);
-        Ok(cross)
+        cross
     }
 
     /// Runs a shell script in `dir`, as the owner of that directory.

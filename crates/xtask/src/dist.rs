@@ -46,13 +46,15 @@ fn print_next_step(arch: Arch) {
 }
 
 fn announce(build: &Build) {
-    println!("Building the {} packages, with --jobs {}.", build.arch.name(), jobs::count());
+    println!("Building the {} packages, with --jobs {}.", build.arch.name(), jobs::for_compiling());
     if build.is_first() {
         println!(
             "The first build takes about {FIRST_BUILD_MINUTES} minutes on two cores of a PC, and hours on a Pi."
         );
     } else {
-        println!("Only what has changed is compiled. Optimizing a changed program takes several minutes.");
+        println!(
+            "Only what has changed is compiled. Optimizing a changed program takes ten minutes or more."
+        );
     }
     let mut missing = build.missing_tools();
     missing.extend(CARGO_DEB.missing());

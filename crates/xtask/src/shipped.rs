@@ -1,6 +1,6 @@
 //! Builds the programs that are shipped, with their manuals.
 //!
-//! Whichever compilers a machine uses, this is one call of cargo with the same arguments. So RocksDB and the workspace
+//! Whichever compilers a machine uses, cargo gets the same arguments. So RocksDB and the workspace
 //! are compiled once, and are optimized as in a release.
 
 use std::fs;
@@ -20,7 +20,7 @@ use crate::workspace;
 /// Each has the name of its crate.
 pub const PROGRAMS: [&str; 2] = ["rusty-kvd", "rusty-kv"];
 /// From an empty target directory to the packages, on two cores of a PC.
-pub const FIRST_BUILD_MINUTES: u64 = 30;
+pub const FIRST_BUILD_MINUTES: u64 = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Compilers {
@@ -57,6 +57,7 @@ impl Build {
         if arch.is_foreign() {
             return Build::for_debian_12(arch);
         }
+        jobs::check_memory()?;
         Ok(Build { arch, compilers: Compilers::Native })
     }
 
@@ -67,6 +68,7 @@ impl Build {
                 "this needs an amd64 machine; `cargo xtask dist` builds the arm64 packages here".into()
             );
         }
+        jobs::check_memory()?;
         if Engine::is_available() {
             return Ok(Build { arch, compilers: Compilers::Container });
         }
@@ -129,28 +131,37 @@ impl Build {
         match self.compilers {
             Compilers::Container => {
                 let cross = Cross::prepare()?;
-                self.compile(cross.cargo()?)?;
+                self.compile(|| cross.cargo())?;
                 cross.run_script(&manuals::script(self.arch), &self.programs_dir())
             }
             Compilers::Debian12 => {
-                self.compile(debian_cargo())?;
+                self.compile(debian_cargo)?;
                 manuals::write(self.arch, &self.programs_dir())
             }
             Compilers::Native => {
-                let mut cargo = workspace::cargo();
-                cargo.env(workspace::ROCKSDB_CACHE_VARIABLE, workspace::rocksdb_cache());
-                self.compile(cargo)?;
+                self.compile(native_cargo)?;
                 manuals::write(self.arch, &self.programs_dir())
             }
         }
     }
 
-    fn compile(&self, mut cargo: Command) -> Result<(), String> {
-        cargo.args(["build", "--release", "--locked", "--target", self.arch.triple()]);
-        cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
-        cargo.args(workspace::AS_SHIPPED).arg("--jobs").arg(jobs::count());
-        shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))
+    /// The programs are linked in a step of their own, because fewer of those jobs fit into the memory.
+    fn compile(&self, new_cargo: impl Fn() -> Command) -> Result<(), String> {
+        for (targets, jobs) in [("--lib", jobs::for_compiling()), ("--bins", jobs::for_linking())] {
+            let mut cargo = new_cargo();
+            cargo.args(["build", "--release", "--locked", "--target", self.arch.triple()]);
+            cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
+            cargo.args(workspace::AS_SHIPPED).args([targets, "--jobs", &jobs]);
+            shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))?;
+        }
+        Ok(())
     }
+}
+
+fn native_cargo() -> Command {
+    let mut cargo = workspace::cargo();
+    cargo.env(workspace::ROCKSDB_CACHE_VARIABLE, workspace::rocksdb_cache());
+    cargo
 }
 
 fn debian_cargo() -> Command {
