@@ -4,6 +4,7 @@
 //! index of pictures has frozen rules of its own.
 
 pub mod board;
+pub mod container;
 pub mod health;
 pub mod jpeg;
 pub mod media;

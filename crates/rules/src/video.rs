@@ -1,82 +1,64 @@
-//! The creation time of an MP4, QuickTime or 3GP video. It may be at the end of the file, so this walks from box to
-//! box, and holds only one header.
+//! The times in an MP4, QuickTime or 3GP video. They may be at the end of the file, and are found with a bounded number
+//! of small reads.
 
-/// A box's size and type, and then either a long size, or the version and the creation time of `mvhd`.
-const HEADER_BYTES: usize = 20;
-/// Boxes that are passed before the search ends.
-const BOXES_MAX: usize = 64;
+use std::ops::Range;
+
+use crate::container::{BOXES_MAX, Fields, Read, WHOLE_FILE, beginning, boxes, find, skip};
+
 const FIRST_BOXES: [&[u8]; 6] = [b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip"];
 const FROM_1904_TO_1970_S: u64 = 2_082_844_800;
+const APPLE_KEY: &[u8] = b"com.apple.quicktime.creationdate";
+/// How much of a key or a date is read.
+const TEXT_MAX_BYTES: usize = 40;
 
-#[derive(Debug, Default)]
-pub struct CreationTime {
-    /// Of the current box, of which `header` has the first bytes.
-    offset: u64,
-    header: Vec<u8>,
-    boxes: usize,
-    is_done: bool,
-    found_ms: Option<i64>,
+/// Whether a file that begins with these bytes may have such times. Eight are enough.
+pub fn is_supported(beginning: &[u8]) -> bool {
+    beginning.get(4..8).is_some_and(|kind| FIRST_BOXES.contains(&kind))
 }
 
-impl CreationTime {
-    /// Reads only what it needs. `read` gets an offset and a length, and returns nothing at the end.
-    pub fn read(read: impl Fn(u64, usize) -> Vec<u8>) -> Option<i64> {
-        let mut time = CreationTime::default();
-        while !time.is_done {
-            let (at, bytes) = (time.wanted(), read(time.wanted(), HEADER_BYTES));
-            time.is_done = bytes.is_empty();
-            time.write(at, &bytes);
-        }
-        time.found_ms
-    }
+/// The creation time in the movie header, in milliseconds since 1970. It should be in UTC, but many cameras write their
+/// local time, and an export overwrites it.
+pub fn header_time_ms(read: Read<'_>) -> Option<i64> {
+    let header = beginning(read, find(read, movie(read)?, b"mvhd")?, 12);
+    let mut fields = Fields(&header);
+    let time_bytes = if fields.version()? == 1 { 8 } else { 4 };
+    let seconds = fields.number(time_bytes)?.checked_sub(FROM_1904_TO_1970_S)?;
+    i64::try_from(seconds).ok()?.checked_mul(1_000)
+}
 
-    /// Takes the bytes at this offset of the file. They must come in order.
-    pub fn write(&mut self, at: u64, bytes: &[u8]) {
-        while !self.is_done {
-            let skipped = self.wanted().checked_sub(at).and_then(|skipped| usize::try_from(skipped).ok());
-            let Some(rest @ [_, ..]) = skipped.and_then(|skipped| bytes.get(skipped..)) else { return };
-            self.header.extend(rest.iter().take(HEADER_BYTES - self.header.len()));
-            if self.header.len() == HEADER_BYTES {
-                self.next_box();
-            }
-        }
-    }
+/// Apple's creation date, such as `2025-07-13T12:15:00+0200`: when the video was recorded.
+pub fn recording_time(read: Read<'_>) -> Option<String> {
+    let movie = movie(read)?;
+    // FFmpeg moves the metadata into the user data.
+    apple_date(read, movie.clone()).or_else(|| apple_date(read, find(read, movie, b"udta")?))
+}
 
-    /// In UTC, as milliseconds since 1970.
-    pub fn found_ms(&self) -> Option<i64> {
-        self.found_ms
-    }
+fn movie(read: Read<'_>) -> Option<Range<u64>> {
+    is_supported(&read(0, 8)).then(|| find(read, WHOLE_FILE, b"moov"))?
+}
 
-    fn wanted(&self) -> u64 {
-        self.offset.saturating_add(self.header.len() as u64)
+/// `keys` lists the names, and `ilst` has each value under the position of its name, counted from 1.
+fn apple_date(read: Read<'_>, parent: Range<u64>) -> Option<String> {
+    let mut meta = find(read, parent, b"meta")?;
+    // This box has a version in MP4, but none in QuickTime.
+    if read(meta.start, 4) == [0; 4] {
+        meta = skip(meta, 4);
     }
-
-    fn next_box(&mut self) {
-        let header = &self.header;
-        let number = |at: usize, bytes: usize| {
-            header[at..at + bytes].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
-        };
-        let (size, header_size) = if number(0, 4) == 1 { (number(8, 8), 16) } else { (number(0, 4), 8) };
-        let kind = &header[4..8];
-        if kind == b"mvhd" {
-            let seconds = number(12, if header[8] == 1 { 8 } else { 4 }).checked_sub(FROM_1904_TO_1970_S);
-            self.found_ms = seconds.and_then(|seconds| i64::try_from(seconds).ok()?.checked_mul(1_000));
-        }
-        self.is_done = kind == b"mvhd"
-            || size < header_size
-            || self.boxes == BOXES_MAX
-            || self.boxes == 0 && !FIRST_BOXES.contains(&kind);
-        let passed = if kind == b"moov" { header_size } else { size };
-        self.header.drain(..passed.min(HEADER_BYTES as u64) as usize);
-        (self.offset, self.boxes) = (self.offset.saturating_add(passed), self.boxes + 1);
-    }
+    // A version and a count come before the names, and a type and a locale before the value.
+    let mut names = boxes(read, skip(find(read, meta.clone(), b"keys")?, 8)).take(BOXES_MAX);
+    let position = names.position(|(_, name)| beginning(read, name, TEXT_MAX_BYTES) == APPLE_KEY)?;
+    let item = find(read, find(read, meta, b"ilst")?, &(position as u32 + 1).to_be_bytes())?;
+    let text = beginning(read, skip(find(read, item, b"data")?, 8), TEXT_MAX_BYTES);
+    Some(text.into_iter().take_while(|byte| (b' '..=b'~').contains(byte)).map(char::from).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::container::reader;
 
     const MS: i64 = 1_752_401_700_000;
+    const DATE: &str = "2025-07-13T12:15:00+0200";
 
     fn boxed(kind: &[u8], body: &[u8]) -> Vec<u8> {
         [&(body.len() as u32 + 8).to_be_bytes()[..], kind, body].concat()
@@ -87,18 +69,18 @@ mod tests {
         boxed(b"moov", &boxed(b"mvhd", &[&[version, 0, 0, 0], time, &[0; 90]].concat()))
     }
 
-    /// The same by seeking and in chunks of any size.
+    /// Metadata with the date after so many other keys.
+    fn meta(version: &[u8], others: usize, date: &str) -> Vec<u8> {
+        let keys = [vec![0; 8], boxed(b"mdta", b"other").repeat(others), boxed(b"mdta", APPLE_KEY)].concat();
+        let item = |number: usize, text: &str| {
+            boxed(&(number as u32).to_be_bytes(), &boxed(b"data", &[&[0; 8], text.as_bytes()].concat()))
+        };
+        let items = [item(others, "Apple"), item(others + 1, date)].concat();
+        boxed(b"meta", &[version, &boxed(b"keys", &keys), &boxed(b"ilst", &items)].concat())
+    }
+
     fn found(file: &[u8]) -> Option<i64> {
-        let read =
-            CreationTime::read(|at, length| file.iter().skip(at as usize).take(length).copied().collect());
-        for size in [1, 7, 20, 4_096] {
-            let mut time = CreationTime::default();
-            file.chunks(size)
-                .enumerate()
-                .for_each(|(number, chunk)| time.write((number * size) as u64, chunk));
-            assert_eq!(time.found_ms(), read, "{size}");
-        }
-        read
+        header_time_ms(&reader(file))
     }
 
     #[test]
@@ -115,5 +97,34 @@ mod tests {
         let after = |boxes| found(&[boxed(b"free", b"").repeat(boxes), movie(0, seconds)].concat());
         assert_eq!((after(BOXES_MAX - 1), after(BOXES_MAX)), (Some(MS), None));
         assert_eq!(found(&[boxed(b"JFIF", b""), movie(0, seconds)].concat()), None);
+    }
+
+    #[test]
+    fn apples_date_is_found_by_its_key() {
+        let date = |contents: Vec<u8>| recording_time(&reader(&boxed(b"moov", &contents)));
+        assert_eq!(date(meta(&[], BOXES_MAX - 1, DATE)).unwrap(), DATE);
+        assert_eq!(date(boxed(b"udta", &meta(&[0; 4], 2, DATE))).unwrap(), DATE);
+        assert_eq!(date(meta(&[], BOXES_MAX, DATE)), None);
+        assert_eq!(date(meta(&[], 1, &DATE.repeat(9))).unwrap().len(), TEXT_MAX_BYTES);
+        assert_eq!(date(meta(&[], 1, "2025\r\n")).unwrap(), "2025");
+    }
+
+    #[test]
+    fn damaged_video_causes_only_small_reads() {
+        let file = boxed(b"moov", &[boxed(b"mvhd", &[1; 20]), meta(&[], 2, DATE)].concat());
+        let long = [&[0, 0, 0, 1], &b"meta"[..], &[0xFF; 8]].concat();
+        for at in 0..file.len() {
+            for damage in [&[0][..], &[1], &[7], &[0xFF; 4], &long] {
+                let rest = file.get(at + damage.len()..).unwrap_or_default();
+                for damaged in [&file[..at], &[&file[..at], damage, rest].concat()] {
+                    let read = |at, length| {
+                        assert!(length <= TEXT_MAX_BYTES);
+                        reader(damaged)(at, length)
+                    };
+                    header_time_ms(&read);
+                    recording_time(&read);
+                }
+            }
+        }
     }
 }

@@ -74,7 +74,7 @@ impl Handle {
         let Value::Blob { hash, size } = part.received.value else { unreachable!("a part is always a blob") };
         let change = UploadChange::Part { upload: upload.id, number, hash, size, md5: part.md5(), at: now() };
         changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
-        let value = exif_header(self.node(), part.contents.exif_time());
+        let value = exif_header(self.node(), part.contents.exif_time);
         // Below level 6 both are `None`.
         if number == 1 && value.as_deref() != upload.about.header(EXIF_TIME) {
             let change = UploadChange::Header { upload: upload.id, name: EXIF_TIME.into(), value };

@@ -15,7 +15,7 @@ use replica::{
 use rules::jpeg::EndFinder;
 
 use crate::{
-    dates::Contents,
+    dates::{Beginning, Contents},
     error::Result,
     handle::{Handle, Route},
     outcomes::{Attempt, Location, note_stored},
@@ -27,7 +27,7 @@ pub struct Upload {
     node: Arc<Node>,
     attempt: Attempt,
     intake: Intake,
-    contents: Contents,
+    beginning: Beginning,
     jpeg_end: EndFinder,
 }
 
@@ -86,12 +86,12 @@ impl Upload {
     ) -> Result<Upload> {
         let (node, attempt) = (handle.node().clone(), Attempt::of(handle, key));
         let intake = attempt.observe(&node, size.unwrap_or(0), Location::ThisNode, intake).await?;
-        Ok(Upload { node, attempt, intake, contents: Contents::default(), jpeg_end: EndFinder::default() })
+        Ok(Upload { node, attempt, intake, beginning: Beginning::default(), jpeg_end: EndFinder::default() })
     }
 
     /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
-        self.contents.write(&bytes);
+        self.beginning.write(&bytes);
         self.jpeg_end.write(&bytes);
         let size = self.size() + bytes.len() as u64;
         self.attempt
@@ -106,9 +106,11 @@ impl Upload {
 
     /// `hash`: the BLAKE3 hash that the bytes must have. Required [at the leader](Handle::at_leader).
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<Uploaded> {
-        let (size, contents, lacks_jpeg_end) = (self.size(), self.contents, self.jpeg_end.lacks_end());
+        let size = self.size();
+        let lacks_jpeg_end = self.jpeg_end.lacks_end();
         let finished = async { Ok(self.intake.finish_with(hash).await?) };
         let received = self.attempt.observe(&self.node, size, Location::ThisNode, finished).await?;
+        let contents = self.beginning.finish(&self.node, &received.value).await?;
         Ok(Uploaded { received, contents, lacks_jpeg_end, attempt: self.attempt, is_counted: false })
     }
 }

@@ -10,14 +10,15 @@ use replica::{
     Metadata,
     state::{CAMERA_BUCKET, Media},
 };
+pub use rules::container::{Read, reader};
 use rules::{
     media::{Kind, is_ambiguous, is_sidecar, known_type, sniff},
     name_time::starts_with_date_folder,
 };
 
 pub use self::{
-    times::{VIDEO_TIME, is_plausible, keep_time, mtime_ns, time_of, with_mtime},
-    values::{StoredValue, of_operation, of_stored, reader, unread},
+    times::{RECORDING_TIME, VIDEO_TIME, is_plausible, keep_time, mtime_ns, time_of, with_mtime},
+    values::{StoredValue, of_operation, of_stored, unread},
 };
 
 /// The header that marks a picture whose name and type do not say so. It is never served.
@@ -25,10 +26,7 @@ pub const SIGNATURE: &str = "picture-signature";
 /// Enough to recognize a format.
 pub const SIGNATURE_BYTES: usize = 12;
 
-/// Returns up to so many bytes of a file from an offset on, and none if they are not at hand. It is called only for
-/// what the headers lack.
-pub type Read<'a> = &'a dyn Fn(u64, usize) -> Vec<u8>;
-
+/// `read` is called only for what the headers lack.
 pub fn decide(key: &[u8], about: &Metadata, read: Read<'_>) -> Option<Media> {
     let key = str::from_utf8(key).ok()?;
     let kind = kind_of(key, about, read)?;
@@ -49,7 +47,17 @@ fn kind_of(key: &str, about: &Metadata, read: Read<'_>) -> Option<Kind> {
         }
         kind => kind,
     };
-    kind.filter(|_| !is_sidecar(key))
+    kind.filter(|_| !is_sidecar(key) && !is_camera_thumbnail(key))
+}
+
+/// Allsky keeps a small copy of each picture in `DAY/thumbnails/`.
+fn is_camera_thumbnail(key: &str) -> bool {
+    camera_name(key).is_some() && from_date_folder(key).is_some_and(|path| path.contains("/thumbnails/"))
+}
+
+/// The rest of a key from the first folders on that are exactly a date.
+fn from_date_folder(key: &str) -> Option<&str> {
+    key.match_indices('/').map(|(slash, _)| &key[slash + 1..]).find(|path| starts_with_date_folder(path))
 }
 
 /// The camera of a key in `cams/`. Elsewhere its folder, up to the first complete date. It ends with a slash.
@@ -86,6 +94,20 @@ mod tests {
             ("20261220/", "1.jpg"),
         ] {
             assert_eq!(album_of(&format!("{album}{rest}")), album, "{rest}");
+        }
+    }
+
+    #[test]
+    fn thumbnails_are_left_out_only_below_a_cameras_date() {
+        for (key, is_picture) in [
+            ("cams/sky/20261120/thumbnails/1.jpg", false),
+            ("cams/sky/images/2026/11/20/keogram/thumbnails/1.jpg", false),
+            ("cams/sky/20261120/thumbnails.jpg", true),
+            ("cams/sky/thumbnails/1.jpg", true),
+            ("cams/thumbnails/20261120/1.jpg", true),
+            ("photos/20261120/thumbnails/1.jpg", true),
+        ] {
+            assert_eq!(decide(key.as_bytes(), &Metadata::default(), &unread).is_some(), is_picture, "{key}");
         }
     }
 

@@ -6,6 +6,7 @@ use replica::{
     Key, Metadata, Operation, Value,
     state::{self, Head, HeadValue, Media, PARTS_MAX, TransactionWrite},
 };
+use rules::container::reader;
 use storage::{BlobHash, Blobs, StateStore};
 
 use super::decide;
@@ -46,13 +47,6 @@ pub fn of_stored(state: &dyn StateStore, blobs: Option<&Blobs>, key: &[u8], head
     decide(key, head.about.as_ref().unwrap_or(&Metadata::default()), &read)
 }
 
-pub fn reader(bytes: &[u8]) -> impl Fn(u64, usize) -> Vec<u8> {
-    move |at, length| {
-        let rest = usize::try_from(at).ok().and_then(|at| bytes.get(at..)).unwrap_or_default();
-        rest[..length.min(rest.len())].to_vec()
-    }
-}
-
 /// For a decision by name and headers alone.
 pub fn unread(_: u64, _: usize) -> Vec<u8> {
     Vec::new()
@@ -67,18 +61,33 @@ pub struct StoredValue<'a> {
 impl StoredValue<'_> {
     /// Blocks on the disk. What this board lacks reads as nothing, so the file is then dated without it.
     pub fn read(&self, at: u64, length: usize) -> Vec<u8> {
-        let (hash, at) = match *self.value {
-            Value::Inline(ref bytes) => return reader(bytes)(at, length),
-            Value::Blob { hash, .. } => (hash, at),
-            Value::Parts { list, .. } => {
-                let (parts, mut at) =
-                    (state::parts(self.state, list, 0, PARTS_MAX.into()).unwrap_or_default(), at);
-                let part =
-                    parts.iter().find(|part| at.checked_sub(part.size).map(|left| at = left).is_none());
-                let Some(part) = part else { return Vec::new() };
-                (part.hash, at)
+        // A damaged file may name any offset.
+        if at >= self.value.size() {
+            return Vec::new();
+        }
+        match *self.value {
+            Value::Inline(ref bytes) => reader(bytes)(at, length),
+            Value::Blob { hash, .. } => self.read_blob(hash, at, length),
+            Value::Parts { list, .. } => self.read_parts(list, at, length),
+        }
+    }
+
+    fn read_parts(&self, list: u64, mut at: u64, length: usize) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for part in state::parts(self.state, list, 0, PARTS_MAX.into()).unwrap_or_default() {
+            if at < part.size {
+                let piece = self.read_blob(part.hash, at, length - bytes.len());
+                bytes.extend_from_slice(&piece);
+                if at + (piece.len() as u64) < part.size {
+                    break;
+                }
             }
-        };
+            at = at.saturating_sub(part.size);
+        }
+        bytes
+    }
+
+    fn read_blob(&self, hash: [u8; 32], at: u64, length: usize) -> Vec<u8> {
         let mut bytes = vec![0; length];
         let blob = self.blobs.and_then(|blobs| blobs.open_blob(&BlobHash(hash)).ok().flatten());
         let read = blob.and_then(|blob| blob.read_at(at, &mut bytes).ok());

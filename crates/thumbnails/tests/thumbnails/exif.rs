@@ -1,7 +1,8 @@
 //! The time at which a picture was taken.
 
 use crate::painter::Picture;
-use thumbnails::exif::{BEGINNING_BYTES, is_supported, taken};
+use rules::container::BOXES_MAX;
+use thumbnails::exif::{BEGINNING_BYTES, TABLE_MAX_BYTES, is_supported, taken};
 use time::macros::datetime;
 
 const ORIGINAL: u16 = 0x9003;
@@ -26,10 +27,72 @@ fn tiff(times: &[(u16, &str)], is_little: bool) -> Vec<u8> {
     data
 }
 
-fn files(exif: Vec<u8>) -> [Vec<u8>; 4] {
-    let heif = [b"\0\0\0\x18ftypheic....infeExif\0\0....\0\0\0\x06Exif\0\0", &exif[..]].concat();
+fn boxed(kind: &[u8], body: &[u8]) -> Vec<u8> {
+    [&(body.len() as u32 + 8).to_be_bytes()[..], kind, body].concat()
+}
+
+/// Where a HEIF file has its items, relative to its tables.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Items {
+    After,
+    Before,
+    Inside,
+}
+
+/// The EXIF data follows the tiles, which have 1,000 bytes each. It has no label, so only the tables lead to it.
+fn heif(exif: &[u8], tiles: usize, version: u8, place: Items) -> Vec<u8> {
+    let number = |value: usize, bytes: usize| (value as u64).to_be_bytes()[8 - bytes..].to_vec();
+    let id_bytes = if version == 2 { 4 } else { 2 };
+    let items = [&vec![0; tiles * 1_000][..], b"\0\0\0\x02..", exif].concat();
+    let meta = |base: usize, idat: &[u8]| {
+        let mut iinf = [vec![version / 2, 0, 0, 0], number(tiles + 1, id_bytes)].concat();
+        let mut iloc =
+            [vec![version, 0, 0, 0, 0x84, 0x40 + version * 4], number(tiles + 1, id_bytes)].concat();
+        for tile in 0..=tiles {
+            let (kind, length) = if tile < tiles { (b"hvc1", 1_000) } else { (b"Exif", exif.len() + 6) };
+            let id = number(tile + 1, id_bytes);
+            iinf.extend(boxed(
+                b"infe",
+                &[&[2 + version / 2, 0, 0, 0], &id[..], &[0, 0], kind, &[0]].concat(),
+            ));
+            let method = number((place == Items::Inside).into(), if version == 0 { 0 } else { 2 });
+            iloc.extend([id, method, number(0, 2), number(base, 4), number(1, 2)].concat());
+            iloc.extend(
+                [number(0, usize::from(version) * 4), number(tile * 1_000, 8), number(length, 4)].concat(),
+            );
+        }
+        boxed(
+            b"meta",
+            &[vec![0; 4], boxed(b"iloc", &iloc), boxed(b"iinf", &iinf), boxed(b"idat", idat)].concat(),
+        )
+    };
+    let start = boxed(b"ftyp", b"heic");
+    let base = start.len() + 8;
+    match place {
+        Items::After => [start, meta(base + meta(0, b"").len(), b""), boxed(b"mdat", &items)].concat(),
+        Items::Before => [start, boxed(b"mdat", &items), meta(base, b"")].concat(),
+        Items::Inside => [start, meta(0, &items)].concat(),
+    }
+}
+
+/// The EXIF data follows so many chunks of an odd size.
+fn webp(exif: &[u8], chunks: usize) -> Vec<u8> {
+    let chunk = [&b"ANMF"[..], &1_999_u32.to_le_bytes(), &[0; 2_000]].concat();
+    [b"RIFF....WEBP", &chunk.repeat(chunks)[..], b"EXIF", &(exif.len() as u32).to_le_bytes(), exif].concat()
+}
+
+fn files(exif: Vec<u8>) -> [Vec<u8>; 7] {
+    let without_tables = [b"\0\0\0\x18ftypheic....infeExif\0\0....\0\0\0\x06Exif\0\0", &exif[..]].concat();
     let picture = Picture { exif: exif.clone(), ..Picture::of_size(16, 16) };
-    [picture.jpeg(), picture.png(), heif, exif]
+    [
+        picture.jpeg(),
+        picture.png(),
+        without_tables,
+        heif(&exif, 1, 0, Items::After),
+        heif(&exif, 1, 2, Items::Inside),
+        webp(&exif, 1),
+        exif,
+    ]
 }
 
 #[test]
@@ -42,6 +105,28 @@ fn time_is_found_in_each_format() {
     }
     assert_eq!(taken(&Picture::of_size(16, 16).jpeg()), None);
     assert!(!is_supported(b"\0\0\0\x20ftypisom"));
+}
+
+#[test]
+fn tables_of_a_heif_file_lead_beyond_the_beginning() {
+    let exif = tiff(&[(ORIGINAL, TEXT)], false);
+    for place in [Items::After, Items::Before, Items::Inside] {
+        for version in u8::from(place == Items::Inside)..=2 {
+            let file = heif(&exif, 441, version, place);
+            assert_eq!(taken(&file), Some(datetime!(2025-07-13 10:15:42)), "{place:?} {version}");
+        }
+    }
+    // Each item takes 22 bytes of `iloc`.
+    let after = |tiles| taken(&heif(&exif, tiles, 0, Items::After));
+    assert!(after(TABLE_MAX_BYTES / 22 - 1).is_some() && after(TABLE_MAX_BYTES / 22).is_none());
+}
+
+#[test]
+fn chunks_of_a_webp_file_are_passed() {
+    let exif = tiff(&[(ORIGINAL, TEXT)], true);
+    for exif in [[b"Exif\0\0", &exif[..]].concat(), exif] {
+        assert!(taken(&webp(&exif, BOXES_MAX - 1)).is_some() && taken(&webp(&exif, BOXES_MAX)).is_none());
+    }
 }
 
 #[test]
@@ -74,6 +159,8 @@ fn damaged_data_does_not_panic() {
             for byte in [0, 1, 2, 0x7F, 0xDA, 0xFF] {
                 let mut changed = file.clone();
                 changed[at] = byte;
+                taken(&changed);
+                changed[at..file.len().min(at + 8)].fill(byte);
                 taken(&changed);
             }
         }

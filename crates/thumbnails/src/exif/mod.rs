@@ -1,10 +1,15 @@
 //! The few EXIF tags that we read. No input makes this panic, and the work is linear in its length.
 
+mod location;
+
+use rules::container::{Read, beginning, reader};
 use time::{Date, PrimitiveDateTime, Time};
 
+pub use self::location::TABLE_MAX_BYTES;
 use crate::segments::{self, APP1, SCAN};
 
-/// How much of a file [`taken`] reads. Cameras write the time within the first few KiB.
+/// How much [`taken`] reads of a file, or of the EXIF data that it points to.
+/// Cameras write the time within the first few KiB.
 pub const BEGINNING_BYTES: usize = 64 << 10;
 
 /// Precedes the TIFF header in JPEG and HEIF, and sometimes in WebP.
@@ -17,10 +22,30 @@ const TIMES: [u16; 2] = [0x9003, 0x9004];
 const TYPE_ASCII: u16 = 2;
 const TYPE_SHORT: u16 = 3;
 
-/// When a picture was taken, by the camera's clock and in its time zone. Reads JPEG, PNG, HEIF, AVIF and TIFF,
+/// When a picture was taken, by the camera's clock and in its time zone. Reads JPEG, PNG, WebP, HEIF, AVIF and TIFF,
 /// which most raw formats are based on.
-pub fn taken(beginning: &[u8]) -> Option<PrimitiveDateTime> {
-    let tiff = finder(beginning)?(&beginning[..beginning.len().min(BEGINNING_BYTES)])?;
+pub fn taken(file: &[u8]) -> Option<PrimitiveDateTime> {
+    is_supported(file).then(|| read_taken(&reader(file)))?
+}
+
+/// Like [`taken`], for a file that is not in memory.
+pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
+    let start = read(0, BEGINNING_BYTES);
+    let time_at = |range| {
+        let exif = beginning(read, range, BEGINNING_BYTES);
+        time_in(Tiff::new(exif.strip_prefix(NAME).unwrap_or(&exif))?)
+    };
+    match Format::of(&start)? {
+        Format::Jpeg => time_in(Tiff::new(of_jpeg(&start)?)?),
+        Format::Png => time_in(after(&start, b"eXIf")?),
+        Format::Tiff => time_in(Tiff::new(&start)?),
+        Format::Webp => time_at(location::in_webp(read)?),
+        // The tables may be damaged, or in a later part of an upload.
+        Format::Heif => location::in_heif(read).and_then(time_at).or_else(|| time_in(after(&start, NAME)?)),
+    }
+}
+
+fn time_in(tiff: Tiff<'_>) -> Option<PrimitiveDateTime> {
     let directory = tiff.long(tiff.entry(tiff.long(4)?, EXIF_DIRECTORY)?.1)?;
     TIMES.into_iter().find_map(|tag| {
         let (_, value) = tiff.entry(directory, tag).filter(|(kind, _)| *kind == TYPE_ASCII)?;
@@ -30,7 +55,12 @@ pub fn taken(beginning: &[u8]) -> Option<PrimitiveDateTime> {
 
 /// Whether [`taken`] reads files that begin with these bytes. Twelve are enough.
 pub fn is_supported(beginning: &[u8]) -> bool {
-    finder(beginning).is_some()
+    Format::of(beginning).is_some()
+}
+
+/// Whether a file that begins with these bytes may have its time beyond [`BEGINNING_BYTES`].
+pub fn may_be_anywhere(beginning: &[u8]) -> bool {
+    matches!(Format::of(beginning), Some(Format::Webp | Format::Heif))
 }
 
 pub(crate) fn orientation(exif: &[u8]) -> Option<u16> {
@@ -39,18 +69,27 @@ pub(crate) fn orientation(exif: &[u8]) -> Option<u16> {
     tiff.short(value)
 }
 
-type Finder = fn(&[u8]) -> Option<Tiff<'_>>;
+enum Format {
+    Jpeg,
+    Png,
+    Tiff,
+    Webp,
+    Heif,
+}
 
-fn finder(beginning: &[u8]) -> Option<Finder> {
-    const HEIF_BRANDS: [&[u8]; 4] = [b"heic", b"heix", b"mif1", b"avif"];
-    match beginning {
-        [0xFF, 0xD8, 0xFF, ..] => Some(|file| Tiff::new(of_jpeg(file)?)),
-        [0x89, b'P', b'N', b'G', ..] => Some(|file| after(file, b"eXIf")),
-        [b'I', b'I', b'*', 0, ..] | [b'M', b'M', 0, b'*', ..] => Some(Tiff::new),
-        [_, _, _, _, b'f', b't', b'y', b'p', brand @ ..] if HEIF_BRANDS.contains(&brand.get(..4)?) => {
-            Some(|file| after(file, NAME))
+impl Format {
+    fn of(beginning: &[u8]) -> Option<Format> {
+        const HEIF_BRANDS: [&[u8]; 4] = [b"heic", b"heix", b"mif1", b"avif"];
+        match beginning {
+            [0xFF, 0xD8, 0xFF, ..] => Some(Format::Jpeg),
+            [0x89, b'P', b'N', b'G', ..] => Some(Format::Png),
+            [b'I', b'I', b'*', 0, ..] | [b'M', b'M', 0, b'*', ..] => Some(Format::Tiff),
+            [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some(Format::Webp),
+            [_, _, _, _, b'f', b't', b'y', b'p', brand @ ..] if HEIF_BRANDS.contains(&brand.get(..4)?) => {
+                Some(Format::Heif)
+            }
+            _ => None,
         }
-        _ => None,
     }
 }
 

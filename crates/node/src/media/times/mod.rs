@@ -1,0 +1,251 @@
+//! The time of a file. Its sources besides the name are kept among the headers, so copies and backups have them. No
+//! retention rule and no condition reads them.
+
+use replica::{
+    Metadata, WallTime,
+    state::{EXIF_TIME, FileTime, Taken, camera_of},
+};
+use rules::{
+    board::CLOCK_SET_FROM_MS,
+    media::{Kind, type_of},
+    mtime::{self, HEADER as MTIME},
+    name_time::{NAME_YEARS, NameTime},
+    video,
+};
+use thumbnails::exif;
+
+use super::{Read, camera_name, from_date_folder, kind_of};
+
+/// Apple's creation date of a video, as the file has it. It is never served.
+pub const RECORDING_TIME: &str = "recording-time";
+/// The time in a video's movie header, in milliseconds since 1970. It is never served.
+pub const VIDEO_TIME: &str = "video-time";
+/// The time that a file had under its former name: milliseconds, with a `Z` in UTC. It is never served.
+const FORMER_TIME: &str = "former-time";
+/// Repeats [`FORMER_TIME`] if that came from a name or the contents. It counts only while both are equal, because a node
+/// of version 0.4.0 updates only the other one. It is never served.
+const FORMER_OWN_TIME: &str = "former-own-time";
+/// The types whose EXIF time may be missing from the headers: version 0.4.0 did not find it, and it may be in any part of
+/// an upload.
+const LATE_EXIF_TYPES: [&str; 4] = ["image/heic", "image/heif", "image/avif", "image/webp"];
+
+const SECOND_NS: u64 = 1_000_000_000;
+const MINUTE_MS: i64 = 60_000;
+const HOUR_MS: i64 = 60 * MINUTE_MS;
+const DAY_MS: i64 = 24 * HOUR_MS;
+/// Time zones differ from UTC by multiples of the first, within the other two.
+const ZONE_STEP_MS: i64 = 15 * MINUTE_MS;
+const AHEAD_MAX_MS: i64 = 14 * HOUR_MS;
+const BEHIND_MAX_MS: i64 = 12 * HOUR_MS;
+/// The years 1000 to 9999.
+const SHOWN_MS: std::ops::Range<i64> = -30_610_224_000_000..253_402_300_800_000;
+/// 1970, and 1 January of 1980 and 2000: what a device shows whose clock was never set.
+const UNSET_DAYS: [std::ops::Range<i64>; 3] = [0..365, 3_652..3_653, 10_957..10_958];
+
+/// The first of: its own time, that under its former name, of its last modification, of its write. Also returns whether
+/// the name has the time of day.
+pub fn time_of(key: &str, about: &Metadata, kind: Option<Kind>, read: Read<'_>) -> (FileTime, bool) {
+    let time = own_time(key, about, kind, read).unwrap_or_else(|| fallback_time(about));
+    (time, named(key, about).is_some_and(|time| !is_day(&time)))
+}
+
+/// `about` for a copy under another name. The copy keeps its own time, unless the new path states another one. Any other
+/// time also gives way to a day in the new path. A new modification time under the same name replaces what was kept.
+pub fn keep_time(from: (&str, &Metadata), key: &str, mut about: Metadata, read: Read<'_>) -> Metadata {
+    let (old_key, old) = from;
+    let kind = kind_of(key, &about, read);
+    let is_modified = mtime_ns(&about).is_some() && mtime_ns(&about) != mtime_ns(old) && old_key == key;
+    about.set_header(FORMER_TIME, None);
+    about.set_header(FORMER_OWN_TIME, None);
+    if kind.is_none() || is_modified {
+        return about;
+    }
+    let newly_stated = stated_time(key, &about).filter(|time| Some(*time) != stated_time(old_key, old));
+    let own = newly_stated.or_else(|| own_time(old_key, old, kind, read));
+    let time = own.unwrap_or_else(|| fallback_time(old));
+    let is_lost = match own {
+        Some(_) => own_time(key, &about, kind, read) != own,
+        None => time != FileTime::Unknown && time_of(key, &about, kind, read).0 != time,
+    };
+    if is_lost {
+        let text = format!("{}{}", time.ms(), if time.is_utc() { "Z" } else { "" });
+        about.set_header(FORMER_TIME, Some(text.clone()));
+        about.set_header(FORMER_OWN_TIME, own.map(|_| text));
+    }
+    about
+}
+
+/// The time from its contents, or from its present or a former name.
+fn own_time(key: &str, about: &Metadata, kind: Option<Kind>, read: Read<'_>) -> Option<FileTime> {
+    let named = named(key, about);
+    let is_dated = named.is_some_and(|time| !is_day(&time));
+    let by_name = match (former_own_time(about), named) {
+        (Some(former), _) => stated_time(key, about).or(Some(former)),
+        (None, Some(NameTime::Day(midnight))) => Some(on_day(midnight, about)),
+        (None, named) => named.and_then(with_time_of_day),
+    };
+    let by_contents = if kind == Some(Kind::Video) {
+        // Many cameras write local time into the movie header. A former time has won over it before.
+        let is_overruled = is_dated && camera_name(key).is_some() || former_time(about).is_some();
+        recording_time(about, read).or_else(|| if is_overruled { None } else { video_time(about, read) })
+    } else {
+        // Reading the pictures of cameras would take days on a card, and their names are as good.
+        let is_worth_reading =
+            !is_dated || type_of(key).is_some_and(|known| LATE_EXIF_TYPES.contains(&known));
+        let exact = by_name.filter(|_| is_dated || former_own_time(about).is_some());
+        exif_time(about, (kind.is_some() && is_worth_reading).then_some(read), exact)
+    };
+    by_contents.or(by_name)
+}
+
+fn fallback_time(about: &Metadata) -> FileTime {
+    former_time(about).or_else(|| modified(about)).unwrap_or_else(|| written(about))
+}
+
+fn named(key: &str, about: &Metadata) -> Option<NameTime> {
+    in_name(key).filter(|time| !is_ahead(name_ms(*time), about)).min_by_key(is_day)
+}
+
+/// A date and a time of day that belong together: in one name, or from a date folder on. In
+/// `Burglary 2026-11-21/23-30-05.jpg` they meet by chance.
+fn stated_time(key: &str, about: &Metadata) -> Option<FileTime> {
+    let texts = key.rsplit('/').chain(from_date_folder(key));
+    let mut times = texts.filter_map(|text| with_time_of_day(NameTime::find(text, NAME_YEARS)?));
+    times.find(|time| !is_ahead(time.ms(), about))
+}
+
+fn with_time_of_day(time: NameTime) -> Option<FileTime> {
+    match time {
+        NameTime::Day(_) => None,
+        NameTime::Local(ms) => Some(FileTime::Local(ms)),
+        NameTime::Utc(ms) => Some(FileTime::Utc(ms)),
+    }
+}
+
+/// For the order of `latest`: the time in the name, the EXIF time, or the day in the name. It believes an uncertain clock
+/// of a board unless that was never set: if it lags, pictures merely count in the order of their writes.
+pub(super) fn taken(key: &str, about: &Metadata) -> Taken {
+    let exif = about.header(EXIF_TIME).and_then(|text| NameTime::find(text, NAME_YEARS));
+    let is_possible = |time: &NameTime| {
+        let earliest_ms = name_ms(*time) - if matches!(time, NameTime::Utc(_)) { 0 } else { AHEAD_MAX_MS };
+        about.written.ms < CLOCK_SET_FROM_MS || earliest_ms <= written_ms(about).saturating_add(MINUTE_MS)
+    };
+    let found = in_name(&key[camera_of(key.as_bytes()).len()..]).chain(exif).filter(is_possible);
+    match found.min_by_key(is_day) {
+        Some(NameTime::Day(ms)) => Taken::Day(ms.cast_unsigned()),
+        Some(NameTime::Local(ms)) => Taken::Local(ms.cast_unsigned()),
+        Some(NameTime::Utc(ms)) => Taken::Utc(ms.cast_unsigned()),
+        None => Taken::Unknown,
+    }
+}
+
+/// Whether a board's time is good enough to show and to compare. Only deletion needs a certain one.
+pub fn is_plausible(time: WallTime) -> bool {
+    time.is_certain || time.ms >= CLOCK_SET_FROM_MS
+}
+
+/// The modification time in nanoseconds since 1970.
+pub fn mtime_ns(about: &Metadata) -> Option<i64> {
+    mtime::parse_ns(about.header(MTIME)?)
+}
+
+pub fn with_mtime(mut about: Metadata, mtime_ns: Option<i64>) -> Metadata {
+    if let Some(ns) = mtime_ns {
+        let (sign, ns) = (if ns < 0 { "-" } else { "" }, ns.unsigned_abs());
+        let text = format!("{sign}{}.{:09}", ns / SECOND_NS, ns % SECOND_NS);
+        about.set_header(MTIME, Some(text.trim_end_matches('0').trim_end_matches('.').to_owned()));
+    }
+    about
+}
+
+/// The file's own name comes before its folders.
+fn in_name(path: &str) -> impl Iterator<Item = NameTime> {
+    let name = path.rsplit('/').next().unwrap_or_default();
+    [name, path].into_iter().filter_map(|text| NameTime::find(text, NAME_YEARS))
+}
+
+fn is_day(time: &NameTime) -> bool {
+    matches!(time, NameTime::Day(_))
+}
+
+fn name_ms((NameTime::Day(ms) | NameTime::Local(ms) | NameTime::Utc(ms)): NameTime) -> i64 {
+    ms
+}
+
+/// A name in UTC that has the same time is better. A Pi camera that is set to another zone than its viewer would
+/// otherwise seem hours behind.
+fn exif_time(about: &Metadata, read: Option<Read<'_>>, named: Option<FileTime>) -> Option<FileTime> {
+    let ms = match about.header(EXIF_TIME) {
+        Some(text) => name_ms(NameTime::find(text, 1_000..=9_999)?),
+        None => exif::read_taken(read?)?.assume_utc().unix_timestamp() * 1_000,
+    };
+    let is_same = matches!(named, Some(FileTime::Utc(named)) if {
+        let apart = (ms - named).abs() + MINUTE_MS;
+        apart < AHEAD_MAX_MS + ZONE_STEP_MS && apart % ZONE_STEP_MS <= 2 * MINUTE_MS
+    });
+    (is_from_set_clock(ms, about) && !is_same).then_some(FileTime::Local(ms))
+}
+
+/// In the local time of the recording, like EXIF, so that a journey's videos stay among its photographs.
+fn recording_time(about: &Metadata, read: Read<'_>) -> Option<FileTime> {
+    let text = about.header(RECORDING_TIME).map(String::from).or_else(|| video::recording_time(read))?;
+    with_time_of_day(NameTime::find(&text, 1_000..=9_999)?).filter(|time| is_from_set_clock(time.ms(), about))
+}
+
+/// Some cameras write their local time there. That shows when it is after the write.
+fn video_time(about: &Metadata, read: Read<'_>) -> Option<FileTime> {
+    let ms =
+        about.header(VIDEO_TIME).map_or_else(|| video::header_time_ms(read), |text| text.parse().ok())?;
+    let is_after_write = about.written.is_certain && ms > written_ms(about).saturating_add(ZONE_STEP_MS);
+    (is_from_set_clock(ms, about) && !is_after_write).then_some(FileTime::Utc(ms))
+}
+
+/// A camera writes on the day in its names, in whatever time zone that is. A copy may have been made the morning after,
+/// so a modification time has to be on that day in UTC.
+fn on_day(midnight: i64, about: &Metadata) -> FileTime {
+    let any_zone = midnight - AHEAD_MAX_MS..midnight + DAY_MS + BEHIND_MAX_MS;
+    let (time, day) = match (former_time(about), modified(about)) {
+        (Some(time @ FileTime::Local(_)), _) | (None, Some(time)) => (time, midnight..midnight + DAY_MS),
+        (time, _) => (time.unwrap_or_else(|| written(about)), any_zone),
+    };
+    if day.contains(&time.ms()) { time } else { FileTime::Local(midnight) }
+}
+
+fn former_time(about: &Metadata) -> Option<FileTime> {
+    let text = about.header(FORMER_TIME)?;
+    let ms = text.trim_end_matches('Z').parse().ok().filter(|ms| SHOWN_MS.contains(ms))?;
+    Some(if text.ends_with('Z') { FileTime::Utc(ms) } else { FileTime::Local(ms) })
+}
+
+/// Version 0.4.0 left no mark, but only names and contents give a local time of day.
+fn former_own_time(about: &Metadata) -> Option<FileTime> {
+    let is_marked = about.header(FORMER_OWN_TIME) == about.header(FORMER_TIME);
+    former_time(about).filter(|time| is_marked || matches!(time, FileTime::Local(ms) if ms % DAY_MS != 0))
+}
+
+/// In whole seconds, so that files that were copied together are in the order of their names.
+fn modified(about: &Metadata) -> Option<FileTime> {
+    let ms = mtime_ns(about)?.div_euclid(SECOND_NS.cast_signed()) * 1_000;
+    is_from_set_clock(ms, about).then_some(FileTime::Utc(ms))
+}
+
+fn written(about: &Metadata) -> FileTime {
+    let is_known = is_plausible(about.written) && SHOWN_MS.contains(&written_ms(about));
+    if is_known { FileTime::Utc(written_ms(about)) } else { FileTime::Unknown }
+}
+
+fn written_ms(about: &Metadata) -> i64 {
+    about.written.ms.try_into().unwrap_or(i64::MAX)
+}
+
+fn is_ahead(ms: i64, about: &Metadata) -> bool {
+    about.written.is_certain && ms > written_ms(about).saturating_add(DAY_MS)
+}
+
+fn is_from_set_clock(ms: i64, about: &Metadata) -> bool {
+    let is_unset = UNSET_DAYS.iter().any(|days| days.contains(&ms.div_euclid(DAY_MS)));
+    SHOWN_MS.contains(&ms) && !is_unset && !is_ahead(ms, about)
+}
+
+#[cfg(test)]
+mod tests;

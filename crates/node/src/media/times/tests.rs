@@ -1,0 +1,183 @@
+//! Which source dates a file, before and after moves.
+
+use FileTime::{Local, Unknown, Utc};
+
+use super::*;
+use crate::media::{decide, unread};
+
+/// 2026-12-20T09:38:12Z
+const NOW: i64 = 1_797_759_492_000;
+const MIDNIGHT: i64 = NOW / DAY_MS * DAY_MS;
+
+fn about(ms: i64, headers: &[(&str, &str)]) -> Metadata {
+    let headers = headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+    Metadata { headers, ..Metadata::written(WallTime { ms: ms as u64, is_certain: true }) }
+}
+
+fn time(name: &str, about: &Metadata) -> FileTime {
+    decide(format!("cams/a/{name}").as_bytes(), about, &unread).unwrap().time
+}
+
+#[test]
+fn sources_count_in_their_order() {
+    let all = [(EXIF_TIME, "1969-12-31T23:59:59"), (VIDEO_TIME, "1752401700000"), (MTIME, "1797759400.75")];
+    assert_eq!(time("20261220_000001.jpg", &about(NOW, &all)), Local(-1_000));
+    assert_eq!(time("20261220/1.mov", &about(NOW, &all)), Utc(1_752_401_700_000));
+    assert_eq!(time("20261220_000001.jpg", &about(NOW, &all[2..])), Local(MIDNIGHT + 1_000));
+    assert_eq!(time("1.jpg", &about(NOW, &all[2..])), Utc(1_797_759_400_000));
+    assert_eq!(time("1.jpg", &about(NOW, &[])), Utc(NOW));
+    assert_eq!(time("1.jpg", &Metadata::default()), Unknown);
+}
+
+#[test]
+fn times_of_wrong_clocks_are_ignored() {
+    let next_week = (EXIF_TIME, "2026-12-27T00:00:00");
+    let unset = [(EXIF_TIME, "2000-01-01T00:03:00"), (MTIME, "0"), (MTIME, "315532800"), (EXIF_TIME, "soon")];
+    for header in unset.into_iter().chain([next_week, (MTIME, "1897759400")]) {
+        assert_eq!(time("1.jpg", &about(NOW, &[header])), Utc(NOW), "{header:?}");
+    }
+    for name in ["20000101_000007.jpg", "20360207_062816.jpg"] {
+        assert_eq!(time(name, &about(NOW, &[])), Utc(NOW), "{name}");
+    }
+    assert_eq!(time("1.mp4", &about(NOW, &[(VIDEO_TIME, &(NOW + HOUR_MS).to_string())])), Utc(NOW));
+    let mut uncertain = about(NOW, &[next_week]);
+    uncertain.written.is_certain = false;
+    assert_eq!(time("1.jpg", &uncertain), Local(MIDNIGHT + 7 * DAY_MS), "the board may be the wrong one");
+}
+
+#[test]
+fn utc_name_gives_exif_its_time_zone() {
+    let time = |exif| time("2026-12-20T09-38-12Z.jpg", &about(NOW, &[(EXIF_TIME, exif)]));
+    assert_eq!(
+        ["2026-12-20T09:38:10", "2026-12-20T15:23:09", "2026-12-20T01:38:01"].map(time),
+        [Utc(NOW); 3]
+    );
+    assert_eq!(time("2026-12-19T09:38:12"), Local(NOW - DAY_MS));
+}
+
+#[test]
+fn day_in_a_name_gets_a_time_only_from_that_day() {
+    let (next_morning, mtime) = (NOW + DAY_MS, ((NOW + DAY_MS) / 1_000).to_string());
+    assert_eq!(time("2026-12-20/7.jpg", &about(NOW, &[])), Utc(NOW));
+    assert_eq!(time("2026-12-20/7.jpg", &about(NOW + 2 * DAY_MS, &[])), Local(MIDNIGHT));
+    assert_eq!(time("2026-12-20/7.jpg", &about(next_morning, &[(MTIME, "1797759492")])), Utc(NOW));
+    assert_eq!(time("2026-12-20/7.jpg", &about(next_morning, &[(MTIME, &mtime)])), Local(MIDNIGHT));
+}
+
+#[test]
+fn rename_keeps_the_time_unless_the_new_name_has_one() {
+    let mut file = ("cams/a/20261219_093812.jpg".to_owned(), about(NOW, &[]));
+    let (first, second) = (Local(NOW - DAY_MS), Local(NOW));
+    for (name, expected) in
+        [("b.jpg", first), ("2026-12-19/c.jpg", first), ("20261220_093812.jpg", second), ("d.jpg", second)]
+    {
+        let key = format!("cams/a/{name}");
+        let about = keep_time((&file.0, &file.1), &key, about(NOW + 9 * DAY_MS, &[]), &unread);
+        assert_eq!(time(name, &about), expected, "{name}");
+        file = (key, about);
+    }
+    let touched = keep_time((&file.0, &file.1), &file.0, about(NOW, &[(MTIME, "1797759400")]), &unread);
+    assert_eq!(time("d.jpg", &touched), Utc(1_797_759_400_000));
+}
+
+/// The time of a file that is stored under the first key, and copied to each of the others days later.
+fn time_after(keys: &[&str], headers: &[(&str, &str)]) -> FileTime {
+    let mut current = about(NOW, headers);
+    for step in keys.windows(2) {
+        let copy = Metadata { written: about(NOW + 9 * DAY_MS, &[]).written, ..current.clone() };
+        current = keep_time((step[0], &current), step[1], copy, &unread);
+    }
+    decide(keys.last().unwrap().as_bytes(), &current, &unread).unwrap().time
+}
+
+#[test]
+fn video_goes_by_apple_then_by_a_cameras_name_then_by_its_header() {
+    let header = (VIDEO_TIME, "1752401700000");
+    let [clip, film] = ["cams/a/20261220_093812.mp4", "photos/20261220_093812.mp4"];
+    assert_eq!(time_after(&[clip], &[header]), Local(NOW));
+    assert_eq!(time_after(&[film], &[header]), Utc(1_752_401_700_000));
+    for (date, expected) in [
+        ("2026-12-19T09:38:12-0800", Local(NOW - DAY_MS)),
+        ("2026-12-19T09:38:12Z", Utc(NOW - DAY_MS)),
+        ("1970-01-01T00:00:09+0000", Local(NOW)),
+        ("2026", Local(NOW)),
+    ] {
+        assert_eq!(time_after(&[clip], &[header, (RECORDING_TIME, date)]), expected, "{date}");
+    }
+}
+
+#[test]
+fn own_time_survives_any_two_moves() {
+    let header = [(VIDEO_TIME, "1752401700000")];
+    let folders = ["photos/Inbox", "photos/Burglary 2026-12-21", "kept/2025-01-01 Party"];
+    for (key, headers) in [
+        ("cams/a/2026-12-19/23-30-05.jpg", &[][..]),
+        ("cams/a/2026-12-20/7.jpg", &[]),
+        ("cams/a/2026-12-01/7.jpg", &[]),
+        ("cams/a/2026-12-19T00-00-00Z.jpg", &[]),
+        ("cams/a/2026-12-19T09-38-12Z.jpg", &[(EXIF_TIME, "2026-12-19T10:38:12")]),
+        ("cams/a/2026-12-19/23-30-05.mp4", &header),
+        ("cams/a/Door_20261219233005.mp4", &header),
+        ("photos/PXL_20261219_233005.mp4", &header),
+    ] {
+        let name = key.rsplit('/').next().unwrap();
+        let plain = format!("x{}", &name[name.len() - 4..]);
+        for (first, second) in folders.iter().flat_map(|first| folders.map(|second| (first, second))) {
+            for last_name in [name, &plain] {
+                let keys = [key, &format!("{first}/{name}"), &format!("{second}/{last_name}")];
+                assert_eq!(time_after(&keys, headers), time_after(&[key], headers), "{keys:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn new_date_with_a_time_of_day_wins_except_over_exif() {
+    for stem in ["photos/2026/12/20/09-38-12", "photos/20261220_093812", "photos/2026-12-20 09.38.12/1"] {
+        let picture = ["cams/a/20261201_010101.jpg", "photos/1.jpg", &format!("{stem}.jpg")];
+        assert_eq!(time_after(&picture, &[]), Local(NOW), "{stem}");
+        assert_eq!(time_after(&picture, &[(EXIF_TIME, "2026-12-19T09:38:12")]), Local(NOW - DAY_MS));
+        let video = ["photos/1.mp4", &format!("{stem}.mp4")];
+        assert_eq!(time_after(&video, &[(VIDEO_TIME, "1752401700000")]), Local(NOW), "{stem}");
+    }
+}
+
+#[test]
+fn time_of_a_write_gives_way_to_a_day_but_not_to_a_rejected_header() {
+    let scan = ["photos/scan.jpg", "photos/Inbox/scan.jpg", "photos/2026-12-10 Party/scan.jpg"];
+    assert_eq!(time_after(&scan, &[]), Local(MIDNIGHT - 10 * DAY_MS));
+    let local = (NOW + HOUR_MS).to_string();
+    assert_eq!(time_after(&["cams/a/1.mp4", "kept/1.mp4"], &[(VIDEO_TIME, &local)]), Utc(NOW));
+}
+
+#[test]
+fn moves_by_version_0_4_are_understood() {
+    let album = ["photos/2026-12-20 Party/1.jpg"];
+    assert_eq!(time_after(&album, &[(FORMER_TIME, "1752401700000")]), Local(1_752_401_700_000));
+    let former_day = (MIDNIGHT - 9 * DAY_MS).to_string();
+    assert_eq!(time_after(&album, &[(FORMER_TIME, &former_day)]), Local(MIDNIGHT));
+    let outdated = [(FORMER_TIME, "1752401700000Z"), (FORMER_OWN_TIME, "1652401700000Z")];
+    assert_eq!(time_after(&album, &outdated), Local(MIDNIGHT));
+    let marked = [(FORMER_TIME, "1752401700000Z"), (FORMER_OWN_TIME, "1752401700000Z")];
+    assert_eq!(time_after(&["photos/20261220_093812.jpg"], &marked), Local(NOW));
+}
+
+#[test]
+fn mtime_has_the_format_of_rclone() {
+    for (ns, text) in [
+        (1_752_401_700_123_456_789, "1752401700.123456789"),
+        (1_752_401_700_000_000_000, "1752401700"),
+        (1_050_000_000, "1.05"),
+        (0, "0"),
+        (-500_000_000, "-0.5"),
+        (i64::MIN, "-9223372036.854775808"),
+    ] {
+        let about = with_mtime(Metadata::default(), Some(ns));
+        assert_eq!((about.header(MTIME), mtime_ns(&about)), (Some(text), Some(ns)));
+    }
+    assert_eq!(mtime_ns(&about(NOW, &[(MTIME, "1.0000000019")])), Some(1_000_000_001));
+    for wrong in ["", "-", ".", "NaN", "1e9", "1.2.3", "1.-5", "1.ä", "99999999999", "2025-07-13T10:15:00Z"]
+    {
+        assert_eq!(mtime_ns(&about(NOW, &[(MTIME, wrong)])), None, "{wrong}");
+    }
+}

@@ -1,0 +1,85 @@
+//! Where HEIF and WebP files have their EXIF data. It may be anywhere, and a bounded number of reads finds it.
+
+use std::ops::Range;
+
+use rules::container::{BOXES_MAX, Fields, Read, WHOLE_FILE, beginning, boxes, find, reader, skip};
+
+/// How much is read of each table of a HEIF file's items. That is enough for about 3,000 tiles.
+pub const TABLE_MAX_BYTES: usize = 64 << 10;
+
+/// An item's offset counts from the start of the file, or from that of the box `idat`.
+const IN_FILE: u64 = 0;
+const IN_IDAT: u64 = 1;
+
+pub(super) fn in_webp(read: Read<'_>) -> Option<Range<u64>> {
+    let mut at = b"RIFFsizeWEBP".len() as u64;
+    for _ in 0..BOXES_MAX {
+        let header = read(at, 8);
+        let (kind, size) = header.split_at_checked(4)?;
+        let end = at + 8 + u64::from(u32::from_le_bytes(size.try_into().ok()?));
+        if kind == b"EXIF" {
+            return Some(at + 8..end);
+        }
+        at = end.next_multiple_of(2);
+    }
+    None
+}
+
+/// `iinf` says which item is the EXIF data, and `iloc` where that item is.
+pub(super) fn in_heif(read: Read<'_>) -> Option<Range<u64>> {
+    // The box begins with a version.
+    let meta = skip(find(read, WHOLE_FILE, b"meta")?, 4);
+    let table = |kind| Some(beginning(read, find(read, meta.clone(), kind)?, TABLE_MAX_BYTES));
+    let extent = first_extent(&table(b"iloc")?, exif_item(&table(b"iinf")?)?)?;
+    let mut item = match extent.method {
+        IN_FILE => skip(WHOLE_FILE, extent.offset),
+        IN_IDAT => skip(find(read, meta, b"idat")?, extent.offset),
+        _ => return None,
+    };
+    if extent.length > 0 {
+        item.end = item.start.checked_add(extent.length)?;
+    }
+    let before_tiff = Fields(&read(item.start, 4)).number(4)?;
+    Some(skip(item, 4 + before_tiff))
+}
+
+fn exif_item(iinf: &[u8]) -> Option<u64> {
+    let count_bytes = if Fields(iinf).version()? == 0 { 2 } else { 4 };
+    boxes(&reader(iinf), 4 + count_bytes..iinf.len() as u64).find_map(|(_, entry)| {
+        let mut fields = Fields(iinf.get(entry.start as usize..entry.end as usize)?);
+        let id_bytes = if fields.version()? < 3 { 2 } else { 4 };
+        let id = fields.number(id_bytes)?;
+        let _protection = fields.take(2)?;
+        (fields.take(4)? == b"Exif").then_some(id)
+    })
+}
+
+struct Extent {
+    method: u64,
+    offset: u64,
+    /// 0 means all the rest.
+    length: u64,
+}
+
+fn first_extent(iloc: &[u8], wanted: u64) -> Option<Extent> {
+    let mut fields = Fields(iloc);
+    let version = fields.version()?;
+    let sizes = fields.number(2)? as usize;
+    let [offset_bytes, length_bytes, base_bytes] = [12, 8, 4].map(|shift| sizes >> shift & 0xF);
+    let index_bytes = if version == 0 { 0 } else { sizes & 0xF };
+    let id_bytes = if version < 2 { 2 } else { 4 };
+    for _ in 0..fields.number(id_bytes)? {
+        let id = fields.number(id_bytes)?;
+        let method = if version == 0 { IN_FILE } else { fields.number(2)? & 0xF };
+        let _data_reference = fields.take(2)?;
+        let base = fields.number(base_bytes)?;
+        let count = fields.number(2)? as usize;
+        let mut extents = Fields(fields.take(count * (index_bytes + offset_bytes + length_bytes))?);
+        if id == wanted {
+            let _index = extents.take(index_bytes)?;
+            let offset = base.checked_add(extents.number(offset_bytes)?)?;
+            return Some(Extent { method, offset, length: extents.number(length_bytes)? });
+        }
+    }
+    None
+}
