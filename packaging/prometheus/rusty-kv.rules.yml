@@ -220,6 +220,15 @@ groups:
           description: >-
             `rusty-kv alerts` names them. Check their power and network, and the address and password that they upload with.
 
+      - alert: RustyKvCameraClockWrong
+        expr: max (rusty_kv_alert{alert="camera-clock-wrong"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cameras with a wrong clock: {{ $value }}"
+          description: >-
+            `rusty-kv alerts` names them. Set their date and time, and give them a time server.
+
       - alert: RustyKvRetentionShort
         expr: max by (subject) (rusty_kv_alert{alert="retention-short"})
         for: 2m

@@ -43,6 +43,10 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              check its folder and file names, and the rules of its bucket. The alert ends with its next \
              stored picture."
         }
+        Condition::CameraClockWrong => {
+            "Set the camera's date and time, and give it a time server (NTP) that it can reach. Its tile on the web \
+             page leads to the new pictures."
+        }
         Condition::MemberBehind => {
             "`sudo rusty-kv doctor` on that board shows whether its disk is full or slow. If not, its network is \
              probably too slow: use a cable."

@@ -9,6 +9,7 @@ use proto::v1::StatusResponse;
 use raft::{Membership, NodeId};
 use replica::WallTime;
 use rules::health::thresholds::RETENTION_SLACK_DIVISOR;
+use store::folders::DateTime;
 
 use crate::{report::Alert, symptoms::SymptomId};
 
@@ -84,6 +85,17 @@ pub struct CameraFacts {
     pub quiet: Duration,
     /// That time began with a new file, rather than with the watching.
     pub saw_arrival: bool,
+    pub clock: CameraClock,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub enum CameraClock {
+    #[default]
+    Plausible,
+    /// With the time under which its newest picture is listed.
+    Wrong(DateTime),
+    /// Its pictures could not be read.
+    Unknown,
 }
 
 #[derive(Clone, Debug, Default)]

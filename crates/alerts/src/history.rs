@@ -123,6 +123,7 @@ impl History {
                 last_write: stored.watch.last_writes.iter().max().copied(),
                 quiet: now - watched.since,
                 saw_arrival: watched.saw_event,
+                clock: stored.clock,
             }
         });
         let buckets = self.buckets.values().map(|watched| BucketFacts {
@@ -175,7 +176,8 @@ mod tests {
             let (name, key_id, added) = ("front".into(), String::new(), WallTime::default());
             let camera = Camera { name, key_id, silent_after_s: None, added, request: None };
             let last_writes = writes.iter().map(|ms| WallTime { ms: *ms, is_certain: false }).collect();
-            let cameras = vec![StoredCamera { camera, watch: CameraWatch { last_writes, limit_s: 600 } }];
+            let watch = CameraWatch { last_writes, limit_s: 600 };
+            let cameras = vec![StoredCamera { camera, watch, clock: Default::default() }];
             let (stored, now) = (Stored { cameras, ..Stored::default() }, start + SECOND * at_s);
             history.note_stored(&stored, now);
             let camera = history.data(&stored, now).cameras.remove(0);

@@ -10,6 +10,9 @@ use replica::{
 };
 use rules::health::Condition;
 use storage::StateStore;
+use store::folders::wrong_clock_in_state;
+
+use crate::facts::CameraClock;
 
 #[derive(Debug, Default)]
 pub struct Stored {
@@ -31,6 +34,7 @@ pub struct Stored {
 pub struct StoredCamera {
     pub camera: Camera,
     pub watch: CameraWatch,
+    pub clock: CameraClock,
 }
 
 #[derive(Clone, Debug)]
@@ -60,7 +64,17 @@ impl Stored {
         let cameras = if state::has_picture_index(state)? { state::cameras(state)? } else { Vec::new() };
         for camera in cameras {
             if state::access_key(state, &camera.key_id)?.is_some() {
-                stored.cameras.push(StoredCamera { watch: state::camera_watch(state, &camera)?, camera });
+                // One damaged picture must not keep the other alerts from being judged.
+                let clock = match wrong_clock_in_state(state, &camera.folder()) {
+                    Ok(None) => CameraClock::Plausible,
+                    Ok(Some(clock)) => CameraClock::Wrong(clock.time.datetime),
+                    Err(_) => CameraClock::Unknown,
+                };
+                stored.cameras.push(StoredCamera {
+                    watch: state::camera_watch(state, &camera)?,
+                    camera,
+                    clock,
+                });
             }
         }
         for bucket in state::buckets(state)? {

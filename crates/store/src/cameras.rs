@@ -11,7 +11,7 @@ use replica::{
 
 use crate::{
     error::{Error, Result, changed},
-    folders::{Summary, summary},
+    folders::{Summary, WrongClock, summary, wrong_clock},
     handle::Handle,
     principal::Access,
     view::View,
@@ -46,6 +46,7 @@ pub struct CameraStatus {
     pub summary: Summary,
     /// After how long it counts as silent; `None` if it is not watched.
     pub silence_limit_s: Option<u64>,
+    pub wrong_clock: Option<WrongClock>,
 }
 
 impl CameraName {
@@ -159,7 +160,8 @@ impl View<'_> {
             let arrived = watch.last_writes.into_iter().filter(|written| written.ms > 0).max();
             summary.last_write = summary.last_write.max(arrived);
             let silence_limit_s = rules::silence_limit_s(watch.limit_s).filter(|_| has_key);
-            Ok(CameraStatus { camera, has_key, summary, silence_limit_s })
+            let wrong_clock = wrong_clock(self, &camera.folder())?;
+            Ok(CameraStatus { camera, has_key, summary, silence_limit_s, wrong_clock })
         };
         self.readable_cameras()?.into_iter().map(status).collect()
     }

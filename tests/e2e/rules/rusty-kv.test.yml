@@ -55,6 +55,7 @@ tests:
       - {series: 'rusty_kv_alert{instance="pi1",alert="address-contested",subject="home",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="name-unannounced",subject="home",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="camera-refused",subject="",severity="warning"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="camera-clock-wrong",subject="",severity="warning"}', values: "1x60"}
       # Two boards report it, and it fires once.
       - {series: 'rusty_kv_alert{instance="pi3",alert="board-down",subject="pi2",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_member{instance="pi4"}', values: "0x60"}
@@ -99,6 +100,7 @@ tests:
           - {labels: '{alertname="RustyKvAddressContested"}', value: 1}
           - {labels: '{alertname="RustyKvNameUnannounced"}', value: 1}
           - {labels: '{alertname="RustyKvCameraRefused"}', value: 1}
+          - {labels: '{alertname="RustyKvCameraClockWrong"}', value: 1}
     alert_rule_test:
       - alertname: RustyKvMemberSilent
         eval_time: 10m

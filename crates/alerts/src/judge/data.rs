@@ -7,6 +7,7 @@ use rules::health::{
     Condition,
     thresholds::{BACKUP_OLD_S, CAMERA_GRACE_MAX_S, PURGE_QUIET_S, RETENTION_QUIET_S},
 };
+use store::folders::DateTime;
 
 use super::{
     protected_backups,
@@ -14,7 +15,7 @@ use super::{
     verdicts::{AlertCheck, Subject, Verdicts},
 };
 use crate::{
-    facts::{BucketFacts, CameraFacts, Facts, MirrorFacts, is_plausible, is_short},
+    facts::{BucketFacts, CameraClock, CameraFacts, Facts, MirrorFacts, is_plausible, is_short},
     report::Alert,
 };
 
@@ -34,6 +35,7 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
             for condition in [
                 Condition::CameraRefused,
                 Condition::CameraSilent,
+                Condition::CameraClockWrong,
                 Condition::RetentionShort,
                 Condition::TrashPurged,
                 Condition::BackupOld,
@@ -50,6 +52,7 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
         let (condition, subject) = (Condition::CameraSilent, Subject::named(&camera.name));
         verdicts.add(condition, subject, camera_silent(facts, camera, verdicts.open(condition, subject)));
         verdicts.add(Condition::CameraRefused, subject, camera_refused(verdicts, camera));
+        verdicts.add(Condition::CameraClockWrong, subject, camera_clock_wrong(camera));
     }
     for bucket in &data.buckets {
         let (condition, subject) = (Condition::RetentionShort, Subject::named(&bucket.name));
@@ -104,6 +107,17 @@ fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> A
     match open {
         Some(open) if !open.since_ms.map_or(is_sending, has_ended) => AlertCheck::Unknown,
         _ => AlertCheck::Clear,
+    }
+}
+
+fn camera_clock_wrong(CameraFacts { name, clock, .. }: &CameraFacts) -> AlertCheck {
+    match clock {
+        CameraClock::Plausible => AlertCheck::Clear,
+        CameraClock::Unknown => AlertCheck::Unknown,
+        CameraClock::Wrong(DateTime { year, month, day, .. }) => AlertCheck::when(true, || {
+            let date = format!("{year}-{month:02}-{day:02}");
+            format!("the clock of the camera {name} is wrong: its new pictures are listed under {date}")
+        }),
     }
 }
 

@@ -131,6 +131,21 @@ fn healthy_cluster_has_no_alerts() {
 }
 
 #[test]
+fn wrong_clock_is_reported_until_it_is_known_to_be_right() {
+    use crate::facts::CameraClock;
+
+    let mut facts = with_camera(None, 1);
+    facts.stored().cameras[0].clock =
+        CameraClock::Wrong(store::folders::DateTime::of_unix(1_585_735_200).unwrap());
+    facts.recorded = judge(&facts).alerts;
+    assert!(facts.recorded[0].message.ends_with("2020-04-01"));
+    facts.stored().cameras[0].clock = CameraClock::Unknown;
+    assert_eq!(facts.alerts(), ["camera-clock-wrong front"]);
+    facts.stored().cameras[0].clock = CameraClock::Plausible;
+    assert_eq!(facts.alerts(), NONE);
+}
+
+#[test]
 fn purged_trash_is_reported_for_a_day() {
     for (ago_s, expected) in [(DAY_S - 1, &["trash-purged photos"][..]), (DAY_S, &[])] {
         let mut facts = healthy();

@@ -99,7 +99,7 @@ fn nonzero(number: u64) -> Option<u64> {
 }
 
 fn shown_status(
-    CameraStatus { camera, has_key, summary, silence_limit_s }: CameraStatus,
+    CameraStatus { camera, has_key, summary, silence_limit_s, wrong_clock }: CameraStatus,
 ) -> wire::CameraStatus {
     wire::CameraStatus {
         camera: Some(shown_camera(camera)),
@@ -111,6 +111,7 @@ fn shown_status(
         pictures_per_day: summary.pictures_per_day,
         counting: !summary.is_complete,
         silence_limit_s: Some(silence_limit_s.unwrap_or(0)),
+        wrong_clock_time: wrong_clock.map(|clock| clock.time.to_string()).unwrap_or_default(),
     }
 }
 

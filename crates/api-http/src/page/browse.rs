@@ -5,7 +5,9 @@ use s3s::Body;
 use serde::Serialize;
 use store::{
     Access, Error, Handle, KEPT, View,
-    folders::{self, Album, Day, Entry, File, Folder, Kind, Page, Time, Timeline, ZonedTime, parent},
+    folders::{
+        self, Album, Day, Entry, File, Folder, Kind, Page, Time, Timeline, WrongClock, ZonedTime, parent,
+    },
     keys::{prefix_end, successor},
     visible,
 };
@@ -112,6 +114,8 @@ struct Days {
     /// Always false; pages of older versions read these two.
     is_mixed: bool,
     has_others: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wrong_clock: Option<WrongClock>,
     next: Option<String>,
 }
 
@@ -123,6 +127,7 @@ pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         if before.is_none() {
             let folder = Folder::open(view, name.as_bytes())?;
             (found.folders, found.has_more_folders) = folders::subalbums(view, &folder, SUBFOLDERS)?;
+            found.wrong_clock = folders::wrong_clock(view, &name)?;
         }
         let Some(timeline) = Timeline::open(view, &name, offset_s)? else { return Ok(found) };
         if before.is_none()
@@ -146,6 +151,8 @@ struct Entries {
     before: Option<File>,
     #[serde(skip_serializing_if = "Option::is_none")]
     after: Option<File>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wrong_clock: Option<WrongClock>,
 }
 
 impl From<Page> for Entries {
@@ -167,6 +174,9 @@ pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, 
         };
         let mut found = Entries::from(timeline.page(Some([&since, &until]), before.as_deref(), most)?);
         [found.before, found.after] = timeline.around([&since, &until])?;
+        if before.is_none() {
+            found.wrong_clock = folders::wrong_clock(view, &name)?;
+        }
         Ok(found)
     });
     Ok(json(&found.await?))

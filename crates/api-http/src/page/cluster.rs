@@ -119,6 +119,7 @@ fn shown_to(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<ShownAl
             Condition::CameraSilent => {
                 (format!("the camera {subject} is silent"), "Check its power and its network.")
             }
+            Condition::CameraClockWrong => (alert.message, "Set its date and time."),
             Condition::CameraRefused => (
                 format!("the uploads of the camera {subject} are refused"),
                 "Notify the owner of the cluster.",
@@ -176,7 +177,7 @@ mod tests {
         );
         assert_eq!(seen("cams/yard/", 1)[4..], ["disk-full", "board-down"]);
         assert_eq!(seen("cams/yard/", 2)[4..], ["board-down"]);
-        assert_eq!(seen("cams/front/", 1)[6..], ["camera-refused", "camera-silent"]);
+        assert_eq!(seen("cams/front/", 1)[6..], ["camera-refused", "camera-silent", "camera-clock-wrong"]);
     }
 
     /// docs/home-assistant.md declares these fields stable.

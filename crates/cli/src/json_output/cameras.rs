@@ -54,6 +54,9 @@ pub struct Camera {
     /// Whether the alert `camera-silent` holds for it; absent if the alerts could not be listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent: Option<bool>,
+    /// Only if its clock is wrong: the time under which its newest picture is listed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wrong_clock_time: Option<String>,
     /// The key of its newest picture.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_picture: Option<String>,
@@ -87,6 +90,7 @@ impl Camera {
                 .filter(|seconds| (1..Client::SILENT_AFTER_OFF_S).contains(seconds)),
             watched: status.silence_limit_s.map(|seconds| seconds > 0),
             silence_limit_s: status.silence_limit_s.filter(|seconds| *seconds > 0),
+            wrong_clock_time: Some(status.wrong_clock_time).filter(|time| !time.is_empty()),
             last_picture: Some(status.last_picture).filter(|key| !key.is_empty()),
             last_write: date(status.last_write.as_ref()),
             last_write_age_ms: status.last_write.map(|time| now_ms.saturating_sub(time.ms)),

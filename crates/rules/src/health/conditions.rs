@@ -136,6 +136,7 @@ conditions! {
         /// Each camera has its own limit. After an outage or a restart, it gets that time again, up to this much.
         pub const CAMERA_GRACE_MAX_S: u64 = 12 * HOUR_S;
     }
+    CameraClockWrong("camera-clock-wrong", Warning, Camera, KeepsServing) {}
     RetentionShort("retention-short", Warning, Bucket, KeepsServing) {
         /// An age is short if it lacks over 1/n of `--keep`. Ages are known only to within a 24th of it.
         pub const RETENTION_SLACK_DIVISOR: u64 = 10;

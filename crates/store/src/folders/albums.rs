@@ -4,7 +4,7 @@ use node::media::album_of;
 use replica::state;
 use serde::Serialize;
 
-use super::{File, Folder, Kind, Timeline, newest, parent};
+use super::{File, Folder, Kind, Timeline, WrongClock, newest, parent, wrong_clock};
 use crate::{
     error::Result,
     keys::{common_prefix, prefix_end},
@@ -17,6 +17,9 @@ pub struct Album {
     pub folder: String,
     /// Or one shortly before, if the newest cannot be shown. In an album without pictures, the last video.
     pub newest: File,
+    /// With a wrong clock, `newest` has the time of the last arrival.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wrong_clock: Option<WrongClock>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -43,10 +46,13 @@ pub fn albums(view: View<'_>, readable: &[u8], from: &[u8], most: usize) -> Resu
         && folders.first().is_none_or(|first| first != readable)
     {
         let newest = newest::by_reading(view, &Folder { name: parent(readable), readable }, &is_media)?;
-        albums.extend(newest.map(|newest| Album { folder: outer.to_owned(), newest }));
+        albums.extend(newest.map(|newest| Album { folder: outer.to_owned(), newest, wrong_clock: None }));
     }
     for folder in folders.into_iter().filter_map(|folder| String::from_utf8(folder).ok()) {
-        albums.extend(cover(view, &folder)?.map(|newest| Album { folder, newest }));
+        let Some(mut newest) = cover(view, &folder)? else { continue };
+        let wrong_clock = wrong_clock(view, &folder)?;
+        newest.time = wrong_clock.map_or(newest.time, |clock| clock.written);
+        albums.push(Album { folder, newest, wrong_clock });
     }
     Ok(Albums { albums, next })
 }

@@ -50,7 +50,9 @@ pub(super) struct Search<'a> {
 
 #[derive(Default)]
 pub(super) struct NewestPicture {
-    newest: Option<(Picture, File)>,
+    pub newest: Option<(Picture, File)>,
+    /// It is the newest one of its camera because the clock was set back.
+    pub is_set_back: bool,
     /// A list has more unwanted pictures at its end than the search may pass.
     pub gave_up: bool,
 }
@@ -90,17 +92,20 @@ impl Search<'_> {
         Ok(found)
     }
 
-    fn in_camera(&self, camera: &[u8]) -> Result<NewestPicture> {
+    pub fn in_camera(&self, camera: &[u8]) -> Result<NewestPicture> {
         let mut found = NewestPicture::default();
         for list in [PictureList::Undated, PictureList::Local, PictureList::Utc] {
             let last = self.last_of(camera, list)?;
             found.gave_up |= last.gave_up;
             found.offer(last.newest, Picture::taken_by_ms);
         }
+        let keeps_pace = |earlier: &Listed, later: &Listed| Ok(keeps_pace(&earlier.picture, &later.picture));
         if let Some((newest, _)) = &found.newest
-            && let Some(later) = self.after_clock_was_set_back(camera, newest.arrival_ms)?
+            && let Some((later, file)) =
+                self.last_at_pace(camera, PictureList::Arrivals, newest.arrival_ms, &keeps_pace)?
         {
-            found.newest = Some(later);
+            found.newest = Some((Picture { taken: Taken::Unknown, ..later }, file));
+            found.is_set_back = true;
         }
         Ok(found)
     }
@@ -112,33 +117,41 @@ impl Search<'_> {
                 return Ok(NewestPicture::default());
             };
             if let Some(file) = self.file(&listed)? {
-                return Ok(NewestPicture { newest: Some((listed.picture, file)), gave_up: false });
+                return Ok(NewestPicture {
+                    newest: Some((listed.picture, file)),
+                    ..NewestPicture::default()
+                });
             }
             before = Some(listed.position);
         }
-        Ok(NewestPicture { newest: None, gave_up: true })
+        Ok(NewestPicture { gave_up: true, ..NewestPicture::default() })
     }
 
-    /// The last picture that keeps pace with an earlier one, if both arrived after `since_ms`.
-    fn after_clock_was_set_back(&self, camera: &[u8], since_ms: u64) -> Result<Option<(Picture, File)>> {
+    /// The last picture that keeps pace with an earlier one, if both arrived after `since_ms`. `list` is one by arrival.
+    pub fn last_at_pace(
+        &self,
+        camera: &[u8],
+        list: PictureList,
+        since_ms: u64,
+        keeps_pace: &dyn Fn(&Listed, &Listed) -> Result<bool>,
+    ) -> Result<Option<(Picture, File)>> {
         let mut before = None;
         for _ in 0..ARRIVALS_MAX {
-            let Some(listed) = self.last_before(camera, PictureList::Arrivals, before.as_deref())? else {
+            let Some(listed) = self.last_before(camera, list, before.as_deref())? else {
                 break;
             };
             let until_ms = listed.picture.arrival_ms.saturating_sub(PACE_MIN_MS);
             if until_ms <= since_ms {
                 break;
             }
-            let earlier =
-                self.last_before(camera, PictureList::Arrivals, Some(&(until_ms + 1).to_be_bytes()))?;
+            let earlier = self.last_before(camera, list, Some(&(until_ms + 1).to_be_bytes()))?;
             let Some(earlier) = earlier.filter(|earlier| earlier.picture.arrival_ms > since_ms) else {
                 break;
             };
-            if keeps_pace(&earlier.picture, &listed.picture)
+            if keeps_pace(&earlier, &listed)?
                 && let Some(file) = self.file(&listed)?
             {
-                return Ok(Some((Picture { taken: Taken::Unknown, ..listed.picture }, file)));
+                return Ok(Some((listed.picture, file)));
             }
             before = Some(listed.position);
         }
@@ -163,6 +176,11 @@ fn keeps_pace(earlier: &Picture, later: &Picture) -> bool {
     else {
         return false;
     };
+    is_same_pace(to_ms.saturating_sub(from_ms), earlier, later)
+}
+
+/// Whether a camera's clock, which advanced by so much between two pictures, ran as fast as the boards' clocks.
+pub(super) fn is_same_pace(advance_ms: u64, earlier: &Picture, later: &Picture) -> bool {
     let passed_ms = later.arrival_ms - earlier.arrival_ms;
-    to_ms.saturating_sub(from_ms).abs_diff(passed_ms) <= JITTER_MAX_MS.min(passed_ms / 10)
+    advance_ms.abs_diff(passed_ms) <= JITTER_MAX_MS.min(passed_ms / 10)
 }

@@ -3,9 +3,11 @@
 //!
 //! - `albums`: the start page; `timeline`: the days and files of an album; `listing`: a folder by name;
 //! - `newest`: the newest picture; `index`: its search in the index; `summary`: a camera's totals;
+//! - `clock`: whether a camera's clock is wrong;
 //! - `file`: what is shown of a file; `datetime`: times as the page reads and writes them.
 
 mod albums;
+mod clock;
 mod datetime;
 mod file;
 mod index;
@@ -19,6 +21,7 @@ mod test_pages;
 mod timeline;
 
 pub use albums::{Album, Albums, albums, is_indexing, subalbums};
+pub use clock::{WrongClock, wrong_clock, wrong_clock_in_state};
 pub use datetime::{DateTime, Time, ZonedTime};
 pub use file::{File, Kind};
 pub use listing::{Entry, Page, backwards, forwards};

@@ -13,7 +13,7 @@ use super::{
 use crate::{error::Result, handle::Handle, truncation, view::View};
 
 /// From the end of a list: how many files that turn out to be no pictures are passed.
-const PASSED_MAX: usize = 64;
+pub(super) const PASSED_MAX: usize = 64;
 /// How many pictures are examined for a cover. Each takes a disk read.
 const COVERS_MAX: usize = 8;
 /// Files and subfolders that are read where the index cannot answer.

@@ -1,5 +1,6 @@
 //! `rusty-kv notify`: receivers get exactly the expected messages while boards and cameras fail.
 
+mod clocks;
 mod outcomes;
 pub mod receivers;
 mod refusals;

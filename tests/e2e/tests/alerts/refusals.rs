@@ -21,7 +21,7 @@ const REFUSED: [(&str, &str); 6] = [
     ("s3", "HTTP 403: this access key"),
 ];
 
-fn add_camera(cluster: &Cluster, name: &str) -> AccessKey {
+pub(super) fn add_camera(cluster: &Cluster, name: &str) -> AccessKey {
     let added: Value =
         serde_json::from_slice(&cluster.command(&["camera", "add", name, "-o", "json"]).stdout).unwrap();
     let [id, secret] = ["id", "secret"].map(|field| added[field].as_str().unwrap().to_owned());

@@ -101,6 +101,7 @@ fn row(camera: &json_output::Camera) -> [String; 6] {
         None => "none".into(),
     };
     let last = if camera.silent == Some(true) { format!("{last} (silent)") } else { last };
+    let last = if camera.wrong_clock_time.is_some() { format!("{last} (wrong clock)") } else { last };
     let more = if camera.counting { "..." } else { "" };
     [
         clean(&camera.name),

@@ -51,8 +51,8 @@ fn check_of(condition: Condition) -> &'static str {
         UnderVoltage => "power",
         BackupOld | BackupProtected => "backup",
         NoQuorum | UploadsFailing | DataLost | StatesDiffer | MemberSuspect | MemberBehind | DiskDamaged
-        | CameraRefused | CameraSilent | RetentionShort | TrashPurged | MirrorBehind | MirrorBroken
-        | CertificateInvalid | CertificateExpiring => CHECK,
+        | CameraRefused | CameraSilent | CameraClockWrong | RetentionShort | TrashPurged | MirrorBehind
+        | MirrorBroken | CertificateInvalid | CertificateExpiring => CHECK,
     }
 }
 
