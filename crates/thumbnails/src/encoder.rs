@@ -1,6 +1,8 @@
 //! Writes baseline JPEGs with 4:2:0 chroma subsampling, as libjpeg-turbo does by default.
 
-use mozjpeg::{ColorSpace, Compress};
+use mozjpeg::{ColorSpace, Compress, Marker};
+
+use crate::profile::Profile;
 
 const QUALITY: f32 = 75.0;
 /// For pictures that are too large at [`QUALITY`].
@@ -8,19 +10,30 @@ const LOWER_QUALITIES: [f32; 3] = [55.0, 35.0, 20.0];
 
 /// Writes a picture of at most 65,500 pixels in each direction, given row by row.
 pub fn encode(width: usize, pixels: &[[u8; 3]]) -> Vec<u8> {
-    encode_within(width, pixels, usize::MAX)
+    encode_within(width, pixels, None, usize::MAX)
 }
 
 /// Lowers the quality until the file has at most `max_bytes`. Pure noise can exceed them even at the lowest.
-pub fn encode_within(width: usize, pixels: &[[u8; 3]], max_bytes: usize) -> Vec<u8> {
+pub fn encode_within(
+    width: usize,
+    pixels: &[[u8; 3]],
+    profile: Option<Profile<'_>>,
+    max_bytes: usize,
+) -> Vec<u8> {
     let height = pixels.len() / width;
     assert!(height > 0 && width * height == pixels.len(), "rows are complete");
     let write = |quality| {
         let mut encoder = Compress::new(ColorSpace::JCS_RGB);
         encoder.set_fastest_defaults();
+        if profile.is_some_and(|profile| profile.is_grey) {
+            encoder.set_color_space(ColorSpace::JCS_GRAYSCALE);
+        }
         encoder.set_size(width, height);
         encoder.set_quality(quality);
         let mut encoder = encoder.start_compress(Vec::new())?;
+        for segment in profile.into_iter().flat_map(Profile::segments) {
+            encoder.write_marker(Marker::APP(2), &segment);
+        }
         encoder.write_scanlines(pixels.as_flattened())?;
         encoder.finish()
     };

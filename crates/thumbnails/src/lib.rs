@@ -3,6 +3,7 @@
 //! - The kind of a picture is found by its first bytes, not by a name.
 //! - Its size is checked before memory is taken for it. No format needs more than [`memory_max_bytes`].
 //! - A picture that was cut short shows what is there, if that is at least a row.
+//! - Of its metadata, a thumbnail keeps only the colour profile.
 //!
 //! JPEGs are decoded by libjpeg-turbo, which is written in C, and the other formats by decoders of image-rs, which may
 //! panic. So call [`thumbnail`] only in a sandbox, with limits on memory and time. [`exif`] uses none of them.
@@ -12,6 +13,7 @@ mod encoder;
 pub mod exif;
 mod formats;
 pub mod orientation;
+mod profile;
 mod segments;
 mod size;
 
@@ -53,9 +55,10 @@ pub fn thumbnail(picture: &[u8], size: Size) -> Result<Vec<u8>, Error> {
         return Err(Error::TooLarge);
     }
     let draw = formats::decoder(picture).ok_or(Error::NoPicture)?;
-    let (small, exif) = draw(picture, size)?;
+    let formats::Decoded { small, exif, profile } = draw(picture, size)?;
     let small = orientation::upright(small, orientation::of(&exif));
-    Ok(encoder::encode_within(small.width, &small.pixels, size.max_bytes()))
+    let profile = profile::Profile::fitting(&profile, &small.pixels, size);
+    Ok(encoder::encode_within(small.width, &small.pixels, profile, size.max_bytes()))
 }
 
 /// Refuses a picture before memory is taken for it.

@@ -38,7 +38,7 @@ const WAIT_MS: u64 = 20_000;
 /// Each blocks a thread while the disk stalls. Further thumbnails stay in memory.
 const SAVES_MAX: usize = 16;
 /// Part of each cache key. Change it when thumbnails that are cached should be made again.
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ThumbnailError {

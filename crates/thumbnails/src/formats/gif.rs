@@ -2,7 +2,7 @@
 
 use gif::{ColorOutput, DecodeOptions};
 
-use super::Drawn;
+use super::{Decoded, Drawn};
 use crate::{Error, admit, canvas::Canvas, size::Size};
 
 /// This is a matter of time: only one row is in memory.
@@ -35,5 +35,5 @@ pub fn draw(picture: &[u8], size: Size) -> Drawn {
             _ => break,
         }
     }
-    Ok((canvas.finish(), Vec::new()))
+    Ok(Decoded { small: canvas.finish(), exif: Vec::new(), profile: Vec::new() })
 }

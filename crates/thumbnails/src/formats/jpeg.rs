@@ -7,11 +7,11 @@ use std::{
 
 use mozjpeg::{ColorSpace, Decompress};
 
-use super::Drawn;
+use super::{Decoded, Drawn};
 use crate::{
     Error, admit,
     canvas::{Bitmap, Canvas},
-    exif,
+    exif, profile,
     segments::{self, SCAN},
     size::Size,
 };
@@ -29,8 +29,10 @@ pub fn draw(picture: &[u8], size: Size) -> Drawn {
     let eighths = eighths_for(admitted_side(picture)?, size);
     // The library reports errors by unwinding.
     let decoded = catch_unwind(|| decode(without_trailer(picture), eighths, size));
-    let small = decoded.ok().and_then(Result::ok).ok_or(Error::Damaged)?;
-    Ok((small, exif::of_jpeg(picture).unwrap_or_default().to_vec()))
+    let (small, is_cmyk) = decoded.ok().and_then(Result::ok).ok_or(Error::Damaged)?;
+    let exif = exif::of_jpeg(picture).unwrap_or_default().to_vec();
+    let profile = if is_cmyk { Vec::new() } else { profile::of_jpeg(picture) };
+    Ok(Decoded { small, exif, profile })
 }
 
 /// Checks the headers, and returns the longer side.
@@ -71,14 +73,15 @@ fn eighths_for(side: u32, size: Size) -> u8 {
     direct.or_else(|| (1..8).find(|eighths| scaled(eighths) >= enough)).unwrap_or(8)
 }
 
-fn decode(picture: &[u8], eighths: u8, size: Size) -> io::Result<Bitmap> {
+/// Also returns whether the pixels were converted from CMYK.
+fn decode(picture: &[u8], eighths: u8, size: Size) -> io::Result<(Bitmap, bool)> {
     let mut decoder = Decompress::new_reader(picture.chain(&END[..]))?;
     decoder.scale(eighths);
     let is_cmyk = matches!(decoder.color_space(), ColorSpace::JCS_CMYK | ColorSpace::JCS_YCCK);
     let mut rows = decoder.to_colorspace(if is_cmyk { ColorSpace::JCS_CMYK } else { ColorSpace::JCS_RGB })?;
     let (width, height) = (rows.width(), rows.height());
     if !is_cmyk && width.max(height) <= size.side() as usize {
-        return Ok(Bitmap { width, height, pixels: rows.read_scanlines()? });
+        return Ok((Bitmap { width, height, pixels: rows.read_scanlines()? }, false));
     }
     let mut canvas = Canvas::new(width as u32, height as u32, size);
     let mut row = vec![0; width * if is_cmyk { 4 } else { 3 }];
@@ -90,7 +93,7 @@ fn decode(picture: &[u8], eighths: u8, size: Size) -> io::Result<Bitmap> {
             canvas.add(y, row.as_chunks().0.iter().map(|&[red, green, blue]| [red, green, blue, 255]));
         }
     }
-    Ok(canvas.finish())
+    Ok((canvas.finish(), is_cmyk))
 }
 
 /// Files store the inks inverted. Black darkens the other channels.

@@ -7,8 +7,16 @@ mod webp;
 
 use crate::{Error, canvas::Bitmap, size::Size};
 
-/// The thumbnail of a picture, not turned yet, and the picture's EXIF data; empty if there is none.
-type Drawn = Result<(Bitmap, Vec<u8>), Error>;
+pub struct Decoded {
+    /// The thumbnail, not turned yet.
+    pub small: Bitmap,
+    /// Empty if the picture has none.
+    pub exif: Vec<u8>,
+    /// The ICC profile; empty if the picture has none.
+    pub profile: Vec<u8>,
+}
+
+type Drawn = Result<Decoded, Error>;
 
 /// The decoder for a picture that begins with these bytes.
 pub fn decoder(beginning: &[u8]) -> Option<fn(&[u8], Size) -> Drawn> {

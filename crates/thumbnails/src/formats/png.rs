@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use png::{ColorType, Decoder, DecodingError, Limits, Transformations};
 
-use super::Drawn;
+use super::{Decoded, Drawn};
 use crate::{
     Error, admit,
     canvas::{Canvas, Pixel},
@@ -24,7 +24,6 @@ pub fn draw(picture: &[u8], size: Size) -> Drawn {
     let mut decoder = Decoder::new_with_limits(Cursor::new(picture), Limits { bytes: DECODER_MAX_BYTES });
     decoder.set_transformations(Transformations::normalize_to_color8());
     decoder.set_ignore_text_chunk(true);
-    decoder.set_ignore_iccp_chunk(true);
     let (width, height) = decoder.read_header_info().map_err(classify)?.size();
     admit(width, height, PIXELS_MAX)?;
     let mut reader = decoder.read_info().map_err(classify)?;
@@ -50,7 +49,8 @@ pub fn draw(picture: &[u8], size: Size) -> Drawn {
         }
     }
     let exif = reader.info().exif_metadata.as_deref().unwrap_or_default().to_vec();
-    Ok((canvas.finish(), exif))
+    let profile = reader.info().icc_profile.as_deref().unwrap_or_default().to_vec();
+    Ok(Decoded { small: canvas.finish(), exif, profile })
 }
 
 fn classify(error: DecodingError) -> Error {

@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use image_webp::{DecodingError, WebPDecoder};
 
-use super::Drawn;
+use super::{Decoded, Drawn};
 use crate::{Error, admit, canvas::Canvas, size::Size};
 
 /// Seven bytes each: four while the picture is decoded, three when it is done.
@@ -26,7 +26,10 @@ pub fn draw(picture: &[u8], size: Size) -> Drawn {
     for (y, row) in (0..).zip(pixels.chunks_exact(width as usize * samples)) {
         canvas.add(y, row.chunks_exact(samples).map(pixel));
     }
-    Ok((canvas.finish(), exif))
+    // The profile may be as large as the file.
+    drop(pixels);
+    let profile = decoder.icc_profile().ok().flatten().unwrap_or_default();
+    Ok(Decoded { small: canvas.finish(), exif, profile })
 }
 
 fn classify(error: DecodingError) -> Error {

@@ -4,3 +4,4 @@ mod exif;
 mod hostile;
 mod painter;
 mod pictures;
+mod profiles;
