@@ -12,8 +12,9 @@ use hyper::{
 use s3s::{Body, S3Error};
 
 /// The player that a browser shows for a video or a sound requests the file again. From the opaque origin of a full
-/// sandbox, that request is cross-origin, and fails. Scripts stay forbidden.
-const MEDIA_POLICY: &str = "sandbox allow-same-origin";
+/// sandbox, that request is cross-origin, and fails. WebKit's player is itself a script, which the sandbox has to allow.
+/// `script-src` does not apply to the player, and forbids all other scripts.
+const MEDIA_POLICY: &str = "sandbox allow-same-origin allow-scripts; script-src 'none'";
 
 pub fn text_response(status: StatusCode, line: &str) -> Response<Body> {
     let mut response = Response::new(Body::from(format!("{line}\n")));

@@ -10,8 +10,12 @@ use tokio::net::TcpListener;
 use super::page::NO_BROWSER;
 use crate::http::cors::allow;
 
-const SCRIPT: &str = "<script>document.documentElement.setAttribute('ran', '')</script>";
-const IS_SANDBOXED: &str = "return origin === 'null' && !document.documentElement.hasAttribute('ran')";
+pub const SCRIPT: &str = "<script>document.documentElement.setAttribute('ran', '')</script>";
+pub const IS_SANDBOXED: &str = "return origin === 'null' && !document.documentElement.hasAttribute('ran')";
+pub const SCRIPTS_ARE_BLOCKED: &str = "
+    document.body.append(Object.assign(document.createElement('script'), { text: 'window.ran = true' }));
+    return !window.ran;
+";
 const CAN_PLAY: &str = "return document.querySelector('video')?.readyState >= 2";
 const FETCH: &str = "return fetch(...arguments).then((response) => response.status, () => 'blocked')";
 
@@ -66,6 +70,7 @@ async fn media_plays_and_the_session_stays_private() {
     for _ in 0..2 {
         browser.go(&url("cams/1.wav")).await;
         browser.wait_until("the recording can be played", CAN_PLAY, &[]).await;
+        assert_eq!(browser.run(SCRIPTS_ARE_BLOCKED, &[]).await, json!(true));
         for page in ["cams/1.html", "cams/1.svg", "cams/1.mp4?response-content-type=video/mp4,text/html"] {
             browser.go(&url(page)).await;
             assert_eq!(browser.run(IS_SANDBOXED, &[]).await, json!(true), "{page}");
