@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use node::{
     error::not_executed,
-    objects::{Outgoing, outgoing},
+    objects::{Outgoing, is_lost, outgoing},
 };
 use proto::v1::Reason;
 use replica::Value;
@@ -48,6 +48,11 @@ impl Handle {
         let value = &object.record.value;
         let length = value.size().saturating_sub(offset);
         Ok(Download::new(outgoing(self.node(), value, offset, length).await?, length, None))
+    }
+
+    /// Whether some of the value's bytes are known to have no intact copy. It reads none of them.
+    pub async fn is_lost(&self, object: &Object) -> Result<bool> {
+        Ok(is_lost(self.node(), &object.record.value).await?)
     }
 
     /// Reads up to `length` bytes from the beginning of an upload that no key refers to.

@@ -1,104 +1,13 @@
-//! A zip archive that is written piece by piece, without compression, and the names of its files.
-//!
-//! Only [`Archive::finish`] hands out the end record, so an archive that is abandoned never looks complete.
+//! The names of the files in an archive. They are distinct, and safe to unpack on Linux, macOS and Windows.
 
 use std::{
     collections::HashSet,
     hash::{DefaultHasher, Hash, Hasher},
-    io::{self, Write},
-    mem,
-    sync::{Arc, Mutex},
-};
-
-use time::OffsetDateTime;
-use zip::{
-    CompressionMethod, DateTime, ZipWriter,
-    write::{FullFileOptions, StreamWriter},
 };
 
 /// Of one part of a path. File systems allow 255, and a number may be added.
 const NAME_MAX_BYTES: usize = 240;
 const EXTENSION_MAX_BYTES: usize = 16;
-/// The extra field for times in UTC, and its flag for the modification time.
-const EXTENDED_TIMESTAMP: u16 = 0x5455;
-const HAS_MTIME: u8 = 1;
-
-/// A modification time, in seconds since 1970.
-#[derive(Clone, Copy)]
-pub struct Modified {
-    /// By the viewer's clock.
-    pub local_s: i64,
-    /// `None` if the time zone is unknown.
-    pub utc_s: Option<i64>,
-}
-
-pub struct Archive {
-    writer: ZipWriter<StreamWriter<Output>>,
-    output: Output,
-}
-
-impl Archive {
-    pub fn new() -> Archive {
-        let output = Output::default();
-        Archive { writer: ZipWriter::new_stream(output.clone()), output }
-    }
-
-    /// `path` comes from [`Paths`].
-    pub fn start_file(&mut self, path: &str, size: u64, modified: Option<Modified>) -> io::Result<()> {
-        let mut options = FullFileOptions::default()
-            .compression_method(CompressionMethod::Stored)
-            .unix_permissions(0o644)
-            .large_file(size >= u32::MAX.into())
-            .last_modified_time(modified.and_then(|time| dos_time(time.local_s)).unwrap_or_default());
-        if let Some(utc_s) = modified.and_then(|time| u32::try_from(time.utc_s?).ok()) {
-            options.add_extra_field(
-                EXTENDED_TIMESTAMP,
-                [&[HAS_MTIME][..], &utc_s.to_le_bytes()].concat(),
-                false,
-            )?;
-        }
-        Ok(self.writer.start_file(path, options)?)
-    }
-
-    /// Adds bytes to the current file, and returns the next bytes of the archive.
-    pub fn write(&mut self, bytes: &[u8]) -> io::Result<Vec<u8>> {
-        self.writer.write_all(bytes)?;
-        Ok(self.output.take())
-    }
-
-    /// Returns the last bytes of the archive.
-    pub fn finish(self) -> io::Result<Vec<u8>> {
-        self.writer.finish()?;
-        Ok(self.output.take())
-    }
-}
-
-/// `None` before 1980.
-fn dos_time(seconds: i64) -> Option<DateTime> {
-    let time = OffsetDateTime::from_unix_timestamp(seconds).ok()?;
-    let (year, month) = (time.year().try_into().ok()?, time.month().into());
-    DateTime::from_date_and_time(year, month, time.day(), time.hour(), time.minute(), time.second()).ok()
-}
-
-/// Shared, because the writer gives no safe access to its output.
-#[derive(Clone, Default)]
-struct Output(Arc<Mutex<Vec<u8>>>);
-
-impl Output {
-    fn take(&self) -> Vec<u8> {
-        mem::take(&mut self.0.lock().unwrap())
-    }
-}
-
-impl Write for Output {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().unwrap().write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 /// Gives each file a path that stays inside the target directory and replaces no other file, also on file systems
 /// that ignore case.
@@ -167,10 +76,6 @@ fn split_extension(path: &str) -> (&str, &str) {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{Read, Seek, SeekFrom};
-
-    use zip::ZipArchive;
-
     use super::*;
 
     #[test]
@@ -204,31 +109,5 @@ mod tests {
                 assert!(path.match_indices('/').all(|(slash, _)| !all.contains(&path[..slash])), "{path:?}");
             }
         }
-    }
-
-    #[test]
-    fn a_file_can_exceed_4_gib() {
-        const CHUNKS: u64 = 4_097;
-        let zeros = vec![0; 1 << 20];
-        let size = CHUNKS * zeros.len() as u64;
-        let (mut archive, mut sparse) = (Archive::new(), tempfile::tempfile().unwrap());
-        let mut save = |bytes: Vec<u8>| {
-            if bytes == zeros {
-                sparse.seek(SeekFrom::Current(1 << 20)).unwrap();
-            } else {
-                sparse.write_all(&bytes).unwrap();
-            }
-        };
-        archive.start_file("large.mp4", size, None).unwrap();
-        (0..CHUNKS).for_each(|_| save(archive.write(&zeros).unwrap()));
-        archive.start_file("after.jpg", 5, None).unwrap();
-        save(archive.write(b"after").unwrap());
-        save(archive.finish().unwrap());
-
-        let mut read = ZipArchive::new(sparse).unwrap();
-        assert_eq!(read.by_name("large.mp4").unwrap().size(), size);
-        let mut text = String::new();
-        read.by_name("after.jpg").unwrap().read_to_string(&mut text).unwrap();
-        assert_eq!(text, "after");
     }
 }

@@ -4,32 +4,35 @@
 //! these files in it. `/-/download-size` fails as `/-/download` would, so that the page can show the reason.
 //!
 //! - The files are listed first, so a request beyond a limit fails before any byte is sent.
-//! - A file that is deleted meanwhile is skipped, and listed in [`MISSING`]. Any other error aborts the response.
+//! - A file that is deleted meanwhile, or is known to have no intact copy, is skipped and listed in [`MISSING`].
+//!   Any other error aborts the response.
 //! - Archives have their own permits, and read one file at a time. The listener disconnects clients that stall.
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use bytes::Bytes;
 use hyper::{
     Response,
     header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue},
 };
+use proto::v1::Reason;
 use s3s::{Body, dto::StreamingBlob};
 use serde_json::json as object;
 use store::{
-    Download, Handle, Key, View,
-    folders::{self, Entry, File, Folder, Timeline, ZonedTime},
-    keys::prefix_end,
+    Download, Error, Handle, Key, View,
+    folders::{Entry, File, Timeline, ZonedTime},
     now, optional, visible,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
 
 use super::{
-    archive::{Archive, Modified, Paths, safe_name},
+    album_files,
+    archive::{Paths, safe_name},
     error::{PageError, Why},
     json::{for_own_page, json},
     params::Params,
+    zip_writer::{Modified, ZipWriter},
 };
 use crate::parse::percent::encoded;
 
@@ -38,6 +41,8 @@ pub const ARCHIVES_MAX: usize = 3;
 /// Of one archive. Its directory stays in memory until the end.
 const FILES_MAX: usize = 20_000;
 const KEYS_MAX_BYTES: usize = 2 << 20;
+/// Keys that the listing of an album reads and leaves out.
+const SKIPPED_MAX: usize = 200_000;
 /// Entries of one listing.
 const PAGE_ENTRIES: usize = 500;
 const MISSING: &str = "MISSING.txt";
@@ -52,11 +57,24 @@ struct Contents {
     files: Vec<Item>,
     bytes: u64,
     key_bytes: usize,
+    skipped: usize,
 }
 
 struct Item {
     key: String,
     modified: Option<Modified>,
+}
+
+enum Opened {
+    /// The first bytes of a file, and the rest.
+    File(Bytes, Download),
+    Missing(Cause),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause {
+    Damaged,
+    Deleted,
 }
 
 pub async fn size(
@@ -119,8 +137,11 @@ async fn list(store: &Handle, params: &Params<'_>) -> Result<Contents, PageError
     let keys = named.collect::<Result<Vec<_>, _>>()?;
     let mut contents = Contents { folder, title, utc_offset_s, ..Contents::default() };
     let listed = store.view(move |view| {
-        let added =
-            if keys.is_empty() { contents.add_album(view, span) } else { contents.add_keys(view, &keys) };
+        let added = match span {
+            _ if !keys.is_empty() => contents.add_keys(view, &keys),
+            Some(span) => contents.add_day(view, &span),
+            None => contents.add_album(view),
+        };
         Ok(added.map(|()| contents))
     });
     Some(listed.await??)
@@ -130,21 +151,24 @@ async fn list(store: &Handle, params: &Params<'_>) -> Result<Contents, PageError
 
 impl Contents {
     /// The oldest file first, since retention deletes in that order.
-    fn add_album(&mut self, view: View<'_>, span: Option<[ZonedTime; 2]>) -> Result<(), PageError> {
+    fn add_album(&mut self, view: View<'_>) -> Result<(), PageError> {
+        album_files::walk(view, &self.folder.clone(), |file| match file {
+            Some(file) => self.add_file(file),
+            None => self.skip(),
+        })?;
+        self.files.sort_by_key(|item| item.modified.map(|time| time.local_s));
+        Ok(())
+    }
+
+    /// What the page shows of that day, the oldest file first.
+    fn add_day(&mut self, view: View<'_>, span: &[ZonedTime; 2]) -> Result<(), PageError> {
         let name = self.folder.clone();
-        let folder = Folder::open(view, name.as_bytes())?;
-        let timeline = Timeline::open(view, &name, self.utc_offset_s)?;
-        if timeline.is_none() && span.is_some() {
+        let Some(timeline) = Timeline::open(view, &name, self.utc_offset_s)? else {
             return Err(PageError::new(Why::Changed, "this folder is not sorted by day; reload the page"));
-        }
+        };
         let mut before: Option<Vec<u8>> = None;
         loop {
-            let page = if let Some(timeline) = &timeline {
-                timeline.page(span.as_ref().map(<[_; 2]>::each_ref), before.as_deref(), PAGE_ENTRIES)?
-            } else {
-                let end = before.unwrap_or_else(|| prefix_end(folder.readable));
-                folders::backwards(view, &folder, folder.readable, &end, PAGE_ENTRIES)?
-            };
+            let page = timeline.page(Some(span.each_ref()), before.as_deref(), PAGE_ENTRIES)?;
             for entry in page.entries {
                 if let Entry::File(file) = entry {
                     self.add_file(file)?;
@@ -186,19 +210,27 @@ impl Contents {
     fn add(&mut self, item: Item) -> Result<(), PageError> {
         self.key_bytes += item.key.len();
         if self.files.len() == FILES_MAX || self.key_bytes > KEYS_MAX_BYTES {
-            let line = format!(
-                "these are more than {} files, too many for one archive; download single days, or use `rusty-kv download`",
-                self.files.len()
-            );
-            return Err(PageError::new(Why::Wrong, line));
+            return Err(too_many(self.files.len()));
         }
         self.files.push(item);
         Ok(())
     }
 
+    fn skip(&mut self) -> Result<(), PageError> {
+        self.skipped += 1;
+        if self.skipped > SKIPPED_MAX { Err(too_many(SKIPPED_MAX)) } else { Ok(()) }
+    }
+
     fn name<'a>(&self, item: &'a Item) -> &'a str {
         item.key.strip_prefix(&self.folder).unwrap_or(&item.key)
     }
+}
+
+fn too_many(files: usize) -> PageError {
+    let line = format!(
+        "these are more than {files} files, too many for one archive; download single days, or use `rusty-kv download`"
+    );
+    PageError::new(Why::Wrong, line)
 }
 
 async fn send(
@@ -210,47 +242,82 @@ async fn send(
         chunks.send(Ok(bytes.into())).await.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
     };
     let mut paths = Paths::new(contents.files.iter().map(|item| contents.name(item)));
-    let (mut archive, mut missing) = (Archive::new(), String::new());
+    let mut archive = ZipWriter::default();
+    let mut missing = BTreeMap::<Cause, Vec<&str>>::new();
     for item in &contents.files {
-        let Some((first, mut rest)) = open(store, &item.key).await.map_err(io::Error::other)? else {
-            missing += &format!("{}\n", item.key.replace(char::is_control, "_"));
-            continue;
+        let (first, mut rest) = match open(store, &item.key).await.map_err(io::Error::other)? {
+            Opened::File(first, rest) => (first, rest),
+            Opened::Missing(cause) => {
+                missing.entry(cause).or_default().push(&item.key);
+                continue;
+            }
         };
         let size = first.len() as u64 + rest.remaining();
-        archive.start_file(&paths.assign(contents.name(item)), size, item.modified)?;
+        archive.start_file(paths.assign(contents.name(item)), size, item.modified)?;
         emit(archive.write(&first)?).await?;
         while let Some(bytes) = rest.next().await {
             emit(archive.write(&bytes.map_err(io::Error::other)?)?).await?;
         }
     }
     if !missing.is_empty() {
-        let text = format!("These files were deleted or moved before they could be downloaded:\n\n{missing}");
+        let sections: Vec<_> = missing.iter().map(|(cause, keys)| missing_section(*cause, keys)).collect();
+        let text = sections.join("\n");
         let now_s = (now().ms / 1_000).cast_signed();
         let modified = Modified { local_s: now_s + contents.utc_offset_s, utc_s: Some(now_s) };
-        archive.start_file(&paths.assign(MISSING), text.len() as u64, Some(modified))?;
+        archive.start_file(paths.assign(MISSING), text.len() as u64, Some(modified))?;
         emit(archive.write(text.as_bytes())?).await?;
     }
     emit(archive.finish()?).await
 }
 
-/// The first bytes of a file and the rest, or `None` if it is gone.
-async fn open(store: &Handle, key: &str) -> store::Result<Option<(Bytes, Download)>> {
+fn missing_section(cause: Cause, keys: &[&str]) -> String {
+    let heading = match cause {
+        Cause::Damaged => "These files are damaged, and no board that responds has an intact copy:",
+        Cause::Deleted => "These files were deleted or moved before they could be downloaded:",
+    };
+    let lines: String = keys.iter().map(|key| key.replace(char::is_control, "_") + "\n").collect();
+    format!("{heading}\n\n{lines}")
+}
+
+async fn open(store: &Handle, key: &str) -> store::Result<Opened> {
     let key = Key::new(key).expect("it was listed as a key");
-    let Some(object) = visible(store.find(&key).await)? else { return Ok(None) };
+    let object = match visible(store.find(&key).await) {
+        Ok(Some(object)) => object,
+        Ok(None) => return Ok(Opened::Missing(Cause::Deleted)),
+        // A small value is read with its key, and the peers have been asked for their copies.
+        Err(Error::Node(error)) if error.reason() == Reason::BlobMissing => {
+            return Ok(Opened::Missing(Cause::Damaged));
+        }
+        Err(error) => return Err(error),
+    };
     let begun = async {
+        // Once a file has begun, it is too late to leave it out for a part that is lost.
+        if store.is_lost(&object).await? {
+            return Ok(Opened::Missing(Cause::Damaged));
+        }
         let mut rest = store.stream(&object, 0).await?;
-        Ok((rest.next().await.transpose()?.unwrap_or_default(), rest))
+        let first = rest.next().await.transpose()?.unwrap_or_default();
+        Ok(Opened::File(first, rest))
     };
     match begun.await {
         // Its bytes may have been freed since the lookup.
-        Err(_) if visible(store.find(&key).await)?.is_none() => Ok(None),
-        begun => begun.map(Some),
+        Err(_) | Ok(Opened::Missing(_)) if visible(store.find(&key).await)?.is_none() => {
+            Ok(Opened::Missing(Cause::Deleted))
+        }
+        begun => begun,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_listing_ends_after_too_many_skipped_keys() {
+        let mut contents = Contents::default();
+        (0..SKIPPED_MAX).for_each(|_| contents.skip().unwrap());
+        assert!(contents.skip().is_err());
+    }
 
     #[test]
     fn too_many_files_or_too_long_names_are_refused() {

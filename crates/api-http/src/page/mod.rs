@@ -10,6 +10,7 @@
 //!
 //! The page makes calls below `/-/`, and gets JSON. A call reads a bounded part of the state, however large that is.
 
+mod album_files;
 mod archive;
 mod browse;
 mod buckets;
@@ -25,6 +26,7 @@ mod shell;
 mod thumbnails;
 mod trash;
 mod uploads;
+mod zip_writer;
 
 use std::{
     sync::Arc,

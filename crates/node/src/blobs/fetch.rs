@@ -55,6 +55,16 @@ pub async fn is_at_peer(node: &Node, member: &Member, hash: BlobHash) -> bool {
     open(node, member, hash, |_| (u64::MAX, 0)).await.is_ok()
 }
 
+/// Whether this disk lacks the blob, and every other voter responds that it does too.
+pub async fn is_nowhere(node: &Arc<Node>, blob: BlobRef) -> bool {
+    let Some(member) = node.member() else { return false };
+    if is_here(node, blob).await {
+        return false;
+    }
+    node.blobs.inventory.absent(blob);
+    matches!(open(node, member, BlobHash(blob.hash), |_| (u64::MAX, 0)).await, Err(NotFound::Lost))
+}
+
 /// Asks the peers in turn, each for its `offset_and_length`; a length of 0 means the rest. Also returns the connection,
 /// which can be used again after the last chunk.
 pub(super) async fn open(

@@ -16,7 +16,7 @@ mod sink;
 mod upload;
 
 pub use collector::collect_garbage;
-pub use fetch::{is_at_peer, is_here, is_unwanted};
+pub use fetch::{is_at_peer, is_here, is_nowhere, is_unwanted};
 pub use keeper::keep_complete;
 pub use push::Push;
 pub use reading::Reading;

@@ -11,7 +11,7 @@ mod threshold;
 
 pub use expiry::expire_uploads;
 pub use intake::{Confirmed, Intake, Received};
-pub use outgoing::{Outgoing, outgoing, outgoing_blobs};
+pub use outgoing::{Outgoing, is_lost, outgoing, outgoing_blobs};
 pub use relay::{write, write_as, write_here};
 
 /// The bucket for what users want to keep. No rule deletes anything there.

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::{
     Error, Node,
-    blobs::{RemoteRange, Unavailable, is_here, serve},
+    blobs::{RemoteRange, Unavailable, is_here, is_nowhere, serve},
     error::not_executed,
     requests::read_state,
 };
@@ -44,6 +44,21 @@ pub async fn outgoing(node: &Arc<Node>, value: &Value, offset: u64, length: u64)
         Value::Parts { size, list, .. } => parts(node, list, size).await?,
     };
     Ok(outgoing_blobs(node, blobs, offset, length))
+}
+
+/// Whether a blob of the value is on no voter's disk. A voter that does not respond may have it.
+pub async fn is_lost(node: &Arc<Node>, value: &Value) -> Result<bool, Error> {
+    let blobs = match *value {
+        Value::Inline(_) => Vec::new(),
+        Value::Blob { hash, size } => vec![BlobRef { hash, size }],
+        Value::Parts { size, list, .. } => parts(node, list, size).await?,
+    };
+    for blob in blobs {
+        if blob.size > 0 && is_nowhere(node, blob).await {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// A byte range of the concatenation of these blobs.

@@ -100,7 +100,10 @@ impl Reader {
                 let archive = request.with_password(&endpoint.key).send().await.ok()?.expect("200").body;
                 // The file follows a header of 30 bytes, its name, and extra fields.
                 let length_at = |at: usize| usize::from(u16::from_le_bytes([archive[at], archive[at + 1]]));
-                Some(archive.slice(30 + length_at(26) + length_at(28)..).slice(range.clone()))
+                let blocks = archive[30 + length_at(26) + length_at(28)..].chunks(5 + 65_535);
+                // Each uncompressed deflate block has a header of 5 bytes.
+                let file: Bytes = blocks.flat_map(|block| block.iter().skip(5)).copied().collect();
+                (!archive[30..].starts_with(b"MISSING.txt")).then(|| file.slice(range.clone()))
             }
         }
     }

@@ -276,6 +276,21 @@ async fn deleted_value_file_is_restored_unasked() {
     cluster.assert_no_panics();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn archive_names_a_lost_value() {
+    let cluster =
+        fill(Cluster::new("small-values-zip", 1, Discovery::Alone).serving_http().formed().await).await;
+    flip(&cluster, 0, 7);
+    cluster.bucket("cams").await;
+    let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
+    let request = endpoint.request("GET", "-/download").query("in", "cams/").with_password(&endpoint.key);
+    let archive = request.send().await.unwrap().expect("200").body;
+    assert_eq!(archive.len() as u64 / VALUE_BYTES, VALUES - 1);
+    assert!(String::from_utf8_lossy(&archive).contains(&format!("intact copy:\n\n{}\n", key(7))));
+    cluster.assert_no_panics();
+}
+
 async fn filled(test: &str) -> Cluster {
     fill(Cluster::of_three(test).await).await
 }

@@ -1,23 +1,27 @@
-//! Zip archives of days, albums and selected files, as `unzip` and Python read them.
+//! Zip archives of days, albums and selected files, as `unzip` and Python read them from a file, and Java and `bsdtar`
+//! from a stream.
 
 use std::fs::{self, File};
-use std::io::{Read, Seek, SeekFrom, Write};
+use std::io::{BufReader, Read, Seek, SeekFrom, Write};
 use std::net::TcpStream;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use e2e::web::{Endpoint, Request};
-use e2e::{Cluster, Discovery, Noise, eventually, skip};
+use e2e::{Cluster, Discovery, Noise, eventually, installed, skip};
 use serde_json::{Value, json};
 
-pub const NO_READERS: &str = "unzip or python3 is not installed";
+use crate::http::cross_protocol::{PART_BYTES, put_in_parts};
+
+pub const NO_READERS: &str = "unzip, python3, bsdtar or a JDK is not installed";
+const UNZIP_JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/Unzip.java");
 const LIST: &str = "
 import json, sys, zipfile
 archive = zipfile.ZipFile(sys.argv[1])
 assert archive.testzip() is None
-assert all(entry.compress_type == zipfile.ZIP_STORED for entry in archive.infolist())
-def text(entry): return archive.read(entry).decode() if entry.file_size < 200 else entry.file_size
+def text(entry): return archive.read(entry).decode() if entry.file_size < 400 else entry.file_size
 print(json.dumps([[entry.filename, text(entry), entry.date_time] for entry in archive.infolist()]))
 ";
 const ARCHIVES_MAX: usize = 3;
@@ -25,18 +29,30 @@ const ARCHIVES_MAX: usize = 3;
 const LARGE_BYTES: u64 = 32 << 20;
 
 pub fn has_readers() -> bool {
-    [["unzip", "-v"], ["python3", "-V"]]
-        .iter()
-        .all(|[program, flag]| Command::new(program).arg(flag).output().is_ok())
+    ["unzip", "python3", "bsdtar", "javac"].iter().all(|program| installed(program).is_some())
 }
 
 fn unzip_accepts(path: &Path) -> bool {
     Command::new("unzip").arg("-tq").arg(path).output().unwrap().status.success()
 }
 
+/// The size of each file; `None` if Java rejects the archive.
+fn streamed_sizes(path: &Path) -> Option<Vec<u64>> {
+    let output = Command::new("java").arg(UNZIP_JAVA).stdin(File::open(path).unwrap()).output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    output.status.success().then(|| printed.lines().map(|line| line.parse().unwrap()).collect())
+}
+
+/// The pipe keeps it from seeking.
+fn bsdtar_accepts(path: &Path) -> bool {
+    let script = r#"cat "$0" | bsdtar -xOf - >/dev/null"#;
+    Command::new("sh").args(["-c", script]).arg(path).env("LC_ALL", "C.UTF-8").status().unwrap().success()
+}
+
 /// Each file's name, its text or else its size, and its time.
 pub fn entries(path: &Path) -> Vec<Value> {
     assert!(unzip_accepts(path));
+    assert!(bsdtar_accepts(path));
     let output = Command::new("python3").args(["-c", LIST]).arg(path).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
@@ -68,9 +84,10 @@ fn begin(request: &Request) -> TcpStream {
 
 /// Saves the rest of a response as a sparse file.
 fn save(socket: TcpStream, path: &Path) {
-    const BLOCK_BYTES: usize = 64 << 10;
+    const BLOCK_BYTES: usize = 4 << 10;
+    let mut socket = BufReader::with_capacity(1 << 20, socket);
     let (mut file, mut block, zeros) = (File::create(path).unwrap(), Vec::new(), vec![0; BLOCK_BYTES]);
-    while (&socket).take(BLOCK_BYTES as u64).read_to_end(&mut block).unwrap() > 0 {
+    while socket.by_ref().take(BLOCK_BYTES as u64).read_to_end(&mut block).unwrap() > 0 {
         if block == zeros {
             file.seek(SeekFrom::Current(BLOCK_BYTES as i64)).unwrap();
         } else {
@@ -89,8 +106,115 @@ async fn board(test: &str) -> (Cluster, Endpoint) {
     (cluster, endpoint)
 }
 
-async fn copy(endpoint: &Endpoint, from: &str, to: &str) {
-    endpoint.send(endpoint.request("PUT", to).header("x-amz-copy-source", from)).await.unwrap().expect("200");
+/// Stores a file that repeats another one. Equal parts take the space of one.
+async fn repeat(endpoint: &Endpoint, from: &str, to: &str, times: u64) {
+    let begun = endpoint.send(endpoint.request("POST", to).query("uploads", "")).await.unwrap();
+    let upload = begun.elements("UploadId").remove(0);
+    let mut parts = String::new();
+    for number in 1..=times {
+        let part =
+            endpoint.request("PUT", to).query("partNumber", &number.to_string()).query("uploadId", &upload);
+        let copied = endpoint.send(part.header("x-amz-copy-source", from)).await.unwrap();
+        let etag = copied.elements("ETag").remove(0);
+        parts += &format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
+    }
+    let list = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+    endpoint
+        .send(endpoint.request("POST", to).query("uploadId", &upload).body(list))
+        .await
+        .unwrap()
+        .expect("200");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn every_file_is_in_the_archive_of_its_album() {
+    if !has_readers() {
+        return skip(NO_READERS);
+    }
+    let (cluster, endpoint) = board("pictures-archive-keys").await;
+    let path = cluster.path().join("download.zip");
+    let albums: [(&str, &[&str]); 5] = [
+        ("photos/a/", &["1.jpg", "2.MPG", "2025/03/02/3.jpg", "2025/03/02/3.xmp", "inner0", "tapes/4.mts"]),
+        ("photos/a/2025/", &["0.jpg", "03/02/3.jpg", "03/02/3.xmp", "notes.txt"]),
+        ("photos/a/inner/", &["0.txt", "1.jpg", "more/2.wmv"]),
+        ("photos/tapes/", &["1.wmv"]),
+        ("cams/door/", &["2025-03-02/10/1.jpg", "log/1.txt"]),
+    ];
+    for (album, files) in albums {
+        for name in files.iter().chain(&["._1.jpg", "@eaDir/1.jpg/small.jpg", ".DS_Store"]) {
+            endpoint.put(&format!("{album}{name}"), *name).await.unwrap().expect("200");
+        }
+        endpoint.put(&format!("{album}marker/"), "").await.unwrap().expect("200");
+    }
+    for (album, files) in albums {
+        save(begin(&request(&endpoint, &[("in", album)])), &path);
+        let found = entries(&path);
+        let mut found = names(&found);
+        found.sort_unstable();
+        assert_eq!(found, files);
+    }
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn streaming_readers_accept_files_of_any_size() {
+    if !has_readers() {
+        return skip(NO_READERS);
+    }
+    let (cluster, endpoint) = board("pictures-archive-streams").await;
+    let path = cluster.path().join("download.zip");
+    let sizes = [0, 1_000, 65_534, 65_535, 65_536, 2 * 65_535, 1 << 20];
+    let files = sizes.map(|size| Noise::new(size, size).into_bytes());
+    for (number, file) in files.iter().enumerate() {
+        endpoint.put(&format!("photos/a/{number}.jpg"), file.clone()).await.unwrap().expect("200");
+    }
+    save(begin(&request(&endpoint, &[("in", "photos/a/")])), &path);
+    assert_eq!(streamed_sizes(&path), Some(sizes.to_vec()));
+    assert_eq!(entries(&path).len(), sizes.len());
+    assert!(Command::new("unzip").arg("-p").arg(&path).output().unwrap().stdout == files.concat());
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn only_files_that_no_board_has_are_listed_as_damaged() {
+    if !has_readers() {
+        return skip(NO_READERS);
+    }
+    let mut cluster =
+        Cluster::new("pictures-archive-lost", 3, Discovery::Peers).serving_http().formed().await;
+    cluster.bucket("photos").await;
+    let endpoints = cluster.endpoints(&cluster.access_key("phone", &[]).await);
+    let path = cluster.path().join("download.zip");
+    let [at_peers, lost] = [1, 2].map(|seed| Noise::new(seed, 100_000).into_bytes());
+    let video = Noise::new(3, PART_BYTES as u64 + 100_000).into_bytes();
+    endpoints[0].put("photos/a/1.jpg", at_peers.clone()).await.unwrap().expect("200");
+    endpoints[0].put("photos/a/2.jpg", lost.clone()).await.unwrap().expect("200");
+    put_in_parts(&endpoints, "photos/a/3.mp4", &video).await;
+    let copies = async || cluster.nodes.iter().map(|node| node.blobs().len()).sum::<usize>();
+    eventually(60, "each board has the four blobs", copies, |copies| *copies == 12).await;
+    for (bytes, boards) in [(&at_peers[..], 1), (&lost[..], 3), (&video[PART_BYTES..], 3)] {
+        for node in &cluster.nodes[..boards] {
+            fs::remove_file(node.blob_file(blake3::hash(bytes).as_bytes())).unwrap();
+        }
+    }
+    let album = request(&endpoints[0], &[("in", "photos/a/")]);
+    save(begin(&album), &path);
+    let found = entries(&path);
+    assert_eq!(names(&found), ["1.jpg", "MISSING.txt"]);
+    assert!(found[1][1].as_str().unwrap().ends_with("intact copy:\n\nphotos/a/2.jpg\nphotos/a/3.mp4\n"));
+
+    // A board that is off might have them.
+    cluster.nodes[2].kill();
+    let is_aborted = async || {
+        let response = album.send().await;
+        assert!(!response.as_ref().is_ok_and(|response| response.status == 200), "it looks complete");
+        response.is_err()
+    };
+    eventually(30, "the others have a leader, and abort", is_aborted, |is_aborted| *is_aborted).await;
+    cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -188,30 +312,34 @@ async fn slow_clients_deletions_and_errors() {
     eventually(20, "a permit is free", async || size.send().await.unwrap().status, |status| *status == 200)
         .await;
 
-    fs::remove_file(cluster.nodes[0].blob_file(blake3::hash(&last).as_bytes())).unwrap();
+    // Nobody knows of this damage until the file is read.
+    let blob = File::options().write(true).open(cluster.nodes[0].blob_file(blake3::hash(&last).as_bytes()));
+    blob.unwrap().write_all_at(b"damage", LARGE_BYTES / 2).unwrap();
     save(failing, &path);
     assert!(fs::metadata(&path).unwrap().len() > LARGE_BYTES / 2 && !unzip_accepts(&path));
-    assert!(album.send().await.is_err(), "the response must not look complete");
+    assert_eq!(streamed_sizes(&path), None);
+    save(begin(&album), &path);
+    assert_eq!(names(&entries(&path)), ["1.mp4", "MISSING.txt"]);
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn five_gigabytes_need_little_memory() {
-    const COPIES: usize = 150;
+async fn a_file_beyond_4_gib_needs_little_memory() {
+    const PARTS: u64 = 129;
     if !has_readers() {
         return skip(NO_READERS);
     }
     let (cluster, endpoint) = board("pictures-archive-large").await;
-    // Copies share their bytes, and the archive is saved as a sparse file.
+    // The archive is saved as a sparse file.
     endpoint.put("photos/zeros", vec![0; LARGE_BYTES as usize]).await.unwrap().expect("200");
-    for number in 0..COPIES {
-        copy(&endpoint, "photos/zeros", &format!("photos/a/{number:03}.mp4")).await;
-    }
+    repeat(&endpoint, "photos/zeros", "photos/a/1.mp4", PARTS).await;
+    endpoint.put("photos/a/2.jpg", "after").await.unwrap().expect("200");
     let path = cluster.path().join("download.zip");
     save(begin(&request(&endpoint, &[("in", "photos/a/")])), &path);
     cluster.nodes[0].assert_little_memory();
     let found = entries(&path);
-    assert!(found.len() == COPIES && found.iter().all(|entry| entry[1] == LARGE_BYTES), "{found:?}");
+    assert_eq!([&found[0][1], &found[1][1]], [&json!(PARTS * LARGE_BYTES), &json!("after")]);
+    assert_eq!(streamed_sizes(&path), Some(vec![PARTS * LARGE_BYTES, 5]));
     cluster.assert_no_panics();
 }
