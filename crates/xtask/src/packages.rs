@@ -137,6 +137,9 @@ const NPM: Package = Package {
 const CHROMIUM: Package =
     Package { name: "chromium", why: "shows the page", present: || has_tool("chromium") };
 
+const JDK: Package =
+    Package { name: "default-jdk-headless", why: "builds clients in Java", present: || has_tool("javac") };
+
 /// Needed by the linters for scripts.
 pub const LINT: &[Package] = &[
     NPM,
@@ -165,7 +168,7 @@ pub const HTTP: &[Package] = &[
     Package { name: "libnss3-tools", why: "makes Chromium trust a CA", present: || has_tool("certutil") },
     Package { name: "openssl", why: "signs certificates for public names", present: || has_tool("openssl") },
     Package { name: "gnutls-bin", why: "is a TLS client", present: || has_tool("gnutls-cli") },
-    Package { name: "default-jdk-headless", why: "builds a TLS client", present: || has_tool("javac") },
+    JDK,
     Package { name: "libmbedtls-dev", why: "builds a TLS client", present: || has_library("libmbedtls.so") },
     Package { name: "libwolfssl-dev", why: "builds a TLS client", present: || has_library("libwolfssl.so") },
 ];
@@ -186,6 +189,20 @@ pub const PICTURES: &[Package] = &[
         why: "lets tests control the browser",
         present: || has_tool("chromedriver"),
     },
+    Package {
+        name: "webkit2gtk-driver",
+        why: "has Safari's engine",
+        present: || has_tool("WebKitWebDriver"),
+    },
+    Package { name: "xvfb", why: "gives WebKit a screen", present: || has_tool("Xvfb") },
+    Package {
+        name: "gstreamer1.0-libav",
+        why: "lets WebKit play H.264",
+        present: || has_library("gstreamer-1.0/libgstlibav.so"),
+    },
+    Package { name: "unzip", why: "reads zip archives", present: || has_tool("unzip") },
+    Package { name: "libarchive-tools", why: "reads them as streams", present: || has_tool("bsdtar") },
+    JDK,
 ];
 
 /// Needed by tests that set up boards with Ansible.

@@ -45,18 +45,7 @@ pub struct Driver {
 impl Driver {
     pub async fn start(home: &Path, screen: Screen, downloads: &Path) -> Option<Driver> {
         let (browser, driver) = (installed("chromium")?, installed("chromedriver")?);
-        let port = free_port();
-        let mut command = Command::new(driver);
-        command.arg(format!("--port={port}")).current_dir(home).env_clear().env("HOME", home);
-        command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("LC_ALL", "C.UTF-8");
-        // The page shows local time.
-        command.env("TZ", "UTC");
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let process = command.spawn().expect("an installed program starts");
-        let mut driver =
-            Driver { process, address: format!("127.0.0.1:{port}"), session: String::new(), browser: None };
-        let is_ready = async || Request::new(&driver.address, "GET", "status").send().await.is_ok();
-        eventually(START_LIMIT_S, "the browser's driver answers", is_ready, |ready| *ready).await;
+        let mut driver = Driver::launch(&driver, home, &[]).await;
 
         let mut args: Vec<String> = QUIET.map(String::from).into();
         args.push(format!("--user-data-dir={}", home.join(format!("profile-{}", screen.name)).display()));
@@ -85,11 +74,35 @@ impl Driver {
             "goog:loggingPrefs": { "browser": "ALL", "performance": "ALL" },
             "goog:chromeOptions": options,
         }}});
-        let begun = driver.call("POST", "session", wanted).await;
-        driver.session = begun["sessionId"].as_str().expect("a session has an id").into();
+        let begun = driver.begin_session(wanted).await;
         let pid = begun["capabilities"]["goog:processID"].as_i64().and_then(|pid| i32::try_from(pid).ok());
         driver.browser = pid.and_then(Pid::from_raw);
         Some(driver)
+    }
+
+    /// Starts a driver with these additional environment variables, and waits until it answers.
+    pub async fn launch(program: &Path, home: &Path, variables: &[(&str, &str)]) -> Driver {
+        let port = free_port();
+        let mut command = Command::new(program);
+        command.arg(format!("--port={port}")).current_dir(home).env_clear().env("HOME", home);
+        command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("LC_ALL", "C.UTF-8");
+        // The page shows local time.
+        command.env("TZ", "UTC");
+        command.envs(variables.iter().copied());
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let process = command.spawn().expect("an installed program starts");
+        let driver =
+            Driver { process, address: format!("127.0.0.1:{port}"), session: String::new(), browser: None };
+        let is_ready = async || Request::new(&driver.address, "GET", "status").send().await.is_ok();
+        eventually(START_LIMIT_S, "the browser's driver answers", is_ready, |ready| *ready).await;
+        driver
+    }
+
+    /// Starts the browser, and returns the driver's description of it.
+    pub async fn begin_session(&mut self, wanted: Value) -> Value {
+        let begun = self.call("POST", "session", wanted).await;
+        self.session = begun["sessionId"].as_str().expect("a session has an id").into();
+        begun
     }
 
     /// Makes a call of the session, which must succeed.

@@ -1,0 +1,55 @@
+//! WebKitGTK, which has the engine of Safari. It has no headless mode, so it gets an X server of its own.
+//!
+//! It supports only the standard calls of [`Browser`]: no logs, downloads or emulation. Its requests are not restricted.
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use super::{Browser, Driver};
+use crate::binaries::installed;
+
+#[derive(Debug)]
+pub struct WebKit {
+    pub browser: Browser,
+    _display: Display,
+}
+
+impl WebKit {
+    /// Starts it with its files in `home`. `None` if it is not installed.
+    pub async fn open(home: &Path) -> Option<WebKit> {
+        let program = installed("WebKitWebDriver")?;
+        let (display, name) = Display::start()?;
+        let mut driver = Driver::launch(&program, home, &[("DISPLAY", &name)]).await;
+        driver.begin_session(json!({ "capabilities": {} })).await;
+        Some(WebKit { browser: Browser { driver, downloads: home.to_owned() }, _display: display })
+    }
+}
+
+/// The browser exits when its X server does.
+#[derive(Debug)]
+struct Display(Child);
+
+impl Display {
+    /// Also returns its name. The server picks a free number, and prints it when it is ready.
+    fn start() -> Option<(Display, String)> {
+        let mut command = Command::new(installed("Xvfb")?);
+        command.args(["-displayfd", "1", "-nolisten", "tcp", "-noreset"]);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut display = Display(command.spawn().expect("an installed program starts"));
+        let output = BufReader::new(display.0.stdout.as_mut().expect("it is piped"));
+        let number = output.lines().next().and_then(Result::ok).expect("the X server starts");
+        Some((display, format!(":{number}")))
+    }
+}
+
+impl Drop for Display {
+    fn drop(&mut self) {
+        // After SIGKILL its socket would stay behind.
+        let _ = kill_process(Pid::from_child(&self.0), Signal::TERM);
+        let _ = self.0.wait();
+    }
+}
