@@ -38,6 +38,7 @@ mod read;
 mod receivers;
 mod recently_trashed;
 mod refusals;
+mod restore_folder;
 mod secrets;
 mod trash;
 mod truncation;
@@ -70,6 +71,7 @@ pub use replica::{
         PARTS_MAX, Part, Record, TransactionWrite, Trash, Upload as Multipart, WhenFull,
     },
 };
+pub use restore_folder::{RestorePosition, RestoreStep};
 pub use trash::{Restored, Trashed};
 pub use upload::{Upload, Uploaded};
 pub use upload_ids::UploadIds;

@@ -1,18 +1,20 @@
 //! The trashes of the buckets. An entry has the permissions of its key, and only an admin makes a trash keep less.
 
-use node::retention::Limit;
+use node::{media, retention::Limit};
 use proto::v1::{Outcome, Reason};
 use replica::{
     Actor, Condition, Key, Operation, Value, WallTime, levels,
-    state::{self, BucketChange, PurgeCause, Transfer, Trash, TrashEntry},
+    state::{self, BucketChange, BucketRules, PurgeCause, Transfer, Trash, TrashEntry},
 };
 use rules::TRASH_DEFAULT_S;
 use tokio::task::JoinSet;
 
 use crate::{
     error::{Error, Result, stored},
+    folders::Kind,
     handle::Handle,
     principal::Access,
+    read::Object,
     view::View,
 };
 
@@ -25,6 +27,7 @@ pub struct Trashed {
     pub id: u64,
     pub key: Vec<u8>,
     pub size: u64,
+    pub kind: Kind,
     /// That of the value, when it was live.
     pub revision: u64,
     pub deleted: WallTime,
@@ -83,10 +86,32 @@ impl View<'_> {
         page.into_iter().map(|entry| self.shown_entry(entry)).collect()
     }
 
+    /// The value of an entry, for those who may read its key. Its bucket may be gone.
+    pub fn trashed_object(self, bucket: &str, id: u64) -> Result<Object> {
+        self.principal.check_any(Access::Read)?;
+        self.principal.check_bucket(bucket)?;
+        let entry = state::trash_entry(self.state, bucket, id)?.ok_or(Error::NotFound)?;
+        self.principal.check(Access::Read, &entry.key)?;
+        let record = state::trashed_record(self.state, &entry)?;
+        let now = state::expiry_time(self.state)?;
+        if record.expires.is_some_and(|at| at <= now) {
+            return Err(Error::NotFound);
+        }
+        let key = Key::new(entry.key).map_err(|_| Error::NotFound)?;
+        Ok(Object { key, record, rules: BucketRules::default() })
+    }
+
     pub(crate) fn shown_entry(self, entry: TrashEntry) -> Result<Trashed> {
         let live = state::live_copy(self.state, &entry)?;
         let is_restored = entry.departure.as_ref().map(|departure| departure.is_restore);
+        let about = entry.head.about.clone().unwrap_or_default();
+        let kind = match media::decide(&entry.key, &about, &media::unread) {
+            Some(media) if media.is_video => Kind::Video,
+            Some(_) => Kind::Picture,
+            None => Kind::Other,
+        };
         Ok(Trashed {
+            kind,
             id: entry.id,
             size: entry.head.meta.size,
             revision: entry.head.meta.modified,

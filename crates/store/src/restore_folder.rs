@@ -1,0 +1,108 @@
+//! Restores a folder from the trash in bounded steps, with the choices that `trash restore` makes.
+//!
+//! - Each key gets back the last contents that it has lost, and nothing is replaced.
+//! - A second run restores nothing twice.
+//! - What was moved and then deleted comes back under its last name only. That hides the entries of its moves, so
+//!   these wait for a second pass.
+
+use rules::TRASH_RESTORED_MAX;
+
+use crate::{error::Result, handle::Handle, keys::bucket_of, trash::Restored, view::View};
+
+/// Entries that one step reads, including those that it leaves out.
+const READ_ENTRIES_MAX: usize = 500;
+/// An entry may contain a small value.
+const READ_MAX_BYTES: usize = 1 << 20;
+
+/// Where the next step continues. The default is the beginning.
+#[derive(Debug, Default)]
+pub struct RestorePosition {
+    takes_moved: bool,
+    /// The key and the id of the last entry that was read.
+    key: Vec<u8>,
+    id: u64,
+    /// The choice among the entries of that key so far.
+    chosen: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub struct RestoreStep {
+    pub restored: usize,
+    /// How many of them got a free name, because their key has other contents.
+    pub renamed: usize,
+    /// A reason for each file that stays in the trash.
+    pub failures: Vec<&'static str>,
+    pub next: Option<RestorePosition>,
+}
+
+/// The id and the key of an entry to restore.
+type Chosen = (u64, Vec<u8>);
+
+impl Handle {
+    pub async fn restore_folder(&self, folder: String, from: RestorePosition) -> Result<RestoreStep> {
+        let bucket = bucket_of(folder.as_bytes());
+        let (chosen, next) = self.view(move |view| choose(view, &folder, from)).await?;
+        let (ids, keys): (Vec<_>, Vec<_>) = chosen.into_iter().unzip();
+        let mut step = RestoreStep { next, ..RestoreStep::default() };
+        for (result, own) in self.restore_trashed(&bucket, &ids, false).await?.into_iter().zip(keys) {
+            match result {
+                Restored::At { is_new: false, .. } => {}
+                Restored::At { key, .. } => {
+                    step.restored += 1;
+                    step.renamed += usize::from(key.as_bytes() != own);
+                }
+                Restored::Failed(reason) => step.failures.push(reason),
+            }
+        }
+        Ok(step)
+    }
+}
+
+fn choose(
+    view: View<'_>,
+    folder: &str,
+    mut at: RestorePosition,
+) -> Result<(Vec<Chosen>, Option<RestorePosition>)> {
+    let after = at.key.starts_with(folder.as_bytes()).then_some((&at.key[..], at.id));
+    let entries = view.trashed(folder.as_bytes(), after, READ_ENTRIES_MAX, READ_MAX_BYTES)?;
+    if entries.is_empty() {
+        let next = (!at.takes_moved).then(|| RestorePosition { takes_moved: true, ..Default::default() });
+        return Ok((Vec::from_iter(at.chosen.map(|id| (id, at.key))), next));
+    }
+    let mut chosen = Vec::new();
+    for entry in entries {
+        if entry.key != at.key {
+            let finished = std::mem::replace(&mut at.key, entry.key);
+            chosen.extend(at.chosen.take().map(|id| (id, finished)));
+        }
+        at.id = entry.id;
+        if !entry.is_hidden {
+            at.chosen = (entry.is_moved == at.takes_moved).then_some(entry.id);
+        } else if entry.is_restored {
+            at.chosen = None;
+        }
+        if chosen.len() == TRASH_RESTORED_MAX {
+            break;
+        }
+    }
+    Ok((chosen, Some(at)))
+}
+
+impl RestorePosition {
+    pub fn encode(&self) -> Vec<u8> {
+        let flags = [self.takes_moved, self.chosen.is_some()].map(u8::from);
+        [&flags[..], &self.id.to_be_bytes(), &self.chosen.unwrap_or(0).to_be_bytes(), &self.key].concat()
+    }
+
+    pub fn decode(bytes: &[u8]) -> Option<RestorePosition> {
+        let (&[takes_moved, has_chosen], rest) = bytes.split_first_chunk()?;
+        let (id, rest) = rest.split_first_chunk()?;
+        let (chosen, key) = rest.split_first_chunk()?;
+        Some(RestorePosition {
+            takes_moved: takes_moved != 0,
+            key: key.to_vec(),
+            id: u64::from_be_bytes(*id),
+            chosen: (has_chosen != 0).then_some(u64::from_be_bytes(*chosen)),
+        })
+    }
+}
