@@ -1,8 +1,9 @@
 //! The web page: what browsers show for `http://pi1.local:50080/`.
 //!
 //! - `shell`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
-//! - `browse`: calls that show folders and files; `changes`: delete, keep and move; `uploads`: new files;
-//! - `download`, `archive`: several files as a zip archive; `share`: links to single files;
+//! - `browse`, `hours`: folders and files; `changes`: delete, keep and move; `uploads`: new files;
+//! - `download`, `album_files`, `archive`, `zip_writer`: several files as a zip archive;
+//! - `share`: links to single files;
 //! - `trash`: what was deleted, and how it comes back;
 //! - `thumbnails`: small pictures; `cluster`: the state of the cluster, and its alerts;
 //! - `details`, `buckets`: what the cluster view adds to that;
@@ -19,6 +20,7 @@ mod cluster;
 mod details;
 mod download;
 mod error;
+mod hours;
 mod json;
 mod params;
 mod share;
@@ -136,6 +138,9 @@ impl Page {
             (&Method::GET, "/-/thumbnail") => {
                 thumbnails::answer(&self.thumbnails, store, &params, &request.headers).await
             }
+            (&Method::GET, "/-/trash-thumbnail") => {
+                thumbnails::of_trashed(&self.thumbnails, store, &params, &request.headers).await
+            }
             (&Method::GET, path) => {
                 let permit = timeout(Duration::from_millis(PERMIT_TIMEOUT_MS), self.reads.acquire()).await;
                 let _permit = permit.map_err(|_| busy())?;
@@ -145,6 +150,7 @@ impl Page {
                     "/-/cameras" => browse::cameras(store, &params).await,
                     "/-/days" => browse::days(store, &params).await,
                     "/-/day" => browse::day(store, &params).await,
+                    "/-/hours" => hours::first_files(store, &params).await,
                     "/-/folder" => browse::folder(store, &params).await,
                     "/-/file" => browse::file(store, &params).await,
                     "/-/download" => download::answer(&self.archives, store, &params).await,
@@ -160,6 +166,7 @@ impl Page {
             }
             (&Method::POST, "/-/move-to-trash") => trash::delete(store, &params).await,
             (&Method::POST, "/-/restore") => trash::restore(store, &params).await,
+            (&Method::POST, "/-/restore-folder") => trash::restore_folder(store, &params).await,
             (&Method::POST, "/-/prepare-upload") => {
                 uploads::prepare(store, &params).await?;
                 Ok(json(&()))

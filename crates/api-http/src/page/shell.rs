@@ -27,23 +27,33 @@ const FILES: &[(&str, &str, &str)] = &[
     ("camera.js", SCRIPT, include_str!("files/camera.js")),
     ("certificate.js", SCRIPT, include_str!("files/certificate.js")),
     ("cluster.js", SCRIPT, include_str!("files/cluster.js")),
+    ("controls.js", SCRIPT, include_str!("files/controls.js")),
+    ("day.js", SCRIPT, include_str!("files/day.js")),
     ("dialogs.js", SCRIPT, include_str!("files/dialogs.js")),
     ("dom.js", SCRIPT, include_str!("files/dom.js")),
     ("folder.js", SCRIPT, include_str!("files/folder.js")),
+    ("frames.js", SCRIPT, include_str!("files/frames.js")),
+    ("gestures.js", SCRIPT, include_str!("files/gestures.js")),
+    ("hours.js", SCRIPT, include_str!("files/hours.js")),
     ("items.js", SCRIPT, include_str!("files/items.js")),
-    ("lapse.js", SCRIPT, include_str!("files/lapse.js")),
     ("login.js", SCRIPT, include_str!("files/login.js")),
     ("main.js", SCRIPT, include_str!("files/main.js")),
     ("overview.css", "text/css; charset=utf-8", include_str!("files/overview.css")),
     ("overview.js", SCRIPT, include_str!("files/overview.js")),
     ("picture.js", SCRIPT, include_str!("files/picture.js")),
+    ("player.js", SCRIPT, include_str!("files/player.js")),
     ("queue.js", SCRIPT, include_str!("files/queue.js")),
+    ("reel.js", SCRIPT, include_str!("files/reel.js")),
+    ("restore.js", SCRIPT, include_str!("files/restore.js")),
     ("select.js", SCRIPT, include_str!("files/select.js")),
     ("share.js", SCRIPT, include_str!("files/share.js")),
     ("start.js", SCRIPT, include_str!("files/start.js")),
     ("times.js", SCRIPT, include_str!("files/times.js")),
+    ("tools.js", SCRIPT, include_str!("files/tools.js")),
     ("trash.js", SCRIPT, include_str!("files/trash.js")),
     ("upload.js", SCRIPT, include_str!("files/upload.js")),
+    ("viewer.css", "text/css; charset=utf-8", include_str!("files/viewer.css")),
+    ("viewer.js", SCRIPT, include_str!("files/viewer.js")),
 ];
 
 /// The page itself for a browser that asks for `/`, its files, and the redirect to the page from the URL of a
@@ -185,7 +195,7 @@ mod tests {
     #[test]
     fn the_files_are_small_and_ask_nobody_else() {
         let files = FILES.iter().map(|(_, _, text)| *text).chain([HTML]);
-        assert!(files.clone().map(str::len).sum::<usize>() < 150_000);
+        assert!(files.clone().map(str::len).sum::<usize>() < 200_000);
         for text in files {
             assert!(!text.contains("innerHTML") && !text.contains("eval("));
             for (at, _) in text.match_indices("://") {

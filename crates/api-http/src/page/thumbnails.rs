@@ -1,4 +1,5 @@
 //! `/-/thumbnail?key=KEY&revision=N[&size=PIXELS]`: a smaller JPEG of a picture, by default a tile.
+//! `/-/trash-thumbnail?bucket=NAME&id=N`: the tile of an entry of the trash, and never a larger size.
 //!
 //! A revision never changes, so browsers keep a thumbnail. They ask again once somebody else is logged in. That
 //! there is none may have to do with the board that was asked, so browsers forget it soon.
@@ -10,7 +11,7 @@ use hyper::{
     header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH, VARY},
 };
 use s3s::Body;
-use store::Handle;
+use store::{Handle, Object};
 use thumbnails::Size;
 
 use super::{
@@ -36,7 +37,29 @@ pub async fn answer(
     if object.record.modified != revision {
         return Err(PageError::new(Why::Changed, "this picture was replaced meanwhile"));
     }
-    let etag = format!("\"{revision}\"");
+    scaled(thumbnails, store, object, size, headers).await
+}
+
+pub async fn of_trashed(
+    thumbnails: &Arc<Thumbnails>,
+    store: &Handle,
+    params: &Params<'_>,
+    headers: &HeaderMap,
+) -> Result<Response<Body>, PageError> {
+    let bucket = params.text("bucket")?;
+    let id = params.number("id")?;
+    let object = store.view(move |view| view.trashed_object(&bucket, id)).await?;
+    scaled(thumbnails, store, object, Size::Tile, headers).await
+}
+
+async fn scaled(
+    thumbnails: &Arc<Thumbnails>,
+    store: &Handle,
+    object: Object,
+    size: Size,
+    headers: &HeaderMap,
+) -> Result<Response<Body>, PageError> {
+    let etag = format!("\"{}\"", object.record.modified);
     if headers.get(IF_NONE_MATCH).is_some_and(|known| *known == *etag) {
         let mut answer = Response::new(Body::empty());
         *answer.status_mut() = StatusCode::NOT_MODIFIED;

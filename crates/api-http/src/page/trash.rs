@@ -4,13 +4,13 @@ use hyper::Response;
 use s3s::Body;
 use serde::Serialize;
 use serde_json::json as object;
-use store::{Access, Handle, Restored, Trash, Trashed, dates};
+use store::{Access, Handle, RestorePosition, Restored, Trash, Trashed, dates, folders::Kind};
 
 use super::{
     changes,
     error::{PageError, Why},
     json::json,
-    params::Params,
+    params::{Params, position},
 };
 
 /// Entries of one response.
@@ -30,6 +30,7 @@ struct ShownEntry {
     id: String,
     key: String,
     size: u64,
+    kind: Kind,
     /// `None` if the board's clock was not set.
     deleted_ms: Option<u64>,
     by: String,
@@ -52,6 +53,7 @@ pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         id: entry.id.to_string(),
         key: String::from_utf8_lossy(&entry.key).into_owned(),
         size: entry.size,
+        kind: entry.kind,
         deleted_ms: dates::is_plausible(entry.deleted).then_some(entry.deleted.ms),
         by: entry.by,
         may_restore: store.principal().may(Access::Change, &entry.key),
@@ -81,4 +83,20 @@ pub async fn restore(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
         Restored::At { key, .. } => Ok(json(&object!({ "key": String::from_utf8_lossy(key.as_bytes()) }))),
         Restored::Failed(reason) => Err(PageError::new(Why::Changed, reason)),
     }
+}
+
+/// One step of restoring a folder. The page repeats it with `next` as `from`.
+pub async fn restore_folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
+    let folder = Some(params.text("in")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
+    let from = match params.position("from")? {
+        Some(bytes) => RestorePosition::decode(&bytes).ok_or_else(PageError::wrong)?,
+        None => RestorePosition::default(),
+    };
+    let step = store.restore_folder(folder, from).await?;
+    Ok(json(&object!({
+        "restored": step.restored,
+        "renamed": step.renamed,
+        "failures": step.failures,
+        "next": step.next.map(|next| position(&next.encode())),
+    })))
 }

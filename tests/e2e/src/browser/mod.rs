@@ -8,6 +8,8 @@
 
 mod driver;
 pub mod keys;
+mod phone;
+mod webkit;
 
 use std::fs;
 use std::panic::Location;
@@ -20,6 +22,7 @@ use serde_json::{Value, json};
 
 use crate::deadline::eventually;
 use driver::Driver;
+pub use webkit::WebKit;
 
 /// Long enough for a page whose node has to find a new leader first.
 const SHOW_LIMIT_S: u64 = 20;

@@ -38,10 +38,10 @@ async fn survives_node_failures() {
     cluster.nodes[leader].kill();
     phone.looks_at_a_day(DAYS[1]).await;
     phone.steps_by_keys(DAYS[1]).await;
-    phone.browser.shows("2 of 3 boards up").await;
+    phone.knows("2 of 3 boards up").await;
     cluster.nodes[leader].start();
     phone.keeps_downloads_and_deletes(DAYS[1], 12).await;
-    phone.browser.shows("All 3 boards up").await;
+    phone.knows("All 3 boards up").await;
     phone.sees_a_new_picture().await;
     phone.ends().await;
 
@@ -56,7 +56,7 @@ async fn survives_node_failures() {
     desk.looks_at_a_day(DAYS[2]).await;
     desk.steps_by_keys(DAYS[2]).await;
     desk.keeps_downloads_and_deletes(DAYS[2], 13).await;
-    desk.browser.shows("2 of 3 boards up").await;
+    desk.knows("2 of 3 boards up").await;
     desk.browser
         .wait_until("the alert has its start", ALERTED, &[json!("board-down"), json!("Since ")])
         .await;
@@ -86,7 +86,7 @@ async fn reconnects_after_restart() {
     tokio::time::sleep(ABSENCE).await;
     cluster.nodes[asked].start();
     session.browser.wait_until("the picture is shown", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
-    session.browser.shows("All 3 boards up").await;
+    session.knows("All 3 boards up").await;
     assert!(!session.browser.shown().await.contains("does not answer"));
     cluster.assert_no_panics();
 }
@@ -111,7 +111,7 @@ async fn pictures_are_sorted_by_time() {
         return skip(NO_BROWSER);
     };
     session.logs_in_by_key().await;
-    session.browser.click("h2 a", "cams/holiday").await;
+    session.browser.click("h2 a", "holiday").await;
     session
         .browser
         .wait_until("all are shown", ALL_SHOWN, &[json!("[data-key] img"), json!(NAMES.len())])
@@ -123,9 +123,9 @@ async fn pictures_are_sorted_by_time() {
     session.browser.has("h1", "beach").await;
     session.browser.wait_until("it is shown large", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
     session.browser.press(keys::LEFT).await;
-    session.browser.has("h1", "20 July 2021").await;
+    session.browser.has("h1", "20 Jul 2021").await;
     session.browser.press(keys::ESCAPE).await;
-    session.browser.has("h1", "cams/holiday").await;
+    session.browser.has(".view:not(.viewer) h1", "holiday").await;
     session.ends().await;
     cluster.assert_no_panics();
 }
@@ -159,7 +159,7 @@ const TRICKS: [&str; 7] = [
     "50%2e%2e%2f &amp; + #top ?a=b.png",
     "שלום <b>עולם.png",
 ];
-const TRICKY_CAMERA: &str = "cams/<img src=x onerror=window.struck=4>/";
+const TRICKY_CAMERA: &str = "<img src=x onerror=window.struck=4>";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
@@ -168,7 +168,7 @@ async fn escapes_names_and_honours_revocation() {
     let key = prepared(&cluster).await;
     let client = cluster.client(CALL_TIMEOUT).await;
     let tricky = TRICKS.map(|name| format!("cams/tricks/{name}"));
-    for (hour, name) in (6..).zip(tricky.iter().cloned().chain([format!("{TRICKY_CAMERA}1.png")])) {
+    for (hour, name) in (6..).zip(tricky.iter().cloned().chain([format!("cams/{TRICKY_CAMERA}/1.png")])) {
         let picture = Source::Bytes(view(hour, 0).into());
         client.put(name.as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
     }
@@ -182,7 +182,7 @@ async fn escapes_names_and_honours_revocation() {
         return skip(NO_BROWSER);
     };
     session.logs_in_by_key().await;
-    session.names(TRICKY_CAMERA.trim_end_matches('/')).await;
+    session.names(TRICKY_CAMERA).await;
     session.screenshot("tricky-cameras").await;
     let address = format!("http://{}", endpoint.address);
     session.browser.go(&format!("{address}/?folder=cams/tricks/&order=up")).await;
@@ -209,7 +209,7 @@ async fn escapes_names_and_honours_revocation() {
     assert_eq!(session.browser.run("return document.title", &[]).await, "calm");
 
     session.browser.go(&address).await;
-    session.names(TRICKY_CAMERA.trim_end_matches('/')).await;
+    session.names(TRICKY_CAMERA).await;
     cluster.cli(&["key", "revoke", &key.id], 0);
     session.browser.has("h1", "Log in").await;
     session.screenshot("revoked").await;

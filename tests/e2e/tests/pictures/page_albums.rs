@@ -135,22 +135,22 @@ async fn cameras_come_first_and_a_day_plays() {
 
     session.browser.click("ul[aria-label=Cameras] h2 a", "front").await;
     session.browser.click(".days a", "18 Dec").await;
-    session.browser.click("a", "Time lapse").await;
-    session.browser.has(".lapse output", "18:00:00").await;
-    session.browser.has(".lapse button", "Play").await;
+    session.browser.click("a", "Play the day").await;
+    session.browser.has(".viewer h1", "18:00:00").await;
+    session.browser.has(".viewer button", "Play").await;
     session.browser.press(keys::LEFT).await;
-    session.browser.has(".lapse output", "17:00:00").await;
-    session.browser.wait_until("it is shown", ALL_SHOWN, &[json!(".lapse figure img"), json!(1)]).await;
+    session.browser.has(".viewer h1", "17:00:00").await;
+    session.browser.wait_until("it is shown", ALL_SHOWN, &[json!(".viewer figure img"), json!(1)]).await;
     session.screenshot("lapse").await;
     session.browser.press(" ").await;
-    session.browser.has(".lapse output", "18:00:00").await;
+    session.browser.has(".viewer h1", "18:00:00").await;
     session.browser.press(keys::ESCAPE).await;
     session.browser.has("[data-key] a", "12:00:00").await;
 
     // Paused at its first picture, it fetches only a few of the 14.
     let day = format!("http://{}/?folder=cams/front/&day={}", cluster.endpoints(&reader)[1].address, DAYS[0]);
     session.browser.go(&format!("{day}&lapse=paused")).await;
-    session.browser.has(".lapse output", "05:00:00").await;
+    session.browser.has(".viewer h1", "05:00:00").await;
     assert!((1..=4).contains(&session.browser.run(REQUESTED, &[]).await.as_u64().unwrap()));
     session.ends().await;
     cluster.assert_no_panics();

@@ -42,7 +42,7 @@ async fn says_what_cannot_be_shown() {
     }
     let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
     logged_in(&browser, &endpoint).await;
-    browser.click("h2 a", "cams/door").await;
+    browser.click("h2 a", "door").await;
     for (name, reason) in [("phone.heic", "HEIC"), ("cut.png", "Damaged"), ("large.bmp", "BMP")] {
         browser.has(&format!("[data-key$='{name}'] .reason"), reason).await;
     }

@@ -12,7 +12,7 @@ use super::png::plain;
 /// The node lists 50 in a call.
 const ALBUMS: usize = 520;
 /// Replaces fields in the node's responses to one call, for states that need an upgrade or a wrong clock.
-const OVERRIDE: &str = "
+pub const OVERRIDE: &str = "
     const [path, fields] = arguments;
     window.realFetch ??= fetch;
     window.fetch = async (url, options) => {
@@ -44,7 +44,7 @@ async fn every_album_is_listed() {
     let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
     logged_in(&browser, &endpoint).await;
     browser.wait_until("all are listed", COUNTS, &[json!("ul[aria-label=Albums] li"), json!(ALBUMS)]).await;
-    browser.has("ul[aria-label=Cameras] h2", "cams/yard").await;
+    browser.has("ul[aria-label=Cameras] h2", "yard").await;
     cluster.assert_no_panics();
 }
 
@@ -58,7 +58,7 @@ async fn unknown_dates_and_an_unfinished_index_are_named() {
         browser.run(OVERRIDE, &[json!(path), fields]).await;
         browser.click("nav a", "Kept").await;
         browser.click("nav a", "Cameras").await;
-        browser.click("h2 a", "cams/front").await;
+        browser.click("h2 a", "front").await;
     };
     let file = |time: Option<&str>| json!({ "key": "cams/front/a.mp4", "size": 1, "revision": 1, "time": time, "is_dated": false, "kind": "video" });
     let [first, between, last] = [17, 18, 19].map(|day| file(Some(&format!("2026-12-{day}T12:00:00"))));

@@ -42,7 +42,7 @@ async fn pictures_are_selected_and_taken_out() {
     let tiles = |count: usize| [json!("[data-key]"), json!(count)];
     session.logs_in_by_key().await;
     session.browser.go(&format!("http://{}/?folder=cams/front/&day={}", endpoint.address, DAYS[1])).await;
-    session.browser.shows("The board is up").await;
+    session.knows("The board is up").await;
     let downloaded = async |session: &PageSession, file: &str| {
         let find = async || session.browser.downloaded().into_iter().find(|path| path.ends_with(file));
         entries(&eventually(20, file, find, Option::is_some).await.unwrap())
@@ -91,6 +91,7 @@ async fn pictures_are_selected_and_taken_out() {
     session.browser.click(&tile(16), "").await;
     session.browser.click(".tools button", "Share").await;
     session.browser.has("dialog", "It works until").await;
+    session.browser.has("dialog", "may contain the location").await;
     session.screenshot("share").await;
     let link = session.browser.run(LINK, &[]).await;
     let path = link.as_str().unwrap().strip_prefix(&format!("http://{}/", endpoint.address)).unwrap();

@@ -114,13 +114,13 @@ impl PageSession {
     pub async fn sees_the_cameras(&mut self) {
         let images = [json!("ul[aria-label=Cameras] img"), json!(2)];
         self.browser.wait_until("each camera shows its newest picture", ALL_SHOWN, &images).await;
-        self.names("cams/front").await;
-        self.names("cams/yard").await;
+        self.names("front").await;
+        self.names("yard").await;
         self.screenshot("cameras").await;
     }
 
     pub async fn looks_at_a_day(&mut self, day: &str) {
-        self.browser.click("h2 a", "cams/front").await;
+        self.browser.click("h2 a", "front").await;
         self.browser
             .wait_until("each day is shown", ALL_SHOWN, &[json!(".days img"), json!(DAYS.len())])
             .await;
@@ -142,7 +142,7 @@ impl PageSession {
         }
         self.screenshot("picture").await;
         self.browser.press(keys::ESCAPE).await;
-        self.browser.has("h1", "December 2026").await;
+        self.browser.has(".day h1", " Dec").await;
         self.browser.has("[data-key] a", "12:00:00").await;
     }
 
@@ -182,10 +182,23 @@ impl PageSession {
         self.endpoint.get(&format!("kept/{path}")).await.unwrap().expect("200");
     }
 
+    /// Waits for this text in the line about the cluster, which a day and the viewer may hide.
+    pub async fn knows(&self, text: &str) {
+        let has_text = "return document.querySelector('#cluster').textContent.includes(arguments[0]);";
+        self.browser.wait_until(text, has_text, &[json!(text)]).await;
+    }
+
+    async fn goes_to_the_start(&self) {
+        if self.browser.run(COUNTS, &[json!(".viewer"), json!(1)]).await == true {
+            self.browser.click("a", "Back to the list").await;
+        }
+        self.browser.click("nav a", "Cameras").await;
+    }
+
     /// The start page shows a new picture without a reload.
     pub async fn sees_a_new_picture(&mut self) {
-        self.browser.click("nav a", "Cameras").await;
-        self.browser.has("h2 a", "cams/yard").await;
+        self.goes_to_the_start().await;
+        self.browser.has("h2 a", "yard").await;
         let name = "20261219_120000.png";
         self.endpoint.put(&format!("cams/yard/{name}"), view(12, 60)).await.unwrap().expect("200");
         let link = [json!(format!("a[href$='{name}']")), json!(1)];
@@ -194,6 +207,7 @@ impl PageSession {
 
     /// Logs out, and checks that the page had no script errors and sent requests only to the node.
     pub async fn ends(self) {
+        self.goes_to_the_start().await;
         self.browser.click("button", "Log out").await;
         self.browser.has("h1", "Log in").await;
         assert_eq!(self.browser.errors().await, [""; 0]);

@@ -7,7 +7,7 @@ use e2e::{Cluster, Discovery, skip};
 use serde_json::json;
 
 use super::page::NO_BROWSER;
-use super::page_session::{logged_in, screenshots};
+use super::page_session::{COUNTS, logged_in, screenshots};
 
 const WIDTH: usize = 3280;
 const HAS_WIDTH: &str = "
@@ -33,7 +33,7 @@ async fn pictures_fit_the_screen() {
         let open = async |query: &str| browser.go(&format!("http://{}/?{query}", endpoint.address)).await;
 
         open("folder=cams/front/&day=2025-06-01&lapse=playing").await;
-        browser.has(".lapse output", "12:02:00").await;
+        browser.has("[data-mode=resting] h1", "12:02:00").await;
         browser.wait_until("the last frame is shown", HAS_WIDTH, &[json!(512), json!(1280)]).await;
         assert_eq!(browser.run(ORIGINALS, &[]).await, json!(0));
 
@@ -89,13 +89,12 @@ async fn nothing_moves_between_pictures() {
         }
         assert!(positions.iter().all(|other| *other == positions[0]), "{screen:?}: {positions:?}");
 
-        // Delete is pressed while a step waits for its response. No step waits for longer than a second.
-        let step_and_delete = "
-            for (const key of ['ArrowLeft', 'Delete']) dispatchEvent(new KeyboardEvent('keydown', { key }));
-            return new Promise((resolve) => setTimeout(() => resolve(location.search), 1100));
-        ";
-        let shown = browser.run(step_and_delete, &[]).await;
-        assert!(shown.as_str().unwrap().ends_with("12-02-00.jpg"), "the question is about another picture");
+        // Delete is pressed before a step has come to rest. The question is about the picture that is shown.
+        let step_and_delete = "for (const key of ['ArrowLeft', 'Delete']) dispatchEvent(new KeyboardEvent('keydown', { key }));";
+        browser.wait_until("the day is read", COUNTS, &[json!(".track [max='2']"), json!(1)]).await;
+        browser.run(step_and_delete, &[]).await;
+        browser.has("dialog", "12:01:00").await;
+        browser.has("figure img", "12:01:00").await;
 
         browser
             .go(&format!("http://{}/?folder=cams/front/&day=2025-06-01&lapse=paused", endpoint.address))

@@ -1,11 +1,13 @@
 //! Undo and the view of the trash in a real browser.
 
-use e2e::browser::PHONE;
+use e2e::browser::{PHONE, keys};
+use e2e::web::AccessKey;
 use e2e::{Cluster, Discovery, skip};
 use serde_json::json;
 
 use super::page::NO_BROWSER;
-use super::page_session::{COUNTS, PageSession};
+use super::page_session::{ALL_SHOWN, COUNTS, PageSession};
+use super::png::{plain, view};
 
 /// More than one call reads.
 const HIDDEN: usize = 501;
@@ -43,7 +45,6 @@ async fn deleted_files_come_back() {
     let open = |query: &str| format!("http://{}/?{query}", endpoint.address);
     session.logs_in_by_key().await;
     session.browser.go(&open("file=cams/front/same.txt")).await;
-    session.browser.shows("The board is up").await;
     session.browser.click(".tools button", "Delete").await;
     session.browser.has("dialog", "in the trash for up to 7 days").await;
     session.browser.click("dialog button", "Delete").await;
@@ -56,6 +57,7 @@ async fn deleted_files_come_back() {
 
     let first = session.browser.run(GET, &[json!("/-/trash")]).await;
     assert!(first["entries"] == json!([]) && first["next"].is_string(), "{first}");
+    session.browser.press(keys::ESCAPE).await;
     session.browser.click("nav a", "Trash").await;
     session.browser.has("[data-trashed]", "by key phone").await;
     session.browser.click("[data-trashed^=cams] button", "Restore").await;
@@ -78,13 +80,11 @@ async fn deleted_files_come_back() {
     // The page has promised a trash that is off by now.
     put("docs/b.txt", "only").await;
     session.browser.go(&open("file=docs/b.txt")).await;
-    session.browser.shows("The board is up").await;
     session.browser.click(".tools button", "Delete").await;
     cluster.cli(&["bucket", "set", "docs", "--trash", "off", "--yes"], 0);
     session.browser.click("dialog button", "Delete").await;
     session.browser.shows("trash is off now").await;
     session.browser.reload().await;
-    session.browser.shows("The board is up").await;
     session.browser.click(".tools button", "Delete").await;
     session.browser.has("dialog", "cannot be brought back").await;
     session.browser.click("dialog button", "Delete").await;
@@ -103,5 +103,86 @@ async fn deleted_files_come_back() {
     let id = session.browser.run(GET, &[json!("/-/trash")]).await["entries"][0]["id"].take();
     let restore = format!("/-/restore?bucket=cams&id={}", id.as_str().expect("it is text"));
     assert_eq!(session.browser.run(POST, &[json!(restore)]).await, 403);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn pictures_are_seen_and_come_back_together() {
+    /// More than the list shows at first, and than one call restores.
+    const FILES: usize = 70;
+    let cluster = Cluster::new("pictures-trash-folder", 1, Discovery::Alone).serving_http().formed().await;
+    let key = cluster.access_key("phone", &[]).await;
+    cluster.bucket("cams").await;
+    let endpoint = cluster.endpoints(&key).remove(0);
+    let put = async |key: &str, bytes: Vec<u8>| drop(endpoint.put(key, bytes).await.unwrap().expect("200"));
+    let delete =
+        async |key: &str| drop(endpoint.send(endpoint.request("DELETE", key)).await.unwrap().expect("204"));
+    for version in 0..=HIDDEN {
+        put("cams/door/log.txt", version.to_string().into()).await;
+    }
+    put("cams/door/a.txt", "moved".into()).await;
+    cluster.cli(&["mv", "cams/door/a.txt", "cams/door/z.txt"], 0);
+    delete("cams/door/z.txt").await;
+    let texts = (0..FILES).map(|number| (format!("cams/door/old/{number}.txt"), "text".into()));
+    // Values below and above 64 KiB.
+    let pictures = [plain(4, 3, [90; 3]), view(9, 0), view(12, 0)].into_iter().zip(1..);
+    for (key, bytes) in
+        texts.chain(pictures.map(|(bytes, number)| (format!("cams/door2/{number}.png"), bytes)))
+    {
+        put(&key, bytes).await;
+        delete(&key).await;
+    }
+    let Some(mut session) = PageSession::begin(&cluster, PHONE, 0, &key).await else {
+        return skip(NO_BROWSER);
+    };
+    session.logs_in_by_key().await;
+    session.browser.click("nav a", "Trash").await;
+    session.browser.wait_until("they are shown", ALL_SHOWN, &[json!("[data-trashed] img"), json!(3)]).await;
+
+    let id = session.browser.run(GET, &[json!("/-/trash")]).await["entries"][0]["id"].take();
+    let tile = async |key: &AccessKey| {
+        let request = endpoint.request("GET", "-/trash-thumbnail").query("bucket", "cams");
+        request.query("id", id.as_str().unwrap()).with_password(key).send().await.unwrap().status
+    };
+    for (name, flags, status) in [
+        ("reader", ["--role", "read"], 200),
+        ("camera", ["--role", "add"], 403),
+        ("neighbour", ["--prefix", "cams/door/"], 403),
+    ] {
+        let other = cluster.access_key(name, &flags).await;
+        assert_eq!(tile(&other).await, status, "{name}");
+        let restore = endpoint.request("POST", "-/restore-folder").query("in", "cams/door2/");
+        assert_eq!(restore.with_password(&other).send().await.unwrap().status, 403, "{name}");
+    }
+
+    session.browser.tap("[data-trashed$='1.png'] img", "").await;
+    session.browser.tap("[data-trashed$='2.png'] img", "").await;
+    session.browser.has(".selection", "2 files selected").await;
+    session.screenshot("trash-selection").await;
+    session.browser.click(".selection button", "Restore").await;
+    session.browser.has(".selection", "Restored 2 files.").await;
+    session.browser.click(".selection button", "Done").await;
+
+    // The first run takes the folder above `old/`. Only older versions of the log are left for the second.
+    for (choice, result) in
+        [(keys::DOWN, "Restored 72 files, 1 of them under a free name."), ("", "Restored 0 files.")]
+    {
+        session.browser.click("ul + .folder button", "Restore folder").await;
+        session.browser.press(choice).await;
+        session.browser.click("dialog button", "Restore").await;
+        session.browser.has("dialog", result).await;
+        session.browser.click("dialog button", "Close").await;
+        session.browser.has("[data-trashed]", "log.txt").await;
+    }
+    let back = endpoint.list("cams", "").await.unwrap();
+    let others: Vec<_> = back.iter().filter(|key| !key.starts_with("door/old/")).collect();
+    assert_eq!(back.len() - others.len(), FILES);
+    assert_eq!(others[1..], ["door/log.txt", "door/z.txt", "door2/1.png", "door2/2.png"]);
+    let log = endpoint.get(&format!("cams/{}", others[0])).await.unwrap();
+    assert_eq!(log.text(), (HIDDEN - 1).to_string());
+    cluster.cli(&["trash", "empty", "--yes"], 0);
+    assert_eq!(tile(&key).await, 404);
+    session.ends().await;
     cluster.assert_no_panics();
 }

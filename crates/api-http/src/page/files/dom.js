@@ -24,6 +24,15 @@ export function find(type, selector, root = document) {
   throw new Error(`the page has no ${selector}`);
 }
 
+// Leaves equal text alone, which screen readers would read again.
+/** @param {Element} element @param {string} text */
+export function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+/** @param {number} count @param {string} noun */
+export const counted = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
 // A name as somebody has typed it. Its direction of writing does not spread to what stands around it.
 /** @param {string} text */
 export const name = (text) => el('bdi', {}, text);

@@ -24,8 +24,12 @@ export function icon(which) {
 }
 
 // `HEIC`; empty without an extension.
-export const formatOf = (/** @type {StoredFile} */ { key }) => key.match(/\.(\w{1,5})$/)?.[1].toUpperCase() ?? '';
-export const thumbnailUrl = (/** @type {StoredFile} */ { key, revision }) => address('/-/thumbnail', { key, revision });
+export const formatOf = (/** @type {{ key: string }} */ { key }) => key.match(/\.(\w{1,5})$/)?.[1].toUpperCase() ?? '';
+/** @param {StoredFile | TrashEntry} file */
+export const thumbnailUrl = (file) =>
+  'id' in file
+    ? address('/-/trash-thumbnail', { bucket: file.bucket, id: file.id })
+    : address('/-/thumbnail', { key: file.key, revision: file.revision });
 // The picture with a longer side of about this many device pixels. The node rounds that up to one of its sizes.
 /** @param {StoredFile} file @param {number} pixels */
 export function scaledUrl({ key, revision }, pixels) {
@@ -55,7 +59,7 @@ function canDecode(file) {
 }
 
 // A small picture of a file, or a sign of what it is. `onBroken` is called if the picture cannot be shown.
-/** @param {StoredFile} file */
+/** @param {StoredFile | TrashEntry} file */
 export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
   const box = el('span', { class: 'thumbnail' });
   if (file.kind !== 'picture') {
@@ -77,7 +81,8 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
       onBroken();
     } else if (why === 'picture') {
       sign('picture', formatOf(file) || 'No preview');
-      if (file.size > ORIGINAL_MAX_BYTES || !(await canDecode(file))) return onBroken();
+      // The key of an entry of the trash has other contents now, or none.
+      if ('id' in file || file.size > ORIGINAL_MAX_BYTES || !(await canDecode(file))) return onBroken();
       const original = el('img', { alt, loading: 'lazy', decoding: 'async', src: raw(file.key) });
       original.addEventListener('error', () => sign('picture', 'No preview'));
       box.replaceChildren(original);

@@ -2,26 +2,26 @@
 //   /                                       the cameras and albums
 //   /?folder=kept/                          what people keep
 //   /?folder=cams/front/                    the days of a camera, or a folder
-//   /?folder=cams/front/&day=2026-12-20     the pictures of a day
-//   /?folder=...&day=...&lapse=play         the same as a time lapse; or &lapse=paused
-//   /?file=cams/front/1.jpg                 one file
+//   /?folder=cams/front/&day=2026-12-20     the pictures of a day; with &until=15:59, from that minute backwards
+//   /?folder=...&day=...&lapse=play         the viewer, playing that day; or &lapse=paused; with &hour=15, from then on
+//   /?file=cams/front/1.jpg                 the viewer, at one file
 //   /?trash                                 what was deleted or replaced; of one bucket, /?trash=cams
 //   /?cluster                               the boards, the alerts, the buckets and the last backup
 // Views that were left are kept for a while, so that going back shows them as they were.
 
 import { call, events } from './calls.js';
-import { days, day } from './camera.js';
+import { days } from './camera.js';
 import * as cluster from './cluster.js';
+import { day } from './day.js';
 import { el, find, isPlainClick } from './dom.js';
 import { folder } from './folder.js';
-import { lapse } from './lapse.js';
 import { byLink, login } from './login.js';
 import { overview } from './overview.js';
-import { file } from './picture.js';
 import { kept, start } from './start.js';
 import { midnight } from './times.js';
 import { trash } from './trash.js';
 import './upload.js';
+import { viewer } from './viewer.js';
 
 const KEPT_VIEWS = 10;
 const REFRESH_MS = 15_000;
@@ -43,7 +43,7 @@ function show({ isBack = false, isFirst = false } = {}) {
   content.replaceChildren(form ?? '', current.root);
   for (const [image, source] of current.stopped) image.src = source;
   document.title = current.title;
-  for (const link of /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll('nav a'))) {
+  for (const link of /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll('header nav a'))) {
     const isHere = link.search === location.search && !location.search.startsWith('?file');
     if (isHere) link.setAttribute('aria-current', 'page');
     else link.removeAttribute('aria-current');
@@ -74,18 +74,24 @@ function open() {
     view.title = `${title} – rusty-kv`;
     if (view === current) document.title = view.title;
   };
+  /** @param {string} address */
+  const readdress = (address) => {
+    if (view !== current || view.address !== location.search) return;
+    history.replaceState(history.state, '', address);
+    view.address = location.search;
+  };
   /** @type {View} */
-  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [], entitle };
+  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [], entitle, readdress };
   const key = asked.get('file');
   const name = asked.get('folder');
   const isDay = !Number.isNaN(midnight(asked.get('day') ?? '').getTime());
-  if (key !== null) file(view, key, { go, forget });
+  if (key !== null) viewer(view, asked, { go, forget });
   else if (asked.has('cluster')) overview(view);
   else if (asked.has('trash')) trash(view, asked.get('trash') ?? '');
   else if (name === null) start(view);
   else if (name === 'kept/' && !asked.has('order')) kept(view);
-  else if (asked.has('lapse') && isDay) lapse(view, name, asked, { go });
-  else if (asked.has('day')) day(view, name, asked);
+  else if (asked.has('lapse') && isDay) viewer(view, asked, { go, forget });
+  else if (isDay) day(view, name, asked, go);
   else if (asked.has('order') || !name) folder(view, name, asked.get('order'));
   else days(view, name);
   return view;
@@ -138,6 +144,8 @@ addEventListener('keydown', (event) => {
   event.preventDefault();
   act();
 });
+
+addEventListener('scroll', () => current?.scrolled?.(), { passive: true });
 
 addEventListener('popstate', async () => {
   // Somebody has opened a link that logs in where the page was open already.

@@ -10,6 +10,7 @@ type Failure = { why?: Why; line?: string };
 
 type Kind = 'picture' | 'video' | 'other';
 type StoredFile = { key: string; size: number; revision: number; time: string | null; is_dated: boolean; kind: Kind };
+type Timed = { time: string | null };
 type Entry = StoredFile | { folder: string };
 /** `others`: more files, so that there is one of each of the viewer's days that this one spans. */
 type Day = { first: StoredFile; noon: StoredFile; last: StoredFile; others?: StoredFile[] };
@@ -31,6 +32,7 @@ interface TrashEntry {
   id: string;
   key: string;
   size: number;
+  kind: Kind;
   deleted_ms: number | null;
   by: string;
   may_restore: boolean;
@@ -87,7 +89,8 @@ interface Responses {
   '/-/buckets': Bucket[];
   '/-/bucket-size': BucketSize;
   '/-/cameras': {
-    cameras: { folder: string; newest: StoredFile }[];
+    /** `wrong_clock`: the time under which the newest picture is listed, while the camera's clock is wrong. */
+    cameras: { folder: string; newest: StoredFile; wrong_clock?: Timed }[];
     registered?: { name: string; folder: string }[];
     deleting?: string[];
     is_indexing?: boolean;
@@ -97,11 +100,13 @@ interface Responses {
     days: Day[];
     files: StoredFile[];
     folders: string[];
+    wrong_clock?: Timed;
     has_more_folders?: boolean;
     is_indexing?: boolean;
     next: Next;
   };
-  '/-/day': { entries: Entry[]; before?: StoredFile; after?: StoredFile; next: Next };
+  '/-/day': { entries: Entry[]; before?: StoredFile; after?: StoredFile; wrong_clock?: Timed; next: Next };
+  '/-/hours': (StoredFile | null)[];
   '/-/folder': { entries: Entry[]; next: Next };
   '/-/file': {
     file: StoredFile;
@@ -116,6 +121,7 @@ interface Responses {
   '/-/trash': { entries: TrashEntry[]; next: Next };
   '/-/move-to-trash': { id: string | null };
   '/-/restore': { key: string };
+  '/-/restore-folder': { restored: number; renamed: number; failures: string[]; next: Next };
   '/-/download-size': { files: number; bytes: number };
   '/-/share': { token: string; until_s: number };
   '/-/move': { key: string };
@@ -146,14 +152,32 @@ interface View {
   /** Images that were still loading when the view was left, with their URLs. */
   stopped: [HTMLImageElement, string][];
   entitle(title: string): void;
+  /** Changes the URL of the view, without a step in the history. */
+  readdress(address: string): void;
+  scrolled?(): void;
   keys?: Record<string, (() => void) | undefined>;
   refresh?(): void;
   leave?(): void;
 }
 type Go = (address: string, options?: { isBeside?: boolean }) => void;
+type Routes = { go: Go; forget(key: string): void };
+
+/** The first file of each hour of a day, and the first one after the day. */
+type Hours = { firsts: (StoredFile | undefined)[]; after: StoredFile | null };
+/** Files in the order of time, and their neighbours. */
+type Reel = { files: StoredFile[]; before: StoredFile | null; after: StoredFile | null; isHour?: boolean };
+interface PlayerOwner {
+  changed(): void;
+  /** The owner shows the file sharp. `placeholder`: the URL of the best copy that has arrived. */
+  rested(placeholder: string): void;
+  /** The reel has been played, but the day goes on. */
+  ranOut(): void;
+}
+/** Restores an entry of the trash, and resolves to why not. */
+type Restorer = () => Promise<import('./calls.js').Refused | null>;
 
 /** A camera or an album on the start page. */
-type Tile = { folder: string; title: string; newest?: StoredFile; camera?: string };
+type Tile = { folder: string; title: string; newest?: StoredFile; camera?: string; wrong_clock?: Timed };
 type Survey = { cameras: Tile[]; albums: Tile[]; deleting: string[]; isIndexing: boolean };
 
 interface UploadJob {

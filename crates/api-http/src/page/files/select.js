@@ -3,7 +3,7 @@
 import { call, emit, refusal } from './calls.js';
 import { cluster } from './cluster.js';
 import { dismiss, showDialog } from './dialogs.js';
-import { address, announce, el, find, size } from './dom.js';
+import { address, announce, counted, el, find, size } from './dom.js';
 import { icon } from './items.js';
 import { known, survey } from './start.js';
 import { ahead, span } from './times.js';
@@ -15,7 +15,7 @@ const URL_MAX_BYTES = 24_000;
 /** @typedef {{ key: string, revision: string }} Selected */
 
 /** @param {number} count */
-const files = (count) => `${count} ${count === 1 ? 'file' : 'files'}`;
+const files = (count) => counted(count, 'file');
 
 // Starts the download of an archive, and returns what to say about it.
 /** @param {string} folder @param {Query} query @param {string[]} keys */
@@ -45,7 +45,13 @@ export function listTools(view, folder, whole) {
   return el(
     'div',
     { class: 'list-tools' },
-    whole && el('button', { type: 'button', onclick: () => downloadAll(whole) }, icon('download'), 'Download'),
+    whole &&
+      el(
+        'button',
+        { type: 'button', 'aria-label': 'Download', onclick: () => downloadAll(whole) },
+        icon('download'),
+        el('span', {}, 'Download'),
+      ),
     select,
     status,
   );

@@ -2,8 +2,9 @@
 // the same way.
 
 import { events, read } from './calls.js';
+import { clockNotice, toWrongTime } from './camera.js';
 import { cluster } from './cluster.js';
-import { el, find, name, problem, toFile, toFolder, waiting } from './dom.js';
+import { el, find, lastPart, name, problem, toFile, toFolder, waiting } from './dom.js';
 import { icon, thumbnail } from './items.js';
 import { age, ahead, full, UNKNOWN_DATE } from './times.js';
 
@@ -25,8 +26,8 @@ export async function survey(within) {
   while (found.next !== null) {
     found = await read('/-/cameras', { in: within, from: found.next, ahead: ahead() });
     isIndexing ||= Boolean(found.is_indexing);
-    for (const { folder, newest } of found.cameras ?? [])
-      folders.set(folder, { folder, newest, title: folder.slice(within?.length).slice(0, -1) || folder });
+    for (const { folder, newest, wrong_clock } of found.cameras ?? [])
+      folders.set(folder, { folder, newest, wrong_clock, title: folder.slice(within?.length).slice(0, -1) || folder });
   }
   const all = [...folders.values()];
   if (within) return { cameras: [], albums: all, deleting: [], isIndexing };
@@ -35,7 +36,7 @@ export async function survey(within) {
   // Cameras that were set up with an access key alone are known by their bucket.
   const cameras = registered.length
     ? registered.map(({ name: camera, folder }) => ({ ...folders.get(folder), folder, title: camera, camera }))
-    : all.filter(({ folder }) => folder.startsWith('cams/'));
+    : all.filter(({ folder }) => folder.startsWith('cams/')).map((tile) => ({ ...tile, title: lastPart(tile.folder) }));
   const albums = all.filter(({ folder }) => !cameras.some((camera) => camera.folder === folder));
   known = { cameras, albums, deleting, isIndexing };
   return known;
@@ -149,7 +150,8 @@ function tileOf({ title, camera }, isAlbum) {
   const picture = el('a', { class: 'newest' });
   const link = el('a', {}, name(title));
   const mark = el('strong', { class: 'mark', hidden: true }, 'Silent');
-  const root = el('li', { 'data-camera': camera }, picture, mark, el('h2', {}, link), el('p', {}, when));
+  const notice = el('div');
+  const root = el('li', { 'data-camera': camera }, picture, mark, el('h2', {}, link), el('p', {}, when), notice);
   /** @type {number | null | undefined} */
   let shown = null;
   /** @type {(file: StoredFile, tries: number) => void} */
@@ -179,8 +181,9 @@ function tileOf({ title, camera }, isAlbum) {
   return {
     root,
     /** @param {Tile} tile */
-    update({ folder, newest: file }) {
-      link.href = toFolder(folder);
+    update({ folder, newest: file, wrong_clock }) {
+      link.href = wrong_clock ? toWrongTime(folder, wrong_clock) : toFolder(folder);
+      notice.replaceChildren(clockNotice(folder, wrong_clock));
       const date = file?.time && new Date(file.time);
       when.textContent = date ? age(date) : file ? UNKNOWN_DATE : 'No picture yet';
       if (date) {

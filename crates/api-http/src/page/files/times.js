@@ -1,6 +1,8 @@
 // Times as people read them. A time with a `Z` is in UTC; others are by the clock on the wall, as cameras
 // write them.
 
+import { lastPart } from './dom.js';
+
 const LANGUAGE = 'en-GB';
 /** @type {Record<string, Intl.DateTimeFormat>} */
 const formats = {};
@@ -19,7 +21,11 @@ const two = (number) => String(number).padStart(2, '0');
 /** @param {Date} date */
 export const dayOf = (date) => `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
 export const midnight = (/** @type {string} */ day) => new Date(`${day}T00:00:00`);
-export const dayAfter = (/** @type {Date} */ date) => new Date(date.getFullYear(), date.getMonth(), date.getDate() + 1);
+// Hour 24 is the next midnight.
+/** @param {string} day @param {number} hour */
+export const timeOn = (day, hour, minute = 0) => new Date(midnight(day).setHours(hour, minute));
+export const hourName = (/** @type {number} */ hour) => `${two(hour)}:00`;
+export const endOfHour = (/** @type {number} */ hour) => `${two(hour)}:59`;
 export const clock = (/** @type {Date} */ date) => format(date, { hour: '2-digit', minute: '2-digit' });
 export const clockWithSeconds = (/** @type {Date} */ date) => format(date, { timeStyle: 'medium' });
 export const weekday = (/** @type {Date} */ date) => format(date, { weekday: 'short', day: 'numeric', month: 'short' });
@@ -30,9 +36,29 @@ export const full = (/** @type {Date} */ date) => `${fullDay(date)}, ${clockWith
 // The node lists pictures whose time nobody knows on this day.
 export const UNKNOWN_DAY = '1970-01-01';
 export const UNKNOWN_DATE = 'Unknown date';
-export const dayOfFile = (/** @type {StoredFile} */ { time }) => (time ? dayOf(new Date(time)) : UNKNOWN_DAY);
+export const dayOfFile = (/** @type {Timed} */ { time }) => (time ? dayOf(new Date(time)) : UNKNOWN_DAY);
 /** @param {string} day @param {(date: Date) => string} write */
 export const dayName = (day, write = fullDay) => (day === UNKNOWN_DAY ? UNKNOWN_DATE : write(midnight(day)));
+export const hourOfFile = (/** @type {Timed} */ { time }) => (time ? new Date(time).getHours() : 0);
+
+// With the year only if it is another one.
+/** @param {Date} date */
+const shortDay = (date) => (date.getFullYear() === new Date().getFullYear() ? weekday(date) : format(date, { dateStyle: 'medium' }));
+
+// Like `dayName`, but says "Today" and "Yesterday".
+/** @param {string} day */
+export function dayTitle(day, write = shortDay) {
+  const today = dayOf(new Date());
+  if (day === today) return 'Today';
+  return day === dayOf(timeOn(today, -12)) ? 'Yesterday' : dayName(day, write);
+}
+
+// `Yesterday, 15:04:00`.
+/** @param {Timed} file */
+export const moment = (file) =>
+  file.time ? `${dayTitle(dayOfFile(file))}, ${clockWithSeconds(new Date(file.time))}` : UNKNOWN_DATE;
+// People have chosen the names that have no timestamp.
+export const titleOf = (/** @type {StoredFile} */ file) => (file.is_dated && file.time ? moment(file) : lastPart(file.key));
 
 // The time of day, with as much of the date as is needed.
 /** @param {Date} date */

@@ -2,28 +2,56 @@
 
 import { call, emit, read, refusal } from './calls.js';
 import { announce, el, endless, find, lastPart, name, parent, size, toFile } from './dom.js';
+import { thumbnail } from './items.js';
+import { restoreFolder, selectionBar } from './restore.js';
 import { age, full } from './times.js';
 
 const bar = find(HTMLElement, '#undo');
+/** @type {WeakMap<Element, Restorer>} */
+const restorers = new WeakMap();
 
 // `bucket`: empty for all.
 /** @param {View} view @param {string} bucket */
 export function trash(view, bucket) {
-  const list = el('ul', { role: 'list', 'aria-label': 'Trash' });
+  const list = el('div');
   const end = el('p', { class: 'waiting' }, 'Looking for deleted files');
   bar.hidden = true;
   view.root.classList.add('trash');
-  view.root.append(el('h1', { tabindex: '-1' }, 'Trash', bucket && [' of ', name(bucket)]), list, end);
+  const title = el('h1', { tabindex: '-1' }, 'Trash', bucket && [' of ', name(bucket)]);
+  view.root.replaceChildren(title, selectionBar(list, restorers), list, end);
   view.entitle('Trash');
   /** @type {Next | undefined} */
   let before;
+  let lastFolder = '';
+
+  /** @param {string} folder */
+  async function offerFolder(folder) {
+    if (!(await restoreFolder(folder))) return;
+    trash(view, bucket);
+    find(HTMLElement, 'h1', view.root).focus();
+  }
+
+  // The entries stay in the order of deletion, with a heading wherever the folder changes.
+  /** @param {TrashEntry} entry */
+  function add(entry) {
+    const folder = parent(entry.key);
+    if (folder !== lastFolder) {
+      const button = el('button', { type: 'button', onclick: () => offerFolder(folder) }, 'Restore folder');
+      list.append(
+        el('div', { class: 'folder' }, el('h2', {}, name(folder.slice(0, -1))), entry.may_restore && button),
+        el('ul', { role: 'list', 'aria-label': folder }),
+      );
+    }
+    lastFolder = folder;
+    list.lastElementChild?.append(row(entry));
+  }
 
   async function more() {
     end.hidden = false;
     const found = await read('/-/trash', { bucket, before }).finally(() => {
       end.hidden = true;
     });
-    list.append(...found.entries.map(row));
+    found.entries.forEach(add);
     before = found.next;
     if (before !== null) return true;
     const note = el('p', { class: 'note' }, list.children.length ? 'There is nothing older.' : 'The trash is empty.');
@@ -42,18 +70,20 @@ function row(entry) {
   const date = entry.deleted_ms === null ? null : new Date(entry.deleted_ms);
   const when = date ? el('time', { datetime: date.toISOString(), title: full(date) }, age(date)) : 'time unknown';
   const result = el('p', { tabindex: '-1' });
+  const box = el('input', { type: 'checkbox', 'aria-label': `Select ${lastPart(entry.key)}` });
+  const { button, restore } = restoreButton('Restore', entry, result, () => {
+    if (document.activeElement === button) result.focus();
+    box.remove();
+  });
+  restorers.set(box, restore);
   return el(
     'li',
     { 'data-trashed': entry.key },
-    el(
-      'div',
-      {},
-      el('strong', {}, name(lastPart(entry.key))),
-      el('small', {}, name(parent(entry.key))),
-      el('small', {}, size(entry.size), ' · ', when, ' · by ', name(entry.by)),
-      result,
-    ),
-    entry.may_restore && restoreButton('Restore', entry, result, () => result.focus()),
+    el('label', {}, thumbnail(entry), entry.may_restore && box),
+    el('strong', {}, name(lastPart(entry.key))),
+    el('small', {}, size(entry.size), ' · ', when, ' · by ', name(entry.by)),
+    result,
+    entry.may_restore && button,
   );
 }
 
@@ -71,31 +101,37 @@ export function offerUndo(key, id, go) {
   };
   bar.replaceChildren(
     result,
-    restoreButton('Undo', { bucket: key.split('/')[0], id, key }, result, show),
+    restoreButton('Undo', { bucket: key.split('/')[0], id, key }, result, show).button,
     el('button', { type: 'button', onclick: close }, 'Close'),
   );
 }
 
 // Writes the outcome into `result`. `done` gets the key that has the file now.
 /** @type {(label: string, entry: Pick<TrashEntry, 'bucket' | 'id' | 'key'>, result: HTMLElement,
- *   done: (key: string) => void) => HTMLElement} */
+ *   done: (key: string) => void) => { button: HTMLElement, restore: Restorer }} */
 function restoreButton(label, { bucket, id, key: own }, result, done) {
   async function restore() {
-    if (button.hasAttribute('aria-busy')) return;
     button.setAttribute('aria-busy', 'true');
     try {
       const { key } = await call('POST', '/-/restore', { bucket, id });
       const link = el('a', { href: toFile(key) }, name(lastPart(key)));
       result.replaceChildren('Restored as ', link, key === own ? '.' : ', because its name is taken.');
-      button.remove();
       emit('restored');
       done(key);
+      button.remove();
+      return null;
     } catch (error) {
       result.replaceChildren(el('span', { class: 'problem' }, `Not restored: ${refusal(error).message}.`));
+      return refusal(error);
+    } finally {
+      button.removeAttribute('aria-busy');
     }
-    button.removeAttribute('aria-busy');
+  }
+  async function onclick() {
+    if (button.hasAttribute('aria-busy')) return;
+    await restore();
     announce(result.textContent ?? '');
   }
-  const button = el('button', { type: 'button', onclick: restore }, label);
-  return button;
+  const button = el('button', { type: 'button', onclick }, label);
+  return { button, restore };
 }

@@ -1,0 +1,72 @@
+// What fingers and the mouse do in the viewer.
+
+const SWIPE_MIN_PX = 60;
+// A finger that moves less than this has tapped.
+const TAP_MAX_PX = 8;
+const ZOOM_FACTOR = 2.5;
+
+// Follows one pointer from where it is pressed, also beyond the element. Positions are from the element's left edge.
+/** @type {(element: HTMLElement, on: { begin(x: number): void, move(x: number, distance: number): void,
+ *   end(tapped: number | null): void }) => void} */
+export function drags(element, { begin, move, end }) {
+  /** @type {{ id: number, x: number, isTap: boolean } | null} */
+  let held = null;
+  /** @param {PointerEvent} event */
+  const position = ({ clientX }) => clientX - element.getBoundingClientRect().left;
+  element.addEventListener('pointerdown', (event) => {
+    if (!event.isPrimary || event.button) return;
+    event.preventDefault();
+    element.setPointerCapture(event.pointerId);
+    held = { id: event.pointerId, x: position(event), isTap: true };
+    begin(held.x);
+  });
+  element.addEventListener('pointermove', (event) => {
+    if (held?.id !== event.pointerId) return;
+    const x = position(event);
+    held.isTap &&= Math.abs(x - held.x) < TAP_MAX_PX;
+    move(x, x - held.x);
+  });
+  /** @param {PointerEvent} event */
+  function release({ pointerId, type }) {
+    if (held?.id !== pointerId) return;
+    end(held.isTap && type === 'pointerup' ? held.x : null);
+    held = null;
+  }
+  element.addEventListener('pointerup', release);
+  element.addEventListener('pointercancel', release);
+}
+
+// `step` gets 1 for a swipe to the left. In an enlarged picture, a finger pans instead.
+/** @param {HTMLElement} stage @param {(direction: number) => void} step */
+export function swipes(stage, step) {
+  /** @type {Touch | null} */
+  let begin = null;
+  stage.addEventListener(
+    'touchstart',
+    ({ touches }) => {
+      begin = touches.length === 1 ? touches[0] : null;
+    },
+    { passive: true },
+  );
+  stage.addEventListener('touchend', ({ changedTouches: [end] }) => {
+    if (!begin || stage.scrollWidth > stage.clientWidth || (window.visualViewport?.scale ?? 1) > 1.05) return;
+    const x = end.clientX - begin.clientX;
+    const y = end.clientY - begin.clientY;
+    if (Math.abs(x) > SWIPE_MIN_PX && Math.abs(x) > 2 * Math.abs(y)) step(-Math.sign(x));
+  });
+}
+
+// Enlarges the pictures around a point of the window, by default the middle, or fits them again.
+/** @param {HTMLElement} stage @param {{ x: number, y: number }} [point] */
+export function toggleZoom(stage, point) {
+  const image = stage.querySelector('img');
+  if (!stage.classList.toggle('zoomed', !!image && !stage.classList.contains('zoomed')) || !image) return;
+  const { left, top, width, height } = stage.getBoundingClientRect();
+  const fitted = Math.min(width, (height * image.naturalWidth) / image.naturalHeight || width);
+  stage.style.setProperty('--zoomed-width', `${fitted * ZOOM_FACTOR}px`);
+  stage.style.setProperty('--zoomed-ratio', String(image.naturalWidth / image.naturalHeight || 4 / 3));
+  const x = point ? point.x - left - width / 2 : 0;
+  const y = point ? point.y - top - height / 2 : 0;
+  stage.scrollLeft = (stage.scrollWidth - width) / 2 + x * (ZOOM_FACTOR - 1);
+  stage.scrollTop = (stage.scrollHeight - height) / 2 + y * (ZOOM_FACTOR - 1);
+}

@@ -1,0 +1,222 @@
+// Moves through a reel, and decides what the stage shows and what is loaded for it. It is in one of these modes:
+//
+//   resting    one file is shown sharp
+//   stepping   its tile is shown; the player rests unless another step follows at once
+//   dragging   tiles follow a finger, and the nearest one stands in for one that has not arrived
+//   playing    each picture is painted in turn, however long it takes to arrive; what is left out is counted
+
+import { raw } from './dom.js';
+import { Frames } from './frames.js';
+import { isDamaged, scaledUrl, thumbnail, thumbnailUrl, windowSide } from './items.js';
+import { dayOfFile } from './times.js';
+
+const REST_AFTER_MS = 150;
+const AHEAD_FILES = 4;
+// On each side of the current file.
+export const NEIGHBOURS = 2;
+// So many tiles, spread over the reel, are loaded during a drag along the day.
+const OVERVIEW_TILES = 48;
+// How far from the finger a tile may be that stands in.
+const STAND_IN_FILES_MAX = 200;
+const SHOWN_PER_S_MAX = 30;
+// Faster speeds play tiles, which the board has ready. On a phone, tiles are sharp enough for the default speed.
+const SHARP_PER_S_MAX = { narrow: 5, wide: 10 };
+const NARROW_MAX_PX = 500;
+// Ten pictures of this size a second fit through a link of 20 Mbit/s.
+const SIDE_MAX_PX = 1280;
+
+// At this many pictures a second, one in so many is shown.
+export const strideAt = (/** @type {number} */ speed) => Math.ceil(speed / SHOWN_PER_S_MAX);
+const isPicture = (/** @type {StoredFile} */ file) => file.kind === 'picture';
+
+export class Player {
+  /** @type {'resting' | 'stepping' | 'dragging' | 'playing'} */
+  mode = 'stepping';
+  /** @type {Reel} */
+  reel = { files: [], before: null, after: null };
+  at = 0;
+  speed = 10;
+  leftOut = { videos: 0, pictures: 0 };
+  frames = new Frames(() => this.#onArrival());
+  #stage;
+  #owner;
+  #timer = 0;
+  // Grows with each change of the mode, which ends a running time lapse.
+  #turn = 0;
+  #wake = () => {};
+
+  /** @param {HTMLElement} stage @param {PlayerOwner} owner */
+  constructor(stage, owner) {
+    this.#stage = stage;
+    this.#owner = owner;
+  }
+
+  get file() {
+    return this.reel.files[this.at];
+  }
+
+  // The next file in this direction, also beyond the reel.
+  /** @param {number} direction @returns {StoredFile | null} */
+  beside(direction) {
+    return this.reel.files[this.at + direction] ?? (direction < 0 ? this.reel.before : this.reel.after);
+  }
+
+  get isZoomed() {
+    return this.#stage.classList.contains('zoomed');
+  }
+
+  get isAtEndOfDay() {
+    const next = this.beside(1);
+    return !next || dayOfFile(next) !== dayOfFile(this.file);
+  }
+
+  /** @param {Reel} reel @param {string} key */
+  load(reel, key) {
+    this.reel = reel;
+    this.at = reel.files.findIndex((file) => file.key === key);
+    if (this.mode === 'resting') this.#wantNeighbours();
+    this.#owner.changed();
+  }
+
+  rest() {
+    if (this.mode === 'resting') return;
+    this.#enter('resting');
+    this.#wantNeighbours();
+    this.#owner.changed();
+    const loaded = this.#sources(this.file).find((url) => this.frames.get(url)?.image);
+    this.#owner.rested(loaded ?? thumbnailUrl(this.file));
+  }
+
+  /** @param {number} index */
+  step(index) {
+    this.#move('stepping', index);
+    this.#wantNeighbours();
+    this.#timer = setTimeout(() => this.rest(), REST_AFTER_MS);
+  }
+
+  // `isFine`: the finger passes every picture.
+  /** @param {number} index @param {boolean} isFine */
+  drag(index, isFine) {
+    this.#move('dragging', index);
+    if (isFine) return this.#wantNeighbours();
+    const { files } = this.reel;
+    const gap = Math.ceil(files.length / OVERVIEW_TILES);
+    const overview = Array.from({ length: Math.ceil(files.length / gap) }, (_, number) => number * gap);
+    overview.sort((a, b) => Math.abs(a - this.at) - Math.abs(b - this.at));
+    this.#wantTiles(overview.map((at) => files[at]));
+  }
+
+  async play(from = this.at) {
+    if (this.mode !== 'playing') this.leftOut = { videos: 0, pictures: 0 };
+    const turn = this.#enter('playing');
+    this.#owner.changed();
+    for (let index = from; ; ) {
+      const begun = performance.now();
+      const image = await this.#arrival(index, turn);
+      if (turn !== this.#turn) return;
+      this.at = index;
+      if (image) this.#stage.replaceChildren(image);
+      else this.leftOut[isPicture(this.file) ? 'pictures' : 'videos']++;
+      this.#owner.changed();
+      if (image) await painted(begun + (1_000 * strideAt(this.speed)) / this.speed);
+      if (turn !== this.#turn) return;
+      if (this.isAtEndOfDay) return this.rest();
+      const last = this.reel.files.length - 1;
+      if (index === last) return this.#owner.ranOut();
+      index = Math.min(index + strideAt(this.speed), last);
+    }
+  }
+
+  // Stops moving, and leaves the stage as it is until the next call.
+  /** @param {'stepping' | 'playing'} mode */
+  suspend(mode) {
+    this.#enter(mode);
+    this.frames.clear();
+  }
+
+  /** @param {Player['mode']} mode */
+  #enter(mode) {
+    // Nobody waits for the sharp picture any more, so the board need not make it.
+    const sharp = this.mode === 'resting' && this.#stage.querySelector('img');
+    if (sharp && !sharp.complete) sharp.removeAttribute('src');
+    this.mode = mode;
+    clearTimeout(this.#timer);
+    this.#wake();
+    return ++this.#turn;
+  }
+
+  /** @param {Player['mode']} mode @param {number} index */
+  #move(mode, index) {
+    this.#enter(mode);
+    this.at = Math.max(0, Math.min(index, this.reel.files.length - 1));
+    this.#showTile();
+    this.#owner.changed();
+  }
+
+  #showTile() {
+    if (!isPicture(this.file)) return this.#stage.replaceChildren(thumbnail(this.file));
+    const { files } = this.reel;
+    const reach = this.mode === 'dragging' ? STAND_IN_FILES_MAX : 0;
+    for (let distance = 0; distance <= reach; distance++) {
+      const image = this.tile(files[this.at - distance]) ?? this.tile(files[this.at + distance]);
+      if (!image) continue;
+      if (!image.isConnected) this.#stage.replaceChildren(image);
+      return;
+    }
+  }
+
+  // A file's tile, if it has arrived.
+  /** @param {StoredFile | undefined} file */
+  tile(file) {
+    return file && this.frames.get(thumbnailUrl(file))?.image;
+  }
+
+  #onArrival() {
+    if (this.mode === 'stepping' || this.mode === 'dragging') this.#showTile();
+    if (this.mode === 'playing') this.#wake();
+    else this.#owner.changed();
+  }
+
+  #wantNeighbours() {
+    this.#wantTiles(this.reel.files.slice(Math.max(this.at - NEIGHBOURS, 0), this.at + NEIGHBOURS + 1));
+  }
+
+  /** @param {StoredFile[]} others */
+  #wantTiles(others) {
+    this.frames.want([this.file, ...others].filter(isPicture).map(thumbnailUrl));
+  }
+
+  // The URLs for playing a picture, of which the first is shown. That is the original if the node cannot scale it.
+  /** @param {StoredFile} file */
+  #sources(file) {
+    const isNarrow = innerWidth <= NARROW_MAX_PX && !this.isZoomed;
+    const isSharp = this.speed <= SHARP_PER_S_MAX[isNarrow ? 'narrow' : 'wide'];
+    const side = this.isZoomed ? SIDE_MAX_PX : Math.min(windowSide(), SIDE_MAX_PX);
+    const scaled = isSharp ? scaledUrl(file, side) : thumbnailUrl(file);
+    const failure = this.frames.get(scaled)?.failure;
+    return failure?.why === 'picture' && !isDamaged(failure) ? [raw(file.key), scaled] : [scaled];
+  }
+
+  // Resolves to the picture at this index, or to nothing if it cannot be played.
+  /** @param {number} index @param {number} turn */
+  async #arrival(index, turn) {
+    const { files } = this.reel;
+    while (turn === this.#turn && isPicture(files[index])) {
+      const coming = Array.from({ length: AHEAD_FILES }, (_, ahead) => files[index + ahead * strideAt(this.speed)]);
+      this.frames.want(coming.filter((file) => file && isPicture(file)).flatMap((file) => this.#sources(file)));
+      const frame = this.frames.get(this.#sources(files[index])[0]);
+      if (frame) return frame.image;
+      await new Promise((resolve) => {
+        this.#wake = () => resolve(null);
+      });
+    }
+    return undefined;
+  }
+}
+
+// Resolves at this time, but only after the browser has painted. A hidden tab paints nothing, and so plays nothing.
+/** @param {number} timeMs */
+const painted = (timeMs) =>
+  new Promise((resolve) => {
+    requestAnimationFrame(() => setTimeout(resolve, timeMs - performance.now()));
+  });

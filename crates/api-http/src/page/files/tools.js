@@ -1,0 +1,97 @@
+// The viewer's buttons for the file that it shows: Download, Share, Keep and Delete.
+
+import { call, refusal } from './calls.js';
+import { cluster } from './cluster.js';
+import { announce, el, find, lastPart, raw, toFile } from './dom.js';
+import { icon } from './items.js';
+import { share } from './share.js';
+import { span, titleOf } from './times.js';
+
+/** @param {string} which @param {string} label */
+const face = (which, label) => [icon(which), el('span', {}, label)];
+
+// The buttons stay while the file changes, so that a press during the time lapse is not lost.
+/** @param {(key: string, trashId?: string | null) => void} onDeleted */
+export function fileTools(onDeleted) {
+  /** @type {StoredFile} */
+  let file;
+  let trashSeconds = 0;
+  const failure = el('p', { role: 'alert', class: 'problem' });
+  const download = el('a', { class: 'button' }, face('download', 'Download'));
+  const link = el('button', { type: 'button', onclick: () => share(file) }, face('share', 'Share'));
+  const star = el('button', { type: 'button', onclick: keep }, face('keep', 'Keep'));
+  const kept = el('a', { class: 'button kept' }, face('keep', 'Kept'));
+  const bin = el('button', { type: 'button', class: 'danger', onclick: remove }, face('delete', 'Delete'));
+
+  // `null` if it failed, and empty if the file was gone already.
+  /** @type {(path: '/-/keep' | '/-/delete' | '/-/move-to-trash', query: Query, button: Element) =>
+   *   Promise<{ key?: string, id?: string | null } | null>} */
+  async function change(path, query, button) {
+    button.setAttribute('aria-busy', 'true');
+    try {
+      return (await call('POST', path, query)) ?? {};
+    } catch (error) {
+      const { why, message } = refusal(error);
+      if (why === 'gone') return {};
+      failure.textContent = `Not done: ${message}.`;
+      return null;
+    } finally {
+      button.removeAttribute('aria-busy');
+    }
+  }
+
+  async function keep() {
+    const { key } = file;
+    const copy = await change('/-/keep', { key }, star);
+    if (!copy?.key || file.key !== key) return;
+    kept.href = toFile(copy.key);
+    kept.hidden = false;
+    star.hidden = true;
+    kept.focus();
+    announce('Kept. No rule deletes this copy.');
+  }
+
+  async function remove() {
+    const { key, revision, kind } = file;
+    const path = trashSeconds ? '/-/move-to-trash' : '/-/delete';
+    if (bin.hidden || !(await ask(kind, titleOf(file), trashSeconds))) return;
+    const deleted = await change(path, { key, revision }, bin);
+    if (deleted) onDeleted(key, deleted.id);
+  }
+
+  /** @param {StoredFile} shown */
+  function update(shown, seconds = 0) {
+    if (shown.key !== file?.key) {
+      kept.hidden = true;
+      failure.textContent = '';
+    }
+    file = shown;
+    trashSeconds = seconds;
+    download.href = raw(file.key);
+    download.download = lastPart(file.key);
+    star.hidden = !kept.hidden || file.key.startsWith('kept/') || cluster?.viewer.may_keep === false;
+    bin.hidden = cluster?.viewer.may_delete === false;
+  }
+
+  const buttons = [download, link, star, kept, bin];
+  return { root: el('div', { class: 'tools', role: 'group', 'aria-label': 'This file' }, buttons, failure), update, remove };
+}
+
+// Resolves to whether somebody has agreed to delete this.
+/** @type {(kind: Kind, words: string, trashSeconds?: number) => Promise<boolean>} */
+function ask(kind, words, trashSeconds) {
+  const dialog = find(HTMLDialogElement, '#ask');
+  find(HTMLElement, 'h2', dialog).textContent = `Delete this ${kind === 'other' ? 'file' : kind}?`;
+  find(HTMLElement, 'bdi', dialog).textContent = words;
+  find(HTMLElement, '#consequence').textContent = trashSeconds
+    ? `It stays in the trash for up to ${span(trashSeconds, { isExact: true })}.`
+    : 'It cannot be brought back.';
+  dialog.returnValue = '';
+  dialog.showModal();
+  return new Promise((resolve) => {
+    // Browsers report a closed dialog with their next frame. It may be open again by then, for the next question.
+    dialog.onclose = () => {
+      if (!dialog.open) resolve(dialog.returnValue === 'yes');
+    };
+  });
+}

@@ -1,0 +1,32 @@
+//! `/-/hours?in=FOLDER&at=TIME&at=...`: the first file of an album from each of these times on.
+//!
+//! That tells the page which hours of a day have pictures, at the same cost for any number of them. The browser
+//! names the times, because only it knows when its clocks change.
+
+use hyper::Response;
+use s3s::Body;
+use store::{
+    Handle,
+    folders::{Timeline, ZonedTime},
+};
+
+use super::{error::PageError, json::json, params::Params};
+
+/// The hours of a day, and its end.
+const TIMES_MAX: usize = 25;
+
+pub async fn first_files(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
+    let album = params.text("in")?;
+    let times: Option<Vec<_>> = params.texts("at")?.iter().map(|text| ZonedTime::read(text)).collect();
+    let times = times.filter(|times| times.len() <= TIMES_MAX).ok_or_else(PageError::wrong)?;
+    let found = store.view(move |view| {
+        let mut firsts = Vec::new();
+        for time in &times {
+            let Some(timeline) = Timeline::open(view, &album, time.utc_offset_s())? else { break };
+            let [_, first] = timeline.around([time, time])?;
+            firsts.push(first);
+        }
+        Ok(firsts)
+    });
+    Ok(json(&found.await?))
+}

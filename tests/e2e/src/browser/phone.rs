@@ -1,0 +1,52 @@
+//! What a phone adds to a browser: a finger, and a time zone of its own.
+
+use std::panic::Location;
+
+use serde_json::{Value, json};
+
+use super::{Browser, ELEMENT};
+
+/// Nothing is scrolled into view, so a finger reaches only what is on the screen.
+const POINT: &str = "
+    const [element, fraction] = arguments;
+    const { left, top, width, height } = element.getBoundingClientRect();
+    return { x: left + width * fraction, y: top + height / 2 };
+";
+
+impl Browser {
+    /// Like [`Browser::click`], with touch events and without scrolling.
+    pub async fn tap(&self, kind: &str, name: &str) {
+        let point = self.point(kind, name, 0.5).await;
+        self.touch("touchStart", &[point]).await;
+        self.lift().await;
+    }
+
+    /// Moves a finger through these fractions of an element's width, and leaves it down.
+    pub async fn drag(&self, kind: &str, fractions: &[f64]) {
+        for (index, fraction) in fractions.iter().enumerate() {
+            let point = self.point(kind, "", *fraction).await;
+            self.touch(if index == 0 { "touchStart" } else { "touchMove" }, &[point]).await;
+        }
+    }
+
+    pub async fn lift(&self) {
+        self.touch("touchEnd", &[]).await;
+    }
+
+    /// `zone`: such as `Europe/Berlin`.
+    pub async fn set_time_zone(&self, zone: &str) {
+        let call = json!({ "cmd": "Emulation.setTimezoneOverride", "params": { "timezoneId": zone } });
+        self.driver.ask("POST", "goog/cdp/execute", call).await;
+    }
+
+    async fn point(&self, kind: &str, name: &str, fraction: f64) -> Value {
+        let element = self.find(Location::caller(), kind, name).await;
+        self.run(POINT, &[json!({ ELEMENT: element }), json!(fraction)]).await
+    }
+
+    async fn touch(&self, event: &str, points: &[Value]) {
+        let params = json!({ "type": event, "touchPoints": points });
+        let call = json!({ "cmd": "Input.dispatchTouchEvent", "params": params });
+        self.driver.ask("POST", "goog/cdp/execute", call).await;
+    }
+}

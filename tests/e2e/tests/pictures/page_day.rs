@@ -1,0 +1,262 @@
+//! A camera's day on a phone, with real touch events: the row of hours, dragging, and the time lapse.
+
+use std::fs;
+
+use e2e::browser::{Browser, PHONE, keys};
+use e2e::web::Endpoint;
+use e2e::{Cluster, Discovery, eventually, skip};
+use serde_json::{Value, json};
+
+use super::page::NO_BROWSER;
+use super::page_lists::OVERRIDE;
+use super::page_session::{ALL_SHOWN, COUNTS, logged_in, screenshots};
+use super::png::plain;
+
+const PLAY_LIMIT_S: u64 = 120;
+/// Records the minute of each picture that the viewer paints. It reads the pixels, as [`picture`] has set them.
+const WATCH: &str = "
+    window.seen = [];
+    const canvas = new OffscreenCanvas(1, 1).getContext('2d', { willReadFrequently: true });
+    const look = () => {
+        const image = document.querySelector('figure img');
+        if (image?.complete && image.naturalWidth) {
+            canvas.drawImage(image, 0, 0);
+            const digits = canvas.getImageData(0, 0, 1, 1).data.slice(0, 3);
+            const minute = digits.reduce((sum, digit) => sum * 12 + Math.round(digit / 20), 0);
+            if (seen.at(-1) !== minute) seen.push(minute);
+        }
+        requestAnimationFrame(look);
+    };
+    look();
+";
+const IS_AT_THE_SLIDER: &str = "return seen.at(-1) === document.querySelector('.track input').valueAsNumber;";
+const HAS_HOURS: &str = "return [...document.querySelectorAll('.hours [href]')].map(({ text }) => text).join(' ') === arguments[0];";
+const TOP: &str = "return document.querySelector(arguments[0]).getBoundingClientRect().top / innerHeight;";
+
+/// Its colour is the minute of the day in base 12, which survives JPEG.
+fn picture(minute: u64) -> Vec<u8> {
+    plain(32, 18, [minute / 144, minute / 12 % 12, minute % 12].map(|digit| digit as u8 * 20))
+}
+
+/// The camera "door" with pictures of yesterday, and a phone at the start page.
+struct Door {
+    browser: Browser,
+    cluster: Cluster,
+    endpoint: Endpoint,
+    day: String,
+}
+
+impl Door {
+    async fn with(test: &str, minutes: impl IntoIterator<Item = u64>) -> Option<Door> {
+        let cluster = Cluster::new(test, 1, Discovery::Alone).serving_http().formed().await;
+        let browser = Browser::open(cluster.path(), PHONE).await?;
+        let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
+        cluster.cli(&["camera", "add", "door", "--silent-after", "off"], 0);
+        // It is noon there, so yesterday stays yesterday during the test.
+        let hour = browser.run("return new Date().getUTCHours()", &[]).await.as_i64().unwrap();
+        browser.set_time_zone(&format!("Etc/GMT{:+}", hour - 12)).await;
+        let day = browser.run("return new Date(Date.now() - 864e5).toISOString().slice(0, 10)", &[]).await;
+        let day = day.as_str().unwrap().to_owned();
+        let folder = cluster.path().join("door");
+        fs::create_dir(&folder).unwrap();
+        for minute in minutes {
+            let name = format!("{day}_{:02}-{:02}-00.png", minute / 60, minute % 60);
+            fs::write(folder.join(name), picture(minute)).unwrap();
+        }
+        cluster.cli(&["sync", folder.to_str().unwrap(), "cams/door/"], 0);
+        logged_in(&browser, &endpoint).await;
+        Some(Door { browser, cluster, endpoint, day })
+    }
+
+    async fn open_day(&self, more: &str) {
+        let address = &self.endpoint.address;
+        self.browser.go(&format!("http://{address}/?folder=cams/door/&day={}{more}", self.day)).await;
+    }
+
+    async fn seen(&self) -> Vec<u64> {
+        serde_json::from_value(self.browser.run("return seen", &[]).await).unwrap()
+    }
+
+    async fn seen_until(&self, last: u64) -> Vec<u64> {
+        let is_over = |seen: &Vec<u64>| seen.last() >= Some(&last);
+        eventually(PLAY_LIMIT_S, "it has played", || self.seen(), is_over).await
+    }
+
+    async fn rests_at(&self, time: &str) {
+        self.browser.has("[data-mode=resting] h1", time).await;
+        let sharp = [json!("figure img[src*='size=']"), json!(1)];
+        self.browser.wait_until("the picture is sharp", ALL_SHOWN, &sharp).await;
+    }
+
+    async fn ends(self) {
+        assert_eq!(self.browser.errors().await, [""; 0]);
+        self.cluster.assert_no_panics();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn four_taps_play_every_picture_of_an_hour() {
+    const IS_AFTERNOON_IN_REACH: &str = "
+        return [...document.querySelectorAll('.hours [href]')].slice(12).filter((link) => {
+            const { left, top, width, height } = link.getBoundingClientRect();
+            return Math.min(width, height) >= 24 && document.elementFromPoint(left + width / 2, top + height / 2) === link;
+        }).length === 12;
+    ";
+    let Some(door) = Door::with("pictures-four-taps", 0..1_440).await else { return skip(NO_BROWSER) };
+    let browser = &door.browser;
+    browser.run(WATCH, &[]).await;
+    browser.wait_until("the tile has its size", ALL_SHOWN, &[json!(".newest img"), json!(1)]).await;
+    browser.tap("h2 a", "door").await;
+    browser.tap(".days a", "Yesterday").await;
+    browser.wait_until("every afternoon hour is a tap away", IS_AFTERNOON_IN_REACH, &[]).await;
+    browser.tap(".hours [href]", "15:00").await;
+    browser.has("[data-key]", "15:59:00").await;
+    assert_eq!(browser.run("return document.title", &[]).await, "Yesterday, door – rusty-kv");
+    assert!(browser.run(TOP, &[json!("[data-key]")]).await.as_f64().unwrap() < 0.25);
+    browser.screenshot(&screenshots().join("phone-hours.png")).await;
+    browser.tap("a", "Play from 15:00").await;
+    assert_eq!(door.seen_until(960).await[..60], Vec::from_iter(900..960));
+    browser.tap(".stage", "").await;
+    door.rests_at("Yesterday").await;
+
+    // The day follows a finger in tiles, and only letting go asks for a sharp picture.
+    browser.asked().await;
+    browser.drag(".track", &[0.1, 0.2, 0.3, 0.4]).await;
+    browser.has("[data-mode=dragging] h1", "Yesterday, 09:").await;
+    browser.wait_until("the picture is that under the finger", IS_AT_THE_SLIDER, &[]).await;
+    let asked = browser.asked().await;
+    assert!(!asked.iter().any(|url| url.contains("size=") || url.contains("/-/day")), "{asked:?}");
+    browser.lift().await;
+    door.rests_at("Yesterday, 09:").await;
+
+    browser.tap(".hours [href]", "12:00").await;
+    door.rests_at("12:00:00").await;
+    for (element, path, time) in
+        [(".strip", [0.5, 0.4, 0.36], "12:03:00"), (".stage", [0.8, 0.6, 0.4], "12:04:00")]
+    {
+        browser.drag(element, &path).await;
+        browser.lift().await;
+        door.rests_at(time).await;
+    }
+    browser.reload().await;
+    door.rests_at("12:04:00").await;
+    browser.tap("button", "Enlarge").await;
+    browser.has(".zoomed img[src*='size=1920']", "").await;
+    let can_pan = "return document.querySelector('.stage').scrollLeft > 0";
+    assert_eq!(browser.run(can_pan, &[]).await, true);
+    browser.press(keys::ESCAPE).await;
+    browser.has(".day [aria-current=true]", "15:00").await;
+
+    // A link of an earlier version. The hours stay in view, and follow the list.
+    door.open_day("&until=09:30").await;
+    browser.has("[data-key]:first-child", "09:30:00").await;
+    let scroll = "document.querySelector('[data-key*=_08-45]').scrollIntoView(); return !!document.querySelector('.play[href$=\"hour=8\"]');";
+    browser.wait_until("the hour before is chosen", scroll, &[]).await;
+    assert_eq!(browser.run(TOP, &[json!(".hours")]).await, 0);
+    door.ends().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn the_time_lapse_says_what_it_leaves_out() {
+    /// The whole day seems endless, while its hours are as they are.
+    const OVERFILL: &str = "
+        const real = fetch;
+        window.pages = 0;
+        window.fetch = async (url, options) => {
+            if (!/since=[^&]*T00.*most=500/.test(url)) return real(url, options);
+            pages++;
+            return Response.json({ entries: Array(500).fill({ key: 'other' }), next: '00' });
+        };
+    ";
+    let minutes = Vec::from_iter((590..610).chain(840..855));
+    let Some(door) = Door::with("pictures-left-out", minutes.clone()).await else { return skip(NO_BROWSER) };
+    let browser = &door.browser;
+    for name in ["09-55-30.png", "10-05-30.mp4"] {
+        let key = format!("cams/door/{}_{name}", door.day);
+        door.endpoint.put(&key, picture(0)[..20].to_vec()).await.unwrap().expect("200");
+    }
+    for is_overfull in [true, false] {
+        door.open_day("").await;
+        browser.wait_until("the hours with pictures are links", HAS_HOURS, &[json!("9 10 14")]).await;
+        browser.run(WATCH, &[]).await;
+        if is_overfull {
+            browser.run(OVERFILL, &[]).await;
+        }
+        browser.tap("a", "Play the day").await;
+        assert_eq!(door.seen_until(854).await, minutes);
+        door.rests_at("14:14:00").await;
+        browser.has(".omissions", "Left out: 1 video and 1 picture that cannot be shown.").await;
+        if is_overfull {
+            browser.has(".omissions", "the slider covers one hour").await;
+            assert_eq!(browser.run("return pages", &[]).await, 20);
+        }
+    }
+    browser.run("document.querySelector('.player select').focus()", &[]).await;
+    browser.press("12").await;
+    browser.has(".omissions", "This speed shows 1 picture in 4.").await;
+    door.ends().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn requests_and_memory_are_bounded() {
+    /// Wants 300 tiles, 10 at a time. Returns the most that were loading at once, and how many are held.
+    const LOAD: &str = "
+        const { src } = document.querySelector('.newest img');
+        const urls = Array.from({ length: 300 }, (_, number) => `${src}#${number}`);
+        const { decode } = Image.prototype;
+        let open = 0, most = 0, wake;
+        Image.prototype.decode = function () {
+            most = Math.max(most, ++open);
+            return decode.call(this).finally(() => open--);
+        };
+        const frames = new (await import('/-/page/frames.js')).Frames(() => wake());
+        for (const [at, url] of urls.entries()) {
+            frames.want(urls.slice(at, at + 10));
+            while (!frames.get(url)) await new Promise((resolve) => (wake = resolve));
+        }
+        return [most, urls.filter((url) => frames.get(url)).length];
+    ";
+    let Some(door) = Door::with("pictures-frames", [600]).await else { return skip(NO_BROWSER) };
+    door.browser.has(".newest img", "").await;
+    assert_eq!(door.browser.run(LOAD, &[]).await, json!([4, 200]));
+
+    let hours = async |count: usize, key| {
+        let request = door.endpoint.request("GET", "-/hours").query("in", "cams/door/");
+        let request = (0..count).fold(request, |request, _| request.query("at", "2020-01-01T00:00:00+00:00"));
+        request.with_password(key).send().await.unwrap().status
+    };
+    let outsider = door.cluster.access_key("outsider", &["--prefix", "cams/yard/"]).await;
+    assert_eq!(hours(25, &door.endpoint.key).await, 200);
+    assert_eq!(hours(26, &door.endpoint.key).await, 400);
+    assert_eq!(hours(1, &outsider).await, 403);
+    door.ends().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn a_wrong_clock_leads_to_its_pictures() {
+    let Some(door) = Door::with("pictures-page-clock", [600]).await else { return skip(NO_BROWSER) };
+    let browser = &door.browser;
+    door.endpoint.put("cams/door/20200401100103.png", picture(1)).await.unwrap().expect("200");
+    // The node needs a minute of uploads to be sure.
+    let clock = json!({ "time": "2020-04-01T10:01:03" });
+    let mut start: Value = browser.run("return (await fetch('/-/cameras')).json()", &[]).await;
+    start["cameras"][0]["wrong_clock"] = clock.clone();
+    browser.run(OVERRIDE, &[json!("/-/cameras"), start]).await;
+    browser.click("nav a", "Cameras").await;
+    browser.has("[data-camera=door]", "clock is wrong").await;
+    browser.screenshot(&screenshots().join("phone-wrong-clock.png")).await;
+    browser.click("h2 a", "door").await;
+    browser.has(".day [data-key]", "10:01:03").await;
+    for (call, link) in [("/-/day", "Day after"), ("/-/days", "All days")] {
+        browser.run(OVERRIDE, &[json!(call), json!({ "wrong_clock": clock })]).await;
+        browser.click("a[href]", link).await;
+        browser.click(".notice a", "1 April 2020").await;
+        browser.has(".day [data-key]", "10:01:03").await;
+        browser.wait_until("the notice has done its job", COUNTS, &[json!(".notice"), json!(0)]).await;
+    }
+    door.ends().await;
+}
