@@ -278,6 +278,24 @@ mod tests {
     }
 
     #[test]
+    fn sizes_have_64_bits_exactly_when_the_deflated_file_needs_them() {
+        const LARGEST_SHORT_BYTES: u64 = 65_532 * BLOCK_BYTES + 10;
+        for (size, deflated, width, local_extra_bytes) in
+            [(LARGEST_SHORT_BYTES, 0xFFFF_FFFF_u64, 4, 0), (LARGEST_SHORT_BYTES + 1, 1 << 32, 8, 20)]
+        {
+            let writer = started(size);
+            assert_eq!(writer.output[28], local_extra_bytes);
+            let entry = writer.current.unwrap();
+            let [size, deflated] = [size, deflated].map(u64::to_le_bytes);
+            let mut records = Vec::new();
+            entry.put_descriptor(&mut records);
+            assert_eq!(records[8..], [&deflated[..width], &size[..width]].concat());
+            entry.put_central_header(&mut records);
+            assert!(records.ends_with(&[&[1, 0, 24, 0][..], &size, &deflated, &[0; 8]].concat()));
+        }
+    }
+
+    #[test]
     fn a_file_of_another_size_is_an_error() {
         assert!(started(1).write(b"ab").is_err());
         assert!(started(1).finish().is_err());

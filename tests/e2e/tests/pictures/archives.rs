@@ -106,24 +106,8 @@ async fn board(test: &str) -> (Cluster, Endpoint) {
     (cluster, endpoint)
 }
 
-/// Stores a file that repeats another one. Equal parts take the space of one.
-async fn repeat(endpoint: &Endpoint, from: &str, to: &str, times: u64) {
-    let begun = endpoint.send(endpoint.request("POST", to).query("uploads", "")).await.unwrap();
-    let upload = begun.elements("UploadId").remove(0);
-    let mut parts = String::new();
-    for number in 1..=times {
-        let part =
-            endpoint.request("PUT", to).query("partNumber", &number.to_string()).query("uploadId", &upload);
-        let copied = endpoint.send(part.header("x-amz-copy-source", from)).await.unwrap();
-        let etag = copied.elements("ETag").remove(0);
-        parts += &format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
-    }
-    let list = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
-    endpoint
-        .send(endpoint.request("POST", to).query("uploadId", &upload).body(list))
-        .await
-        .unwrap()
-        .expect("200");
+async fn copy(endpoint: &Endpoint, from: &str, to: &str) {
+    endpoint.send(endpoint.request("PUT", to).header("x-amz-copy-source", from)).await.unwrap().expect("200");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -325,21 +309,21 @@ async fn slow_clients_deletions_and_errors() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn a_file_beyond_4_gib_needs_little_memory() {
-    const PARTS: u64 = 129;
+async fn five_gigabytes_need_little_memory() {
+    const COPIES: usize = 150;
     if !has_readers() {
         return skip(NO_READERS);
     }
     let (cluster, endpoint) = board("pictures-archive-large").await;
-    // The archive is saved as a sparse file.
+    // Copies share their bytes, and the archive is saved as a sparse file.
     endpoint.put("photos/zeros", vec![0; LARGE_BYTES as usize]).await.unwrap().expect("200");
-    repeat(&endpoint, "photos/zeros", "photos/a/1.mp4", PARTS).await;
-    endpoint.put("photos/a/2.jpg", "after").await.unwrap().expect("200");
+    for number in 0..COPIES {
+        copy(&endpoint, "photos/zeros", &format!("photos/a/{number:03}.mp4")).await;
+    }
     let path = cluster.path().join("download.zip");
     save(begin(&request(&endpoint, &[("in", "photos/a/")])), &path);
     cluster.nodes[0].assert_little_memory();
     let found = entries(&path);
-    assert_eq!([&found[0][1], &found[1][1]], [&json!(PARTS * LARGE_BYTES), &json!("after")]);
-    assert_eq!(streamed_sizes(&path), Some(vec![PARTS * LARGE_BYTES, 5]));
+    assert!(found.len() == COPIES && found.iter().all(|entry| entry[1] == LARGE_BYTES), "{found:?}");
     cluster.assert_no_panics();
 }
