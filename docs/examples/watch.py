@@ -69,7 +69,7 @@ def watch(prefix: bytes, nodes: list[str]) -> Iterator[Any]:
                         yield from changes
                         changes, after = [], answer.complete
             except grpc.FutureTimeoutError:
-                print(f"{node} does not answer", file=sys.stderr)
+                print(f"{node} does not answer; a closed cluster needs a valid login in RUSTY_KV_TLS", file=sys.stderr)
             except grpc.RpcError as error:
                 print(f"{node}: {error.details()}", file=sys.stderr)
                 # This node does not know all changes since then; another one may.
