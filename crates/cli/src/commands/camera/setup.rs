@@ -63,7 +63,7 @@ impl Listener {
         // The cluster's port listens only for IPv4.
         if *setting == "ftp" && !host.contains(':') {
             return Some(format!(
-                "FTP is off on {node}. To turn it on for all boards:\n  rusty-kv cluster set --ftp {port}"
+                "FTP is off on {node}. To turn it on for all boards (on a board, with sudo):\n  rusty-kv cluster set --ftp {port}"
             ));
         }
         Some(format!(
