@@ -34,9 +34,32 @@
     rollout_members: "{{ (rollout_answers[0].stdout | from_json).members if rollout_answers else [] }}"
     rollout_voters: "{{ rollout_members | selectattr('voter') }}"
     rollout_learners: "{{ rollout_members | rejectattr('voter') | map(attribute='node_id') }}"
-    rollout_missing: "{{ rollout_voters | rejectattr('reachable') | map(attribute='name') }}"
+    # A voter that is only stopped must not be replaced by a board of the same name. Without an id, a board with data may be that voter.
+    rollout_unidentified: "{{ rollout_nodes | rejectattr('blank') | rejectattr('node_id') | map(attribute='hostname') }}"
+    rollout_missing: "{{ rollout_voters | rejectattr('reachable') | rejectattr('node_id', 'in', rollout_nodes | map(attribute='node_id') | list)
+      | map(attribute='name') | reject('in', rollout_unidentified) }}"
     rollout_unlisted: "{{ rollout_missing | difference(rollout_nodes | map(attribute='hostname')) }}"
   block:
+    # Site looks for a cluster only by mDNS, which some networks drop.
+    - name: Look for a cluster at the address
+      ansible.builtin.wait_for:
+        host: "{{ address }}"
+        port: 50051
+        connect_timeout: 3
+        timeout: 3
+      register: rollout_probe
+      failed_when: false
+      check_mode: false
+      when: rollout_nodes | rejectattr('blank') | length == 0
+
+    - name: Refuse to create a second cluster there
+      ansible.builtin.assert:
+        that: rollout_probe.state | default('') != 'started'
+        quiet: true
+        fail_msg: >-
+          A node already answers at {{ address }}, and none of these boards belongs to a cluster. Nothing was changed.
+          To add a board or replace a card, name all boards after -i. A new cluster needs a free address.
+
     # The board would join as a learner, and site would wait in vain for a healthy cluster.
     - name: Refuse a further board while a voter is missing
       ansible.builtin.assert:
