@@ -27,9 +27,11 @@
 
     - name: Set the address, and FTP on request
       ansible.builtin.command:
-        argv: "{{ ['rusty-kv', '--timeout', '1m', 'cluster', 'set', '--shared-address', address] + (['--ftp', ftp | string] if ftp is defined else []) }}"
+        argv: "{{ ['rusty-kv', '--quiet', '--timeout', '1m', 'cluster', 'set', '--shared-address', address]
+          + (['--ftp', ftp | string] if ftp is defined else []) }}"
       vars:
         rollout_stored: "{{ rollout_settings.stdout | from_json }}"
+      register: rollout_set
       changed_when: true
       when: address != rollout_stored.shared_address or (ftp is defined and ftp | string != (rollout_stored.ftp_port or 'off') | string)
 

@@ -19,6 +19,12 @@
   run_once: true
   when: rollout_kept
 
+# After a typo in the address, this is the only sign that the cameras have lost the cluster.
+- name: Show the warnings about the settings
+  ansible.builtin.debug:
+    msg: "{{ rollout_set.stderr_lines }}"
+  when: rollout_set.stderr | default('') | length > 0
+
 - name: Show the next steps
   ansible.builtin.debug:
     msg:
