@@ -9,6 +9,17 @@
     - name: Make an inventory of the arguments
       ansible.builtin.import_tasks: rollout/tasks/arguments.yml
 
+# A limit skips the play above, and the rollout would succeed without doing anything.
+- name: Refuse a limit
+  hosts: all
+  gather_facts: false
+  tasks:
+    - name: Make sure that there is none
+      ansible.builtin.assert:
+        that: ansible_limit is not defined
+        quiet: true
+        fail_msg: The rollout takes no --limit. It changes only the boards that need it.
+
 - name: Plan the rollout
   hosts: rusty_kv
   become: true
@@ -38,6 +49,16 @@
   gather_facts: false
   become: true
   tasks:
+    - name: Check what was published
+      ansible.builtin.import_tasks: rollout/tasks/withdraw.yml
+
+    - name: Refuse damaged packages
+      ansible.builtin.assert:
+        that: rollout_damaged is not changed
+        quiet: true
+        fail_msg: >-
+          {{ rollout_damaged.stdout }} is incomplete or damaged, and was not installed. Build or copy the packages again, and repeat the rollout.
+
     - name: Read its public key
       ansible.builtin.slurp:
         src: "{{ rollout_repository }}/rusty-kv.asc"

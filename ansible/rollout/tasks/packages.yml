@@ -1,5 +1,5 @@
 ---
-# Changes no board. Sets node_version and repo_files, and rollout_kept if the boards have another build of that version.
+# Sets node_version and repo_files, and rollout_kept if the boards have another build of that version.
 - name: Find the packages for this board
   ansible.builtin.set_fact:
     rollout_files: "{{ query('ansible.builtin.fileglob', repo_packages ~ '/rusty-kv' ~ rollout_suffix, repo_packages ~ '/rusty-kv-cli' ~ rollout_suffix) }}"
@@ -49,6 +49,9 @@
   become: false
   register: rollout_built
   loop: "{{ rollout_files }}"
+
+- name: Check what earlier runs have published
+  ansible.builtin.import_tasks: withdraw.yml
 
 - name: Look for an earlier build of this version
   ansible.builtin.stat:

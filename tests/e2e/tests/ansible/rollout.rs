@@ -81,8 +81,12 @@ async fn one_board_grows_to_three_with_a_new_version() {
     let one = three.replace("pi2.local,pi3.local", "");
     let clone = Checkout::new();
     clone.run(&controller, &one.replace(',', "")).assert_failure(&["needs a comma"]);
+    clone.run(&controller, &format!("{three} --limit pi1.local")).assert_failure(&["takes no --limit"]);
+    // The good build of the same version must work afterwards.
+    Checkout::truncated().run(&controller, &one).assert_failure(&["is incomplete or damaged"]);
     clone.run(&controller, &format!("{one} -e ftp=50021")).assert_success();
     boards[0].shell("sudo rusty-kv set motto unchanged");
+    clone.run(&controller, &one.replace("pi1", "pi2")).assert_failure(&["A node already answers at"]);
 
     clone.rebuild("99.0.0");
     clone.run(&controller, &three).assert_success();
@@ -107,6 +111,16 @@ impl Checkout {
         fs::create_dir_all(clone.dist()).unwrap();
         for package in packages() {
             fs::copy(&package, clone.dist().join(package.file_name().unwrap())).unwrap();
+        }
+        clone
+    }
+
+    /// A clone whose build was interrupted while it wrote the packages.
+    fn truncated() -> Checkout {
+        let clone = Checkout::new();
+        for entry in fs::read_dir(clone.dist()).unwrap() {
+            let package = fs::File::options().write(true).open(entry.unwrap().path()).unwrap();
+            package.set_len(package.metadata().unwrap().len() / 2).unwrap();
         }
         clone
     }
