@@ -6,7 +6,7 @@
 use rules::media::is_sidecar;
 use store::{
     View,
-    folders::{File, Timeline},
+    folders::{File, Timeline, is_indexing},
     keys::prefix_end,
 };
 
@@ -15,17 +15,27 @@ use super::error::PageError;
 /// File managers leave these in the folders that they show.
 const CLUTTER: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
-/// Calls `visit` for each key that it reads, in their order: with the file, or with `None` if that is left out.
+pub enum Found {
+    File(File),
+    /// A key that HTTP cannot name, as text: it is not UTF-8, or too long.
+    BadName(String),
+    /// Clutter, or a file of another album.
+    Skipped,
+}
+
+/// Calls `visit` for each key that it reads, in their order.
 pub fn walk(
     view: View<'_>,
     folder: &str,
-    mut visit: impl FnMut(Option<File>) -> Result<(), PageError>,
+    mut visit: impl FnMut(Found) -> Result<(), PageError>,
 ) -> Result<(), PageError> {
-    let is_indexed = Timeline::open(view, folder, 0)?.is_some();
+    let is_indexed = !is_indexing(view)?;
     let mut keys = view.list_dir(folder.as_bytes(), b"")?;
     while let Some(entry) = keys.next().transpose()? {
         let Some(file) = File::of(view, &entry.key, &entry.head)? else {
-            visit(None)?;
+            let key = String::from_utf8_lossy(&entry.key).into_owned();
+            let is_wanted = !is_clutter(&key[folder.len()..], entry.head.meta.size);
+            visit(if is_wanted { Found::BadName(key) } else { Found::Skipped })?;
             continue;
         };
         let inner = inner_album(view, folder, &file, is_indexed)?;
@@ -34,7 +44,7 @@ pub fn walk(
             keys = keys.starting_at(&prefix_end(inner.as_bytes()));
         }
         let is_wanted = inner.is_none() && !is_clutter(&file.key[folder.len()..], file.size);
-        visit(is_wanted.then_some(file))?;
+        visit(if is_wanted { Found::File(file) } else { Found::Skipped })?;
     }
     Ok(())
 }

@@ -4,8 +4,8 @@
 //! these files in it. `/-/download-size` fails as `/-/download` would, so that the page can show the reason.
 //!
 //! - The files are listed first, so a request beyond a limit fails before any byte is sent.
-//! - A file that is deleted meanwhile, or is known to have no intact copy, is skipped and listed in [`MISSING`].
-//!   Any other error aborts the response.
+//! - A file that is deleted meanwhile, is known to have no intact copy, or has a key that HTTP cannot name, is skipped
+//!   and listed in [`MISSING`]. Any other error aborts the response.
 //! - Archives have their own permits, and read one file at a time. The listener disconnects clients that stall.
 
 use std::{collections::BTreeMap, io, sync::Arc};
@@ -27,7 +27,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
 
 use super::{
-    album_files,
+    album_files::{self, Found},
     archive::{Paths, safe_name},
     error::{PageError, Why},
     json::{for_own_page, json},
@@ -55,6 +55,7 @@ struct Contents {
     title: String,
     utc_offset_s: i64,
     files: Vec<Item>,
+    bad_names: Vec<String>,
     bytes: u64,
     key_bytes: usize,
     skipped: usize,
@@ -75,6 +76,7 @@ enum Opened {
 enum Cause {
     Damaged,
     Deleted,
+    BadName,
 }
 
 pub async fn size(
@@ -145,16 +147,17 @@ async fn list(store: &Handle, params: &Params<'_>) -> Result<Contents, PageError
         Ok(added.map(|()| contents))
     });
     Some(listed.await??)
-        .filter(|contents| !contents.files.is_empty())
+        .filter(|contents| !contents.files.is_empty() || !contents.bad_names.is_empty())
         .ok_or_else(|| PageError::new(Why::Gone, "there is nothing to download here"))
 }
 
 impl Contents {
     /// The oldest file first, since retention deletes in that order.
     fn add_album(&mut self, view: View<'_>) -> Result<(), PageError> {
-        album_files::walk(view, &self.folder.clone(), |file| match file {
-            Some(file) => self.add_file(file),
-            None => self.skip(),
+        album_files::walk(view, &self.folder.clone(), |found| match found {
+            Found::File(file) => self.add_file(file),
+            Found::BadName(key) => self.add_bad_name(key),
+            Found::Skipped => self.skip(),
         })?;
         self.files.sort_by_key(|item| item.modified.map(|time| time.local_s));
         Ok(())
@@ -208,12 +211,21 @@ impl Contents {
     }
 
     fn add(&mut self, item: Item) -> Result<(), PageError> {
-        self.key_bytes += item.key.len();
-        if self.files.len() == FILES_MAX || self.key_bytes > KEYS_MAX_BYTES {
-            return Err(too_many(self.files.len()));
-        }
+        self.reserve(&item.key)?;
         self.files.push(item);
         Ok(())
+    }
+
+    fn add_bad_name(&mut self, key: String) -> Result<(), PageError> {
+        self.reserve(&key)?;
+        self.bad_names.push(key);
+        Ok(())
+    }
+
+    fn reserve(&mut self, key: &str) -> Result<(), PageError> {
+        self.key_bytes += key.len();
+        let count = self.files.len() + self.bad_names.len();
+        if count == FILES_MAX || self.key_bytes > KEYS_MAX_BYTES { Err(too_many(count)) } else { Ok(()) }
     }
 
     fn skip(&mut self) -> Result<(), PageError> {
@@ -244,6 +256,9 @@ async fn send(
     let mut paths = Paths::new(contents.files.iter().map(|item| contents.name(item)));
     let mut archive = ZipWriter::default();
     let mut missing = BTreeMap::<Cause, Vec<&str>>::new();
+    for key in &contents.bad_names {
+        missing.entry(Cause::BadName).or_default().push(key);
+    }
     for item in &contents.files {
         let (first, mut rest) = match open(store, &item.key).await.map_err(io::Error::other)? {
             Opened::File(first, rest) => (first, rest),
@@ -274,6 +289,7 @@ fn missing_section(cause: Cause, keys: &[&str]) -> String {
     let heading = match cause {
         Cause::Damaged => "These files are damaged, and no board that responds has an intact copy:",
         Cause::Deleted => "These files were deleted or moved before they could be downloaded:",
+        Cause::BadName => "The names of these files are too long, or not UTF-8; use `rusty-kv get`:",
     };
     let lines: String = keys.iter().map(|key| key.replace(char::is_control, "_") + "\n").collect();
     format!("{heading}\n\n{lines}")
@@ -311,6 +327,16 @@ async fn open(store: &Handle, key: &str) -> store::Result<Opened> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_that_http_cannot_name_are_reported() {
+        let keys: [&[u8]; 3] = [b"cams/a/1.jpg", b"cams/a/caf\xe9.jpg", b"cams/a/._caf\xe9.jpg"];
+        let fixture = store::fixture::Fixture::named(keys);
+        let mut contents = Contents { folder: "cams/a/".into(), ..Contents::default() };
+        contents.add_album(fixture.view()).unwrap();
+        assert_eq!(contents.files.len(), 1);
+        assert_eq!(contents.bad_names, ["cams/a/caf\u{fffd}.jpg"]);
+    }
 
     #[test]
     fn a_listing_ends_after_too_many_skipped_keys() {

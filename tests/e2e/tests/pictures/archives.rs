@@ -122,7 +122,7 @@ async fn every_file_is_in_the_archive_of_its_album() {
         ("photos/a/", &["1.jpg", "2.MPG", "2025/03/02/3.jpg", "2025/03/02/3.xmp", "inner0", "tapes/4.mts"]),
         ("photos/a/2025/", &["0.jpg", "03/02/3.jpg", "03/02/3.xmp", "notes.txt"]),
         ("photos/a/inner/", &["0.txt", "1.jpg", "more/2.wmv"]),
-        ("photos/tapes/", &["1.wmv"]),
+        ("photos/tapes/", &["1.wmv", "disc2/2.wmv"]),
         ("cams/door/", &["2025-03-02/10/1.jpg", "log/1.txt"]),
     ];
     for (album, files) in albums {
@@ -138,6 +138,11 @@ async fn every_file_is_in_the_archive_of_its_album() {
         found.sort_unstable();
         assert_eq!(found, files);
     }
+
+    let too_long = format!("photos/tapes/{}", "a".repeat(1_024));
+    cluster.cli(&["put", &too_long, "value"], 0);
+    save(begin(&request(&endpoint, &[("in", "photos/tapes/")])), &path);
+    assert_eq!(names(&entries(&path))[2..], ["MISSING.txt"]);
     cluster.assert_no_panics();
 }
 
