@@ -57,7 +57,7 @@ pub fn keep_time(from: (&str, &Metadata), key: &str, mut about: Metadata, read: 
     let is_modified = mtime_ns(&about).is_some() && mtime_ns(&about) != mtime_ns(old) && old_key == key;
     about.set_header(FORMER_TIME, None);
     about.set_header(FORMER_OWN_TIME, None);
-    if kind.is_none() || is_modified {
+    if kind.is_none() || is_modified || adds_time_of_day(from, key) {
         return about;
     }
     let newly_stated = stated_time(key, &about).filter(|time| Some(*time) != stated_time(old_key, old));
@@ -73,6 +73,14 @@ pub fn keep_time(from: (&str, &Metadata), key: &str, mut about: Metadata, read: 
         about.set_header(FORMER_OWN_TIME, own.map(|_| text));
     }
     about
+}
+
+/// Whether a file had only a day, and its new path has a time on that day. Uploads under a temporary name end that way.
+fn adds_time_of_day((old_key, old): (&str, &Metadata), key: &str) -> bool {
+    let Some(NameTime::Day(midnight)) = named(old_key, old) else { return false };
+    let new_time = named(key, old).and_then(with_time_of_day);
+    former_time(old).is_none()
+        && new_time.is_some_and(|time| (midnight..midnight + DAY_MS).contains(&time.ms()))
 }
 
 /// The time from its contents, or from its present or a former name.

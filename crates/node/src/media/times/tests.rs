@@ -151,6 +151,15 @@ fn time_of_a_write_gives_way_to_a_day_but_not_to_a_rejected_header() {
 }
 
 #[test]
+fn temporary_name_does_not_cost_the_time_of_day() {
+    let temporary = "photos/Trip 2026-12-10/upload.part";
+    let same_day = "photos/Trip 2026-12-10/09-38-12.jpg";
+    let other_day = "photos/Trip 2026-12-11/09-38-12.jpg";
+    assert_eq!(time_after(&[temporary, same_day], &[]), Local(NOW - 10 * DAY_MS));
+    assert_eq!(time_after(&[temporary, other_day], &[]), Local(MIDNIGHT - 10 * DAY_MS));
+}
+
+#[test]
 fn moves_by_version_0_4_are_understood() {
     let album = ["photos/2026-12-20 Party/1.jpg"];
     assert_eq!(time_after(&album, &[(FORMER_TIME, "1752401700000")]), Local(1_752_401_700_000));
