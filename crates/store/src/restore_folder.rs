@@ -11,7 +11,7 @@ use crate::{error::Result, handle::Handle, keys::bucket_of, trash::Restored, vie
 
 /// Entries that one step reads, including those that it leaves out.
 const READ_ENTRIES_MAX: usize = 500;
-/// An entry may contain a small value.
+/// An entry contains its key, its headers, and sometimes a small value.
 const READ_MAX_BYTES: usize = 1 << 20;
 
 /// Where the next step continues. The default is the beginning.
@@ -104,5 +104,41 @@ impl RestorePosition {
             id: u64::from_be_bytes(*id),
             chosen: (has_chosen != 0).then_some(u64::from_be_bytes(*chosen)),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::{Condition, Key, LEVEL, Operation, Value, state::BucketChange};
+
+    use super::*;
+    use crate::fixture::Fixture;
+
+    #[test]
+    fn step_that_has_read_enough_bytes_continues_within_a_key() {
+        /// A value of this size would be stored apart from its entry, and not be read.
+        const NAME_BYTES: usize = 3_500;
+        const VERSIONS: usize = 400;
+        const { assert!(VERSIONS < READ_ENTRIES_MAX && VERSIONS * NAME_BYTES > READ_MAX_BYTES) };
+        let trash = BucketChange::SetTrash { name: "cams".into(), keep_s: 3_600, may_shorten: true };
+        let fixture = Fixture::applying([Operation::Level(LEVEL), Operation::Bucket(trash)]);
+        for version in 0..=VERSIONS {
+            let key = Key::new(format!("cams/a/{}", "a".repeat(NAME_BYTES))).unwrap();
+            let value = Value::Inline(version.to_string().into_bytes());
+            fixture.apply([Operation::Put { key, value, condition: Condition::Always, expires: None }]);
+        }
+        let mut entries = fixture.view().trashed(b"cams/a/", None, READ_ENTRIES_MAX, usize::MAX).unwrap();
+        assert_eq!(entries.len(), VERSIONS);
+        let last = entries.pop().unwrap();
+
+        let (mut chosen, mut next) = choose(fixture.view(), "cams/a/", RestorePosition::default()).unwrap();
+        assert!(next.as_ref().unwrap().id < last.id, "the first step ends early");
+        while let Some(position) = next {
+            let position = RestorePosition::decode(&position.encode()).unwrap();
+            let (more, after) = choose(fixture.view(), "cams/a/", position).unwrap();
+            chosen.extend(more);
+            next = after;
+        }
+        assert_eq!(chosen, [(last.id, last.key)]);
     }
 }
