@@ -201,6 +201,57 @@ async fn the_time_lapse_says_what_it_leaves_out() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
+async fn the_buttons_act_on_the_picture_that_is_shown() {
+    /// The time lapse waits for the picture of 10:02 for ever.
+    const STALL: &str = "
+        const { decode } = Image.prototype;
+        Image.prototype.decode = function () {
+            return this.src.includes('_10-02') ? new Promise(() => {}) : decode.call(this);
+        };
+    ";
+    let Some(door) = Door::with("pictures-shown", [600, 602]).await else { return skip(NO_BROWSER) };
+    let browser = &door.browser;
+    let older = "cams/door/20200401090000.png";
+    let video = format!("cams/door/{}_10-01-00.mp4", door.day);
+    door.endpoint.put(older, picture(1)).await.unwrap().expect("200");
+    door.endpoint.put(&video, picture(0)[..20].to_vec()).await.unwrap().expect("200");
+
+    // An old link may name a time after the last picture.
+    door.open_day("&until=22:30").await;
+    browser.run(STALL, &[]).await;
+    browser.tap("a", "Play from 22:00").await;
+    browser.has(".omissions", "Left out: 1 video.").await;
+    browser.has("[data-mode=playing] h1", "10:00:00").await;
+
+    // It stops when a finger comes down, not when it is lifted.
+    for element in [".stage", ".tools"] {
+        browser.drag(element, &[0.4, 0.5]).await;
+        door.rests_at("10:00:00").await;
+        browser.lift().await;
+        browser.click(".player button", "Play").await;
+        browser.has("[data-mode=playing] .omissions", "Left out: 1 video.").await;
+    }
+
+    browser.click(".player a", "Earlier").await;
+    door.rests_at("09:00:00").await;
+    let omissions = browser.run("return document.querySelector('.omissions').textContent", &[]).await;
+    assert_eq!(omissions, "", "the video belongs to another day");
+
+    door.cluster.cli(&["delete", older], 0);
+    browser.click(".tools button", "Keep").await;
+    browser.has(".tools .problem", "Not done").await;
+
+    browser.click(".tools button", "Delete").await;
+    browser.has("dialog", "09:00:00").await;
+    browser.run("history.back()", &[]).await;
+    browser
+        .wait_until("the question has gone with its picture", COUNTS, &[json!("dialog[open]"), json!(0)])
+        .await;
+    door.ends().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
 async fn requests_and_memory_are_bounded() {
     /// Wants 300 tiles, 10 at a time. Returns the most that were loading at once, and how many are held.
     const LOAD: &str = "

@@ -72,6 +72,7 @@ export class Player {
 
   /** @param {Reel} reel @param {string} key */
   load(reel, key) {
+    if (this.file && dayOfFile(this.file) !== dayOfFile(reel.files[0])) this.leftOut = { videos: 0, pictures: 0 };
     this.reel = reel;
     this.at = reel.files.findIndex((file) => file.key === key);
     if (this.mode === 'resting') this.#wantNeighbours();
@@ -114,15 +115,15 @@ export class Player {
       const begun = performance.now();
       const image = await this.#arrival(index, turn);
       if (turn !== this.#turn) return;
-      this.at = index;
+      const last = this.reel.files.length - 1;
+      // The title and the buttons stay with the picture that is shown, while files after it are left out.
+      if (image || index === last) this.at = index;
       if (image) this.#stage.replaceChildren(image);
-      else this.leftOut[isPicture(this.file) ? 'pictures' : 'videos']++;
+      else this.leftOut[isPicture(this.reel.files[index]) ? 'pictures' : 'videos']++;
       this.#owner.changed();
       if (image) await painted(begun + (1_000 * strideAt(this.speed)) / this.speed);
       if (turn !== this.#turn) return;
-      if (this.isAtEndOfDay) return this.rest();
-      const last = this.reel.files.length - 1;
-      if (index === last) return this.#owner.ranOut();
+      if (index === last) return this.isAtEndOfDay ? this.rest() : this.#owner.ranOut();
       index = Math.min(index + strideAt(this.speed), last);
     }
   }

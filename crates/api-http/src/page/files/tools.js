@@ -23,7 +23,7 @@ export function fileTools(onDeleted) {
   const kept = el('a', { class: 'button kept' }, face('keep', 'Kept'));
   const bin = el('button', { type: 'button', class: 'danger', onclick: remove }, face('delete', 'Delete'));
 
-  // `null` if it failed, and empty if the file was gone already.
+  // `null` if it failed, and empty if a file to delete was gone already.
   /** @type {(path: '/-/keep' | '/-/delete' | '/-/move-to-trash', query: Query, button: Element) =>
    *   Promise<{ key?: string, id?: string | null } | null>} */
   async function change(path, query, button) {
@@ -32,7 +32,7 @@ export function fileTools(onDeleted) {
       return (await call('POST', path, query)) ?? {};
     } catch (error) {
       const { why, message } = refusal(error);
-      if (why === 'gone') return {};
+      if (why === 'gone' && path !== '/-/keep') return {};
       failure.textContent = `Not done: ${message}.`;
       return null;
     } finally {

@@ -75,6 +75,8 @@ class Viewer {
     view.keys = { Escape: () => routes.go(this.#back.href) };
     view.refresh = () => this.#refresh();
     view.leave = () => {
+      // Its question would be asked above another picture.
+      for (const dialog of document.querySelectorAll('dialog')) dialog.close('no');
       this.#turn++;
       this.#isOpening = false;
       this.#reels.clear();
@@ -83,12 +85,13 @@ class Viewer {
     };
   }
 
-  // Opens the first file from this hour on.
+  // Opens the first file from this hour on, or else the last hour that has files.
   /** @param {string} day @param {number} hour @param {boolean} plays */
   async openDay(day, hour, plays) {
     this.#back.href = toFolder(this.#folder, { day });
     try {
-      const first = (await this.#showHours(day)).slice(hour).find(Boolean);
+      const firsts = await this.#showHours(day);
+      const first = firsts.slice(hour).find(Boolean) ?? firsts.filter(Boolean).at(-1);
       if (first) await this.open(first.key, plays && this.#view.root.isConnected);
       else this.#stage.replaceChildren(el('p', {}, 'There are no pictures of this time.'));
     } catch (error) {
@@ -148,6 +151,11 @@ class Viewer {
       },
     };
     swipes(this.#stage, (direction) => this.#step(direction));
+    // Several pictures would pass before the finger is lifted. In an enlarged picture, it may have come to pan.
+    this.#tools.root.addEventListener('pointerdown', () => player.rest());
+    this.#stage.addEventListener('pointerdown', () => {
+      if (player.mode === 'playing' && !player.isZoomed) player.rest();
+    });
     this.#tools.root.addEventListener('click', () => player.rest(), { capture: true });
     this.#stage.addEventListener('click', () => player.rest());
     this.#stage.addEventListener('dblclick', (event) => this.#toggleZoom(event));
