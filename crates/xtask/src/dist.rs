@@ -46,7 +46,7 @@ fn print_next_step(arch: Arch) {
 }
 
 fn announce(build: &Build) {
-    println!("Building the {} packages, with --jobs {}.", build.arch.name(), jobs::count());
+    println!("Building the {} packages, with --jobs {}.", build.arch.name(), jobs::for_compiling());
     if build.is_first() {
         println!(
             "The first build takes about {FIRST_BUILD_MINUTES} minutes on two cores of a PC, and hours on a Pi."

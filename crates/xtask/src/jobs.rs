@@ -6,9 +6,11 @@ use std::fs;
 use std::thread;
 
 /// What the largest crate needs. A unit of RocksDB needs less than half of it.
-const JOB_BYTES: u64 = 2560 << 20;
-/// Memory and swap for one job and for the system.
-const TOTAL_MIN_BYTES: u64 = 3 << 30;
+const COMPILE_BYTES: u64 = 2560 << 20;
+/// The link-time optimization needs 7.4 GiB for the node and 4.9 GiB for the command line, so twice this fits both.
+const LINK_BYTES: u64 = 7 << 30;
+/// Memory and swap for the larger of these, and for the system.
+const TOTAL_MIN_BYTES: u64 = 8 << 30;
 /// A container's memory limit, in version 2 and version 1 of control groups.
 const LIMIT_FILES: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
 
@@ -19,11 +21,16 @@ struct Machine {
 }
 
 /// The value for cargo's `--jobs`. `CARGO_BUILD_JOBS` can lower it.
-pub fn count() -> String {
-    Machine::this().jobs().to_string()
+pub fn for_compiling() -> String {
+    Machine::this().jobs(COMPILE_BYTES).to_string()
 }
 
-/// Refuses a build that would be killed for lack of memory.
+/// Like [`for_compiling`], but for link-time optimization.
+pub fn for_linking() -> String {
+    Machine::this().jobs(LINK_BYTES).to_string()
+}
+
+/// Refuses a build whose last step would be killed for lack of memory.
 pub fn check_memory() -> Result<(), String> {
     Machine::this().check_memory()
 }
@@ -46,8 +53,8 @@ impl Machine {
         }
     }
 
-    fn jobs(&self) -> u64 {
-        (self.memory_bytes / JOB_BYTES).min(self.cores).max(1)
+    fn jobs(&self, bytes_each: u64) -> u64 {
+        (self.memory_bytes / bytes_each).min(self.cores).max(1)
     }
 
     fn check_memory(&self) -> Result<(), String> {
@@ -56,9 +63,9 @@ impl Machine {
             return Ok(());
         }
         Err(format!(
-            "the build needs {} MiB of memory and swap together, and there are {} MiB. Nothing was built.\n\
+            "the last step needs {} MiB of memory and swap together, and there are {} MiB. Nothing was built.\n\
              In Docker Desktop, raise the limits under Resources. On Linux, this adds swap until the next boot:\n  \
-             sudo sh -c 'umask 077 && fallocate -l 4G /build.swap && mkswap /build.swap && swapon /build.swap'",
+             sudo sh -c 'umask 077 && fallocate -l 8G /build.swap && mkswap /build.swap && swapon /build.swap'",
             TOTAL_MIN_BYTES >> 20,
             total >> 20
         ))
@@ -83,18 +90,19 @@ mod tests {
 
     #[test]
     fn memory_and_cores_limit_the_jobs() {
-        let each = JOB_BYTES;
-        for (memory, jobs) in [(each / 2, 1), (2 * each - 1, 1), (2 * each, 2), (9 * each, 4)] {
-            assert_eq!(four_cores(memory, 9 * each, "max").jobs(), jobs, "{memory}");
+        for each in [COMPILE_BYTES, LINK_BYTES] {
+            for (memory, jobs) in [(each / 2, 1), (2 * each - 1, 1), (2 * each, 2), (9 * each, 4)] {
+                assert_eq!(four_cores(memory, 9 * each, "max").jobs(each), jobs, "{memory}");
+            }
+            assert_eq!(Machine::parse(4, "", &[]).jobs(each), 4);
         }
-        assert_eq!(Machine::parse(4, "", &[]).jobs(), 4);
     }
 
     #[test]
     fn limit_of_a_container_counts_if_it_is_lower() {
-        let limit = (3 * JOB_BYTES).to_string();
-        assert_eq!(four_cores(9 * JOB_BYTES, 0, &limit).jobs(), 3);
-        assert_eq!(four_cores(2 * JOB_BYTES, 0, &limit).jobs(), 2);
+        let limit = (3 * COMPILE_BYTES).to_string();
+        assert_eq!(four_cores(9 * COMPILE_BYTES, 0, &limit).jobs(COMPILE_BYTES), 3);
+        assert_eq!(four_cores(2 * COMPILE_BYTES, 0, &limit).jobs(COMPILE_BYTES), 2);
     }
 
     #[test]

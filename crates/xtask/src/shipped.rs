@@ -131,25 +131,30 @@ impl Build {
         match self.compilers {
             Compilers::Container => {
                 let cross = Cross::prepare()?;
-                self.compile(cross.cargo())?;
+                self.compile(|| cross.cargo())?;
                 cross.run_script(&manuals::script(self.arch), &self.programs_dir())
             }
             Compilers::Debian12 => {
-                self.compile(debian_cargo())?;
+                self.compile(debian_cargo)?;
                 manuals::write(self.arch, &self.programs_dir())
             }
             Compilers::Native => {
-                self.compile(native_cargo())?;
+                self.compile(native_cargo)?;
                 manuals::write(self.arch, &self.programs_dir())
             }
         }
     }
 
-    fn compile(&self, mut cargo: Command) -> Result<(), String> {
-        cargo.args(["build", "--release", "--locked", "--target", self.arch.triple()]);
-        cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
-        cargo.args(workspace::AS_SHIPPED).args(["--jobs", &jobs::count()]);
-        shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))
+    /// The programs are linked in a step of their own, because fewer of those jobs fit into the memory.
+    fn compile(&self, new_cargo: impl Fn() -> Command) -> Result<(), String> {
+        for (targets, jobs) in [("--lib", jobs::for_compiling()), ("--bins", jobs::for_linking())] {
+            let mut cargo = new_cargo();
+            cargo.args(["build", "--release", "--locked", "--target", self.arch.triple()]);
+            cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
+            cargo.args(workspace::AS_SHIPPED).args([targets, "--jobs", &jobs]);
+            shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))?;
+        }
+        Ok(())
     }
 }
 
