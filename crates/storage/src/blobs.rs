@@ -13,7 +13,7 @@
 //!   bytes may be good, and no other node may have the blob;
 //! - a writer syncs every [`SYNC_STEP_BYTES`], so that a long upload neither fills the memory with unwritten
 //!   data nor delays the syncs of the log;
-//! - a fault while writing affects only that one blob. A full disk is [`Error::NoSpace`] and harms nothing
+//! - a fault while writing affects only that one blob, or its batch. A full disk is [`Error::NoSpace`] and harms nothing
 //!   else;
 //! - a directory at a blob's path is a damaged copy, like a file with other bytes.
 //!
@@ -51,7 +51,7 @@ use collection::Keeping;
 pub use hash::{BlobHash, NotAHash};
 pub use inventory::Released;
 pub use reader::BlobReader;
-pub use writer::{BlobWriter, SYNC_STEP_BYTES};
+pub use writer::{BlobWriter, SYNC_STEP_BYTES, StagedBlob};
 
 use crate::{Error, durable};
 
@@ -67,9 +67,8 @@ struct Store {
     next_upload: AtomicU64,
     written_bytes: AtomicU64,
     duplicate_bytes: AtomicU64,
-    /// Held while a directory is created and synced, so that a writer that finds the directory can rely on
-    /// its name.
-    making_dirs: Mutex<()>,
+    /// Whether a folder was created whose own name may not be durable. Locked while one is created, and during that sync.
+    has_unsynced_folder: Mutex<bool>,
     /// Blobs whose file exists but must not be relied on: renamed but not yet known to be durable, or found
     /// damaged.
     doubted: Mutex<BTreeSet<BlobHash>>,
@@ -113,7 +112,7 @@ impl Blobs {
             next_upload: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
             duplicate_bytes: AtomicU64::new(0),
-            making_dirs: Mutex::default(),
+            has_unsynced_folder: Mutex::default(),
             doubted: Mutex::default(),
             keeping: Mutex::default(),
             held: Mutex::default(),
@@ -135,10 +134,11 @@ impl Blobs {
 
     /// The size in bytes, if the blob is here and durable.
     pub fn has(&self, hash: &BlobHash) -> Result<Option<u64>, Error> {
-        match self.0.doubted().contains(hash) {
-            true => Ok(None),
-            false => self.0.size_of(hash),
+        if self.0.doubted().contains(hash) {
+            return Ok(None);
         }
+        // A writer may have renamed the file just now, and not synced its name yet.
+        Ok(self.0.size_of(hash)?.filter(|_| !self.0.doubted().contains(hash)))
     }
 
     /// Bytes written by all writers since the store was opened, including writers that failed.

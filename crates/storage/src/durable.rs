@@ -33,6 +33,12 @@ pub(crate) fn sync_and_evict(file: &File) -> io::Result<()> {
     Ok(())
 }
 
+/// Asks the kernel to start writing this file, without waiting for it. That makes nothing durable.
+pub(crate) fn start_writeback(file: &File) {
+    // Linux starts writing the dirty pages that it is advised to drop.
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+}
+
 /// Creates `dir` and its missing parents, and makes their names durable.
 pub fn create_dirs(dir: &Path) -> Result<(), Error> {
     if dir.is_dir() {
@@ -40,11 +46,16 @@ pub fn create_dirs(dir: &Path) -> Result<(), Error> {
     }
     let parent = parent_of(dir);
     create_dirs(parent)?;
-    match DirBuilder::new().mode(DIR_MODE).create(dir) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => {}
-        made => made.map_err(Error::io("cannot create", dir))?,
-    }
+    create_dir_unsynced(dir)?;
     sync_dir(parent)
+}
+
+/// Creates `dir` if it is missing. The caller syncs its parent.
+pub(crate) fn create_dir_unsynced(dir: &Path) -> Result<(), Error> {
+    match DirBuilder::new().mode(DIR_MODE).create(dir) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => Ok(()),
+        made => made.map_err(Error::io("cannot create", dir)),
+    }
 }
 
 /// Writes a file with these bytes to `path`, replacing any other. After a crash, either the old file or the

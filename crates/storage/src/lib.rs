@@ -52,7 +52,7 @@ pub use anchor::Anchor;
 pub use anchor_record::AnchorRecord;
 pub use blobs::{
     BLOB_BLOCK_BYTES, BlobHash, BlobHasher, BlobReader, BlobWriter, Blobs, BlockChecksums, Hold, NotAHash,
-    Released, SMALL_BLOB_MAX_BYTES, SYNC_STEP_BYTES,
+    Released, SMALL_BLOB_MAX_BYTES, SYNC_STEP_BYTES, StagedBlob,
 };
 pub use cache_file::{CacheFile, CacheKey};
 pub use codec::{MembershipRecord, entry_crc};

@@ -34,7 +34,7 @@ impl Blobs {
         reader.verify(hash)?;
         // The blob may be doubted because its name was never synced.
         reader.file.sync_all().map_err(Error::io("cannot sync", &reader.path))?;
-        durable::sync_dir(reader.path.parent().unwrap_or(&self.0.dir))?;
+        self.0.sync_names(&[hash.0[0]].into())?;
         self.0.trust(hash);
         Ok(true)
     }

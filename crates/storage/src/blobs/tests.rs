@@ -246,3 +246,46 @@ fn a_hash_is_written_and_parsed() {
         assert_eq!(bad.parse::<BlobHash>(), Err(NotAHash), "{bad}");
     }
 }
+
+fn stage(blobs: &Blobs, bytes: &[u8]) -> StagedBlob {
+    let mut writer = blobs.pull(&hash_of(bytes)).unwrap().unwrap();
+    writer.write(&bytes[writer.len() as usize..]).unwrap();
+    writer.stage_as(&hash_of(bytes)).unwrap()
+}
+
+#[test]
+fn staged_blobs_count_only_after_their_commit() {
+    let scratch = Scratch::create();
+    let blobs = Blobs::open(&scratch).unwrap();
+    let contents = [1, 100_000, SYNC_STEP_BYTES as usize + 1].map(content);
+    let damaged = put(&blobs, &contents[0]);
+    fs::write(blobs.0.path_of(&damaged), "x").unwrap();
+    blobs.doubt(&damaged).unwrap();
+    let batch = contents.iter().map(|bytes| stage(&blobs, bytes)).collect();
+    for hash in contents.iter().map(|bytes| hash_of(bytes)) {
+        assert_eq!(blobs.promise(&hash, 1).unwrap(), None);
+        assert!(blobs.pull(&hash).unwrap().is_none(), "nobody else may write its file");
+    }
+    blobs.commit(batch).unwrap();
+    for bytes in &contents {
+        let hash = hash_of(bytes);
+        assert_eq!(blobs.has(&hash).unwrap(), Some(bytes.len() as u64));
+        blobs.open_blob(&hash).unwrap().unwrap().verify(&hash).unwrap();
+    }
+    assert_eq!(temps(&scratch), 0);
+}
+
+#[test]
+fn a_batch_that_fails_midway_counts_for_nothing_and_can_be_repeated() {
+    let scratch = Scratch::create();
+    let blobs = Blobs::open(&scratch).unwrap();
+    let batch = || Vec::from([b"a", b"b", b"c"].map(|bytes| stage(&blobs, bytes)));
+    let obstacle = blobs.folder_path(hash_of(b"b").0[0]);
+    fs::write(&obstacle, "").unwrap();
+    blobs.commit(batch()).unwrap_err();
+    fs::remove_file(obstacle).unwrap();
+    assert!(blobs.0.path_of(&hash_of(b"a")).exists());
+    assert_eq!(blobs.list().unwrap(), []);
+    blobs.commit(batch()).unwrap();
+    assert_eq!(blobs.list().unwrap().len(), 3);
+}

@@ -1,4 +1,7 @@
 //! Writes blobs: uploads, whose hash is not known yet, and pulls from other nodes, which can be resumed.
+//!
+//! Every blob becomes durable in the same steps: its file is synced, it is renamed, and its folder is synced. A batch
+//! takes each step for all its blobs before the next, so that they share the commits of the file system's journal.
 
 use std::{
     collections::BTreeSet,
@@ -29,6 +32,13 @@ pub struct BlobWriter {
     len: u64,
     unsynced: u64,
     state: WriterState,
+}
+
+/// A complete and verified blob that is not durable yet. It does not count as held before [`Blobs::commit`].
+#[derive(Debug)]
+pub struct StagedBlob {
+    writer: BlobWriter,
+    hash: BlobHash,
 }
 
 /// The exclusive right to write the partial file of one hash.
@@ -72,6 +82,14 @@ impl Blobs {
             writer.take_up()?;
         }
         Ok(Some(writer))
+    }
+
+    /// Makes all these blobs durable. After an error, the caller must count none of them as held.
+    pub fn commit(&self, mut batch: Vec<StagedBlob>) -> Result<(), Error> {
+        for blob in &batch {
+            durable::start_writeback(&blob.writer.file);
+        }
+        self.0.commit(&mut batch)
     }
 
     /// The blobs that [`pull`](Blobs::pull) has started and that are not finished.
@@ -153,23 +171,34 @@ impl BlobWriter {
     /// Like [`finish`](BlobWriter::finish), but content with any other hash is deleted and reported as
     /// [`Error::Corrupt`].
     pub fn finish_as(mut self, expected: &BlobHash) -> Result<(BlobHash, u64), Error> {
+        self.verify(expected)?;
+        self.keep(*expected)
+    }
+
+    /// Like [`finish_as`](BlobWriter::finish_as), but leaves the syncs to [`Blobs::commit`].
+    pub fn stage_as(mut self, expected: &BlobHash) -> Result<StagedBlob, Error> {
+        self.verify(expected)?;
+        // ext4 leaves a gap after a file that is open for writing, which costs a card a seek for each blob. The new
+        // descriptor is opened before the old one is closed, so that its sync reports every failed write.
+        self.file = File::open(&self.temp).map_err(Error::io("cannot open", &self.temp))?;
+        Ok(StagedBlob { writer: self, hash: *expected })
+    }
+
+    fn verify(&mut self, expected: &BlobHash) -> Result<(), Error> {
         let hash = self.hasher.hash();
         if hash == *expected {
-            return self.keep(hash);
+            return Ok(());
         }
         self.state = WriterState::Failed;
         let detail = format!("{} bytes arrived whose hash is {hash}", self.len);
         Err(Error::Corrupt { what: format!("the copy of blob {expected}"), detail })
     }
 
-    fn keep(mut self, hash: BlobHash) -> Result<(BlobHash, u64), Error> {
-        assert_eq!(self.state, WriterState::Open, "a blob finished after it failed");
-        self.sync()?;
-        self.store.name(&self.temp, hash, self.len)?;
-        self.state = WriterState::Finished;
-        // This comes last, so that none of the syncs waits for it.
-        self.store.save_checksums(&self.hasher.checksums());
-        Ok((hash, self.len))
+    fn keep(self, hash: BlobHash) -> Result<(BlobHash, u64), Error> {
+        let store = self.store.clone();
+        let len = self.len;
+        store.commit(&mut [StagedBlob { writer: self, hash }])?;
+        Ok((hash, len))
     }
 
     /// After a failed sync the kernel may treat data as written that is only in memory: the next sync
@@ -213,16 +242,37 @@ impl Drop for BlobWriter {
 }
 
 impl Store {
-    /// Gives a synced file its final name and makes the name durable.
-    fn name(self: &Arc<Store>, temp: &Path, hash: BlobHash, len: u64) -> Result<(), Error> {
-        let path = self.path_of(&hash);
-        let dir = path.parent().unwrap_or(&self.dir);
-        let _hold = Hold::new(self, hash);
+    fn commit(self: &Arc<Store>, batch: &mut [StagedBlob]) -> Result<(), Error> {
+        // The last file reaches the disk last, so its sync leaves the others nothing to write.
+        for StagedBlob { writer, .. } in batch.iter_mut().rev() {
+            assert_eq!(writer.state, WriterState::Open, "a blob finished after it failed");
+            writer.sync()?;
+        }
+        let _holds: Vec<Hold> = batch.iter().map(|blob| Hold::new(self, blob.hash)).collect();
         // A removal that began before has ended then.
         drop(self.keeping());
-        {
-            let _alone = self.making_dirs.lock().unwrap_or_else(PoisonError::into_inner);
-            durable::create_dirs(dir)?;
+        for StagedBlob { writer, hash } in batch.iter_mut() {
+            self.rename(&writer.temp, *hash, writer.len)?;
+            writer.state = WriterState::Finished;
+        }
+        // If this fails, `has` does not report the blobs until a start has synced their names.
+        self.sync_names(&batch.iter().map(|blob| blob.hash.0[0]).collect())?;
+        for StagedBlob { writer, hash } in batch {
+            self.trust(hash);
+            // This comes last, so that none of the syncs waits for it.
+            self.save_checksums(&writer.hasher.checksums());
+        }
+        Ok(())
+    }
+
+    /// Gives a synced file its final name, which is not durable yet.
+    fn rename(&self, temp: &Path, hash: BlobHash, len: u64) -> Result<(), Error> {
+        let path = self.path_of(&hash);
+        let folder = self.folder_path(hash.0[0]);
+        if !folder.is_dir() {
+            let mut has_unsynced_folder = self.has_unsynced_folder();
+            *has_unsynced_folder = true;
+            durable::create_dir_unsynced(&folder)?;
         }
         // The new file always replaces an existing one, because that one may be damaged. If the existing file
         // has the right length, its name stays durable meanwhile: after a power cut it refers to one of the
@@ -236,19 +286,28 @@ impl Store {
             // A file cannot replace a directory.
             remove(&path).map_err(Error::io("cannot remove", &path))?;
         }
-        fs::rename(temp, &path).map_err(Error::io("cannot rename", temp))?;
-        self.sync_names(dir)?;
-        // If the sync failed, `has` does not report the blob until a start has synced its name.
-        self.trust(&hash);
-        Ok(())
+        fs::rename(temp, &path).map_err(Error::io("cannot rename", temp))
     }
 
-    fn sync_names(&self, dir: &Path) -> Result<(), Error> {
+    /// Makes the names in these folders durable, and those of the folders themselves.
+    pub(super) fn sync_names(&self, folders: &BTreeSet<u8>) -> Result<(), Error> {
         #[cfg(feature = "planted")]
         if self.no_directory_sync.load(Ordering::Relaxed) {
             return Ok(());
         }
-        durable::sync_dir(dir)
+        for folder in folders {
+            durable::sync_dir(&self.folder_path(*folder))?;
+        }
+        let mut has_unsynced_folder = self.has_unsynced_folder();
+        if *has_unsynced_folder {
+            durable::sync_dir(&self.dir)?;
+            *has_unsynced_folder = false;
+        }
+        Ok(())
+    }
+
+    fn has_unsynced_folder(&self) -> MutexGuard<'_, bool> {
+        self.has_unsynced_folder.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn pull_path(&self, hash: &BlobHash) -> PathBuf {
