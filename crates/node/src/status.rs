@@ -119,6 +119,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         pending: pending(node),
         waits_for: node.unformed.waits_for(),
         blobs_missing: node.blobs.missing(),
+        refill: node.blobs.refill_progress(),
         port: node.config.port.into(),
         closed: secured.is_some(),
         certificate_left_s: node.tls.certificate_left_s(),

@@ -16,7 +16,7 @@ use proto::{
 };
 use raft::NodeId;
 use replica::state::{self, BlobRef};
-use storage::{BlobHash, Blobs};
+use storage::{BlobHash, Blobs, StagedBlob};
 use tokio::{
     task::{JoinError, spawn_blocking},
     time::{Instant, timeout},
@@ -144,8 +144,9 @@ pub fn is_held(blobs: &Blobs, blob: &BlobRef) -> bool {
     matches!(blobs.has(&BlobHash(blob.hash)), Ok(Some(size)) if size == blob.size)
 }
 
-/// Makes the blob durable here, unless nothing refers to it any more. The error is the pause before the next attempt.
-pub async fn obtain(node: &Arc<Node>, blob: BlobRef) -> Result<(), Duration> {
+/// Fetches the blob for [`commit`]. Returns `None` if it is durable here already, or nothing refers to it any more.
+/// The error is the pause before the next attempt.
+pub async fn obtain(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Duration> {
     let hash = BlobHash(blob.hash);
     if is_here(node, blob).await || is_unwanted(node, blob).await {
         // A partly fetched file may be left.
@@ -153,43 +154,57 @@ pub async fn obtain(node: &Arc<Node>, blob: BlobRef) -> Result<(), Duration> {
         if let Ok(Err(error)) = spawn_blocking(move || blobs.forget_pull(&hash)).await {
             log::warn!(error:%; "a partially fetched blob could not be removed");
         }
-    } else if !pull_from_any(node, blob).await {
-        // The card may have failed only once, and perhaps no other node can provide the blob.
-        return Err(match reads_again(node, blob).await {
-            Ok(Ok(true)) => Duration::ZERO,
-            Ok(Err(_)) => LOST_PAUSE,
-            _ if node.blobs.lost().contains(&hash) => LOST_PAUSE,
-            _ => RETRY_PAUSE,
-        });
+        node.blobs.note_lost(hash, false);
+        return Ok(None);
     }
-    node.blobs.note_lost(hash, false);
-    Ok(())
-}
-
-/// Stores the blob on this disk, if a member has it and there is space. Returns whether it is here now.
-async fn pull_from_any(node: &Arc<Node>, blob: BlobRef) -> bool {
-    let Some(member) = node.member() else { return false };
-    if !has_space_for(node, blob).await {
-        return false;
-    }
-    match pull(node, member, blob).await {
-        Ok(()) => {
-            node.counts.blobs_repaired.add_one();
-            log::log!(
-                if node.blobs.missing() <= LOGGED_MAX_BLOBS { log::Level::Info } else { log::Level::Debug },
-                blob:% = BlobHash(blob.hash), bytes = blob.size;
-                "fetched a blob that was missing here"
-            );
-            true
+    match pull(node, blob).await {
+        Ok(staged) => {
+            node.blobs.note_lost(hash, false);
+            Ok(staged)
         }
         Err(reason) => {
-            log::debug!(
-                blob:% = BlobHash(blob.hash), reason = reason.as_str();
-                "a missing blob could not be fetched yet"
-            );
-            false
+            log::debug!(blob:% = hash, reason = reason.as_str(); "a missing blob could not be fetched yet");
+            // The card may have failed only once, and perhaps no other node can provide the blob.
+            Err(match reads_again(node, blob).await {
+                Ok(Ok(true)) => Duration::ZERO,
+                Ok(Err(_)) => LOST_PAUSE,
+                _ if node.blobs.lost().contains(&hash) => LOST_PAUSE,
+                _ => RETRY_PAUSE,
+            })
         }
     }
+}
+
+/// Makes fetched blobs durable together. The error is the pause before they are fetched again.
+pub async fn commit(node: &Arc<Node>, blobs: Vec<BlobRef>, files: Vec<StagedBlob>) -> Result<(), Duration> {
+    let shared = node.clone();
+    let committed = on_disk(node, move || {
+        let committed = shared.blobs.files.commit(files);
+        let state = shared.state.get();
+        for blob in blobs {
+            // Its last key may have been deleted and collected meanwhile. A failed batch may leave files too.
+            if matches!(state::refers_to(&*state, &blob.hash), Ok(false)) {
+                shared.blobs.inventory.arrived(BlobHash(blob.hash));
+            }
+            if committed.is_ok() {
+                note_repaired(&shared, blob);
+            }
+        }
+        committed
+    });
+    committed.await.map_err(|reason| {
+        log::debug!(reason = reason.as_str(); "fetched blobs could not be stored yet");
+        RETRY_PAUSE
+    })
+}
+
+fn note_repaired(node: &Node, blob: BlobRef) {
+    node.counts.blobs_repaired.add_one();
+    log::log!(
+        if node.blobs.missing() <= LOGGED_MAX_BLOBS { log::Level::Info } else { log::Level::Debug },
+        blob:% = BlobHash(blob.hash), bytes = blob.size;
+        "fetched a blob that was missing here"
+    );
 }
 
 /// Whether the blob fits and leaves the disk above its low mark. If not, its partly fetched file is removed,
@@ -212,16 +227,30 @@ async fn reads_again(node: &Arc<Node>, blob: BlobRef) -> Result<Result<bool, sto
     spawn_blocking(move || blobs.reconsider(&BlobHash(blob.hash))).await
 }
 
-async fn pull(node: &Arc<Node>, member: &Member, blob: BlobRef) -> Result<(), String> {
+/// Returns `None` if no peer has the blob, but the copy on this disk is intact after all.
+async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, String> {
+    let member = node.member().ok_or("this node is not a member")?;
+    if !has_space_for(node, blob).await {
+        return Err("this disk is low on space".into());
+    }
     let hash = BlobHash(blob.hash);
     let blobs = node.blobs.files.clone();
-    let mut writer = on_disk(node, move || blobs.pull(&hash)).await?.ok_or("it is being fetched already")?;
+    let writer = on_disk(node, move || {
+        // A power cut can leave a batch of files with the right lengths and wrong bytes. So many failures in a row
+        // would pause all fetches.
+        if blobs.pulled_bytes(&hash)? >= blob.size && blob.size < storage::SYNC_STEP_BYTES {
+            blobs.forget_pull(&hash)?;
+        }
+        blobs.pull(&hash)
+    });
+    let mut writer = writer.await?.ok_or("it is being fetched already")?;
     if writer.len() < blob.size {
         let (mut stream, link) = match open(node, member, hash, |_| (writer.len(), 0)).await {
             Ok(opened) => opened,
             Err(why) => {
                 if why == NotFound::Lost && matches!(reads_again(node, blob).await, Ok(Ok(true))) {
-                    return Ok(());
+                    note_repaired(node, blob);
+                    return Ok(None);
                 }
                 // Other nodes remove a blob that no key refers to any more, and this node may not have
                 // applied that yet. So the blob counts as lost only if this state is current.
@@ -247,12 +276,7 @@ async fn pull(node: &Arc<Node>, member: &Member, blob: BlobRef) -> Result<(), St
         }
         node.blobs.links.keep(link);
     }
-    on_disk(node, move || writer.finish_as(&hash)).await?;
-    // Its last key may have been deleted and collected meanwhile.
-    if is_unwanted(node, blob).await {
-        node.blobs.inventory.arrived(hash);
-    }
-    Ok(())
+    on_disk(node, move || writer.stage_as(&hash)).await.map(Some)
 }
 
 async fn on_disk<T: Send + 'static>(

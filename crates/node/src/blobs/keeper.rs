@@ -19,14 +19,15 @@ use replica::{
     blobs::Folder,
     state::{self, BlobRef},
 };
-use storage::BlobHash;
+use storage::{BlobHash, StagedBlob};
 use tokio::{
     task::{JoinSet, spawn_blocking},
     time::{Instant, sleep, sleep_until},
 };
 
 use super::{
-    fetch::{is_held, obtain},
+    batches::{Batches, Demand},
+    fetch::{commit, is_held, obtain},
     removals::Removals,
 };
 use crate::{
@@ -36,6 +37,8 @@ use crate::{
 
 /// How long to wait before fetching a blob that an entry has just named: usually its upload delivers it.
 const GRACE_MS: u64 = 2_000;
+/// If more blobs turn out to be missing at once, this node is catching up, and no uploads will deliver them.
+const GRACE_MAX_BLOBS: usize = 64;
 /// So many blobs wait longer while their upload may still be arriving. Further ones are fetched regardless.
 const AWAITED_MAX_BLOBS: usize = 256;
 /// Backoff after a failed check, because each one reads much of a card that is failing.
@@ -51,8 +54,8 @@ const BURST: Duration = Duration::from_millis(100);
 const FETCHES_BESIDE_WRITES_MAX: usize = 2;
 /// How long after an entry the cluster counts as writing. A camera's pictures leave pauses between them.
 const WRITING: Duration = Duration::from_millis(500);
-/// Fetched bytes that may be unsynced at a time. A sync of the log may have to wait for them.
-const UNSYNCED_MAX_BYTES: u64 = 2 * storage::SYNC_STEP_BYTES;
+/// How long batches stay small after a client may have waited for this card.
+const RECENT_DEMAND: Duration = Duration::from_secs(10);
 /// While a sync of the log takes this long, only one blob is fetched at a time.
 const SLOW_LOG_MS: u64 = 100;
 /// After this many failures in a row, each further one pauses all fetches: the peers are off, or this disk is full.
@@ -65,8 +68,11 @@ struct Keeper {
     removals: Option<Arc<Removals>>,
     started: Instant,
     /// Each task returns its blob, and the pause before the next attempt if it failed.
-    fetches: JoinSet<(BlobRef, Option<Duration>)>,
-    unsynced_bytes: u64,
+    fetches: JoinSet<(BlobRef, Result<Option<StagedBlob>, Duration>)>,
+    batches: Batches<StagedBlob>,
+    /// The same for the batch that is being made durable.
+    commits: JoinSet<(Vec<BlobRef>, Option<Duration>)>,
+    last_demand: Option<Instant>,
     /// Missing blobs that their uploads may still deliver, each with the end of its grace period.
     awaited: BTreeMap<BlobRef, Instant>,
     /// The applied index, and when it was first seen.
@@ -95,7 +101,9 @@ pub async fn keep_complete(node: Arc<Node>) {
         inventory: inventory.clone(),
         started: now,
         fetches: JoinSet::new(),
-        unsynced_bytes: 0,
+        batches: Batches::new(now),
+        commits: JoinSet::new(),
+        last_demand: None,
         awaited: BTreeMap::new(),
         last_entry: (0, now),
         failures: 0,
@@ -109,11 +117,13 @@ pub async fn keep_complete(node: Arc<Node>) {
         keeper.look_for_named().await;
         keeper.check_folders().await;
         keeper.begin_fetches();
+        keeper.begin_commit();
         keeper.report().await;
         let (is_settled, has_folder) = {
             let missing = inventory.missing();
             (missing.is_settled(), missing.next_folder().is_some())
         };
+        let paused_until = keeper.batches.paused_until();
         let next_burst = Instant::now() + BURST;
         let news = async {
             sleep_until(next_burst).await;
@@ -125,7 +135,12 @@ pub async fn keep_complete(node: Arc<Node>) {
         tokio::select! {
             biased;
             _ = closing.changed() => {}
-            Some(Ok((blob, pause))) = keeper.fetches.join_next() => keeper.end_fetch(blob, pause),
+            Some(Ok((blobs, pause))) = keeper.commits.join_next() => keeper.end_commit(blobs, pause),
+            Some(Ok((blob, fetched))) = keeper.fetches.join_next() => match fetched {
+                Ok(Some(file)) => keeper.batches.stage(blob, file, Instant::now()),
+                ended => keeper.end_fetch(blob, ended.err()),
+            },
+            Some(()) = async { sleep_until(paused_until?).await; Some(()) } => {}
             () = sleep_until(keeper.checks_at), if has_folder => {}
             () = sleep(PERIOD), if !is_settled => {}
             () = news => {}
@@ -165,8 +180,13 @@ impl Keeper {
         if named.is_empty() {
             return;
         }
-        let (node, due) = (self.node.clone(), self.now_ms() + GRACE_MS);
-        let lacking = on_disk(move || note_lacking(&node, named, due)).await;
+        let node = self.node.clone();
+        let lacking = on_disk(move || find_lacking(&node, named)).await;
+        if lacking.len() > GRACE_MAX_BLOBS {
+            return note_lacking(&self.node, &lacking, 0);
+        }
+        let due = self.now_ms() + GRACE_MS;
+        note_lacking(&self.node, &lacking, due);
         let due = self.started + Duration::from_millis(due);
         for blob in lacking.into_iter().take(AWAITED_MAX_BLOBS - self.awaited.len()) {
             self.awaited.entry(blob).or_insert(due);
@@ -213,20 +233,50 @@ impl Keeper {
             && Instant::now() >= self.fetches_at
             && !self.node.is_stopping()
         {
-            let fits = |blob: &BlobRef| self.unsynced_bytes + unsynced_bytes(blob) <= UNSYNCED_MAX_BYTES;
+            let fits = |blob: &BlobRef| self.batches.has_room_for(blob);
             let Some(blob) = self.inventory.missing().begin_fetch(now_ms, fits) else { return };
             if self.awaited.contains_key(&blob) {
                 self.inventory.missing().end_fetch(blob, Some(now_ms + PERIOD.as_millis() as u64));
                 continue;
             }
-            self.unsynced_bytes += unsynced_bytes(&blob);
+            self.batches.reserve(&blob);
             let node = self.node.clone();
-            self.fetches.spawn(async move { (blob, obtain(&node, blob).await.err()) });
+            self.fetches.spawn(async move { (blob, obtain(&node, blob).await) });
+        }
+    }
+
+    fn begin_commit(&mut self) {
+        let demand = self.demand();
+        let Some((blobs, files)) = self.batches.begin(demand, Instant::now()) else { return };
+        let node = self.node.clone();
+        self.commits.spawn(async move { (blobs.clone(), commit(&node, blobs, files).await.err()) });
+    }
+
+    /// Any write may wait for the card of a voter. That of a learner delays only its own clients.
+    fn demand(&mut self) -> Demand {
+        let Node { blobs, id, .. } = &*self.node;
+        let is_voter =
+            self.node.member().is_some_and(|member| member.engine.status().membership.is_voter(*id));
+        if blobs.is_receiving() || (is_voter && blobs.downlink.has_push()) {
+            self.last_demand = Some(Instant::now());
+            return Demand::Uploading;
+        }
+        let last = self.last_demand.max(is_voter.then_some(self.last_entry.1));
+        if last.is_some_and(|last| last.elapsed() < RECENT_DEMAND) { Demand::Recent } else { Demand::None }
+    }
+
+    fn end_commit(&mut self, blobs: Vec<BlobRef>, pause: Option<Duration>) {
+        self.batches.end(Instant::now());
+        if pause.is_none() {
+            self.node.blobs.refill().note_fetched(blobs.len() as u64, Instant::now());
+        }
+        for blob in blobs {
+            self.end_fetch(blob, pause);
         }
     }
 
     fn end_fetch(&mut self, blob: BlobRef, pause: Option<Duration>) {
-        self.unsynced_bytes -= unsynced_bytes(&blob);
+        self.batches.release(&blob);
         self.failures = if pause.is_some() { self.failures.saturating_add(1) } else { 0 };
         let all_pause = if self.failures > FAILURES_MAX { FAILURE_PAUSE } else { Duration::ZERO };
         self.fetches_at = Instant::now() + all_pause;
@@ -240,7 +290,7 @@ impl Keeper {
             let mut missing = self.inventory.missing();
             (missing.count(), missing.complete_through(), missing.unchecked().is_empty())
         };
-        self.node.blobs.set_missing(count);
+        self.node.blobs.refill().note_missing(count, is_checked);
         // Smaller values are copies too, which a leaving voter may be the last to have.
         let complete_through = if self.node.damage.is_repair_pending() { 0 } else { complete_through };
         if let Some(member) = self.node.member()
@@ -276,19 +326,15 @@ fn fetches_max(since_last_entry: Duration, sync_ms: u64) -> usize {
     }
 }
 
-fn unsynced_bytes(blob: &BlobRef) -> u64 {
-    blob.size.min(storage::SYNC_STEP_BYTES)
+fn find_lacking(node: &Node, blobs: impl IntoIterator<Item = BlobRef>) -> Vec<BlobRef> {
+    node.blobs.files.wait_for_removal();
+    blobs.into_iter().filter(|blob| !is_held(&node.blobs.files, blob)).collect()
 }
 
-/// Returns the blobs that are missing.
-fn note_lacking(node: &Node, blobs: impl IntoIterator<Item = BlobRef>, due_ms: u64) -> Vec<BlobRef> {
-    node.blobs.files.wait_for_removal();
-    let mut lacking = Vec::new();
-    for blob in blobs.into_iter().filter(|blob| !is_held(&node.blobs.files, blob)) {
-        node.blobs.inventory.missing().lacks(blob, due_ms);
-        lacking.push(blob);
+fn note_lacking(node: &Node, blobs: &[BlobRef], due_ms: u64) {
+    for blob in blobs {
+        node.blobs.inventory.missing().lacks(*blob, due_ms);
     }
-    lacking
 }
 
 /// Compares the files of a folder with the references, in both directions.
@@ -304,7 +350,9 @@ fn check_folder(node: &Node, folder: Folder) -> Result<(), replica::Error> {
         files.remove(&BlobHash(blob.hash));
     }
     files.into_iter().for_each(|hash| node.blobs.inventory.arrived(hash));
-    if !note_lacking(node, referenced, 0).is_empty() {
+    let lacking = find_lacking(node, referenced);
+    note_lacking(node, &lacking, 0);
+    if !lacking.is_empty() {
         node.blobs.inventory.missing().withdraw_complete();
     }
     Ok(())

@@ -4,6 +4,7 @@
 //! Every file operation runs on a blocking thread. Only a few chunks are queued between it and the network,
 //! so memory use does not grow with the size of a value.
 
+mod batches;
 mod collector;
 mod fetch;
 mod keeper;

@@ -10,7 +10,7 @@ use std::{
 
 use tokio::time::Instant;
 
-/// Blobs that are fetched at a time. Small ones then share the syncs of the file system.
+/// Blobs that are fetched at a time.
 pub const FETCHES_MAX: usize = 16;
 /// A link is busy if a chunk takes this long. More transfers would only starve each other, and the log.
 const SLOW_CHUNK: Duration = Duration::from_secs(1);
@@ -58,6 +58,10 @@ impl Downlink {
         pushes.retain(|push| push.strong_count() > 0);
         pushes.push(Arc::downgrade(&received));
         IncomingPush(received)
+    }
+
+    pub fn has_push(&self) -> bool {
+        self.pushes.lock().unwrap().iter().any(|push| push.strong_count() > 0)
     }
 
     /// Whether a push that began by `due` may be bringing a blob of this size. A push names its blob only at its end.

@@ -3,17 +3,21 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use raft::NodeId;
 use storage::{BlobHash, Blobs};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::Instant,
+};
 
 use super::{
-    downlink::Downlink, full_reads::FullReads, inventory::Inventory, push_links::PushLinks, sources::Sources,
+    downlink::Downlink, full_reads::FullReads, inventory::Inventory, push_links::PushLinks, refill::Refill,
+    sources::Sources,
 };
 use crate::events;
 
@@ -36,7 +40,7 @@ pub struct Holdings {
     uploads_max: usize,
     pushes_max: usize,
     pushes: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
-    missing: AtomicU64,
+    refill: Mutex<Refill>,
     damaged: AtomicU64,
     complete_through: AtomicU64,
     lost: Mutex<BTreeSet<BlobHash>>,
@@ -55,7 +59,7 @@ impl Holdings {
             uploads_max,
             pushes_max: PUSHES_PER_UPLOAD * uploads_max,
             pushes: Mutex::default(),
-            missing: AtomicU64::new(0),
+            refill: Mutex::default(),
             damaged: AtomicU64::new(0),
             complete_through: AtomicU64::new(0),
             lost: Mutex::default(),
@@ -97,11 +101,15 @@ impl Holdings {
 
     /// The number of blobs that the state refers to and that this node lacks.
     pub fn missing(&self) -> u64 {
-        self.missing.load(Ordering::Relaxed)
+        self.refill().missing()
     }
 
-    pub fn set_missing(&self, count: u64) {
-        self.missing.store(count, Ordering::Relaxed);
+    pub fn refill_progress(&self) -> Option<proto::v1::Refill> {
+        self.refill().to_wire(Instant::now())
+    }
+
+    pub fn refill(&self) -> MutexGuard<'_, Refill> {
+        self.refill.lock().unwrap()
     }
 
     /// The applied index up to which this node lacks no blob.

@@ -26,6 +26,7 @@ pub mod locks;
 pub mod lost_blob;
 pub mod name_status;
 pub mod push_links;
+pub mod refill;
 pub mod relay;
 pub mod removal;
 pub mod scrub;
