@@ -1,6 +1,6 @@
 //! What a report says about each board, for display.
 
-use proto::v1::{BoardHealth, SharedEndpoint};
+use proto::v1::{BoardHealth, Refill, SharedEndpoint};
 use raft::NodeId;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -38,6 +38,7 @@ pub struct Readings {
     pub free_bytes: u64,
     pub available_bytes: u64,
     pub full_in_s: Option<u64>,
+    pub refill: Option<Refill>,
     /// Older nodes report neither of these.
     pub health: Option<BoardHealth>,
     pub shared: Option<SharedEndpoint>,

@@ -62,6 +62,11 @@ impl Goal {
 /// `pi4 catches up (120 entries to go)`.
 pub fn catching_up(learner: &MemberView) -> String {
     let label = &learner.label;
+    // While cameras upload, it always lacks a few entries too, but the files take the time.
+    let is_refilling = learner.status.as_ref().is_some_and(|status| status.refill.is_some());
+    if let Some(files) = learner.files_to_fetch().filter(|_| is_refilling && !learner.snapshot_under_way) {
+        return format!("{label} has yet to fetch {files}");
+    }
     match (learner.is_silent(), learner.snapshot_under_way, learner.lag) {
         (true, ..) => format!("{label} does not answer; it catches up once it does"),
         (_, true, _) => format!("{label} fetches a snapshot"),
@@ -102,7 +107,7 @@ fn votes(view: &ClusterView, id: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use proto::v1::{LearnerIntent, Member, MemberKind, Role, StatusResponse};
+    use proto::v1::{LearnerIntent, Member, MemberKind, Refill, Role, StatusResponse};
 
     use super::*;
     use client::Survey;
@@ -186,6 +191,23 @@ mod tests {
     fn only_the_leader_is_trusted() {
         assert!(matches!(Goal::Gone(4).progress(&ClusterView::of(&Survey::default())), Progress::Running(_)));
         assert_eq!(Goal::Gone(4).progress(&view(vec![voter(1)])), Progress::Done);
+    }
+
+    #[test]
+    fn a_refill_shows_its_progress_and_the_time_left() {
+        let view = view(vec![voter(1), learner(4, LearnerIntent::Promote, 0)]);
+        let mut learner = view.member(4).unwrap().clone();
+        for (left_s, left) in [
+            (None, ""),
+            (Some(119), ", about 119 s left"),
+            (Some(540), ", about 9 min left"),
+            (Some(9_000), ", about 2.5 h left"),
+        ] {
+            let refill = Some(Refill { fetched: 1_200, total: 3_000, left_s });
+            learner.status =
+                Some(StatusResponse { blobs_missing: 1_800, refill, ..StatusResponse::default() });
+            assert_eq!(catching_up(&learner), format!("pi4 has yet to fetch 1800 files (40 % done{left})"));
+        }
     }
 
     #[test]

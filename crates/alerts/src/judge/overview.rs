@@ -50,6 +50,7 @@ fn readings(status: &StatusResponse) -> Readings {
         free_bytes: status.free_bytes,
         available_bytes: status.available_bytes(),
         full_in_s: status.full_in_s,
+        refill: status.refill,
         health: status.health,
         shared: status.shared.clone(),
     }

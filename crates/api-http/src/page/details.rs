@@ -50,6 +50,16 @@ struct Readings {
     disk_bytes: Option<u64>,
     uptime_s: Option<u64>,
     sync_p99_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refill: Option<Refill>,
+}
+
+/// How far a board is with fetching the files that it lacks.
+#[derive(Debug, Serialize)]
+struct Refill {
+    fetched: u64,
+    total: u64,
+    left_s: Option<u64>,
 }
 
 impl Details {
@@ -100,6 +110,11 @@ impl BoardDetails {
                 disk_bytes: readings.health.map(|health| health.disk_bytes),
                 uptime_s: readings.health.map(|health| health.uptime_s),
                 sync_p99_us: readings.health.and_then(|health| health.sync_p99_us),
+                refill: readings.refill.map(|refill| Refill {
+                    fetched: refill.fetched,
+                    total: refill.total,
+                    left_s: refill.left_s,
+                }),
             }),
         }
     }

@@ -171,6 +171,11 @@ pub struct SelfReport {
     /// The hash of the state at `applied_index`.
     pub state_hash: String,
     pub blobs_missing: u64,
+    /// While it fetches missing blobs: how many it has fetched, and the estimated seconds for the rest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blobs_fetched: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refill_left_s: Option<u64>,
     pub insecure: bool,
     /// Whether clients and other nodes have to prove their identity to it.
     pub closed: bool,
@@ -328,6 +333,8 @@ impl From<&proto::v1::StatusResponse> for SelfReport {
             applied_index: status.applied_index,
             state_hash: hex::encode(&status.state_hash),
             blobs_missing: status.blobs_missing,
+            blobs_fetched: status.refill.map(|refill| refill.fetched),
+            refill_left_s: status.refill.and_then(|refill| refill.left_s),
             insecure: status.insecure,
             closed: status.closed,
             certificate_left_s: status.certificate_left_s,

@@ -101,6 +101,25 @@ impl MemberView {
         self.status.as_ref().map(|status| status.disk_waits_ms).filter(|ms| is_hung(*ms)).map(|ms| ms / 1_000)
     }
 
+    /// What it has yet to fetch, for display: `1800 files (40 % done, about 9 min left)`.
+    pub fn files_to_fetch(&self) -> Option<String> {
+        let status = self.status.as_ref()?;
+        let files = match status.blobs_missing {
+            0 => return None,
+            1 => "1 file".to_owned(),
+            missing => format!("{missing} files"),
+        };
+        let Some(refill) = status.refill else { return Some(files) };
+        let percent = refill.fetched.saturating_mul(100) / refill.total.max(1);
+        let left = match refill.left_s {
+            None => String::new(),
+            Some(seconds @ 0..120) => format!(", about {seconds} s left"),
+            Some(seconds @ 120..7_200) => format!(", about {} min left", seconds / 60),
+            Some(seconds) => format!(", about {:.1} h left", seconds as f64 / 3_600.0),
+        };
+        Some(format!("{files} ({percent} % done{left})"))
+    }
+
     pub(super) fn is_low_on_space(&self) -> bool {
         self.status.as_ref().is_some_and(|status| status.room_low)
     }

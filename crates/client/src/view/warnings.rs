@@ -36,10 +36,10 @@ pub fn warnings(members: &[MemberView]) -> Vec<String> {
             "the certificate of {label} expires in {days} days and was not renewed; its log says why"
         ));
     }
-    for (label, status) in answers.iter().filter(|(_, status)| status.blobs_missing > 0) {
-        let missing = status.blobs_missing;
-        let files = if missing == 1 { "file" } else { "files" };
-        warnings.push(format!("{label} has yet to fetch {missing} {files}"));
+    for member in members {
+        warnings.extend(
+            member.files_to_fetch().map(|files| format!("{} has yet to fetch {files}", member.label)),
+        );
     }
     warnings.extend(features::waiting(members));
     warnings

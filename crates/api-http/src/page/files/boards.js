@@ -50,11 +50,21 @@ function readings(board, values) {
   ];
   const quiet = values.uptime_s === null ? 'not reported' : 'too few recent writes';
   return [
+    values.refill ? row('Fetching', refill(board, values.refill)) : null,
     used ? row('Disk', used) : null,
     row('Available', spare ? diskSize(spare) : el('strong', { class: 'problem' }, 'none')),
     row('Forecast', forecast(values)),
     row('Sync latency', sync === null ? quiet : `99\u00a0% within ${sync / 1000}\u00a0ms`),
     row('Version', name(version)),
+  ];
+}
+
+/** @param {string} board @param {Refill} progress */
+function refill(board, { fetched, total, left_s: seconds }) {
+  const left = seconds === null ? '' : `, about ${span(seconds)} left`;
+  return [
+    `${fetched.toLocaleString('en-GB')} of ${total.toLocaleString('en-GB')} files${left}`,
+    el('progress', { max: total, value: fetched, 'aria-label': `Files that ${board} has fetched` }),
   ];
 }
 

@@ -65,6 +65,12 @@ interface Readings {
   disk_bytes: number | null;
   uptime_s: number | null;
   sync_p99_us: number | null;
+  refill?: Refill;
+}
+interface Refill {
+  fetched: number;
+  total: number;
+  left_s: number | null;
 }
 interface Details {
   boards: BoardDetails[];
