@@ -14,6 +14,8 @@
 //!
 //! Cards that confirm a flush and then lose the data are not simulated.
 
+mod refill;
+
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};

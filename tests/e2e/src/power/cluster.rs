@@ -307,6 +307,11 @@ impl PowerCluster {
         }
     }
 
+    /// The directory with this node's blobs, as the test sees it.
+    pub fn blob_dir(&self, index: usize) -> PathBuf {
+        self.cards[index].seen_from_outside().join(DATA).join("blobs")
+    }
+
     /// Syncs all cards, so that everything written so far is durable.
     pub fn sync_cards(&self) {
         self.cards.iter().for_each(Card::sync);
