@@ -28,6 +28,18 @@ pub struct SdCard {
 pub struct Counts {
     pub written_bytes: u64,
     pub flushes: u64,
+    /// What its reads and writes have cost by the model.
+    pub busy_s: f64,
+}
+
+impl Counts {
+    pub fn since(self, before: Counts) -> Counts {
+        Counts {
+            written_bytes: self.written_bytes - before.written_bytes,
+            flushes: self.flushes - before.flushes,
+            busy_s: self.busy_s - before.busy_s,
+        }
+    }
 }
 
 impl SdCard {
@@ -74,7 +86,9 @@ impl SdCard {
             fs::read_to_string(about_device(device).join("stat")).expect("a block device has statistics");
         let fields: Vec<u64> =
             stat.split_whitespace().map(|field| field.parse().expect("a number")).collect();
-        Counts { written_bytes: fields[SECTORS_WRITTEN] * SECTOR_BYTES, flushes: fields[FLUSHES] }
+        let busy = fs::read_to_string(self.served.join("busy")).expect("the model runs");
+        let busy_s = busy.trim().parse().expect("a number");
+        Counts { written_bytes: fields[SECTORS_WRITTEN] * SECTOR_BYTES, flushes: fields[FLUSHES], busy_s }
     }
 }
 

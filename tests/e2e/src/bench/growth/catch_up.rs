@@ -1,6 +1,7 @@
 //! How fast a new node gets all pictures, compared with a file copy, and what that does to the latency of writes.
 
 use std::{
+    fs::File,
     path::Path,
     process::Command,
     sync::{
@@ -12,16 +13,20 @@ use std::{
 
 use client::Client;
 use proto::v1::StatusResponse;
-use rustix::{fs::sync, process::Signal};
+use rustix::{
+    fs::{sync, syncfs},
+    process::Signal,
+};
 use tokio::time::sleep;
 
-use super::{Background, PICTURE_BYTES, cameras, ms, percentile};
+use super::{Background, PICTURE_BYTES, cameras, ms, percentile, refill};
 use crate::{
     Cluster, Discovery,
     bench::{Scale, Table, size::is_complete_through},
     binary, client_command, eventually, is_changing,
     output::run_tool,
     shim::no_sync,
+    web::AccessKey,
 };
 
 const PICTURES: u64 = 10_000;
@@ -32,31 +37,30 @@ const WRITE_PAUSE: Duration = Duration::from_millis(10);
 const BEFORE: Duration = Duration::from_secs(5);
 
 /// Prints what it measures, for each build on a cluster of its own.
-pub async fn catch_up(scale: Scale, other_build: Option<&Path>) {
+pub async fn catch_up(scale: Scale, other_build: Option<&Path>, on_cards: bool) {
     for program in other_build.into_iter().chain([binary("server").as_path()]) {
-        measure(program, scale.of(PICTURES)).await;
+        if on_cards {
+            refill::measure(program, scale).await;
+        } else {
+            measure(program, scale.of(PICTURES)).await;
+        }
     }
 }
 
 async fn measure(program: &Path, pictures: u64) {
-    let mut cluster = filled(program, pictures).await;
+    let (mut cluster, _) = filled(program, pictures, PICTURE_BYTES).await;
     let leader = cluster.settled().await;
     let follower = cluster.followers(leader)[0];
 
     // The old files and the copy stay: after thousands of files were deleted, ext4 takes longer to make new ones.
-    let mut cp = Command::new("cp");
-    cp.args(["--recursive", "--reflink=never"]).arg(cluster.nodes[leader].data_dir().join("blobs"));
-    sync();
-    let begun = Instant::now();
-    run_tool(cp.arg(cluster.path().join("copy"))).expect("the blobs can be copied");
-    sync();
-    let copied = begun.elapsed();
+    let copied = copy(&cluster.nodes[leader].data_dir().join("blobs"), &cluster.path().join("copy"));
 
+    let [quiet, busy] = ["quiet", "busy"].map(|name| cluster.path().join(name));
     let client = cluster.client_at_node(leader, CALL_TIMEOUT).await;
-    let took = replace(&mut cluster, follower, "quiet", pictures).await.await;
+    let took = replace(&mut cluster, follower, &quiet, pictures).await.await;
     let (mut before, ()) = write_latencies(&client, sleep(BEFORE)).await;
     let (mut during, beside_writes) =
-        write_latencies(&client, replace(&mut cluster, follower, "busy", pictures).await).await;
+        write_latencies(&client, replace(&mut cluster, follower, &busy, pictures).await).await;
 
     println!("\na new node, {pictures} pictures of {} KB: {}", PICTURE_BYTES / 1_000, program.display());
     let speed = |took: Duration| pictures as f64 * PICTURE_BYTES as f64 / 1e6 / took.as_secs_f64();
@@ -73,20 +77,31 @@ async fn measure(program: &Path, pictures: u64) {
     table.print();
 }
 
+/// How long `cp -r` and a sync take.
+pub(super) fn copy(from: &Path, to: &Path) -> Duration {
+    sync();
+    let begun = Instant::now();
+    run_tool(
+        Command::new("cp").args(["--recursive", "--reflink=never", "--preserve=mode"]).arg(from).arg(to),
+    )
+    .expect("the files can be copied");
+    syncfs(File::open(to).expect("the copy exists")).expect("the copy can be synced");
+    begun.elapsed()
+}
+
 /// Restarts a node with an empty directory. The result replaces the old node by it, and returns how long it takes
 /// to get all pictures.
-async fn replace(
+pub(super) async fn replace(
     cluster: &mut Cluster,
     node: usize,
-    dir: &str,
+    empty: &Path,
     pictures: u64,
 ) -> impl Future<Output = Duration> {
     let is_unchanging = |status: &StatusResponse| !is_changing(status);
     eventually(LIMIT_S, "the last change has ended", || cluster.leader_status(), is_unchanging).await;
     let old = cluster.kv(node).status().await.expect("it runs").node_id;
     cluster.nodes[node].stop(Signal::TERM);
-    let empty = cluster.path().join(dir);
-    cluster.nodes[node].set_data_dir(&empty);
+    cluster.nodes[node].set_data_dir(empty);
     cluster.nodes[node].start();
     let new = cluster.wait_pending(node).await;
     let index = cluster.leader_status().await.last_index;
@@ -98,13 +113,13 @@ async fn replace(
         let _command = Background::start(client_command(cluster.path(), &replace));
         wait_complete(cluster, node, index).await;
         let took = begun.elapsed();
-        assert_eq!(cluster.nodes[node].blobs().len() as u64, pictures, "it has reported completeness");
+        assert!(cluster.nodes[node].blobs().len() as u64 >= pictures, "it has reported completeness");
         took
     }
 }
 
 /// Three nodes that each have all pictures. They skip their syncs until then, and are restarted.
-async fn filled(program: &Path, pictures: u64) -> Cluster {
+pub(super) async fn filled(program: &Path, pictures: u64, picture_bytes: usize) -> (Cluster, AccessKey) {
     let mut cluster = Cluster::new("bench-catch-up", 3, Discovery::Peers).with_slow_timing().serving_http();
     let preload = no_sync(cluster.path());
     for node in &mut cluster.nodes {
@@ -114,7 +129,7 @@ async fn filled(program: &Path, pictures: u64) -> Cluster {
     let mut cluster = cluster.formed().await;
     let key = cameras::add(&cluster).await;
     let leader = cluster.settled().await;
-    cameras::upload_all(&cluster.endpoints(&key)[leader], 0..pictures, PICTURE_BYTES).await;
+    cameras::upload_all(&cluster.endpoints(&key)[leader], 0..pictures, picture_bytes).await;
     wait_all_complete(&cluster).await;
     for node in &mut cluster.nodes {
         node.stop(Signal::TERM);
@@ -123,10 +138,10 @@ async fn filled(program: &Path, pictures: u64) -> Cluster {
     sync();
     let cluster = cluster.formed().await;
     wait_all_complete(&cluster).await;
-    cluster
+    (cluster, key)
 }
 
-async fn wait_all_complete(cluster: &Cluster) {
+pub(super) async fn wait_all_complete(cluster: &Cluster) {
     let index = cluster.leader_status().await.last_index;
     for node in 0..cluster.nodes.len() {
         wait_complete(cluster, node, index).await;

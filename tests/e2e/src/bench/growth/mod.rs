@@ -2,7 +2,7 @@
 //!
 //! - `camera_node`: the node under measurement; `cameras`, `page`: its clients;
 //! - `costs`: the figures; `busy`: the peak memory while everything happens at once;
-//! - `catch_up`: a new node in a cluster of three.
+//! - `catch_up`: a new node in a cluster of three; `refill`: the same on models of SD cards.
 
 mod busy;
 mod camera_node;
@@ -10,6 +10,7 @@ mod cameras;
 mod catch_up;
 mod costs;
 mod page;
+mod refill;
 
 use std::{
     path::Path,
