@@ -52,9 +52,9 @@ const PERIOD: Duration = Duration::from_millis(200);
 const BURST: Duration = Duration::from_millis(100);
 /// Blobs that are fetched at a time while the cluster is writing. With more, its writes take several times as long.
 const FETCHES_BESIDE_WRITES_MAX: usize = 2;
-/// How long after an entry the cluster counts as writing. A camera's pictures leave pauses between them.
+/// How long after an entry the cluster counts as writing.
 const WRITING: Duration = Duration::from_millis(500);
-/// How long batches stay small after a client may have waited for this card.
+/// How long a refill leaves room for a client's next write. It cannot give way in time once that has begun.
 const RECENT_DEMAND: Duration = Duration::from_secs(10);
 /// While a sync of the log takes this long, only one blob is fetched at a time.
 const SLOW_LOG_MS: u64 = 100;
@@ -73,6 +73,8 @@ struct Keeper {
     /// The same for the batch that is being made durable.
     commits: JoinSet<(Vec<BlobRef>, Option<Duration>)>,
     last_demand: Option<Instant>,
+    /// When an upload to any node was last seen.
+    last_upload: Option<Instant>,
     /// Missing blobs that their uploads may still deliver, each with the end of its grace period.
     awaited: BTreeMap<BlobRef, Instant>,
     /// The applied index, and when it was first seen.
@@ -104,6 +106,7 @@ pub async fn keep_complete(node: Arc<Node>) {
         batches: Batches::new(now),
         commits: JoinSet::new(),
         last_demand: None,
+        last_upload: None,
         awaited: BTreeMap::new(),
         last_entry: (0, now),
         failures: 0,
@@ -224,9 +227,13 @@ impl Keeper {
         if applied != self.last_entry.0 {
             self.last_entry = (applied, Instant::now());
         }
-        let fetches_max = fetches_max(self.last_entry.1.elapsed(), self.node.disk.waits_ms());
         let downlink = &self.node.blobs.downlink;
         let now = Instant::now();
+        if self.node.blobs.is_receiving() || downlink.has_push() {
+            self.last_upload = Some(now);
+        }
+        let is_writing = self.last_entry.1.elapsed() < WRITING || is_recent(self.last_upload);
+        let fetches_max = fetches_max(is_writing, self.node.disk.waits_ms());
         let now_ms = self.now_ms();
         self.awaited.retain(|blob, due| now < *due || downlink.may_bring(blob.size, *due, now));
         while self.fetches.len() < fetches_max.min(downlink.fetches_max())
@@ -262,7 +269,7 @@ impl Keeper {
             return Demand::Uploading;
         }
         let last = self.last_demand.max(is_voter.then_some(self.last_entry.1));
-        if last.is_some_and(|last| last.elapsed() < RECENT_DEMAND) { Demand::Recent } else { Demand::None }
+        if is_recent(last) { Demand::Recent } else { Demand::None }
     }
 
     fn end_commit(&mut self, blobs: Vec<BlobRef>, pause: Option<Duration>) {
@@ -317,9 +324,13 @@ async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
     }
 }
 
+fn is_recent(last: Option<Instant>) -> bool {
+    last.is_some_and(|last| last.elapsed() < RECENT_DEMAND)
+}
+
 /// The log comes first. `sync_ms`: how long its current sync has taken so far.
-fn fetches_max(since_last_entry: Duration, sync_ms: u64) -> usize {
-    match (sync_ms >= SLOW_LOG_MS, since_last_entry < WRITING) {
+fn fetches_max(is_writing: bool, sync_ms: u64) -> usize {
+    match (sync_ms >= SLOW_LOG_MS, is_writing) {
         (true, _) => 1,
         (false, true) => FETCHES_BESIDE_WRITES_MAX,
         (false, false) => FETCHES_MAX,

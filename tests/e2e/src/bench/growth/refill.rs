@@ -30,7 +30,7 @@ use crate::{
 
 const PICTURES: u64 = 3_000;
 const PICTURE_BYTES: usize = 100_000;
-/// Long enough for the refill to return to its full speed between two pictures.
+/// Long enough that a picture does not profit from a pause of the refill for the one before.
 const CAMERA_PAUSE: Duration = Duration::from_millis(700);
 const BEFORE: Duration = Duration::from_secs(10);
 
