@@ -271,3 +271,19 @@ fn a_large_file_overtakes_only_the_older_ones_in_flight() {
         assert!(overtaken < IN_FLIGHT, "{revisions:?}");
     }
 }
+
+#[test]
+fn a_long_trash_is_printed_in_parts_whose_columns_only_grow() {
+    let card = Card::new();
+    let mut keys: Vec<String> = (0..2_500).map(|number| format!("cams/{number:04}")).collect();
+    keys[1_500] += "-longer";
+    card.set_entries(keys.iter().map(|key| entry(key, 1)));
+    let shown = card.user.terminal(&card.node.addr, "trash list cams/", "", 0);
+    let (heading, rows) = shown.split_once('\n').unwrap();
+    assert!(heading.starts_with("KEY        SIZE   DELETED"), "{heading}");
+    assert_eq!(rows.lines().count(), keys.len());
+    for (number, (row, key)) in rows.lines().zip(&keys).enumerate() {
+        let width = if number < 999 { keys[0].len() } else { keys[1_500].len() };
+        assert!(row.starts_with(&format!("{key:width$}  100 B  ")), "{row}");
+    }
+}

@@ -14,11 +14,20 @@ pub fn table<const N: usize>(head: [&str; N], rows: Vec<[String; N]>) -> String 
 
 /// The same for lines of equal length, of which the first is the heading.
 pub fn columns(lines: &[Vec<String>]) -> String {
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..lines.first().map_or(0, Vec::len)).map(width).collect();
+    more_columns(lines, &mut Vec::new())
+}
+
+/// The next lines of a table that is printed in parts. `widths` are those of its columns so far, and only grow.
+pub fn more_columns(lines: &[Vec<String>], widths: &mut Vec<usize>) -> String {
+    for line in lines {
+        widths.resize(widths.len().max(line.len()), 0);
+        for (cell, width) in line.iter().zip(widths.iter_mut()) {
+            *width = cell.chars().count().max(*width);
+        }
+    }
     let line = |line: &Vec<String>| {
         let cells: Vec<String> =
-            line.iter().zip(&widths).map(|(cell, &width)| format!("{cell:width$}")).collect();
+            line.iter().zip(widths.iter()).map(|(cell, &width)| format!("{cell:width$}")).collect();
         format!("{}\n", cells.join("  ").trim_end())
     };
     lines.iter().map(line).collect()

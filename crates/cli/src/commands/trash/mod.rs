@@ -21,10 +21,13 @@ use crate::{
         ask::confirm,
         console::Console,
         escape::escape,
-        text::{clean, counted, precise_size, size, table, timestamp},
+        text::{clean, counted, more_columns, precise_size, size, timestamp},
     },
 };
 use client::{Client, Error};
+
+/// Lines that are aligned and printed together on a terminal.
+const ALIGNED_LINES_MAX: usize = 1_000;
 
 pub async fn run(command: Trash, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
@@ -38,7 +41,10 @@ pub async fn run(command: Trash, settings: &Settings, console: &Console) -> Resu
 async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exit, Error> {
     let mut entries = Entries::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
     let since_ms = args.since.map_or(0, |since| since.ms(entries.now_ms));
-    let (mut rows, mut is_empty) = (Vec::new(), true);
+    let is_table = console.is_for_humans();
+    let mut lines = vec![Vec::from(["KEY", "SIZE", "DELETED", "BY"].map(String::from))];
+    let mut widths = Vec::new();
+    let mut is_empty = true;
     while console.is_read()
         && let Some(entry) = entries.next().await?
     {
@@ -54,16 +60,20 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
         ];
         if console.is_json() {
             console.object(&json_output::TrashEntry::from(&entry))?;
-        } else if console.is_for_humans() {
-            rows.push(row);
+        } else if is_table {
+            lines.push(row.into());
+            if lines.len() == ALIGNED_LINES_MAX {
+                console.data(more_columns(&lines, &mut widths).as_bytes())?;
+                lines.clear();
+            }
         } else {
             console.data((row.join("\t") + "\n").as_bytes())?;
         }
     }
     if is_empty {
         console.message(&entries.nothing(args.since.is_some()).await);
-    } else if !rows.is_empty() {
-        console.data(table(["KEY", "SIZE", "DELETED", "BY"], rows).as_bytes())?;
+    } else if is_table {
+        console.data(more_columns(&lines, &mut widths).as_bytes())?;
     }
     Ok(Exit::Done)
 }
