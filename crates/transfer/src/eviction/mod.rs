@@ -2,9 +2,11 @@
 //!
 //! A bucket with `delete-oldest` deletes in the order of the writes. So a file that the rule has deleted, and that
 //! `sync` or `restore` brings back, would count as the newest and push out today's pictures. Such files are
-//! skipped. Keys are listed only if the files do not fit anyway, which takes 24 bytes of memory for each key.
+//! skipped. Keys are listed only if the files do not fit anyway. That takes 24 bytes of memory for each key that
+//! they would evict.
 
 mod plan;
+mod victims;
 
 use std::{cmp::Reverse, time::Duration};
 
@@ -12,6 +14,7 @@ use proto::v1::{Bucket, Reason};
 
 pub use plan::Dated;
 use plan::Space;
+use victims::Victims;
 
 use crate::bucket_rules::{buckets, deletes_oldest};
 use client::{Client, Error, Item, WallTime};
@@ -38,7 +41,7 @@ pub struct Evicting<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Incoming {
     /// From [`Evicting::bucket_of`].
-    pub bucket: usize,
+    pub bucket: u32,
     pub file: Dated,
     /// False if its bytes are on the disks already, so that only the size of the bucket matters.
     pub needs_disk: bool,
@@ -67,13 +70,14 @@ impl<'a> Evicting<'a> {
 
     /// Which of these buckets a file would be stored in. `None` also if it is larger than the bucket, because the
     /// node then rejects it.
-    pub fn bucket_of(&self, key: &[u8], size: u64) -> Option<usize> {
+    pub fn bucket_of(&self, key: &[u8], size: u64) -> Option<u32> {
         let is_inside = |bucket: &Bucket| {
             key.strip_prefix(bucket.name.as_bytes()).is_some_and(|rest| rest.starts_with(b"/"))
         };
         self.buckets
             .iter()
             .position(|bucket| is_inside(bucket) && max_bytes(bucket).is_none_or(|max| size <= max))
+            .map(|at| at as u32)
     }
 
     /// For each of the files, whether it has to be skipped. `time_of` dates a stored file, given the node's time. `own_prefix` is what
@@ -89,12 +93,13 @@ impl<'a> Evicting<'a> {
             return Ok(skipped);
         }
         let mut newest_first: Vec<usize> = (0..incoming.len()).collect();
-        newest_first.sort_by_key(|at| Reverse(incoming[*at].file.time_ms));
+        newest_first.sort_unstable_by_key(|at| (Reverse(incoming[*at].file.time_ms), *at));
         let total = |files: &[usize]| files.iter().map(|at| incoming[*at].file.bytes).sum();
         // Each bucket's own size, and then the disks, which all of them share.
         for only in (0..self.buckets.len()).map(Some).chain([None]) {
             let is_concerned = |at: &usize| {
-                !skipped[*at] && only.map_or(incoming[*at].needs_disk, |only| incoming[*at].bucket == only)
+                !skipped[*at]
+                    && only.map_or(incoming[*at].needs_disk, |only| incoming[*at].bucket as usize == only)
             };
             let files: Vec<usize> = newest_first.iter().copied().filter(is_concerned).collect();
             let (space, buckets) = match only {
@@ -105,12 +110,14 @@ impl<'a> Evicting<'a> {
             let Some(mut space) = space.filter(|space| space.evicted_bytes(total(&files)) > 0) else {
                 continue;
             };
-            let stored = self.stored(buckets, own_prefix, &time_of).await?;
+            let victims =
+                self.victims(buckets, space.evicted_bytes(total(&files)), own_prefix, &time_of).await?;
             if only.is_some() {
                 // The listing is exact, unless the user may see only a part.
-                let used = stored.iter().map(|file| file.bytes).fold(0, u64::saturating_add);
+                let used = victims.listed_bytes();
                 space.free_bytes = space.free_bytes.max(signed(space.capacity_bytes) - signed(used));
             }
+            let stored = victims.in_order_of_deletion();
             let accepted = space.accepts(&stored, files.iter().map(|at| incoming[*at].file));
             for at in &files[accepted..] {
                 skipped[*at] = incoming[*at].file.time_ms != NEW;
@@ -131,20 +138,23 @@ impl<'a> Evicting<'a> {
         Some(Space { free_bytes: signed(free.min().unwrap_or(0)), slack_bytes: 0, capacity_bytes: u64::MAX })
     }
 
-    /// The files of these buckets in the order of deletion. Those that the user may not list come last, as new.
-    async fn stored(
+    /// The files of these buckets that would go to free so many bytes. Those that the user may not list come last,
+    /// as new.
+    async fn victims(
         &self,
         buckets: &[Bucket],
+        evicted_bytes: u64,
         own_prefix: &[u8],
         time_of: impl Fn(&Item, Option<WallTime>) -> u64,
-    ) -> Result<Vec<Dated>, Error> {
-        let mut stored = Vec::new();
+    ) -> Result<Victims, Error> {
+        let mut victims = Victims::new(evicted_bytes);
         let mut list = async |prefix: &[u8]| {
             let mut listing = self.client.list(prefix, b"", None);
             while let Some(page) = listing.next_page().await? {
-                let dated =
-                    |item: &Item| Dated { bytes: item.meta.size, time_ms: time_of(item, listing.now()) };
-                stored.extend(page.iter().map(|item| (item.meta.modify_revision, dated(item))));
+                for item in &page {
+                    let file = Dated { bytes: item.meta.size, time_ms: time_of(item, listing.now()) };
+                    victims.add(item.meta.modify_revision, file);
+                }
             }
             Ok::<_, Error>(())
         };
@@ -161,9 +171,10 @@ impl<'a> Evicting<'a> {
                 listed => listed?,
             }
         }
-        stored.sort_unstable_by_key(|(revision, _)| *revision);
-        let hidden = is_partial.then_some(Dated { bytes: u64::MAX, time_ms: NEW });
-        Ok(stored.into_iter().map(|(_, file)| file).chain(hidden).collect())
+        if is_partial {
+            victims.add(u64::MAX, Dated { bytes: u64::MAX, time_ms: NEW });
+        }
+        Ok(victims)
     }
 }
 

@@ -1,0 +1,77 @@
+//! Picks from a listing the files that would be deleted first, and holds only those in memory. Pure.
+
+use std::{cmp::Reverse, collections::BinaryHeap};
+
+use super::Dated;
+
+pub struct Victims {
+    wanted_bytes: u64,
+    /// The one that would be deleted last is on top.
+    kept: BinaryHeap<Victim>,
+    kept_bytes: u128,
+    listed_bytes: u64,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Victim {
+    revision: u64,
+    /// The files of a transaction share their revision. To be safe, the newest counts as the first to go.
+    time_ms: Reverse<u64>,
+    bytes: u64,
+}
+
+impl Victims {
+    /// For a deletion of at most so many bytes.
+    pub fn new(wanted_bytes: u64) -> Victims {
+        Victims { wanted_bytes, kept: BinaryHeap::new(), kept_bytes: 0, listed_bytes: 0 }
+    }
+
+    pub fn add(&mut self, revision: u64, file: Dated) {
+        self.listed_bytes = self.listed_bytes.saturating_add(file.bytes);
+        self.kept_bytes += u128::from(file.bytes);
+        self.kept.push(Victim { revision, time_ms: Reverse(file.time_ms), bytes: file.bytes });
+        while let Some(last) = self.kept.peek()
+            && self.kept_bytes - u128::from(last.bytes) >= u128::from(self.wanted_bytes)
+        {
+            self.kept_bytes -= u128::from(last.bytes);
+            self.kept.pop();
+        }
+    }
+
+    /// The size of all files that were added.
+    pub fn listed_bytes(&self) -> u64 {
+        self.listed_bytes
+    }
+
+    pub fn in_order_of_deletion(self) -> Vec<Dated> {
+        let sorted = self.kept.into_sorted_vec().into_iter();
+        sorted.map(|victim| Dated { bytes: victim.bytes, time_ms: victim.time_ms.0 }).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_exactly_the_first_files_that_free_enough() {
+        for seed in 0..2_000_u64 {
+            let random = *blake3::hash(&seed.to_le_bytes()).as_bytes();
+            // The time of each file is also its revision.
+            let files: Vec<Dated> = (0..)
+                .zip(random)
+                .map(|(time_ms, byte)| Dated { bytes: u64::from(byte % 8), time_ms })
+                .collect();
+            let mut listing = files.clone();
+            listing.sort_by_key(|file| random[file.time_ms as usize]);
+            let wanted_bytes = seed % 150;
+            let mut victims = Victims::new(wanted_bytes);
+            listing.into_iter().for_each(|file| victims.add(file.time_ms, file));
+
+            let total = |count: usize| files[..count].iter().map(|file| file.bytes).sum::<u64>();
+            let needed = (0..files.len()).find(|count| total(*count) >= wanted_bytes).unwrap_or(files.len());
+            assert_eq!(victims.listed_bytes(), total(files.len()), "seed {seed}");
+            assert_eq!(victims.in_order_of_deletion(), files[..needed], "seed {seed}");
+        }
+    }
+}
