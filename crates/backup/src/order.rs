@@ -35,7 +35,9 @@ impl Order {
             return Ok(Order::default());
         }
         let mut present = Present::new(client.clone(), prefix);
-        let (mut rounds, mut incoming, mut positions) = (Vec::new(), Vec::new(), Vec::new());
+        // Until the end, the records without a round are those of `incoming`, in the same order.
+        let mut rounds = Vec::new();
+        let mut incoming = Vec::new();
         for file in 0..files {
             let records = records_of(file).await;
             rounds.push(vec![Some(0); records.len()]);
@@ -50,7 +52,7 @@ impl Order {
                 };
                 let time_ms = record.written.map_or(0, |written| written.ms);
                 incoming.push(Incoming { bucket, file: Dated { bytes, time_ms }, needs_disk: true });
-                positions.push((file, at));
+                rounds[file][at] = None;
             }
         }
         let skipped = match evicts_newer {
@@ -58,10 +60,13 @@ impl Order {
             false => evicting.skipped(&incoming, prefix, time_of).await?,
         };
         let mut by_age: Vec<usize> = (0..incoming.len()).collect();
-        by_age.sort_by_key(|one| incoming[*one].file.time_ms);
+        by_age.sort_unstable_by_key(|one| (incoming[*one].file.time_ms, *one));
+        let mut due = vec![None; incoming.len()];
         for (rank, one) in by_age.into_iter().enumerate() {
-            let (file, at) = positions[one];
-            rounds[file][at] = (!skipped[one]).then_some((rank * usize::from(ROUNDS) / incoming.len()) as u8);
+            due[one] = (!skipped[one]).then_some((rank * usize::from(ROUNDS) / incoming.len()) as u8);
+        }
+        for (round, due) in rounds.iter_mut().flatten().filter(|round| round.is_none()).zip(due) {
+            *round = due;
         }
         Ok(Order(rounds))
     }

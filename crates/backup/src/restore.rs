@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use prost::Message as _;
 use proto::v1::{BackupRecord, RestoreKeysRequest, RestoreResult, restore_value_request::Header};
 use tokio::task::{JoinSet, spawn_blocking};
 
@@ -34,7 +35,7 @@ const BATCH_RECORDS: usize = 64;
 const BATCH_BYTES: usize = 256 << 10;
 const BATCHES_MAX: usize = 4;
 const BLOBS_MAX: usize = 4;
-/// Blobs that are put in order at a time. Each takes a few hundred bytes of memory.
+/// Blobs that are put in order at a time. Each takes about 200 bytes of memory.
 const ORDERED_MAX: usize = 200_000;
 
 pub struct Restorer<'a> {
@@ -53,6 +54,25 @@ type Batch = Vec<BackupRecord>;
 
 /// A request and its result.
 type Answered = (Batch, Result<Vec<RestoreResult>, Error>);
+
+/// The record of a blob that is still to be sent. It is encoded, which takes a fraction of the memory.
+struct WantedBlob {
+    written_ms: u64,
+    record: Box<[u8]>,
+}
+
+impl WantedBlob {
+    fn new(record: &BackupRecord) -> WantedBlob {
+        WantedBlob {
+            written_ms: record.written.map_or(0, |written| written.ms),
+            record: record.encode_to_vec().into(),
+        }
+    }
+
+    fn into_record(self) -> BackupRecord {
+        BackupRecord::decode(&self.record[..]).expect("it was encoded here")
+    }
+}
 
 impl Restorer<'_> {
     /// Creates the buckets that are missing.
@@ -174,7 +194,7 @@ impl Restorer<'_> {
         &self,
         batch: Batch,
         tasks: &mut JoinSet<Answered>,
-        blobs: &mut Batch,
+        blobs: &mut Vec<WantedBlob>,
         report: &mut dyn Outcomes,
     ) -> Result<(), Error> {
         if batch.is_empty() {
@@ -197,12 +217,12 @@ impl Restorer<'_> {
     fn settle(
         &self,
         (batch, results): Answered,
-        blobs: &mut Batch,
+        blobs: &mut Vec<WantedBlob>,
         report: &mut dyn Outcomes,
     ) -> Result<(), Error> {
         for (record, result) in batch.into_iter().zip(results?) {
             match result {
-                RestoreResult::BytesWanted => blobs.push(record),
+                RestoreResult::BytesWanted => blobs.push(WantedBlob::new(&record)),
                 result => self.record_result(&record, result, report),
             }
         }
@@ -210,10 +230,10 @@ impl Restorer<'_> {
     }
 
     /// Sends blobs, the oldest first.
-    async fn blobs(&self, mut blobs: Batch, report: &mut dyn Outcomes) -> Result<(), Error> {
-        blobs.sort_by_key(|record| record.written.map(|written| written.ms));
+    async fn blobs(&self, mut blobs: Vec<WantedBlob>, report: &mut dyn Outcomes) -> Result<(), Error> {
+        blobs.sort_by_key(|blob| blob.written_ms);
         let mut tasks: JoinSet<(BackupRecord, Result<RestoreResult, Error>)> = JoinSet::new();
-        let mut blobs = blobs.into_iter();
+        let mut blobs = blobs.into_iter().map(WantedBlob::into_record);
         loop {
             while tasks.len() < BLOBS_MAX
                 && let Some(record) = blobs.next()
