@@ -8,8 +8,11 @@ use std::{
     ffi::OsStr,
     os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
     path::{Path, PathBuf},
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
+
+use bytes::Bytes;
 
 use crate::files::{
     eviction::{Dated, Evicting, Incoming, NEW},
@@ -17,7 +20,7 @@ use crate::files::{
 };
 use client::{Client, Error, Item, WallTime};
 
-/// Files that are put in order at a time. Each takes a few hundred bytes of memory.
+/// Files that are put in order at a time. Each takes about 120 bytes of memory, and its name.
 const FILES_MAX: usize = 200_000;
 /// Folders in which the files of stored keys are looked for.
 const ROOTS_MAX: usize = 16;
@@ -34,8 +37,46 @@ pub struct ByAge<'a> {
     prefix: &'a [u8],
     is_watching: bool,
     evicting: Evicting<'a>,
-    held: Vec<(Incoming, Candidate)>,
+    held: Vec<Held>,
     roots: BTreeSet<PathBuf>,
+}
+
+/// A [`Candidate`] in a compact form.
+struct Held {
+    incoming: Incoming,
+    name: Box<[u8]>,
+    /// The path is this, which the files of a walk share, followed by `name[path_rest_at..]`.
+    path_start: Arc<[u8]>,
+    path_rest_at: usize,
+    size: u64,
+    modified: SystemTime,
+    there: Option<Box<Item>>,
+}
+
+impl Held {
+    fn new(incoming: Incoming, (file, there): Candidate, previous: Option<&Held>) -> Held {
+        let path = file.path.as_os_str().as_bytes();
+        let (start, path_rest_at) =
+            path.strip_suffix(&file.name[..]).map_or((path, file.name.len()), |start| (start, 0));
+        let shared = previous.map(|previous| &previous.path_start).filter(|shared| shared[..] == *start);
+        Held {
+            incoming,
+            name: file.name[..].into(),
+            path_start: shared.cloned().unwrap_or_else(|| start.into()),
+            path_rest_at,
+            size: file.size,
+            modified: file.modified,
+            // A listed key would keep its whole page in memory.
+            there: there.map(|there| Box::new(Item { key: Bytes::copy_from_slice(&there.key), ..there })),
+        }
+    }
+
+    fn into_candidate(self) -> Candidate {
+        let path =
+            OsStr::from_bytes(&[&self.path_start[..], &self.name[self.path_rest_at..]].concat()).into();
+        let file = LocalFile { name: self.name.into(), path, size: self.size, modified: self.modified };
+        (file, self.there.map(|there| *there))
+    }
 }
 
 impl<'a> ByAge<'a> {
@@ -60,8 +101,8 @@ impl<'a> ByAge<'a> {
         let time_ms = date(&file.path, file.modified);
         let is_new = self.is_watching && time_ms >= millis(SystemTime::now() - RECENT);
         let time_ms = if is_new { NEW } else { time_ms };
-        self.held
-            .push((Incoming { bucket, file: Dated { bytes, time_ms }, needs_disk: true }, (file, there)));
+        let incoming = Incoming { bucket, file: Dated { bytes, time_ms }, needs_disk: true };
+        self.held.push(Held::new(incoming, (file, there), self.held.last()));
         None
     }
 
@@ -70,17 +111,18 @@ impl<'a> ByAge<'a> {
     }
 
     /// Returns the files that were held back, the oldest first, each with whether it would evict newer ones.
-    pub async fn release(&mut self) -> Result<Vec<(Candidate, bool)>, Error> {
-        let mut held = std::mem::take(&mut self.held);
-        held.sort_by_key(|(incoming, (file, _))| (incoming.file.time_ms, file.modified));
-        let incoming: Vec<Incoming> = held.iter().map(|(incoming, _)| *incoming).collect();
+    pub async fn release(&mut self) -> Result<impl Iterator<Item = (Candidate, bool)>, Error> {
+        // A stable sort would need a second buffer.
+        let age = |held: &Held| (held.incoming.file.time_ms, held.modified);
+        self.held.sort_unstable_by(|a, b| age(a).cmp(&age(b)).then_with(|| a.name.cmp(&b.name)));
+        let incoming: Vec<Incoming> = self.held.iter().map(|held| held.incoming).collect();
         if incoming.iter().any(|one| one.file.time_ms != NEW) {
             // The buckets have filled since the walk began.
             self.evicting.refresh().await?;
         }
         let skipped =
             self.evicting.skipped(&incoming, self.prefix, |item, now| self.time_of(item, now)).await?;
-        Ok(held.into_iter().map(|(_, candidate)| candidate).zip(skipped).collect())
+        Ok(self.held.drain(..).map(Held::into_candidate).zip(skipped))
     }
 
     /// By the clock of this machine. `node_now`: what the clock of the listing node says.
@@ -128,5 +170,24 @@ mod tests {
         assert_eq!(date(&path, yesterday), millis(yesterday));
         let arrived_s = path.metadata().unwrap().ctime() as u64;
         assert_eq!([UNIX_EPOCH, tomorrow].map(|modified| date(&path, modified) / 1_000), [arrived_s; 2]);
+    }
+
+    #[test]
+    fn held_files_share_their_root_and_come_back_unchanged() {
+        let incoming = Incoming { bucket: 0, file: Dated { bytes: 1, time_ms: 2 }, needs_disk: true };
+        let files = [("a/1", "/in/a/1"), ("b/2", "/in/b/2"), ("3", "3"), ("c/4", "other/c//4")].map(
+            |(name, path)| LocalFile {
+                name: name.into(),
+                path: path.into(),
+                size: 5,
+                modified: SystemTime::now(),
+            },
+        );
+        let mut held = Vec::new();
+        for file in &files {
+            held.push(Held::new(incoming, (file.clone(), None), held.last()));
+        }
+        assert!(Arc::ptr_eq(&held[0].path_start, &held[1].path_start));
+        assert_eq!(held.into_iter().map(|held| held.into_candidate().0).collect::<Vec<_>>(), files);
     }
 }

@@ -44,6 +44,7 @@ pub fn with_transfer_timeout(mut client: Client) -> Client {
 pub fn count(files: Walk, bar: FilesBar) {
     spawn_blocking(move || {
         let sizes = files
+            .unordered()
             .filter_map(|visited| if let Visited::File(file) = visited { Some(file.size) } else { None });
         let (files, bytes) = sizes.fold((0, 0), |(files, bytes), size| (files + 1, bytes + size));
         bar.expect(files, bytes);

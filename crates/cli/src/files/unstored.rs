@@ -4,12 +4,11 @@
 //! key that has the size or the file name of one. If a folder cannot be read, it keeps all keys.
 
 use std::collections::BTreeSet;
-use std::ffi::{OsStr, OsString};
 use std::fs::{read_dir, symlink_metadata};
+use std::hash::{DefaultHasher, Hasher as _};
 use std::io::ErrorKind;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use super::{names::last_part, walk::LocalFile};
 
@@ -21,79 +20,102 @@ pub struct Unstored(Mutex<Index>);
 
 #[derive(Default)]
 struct Index {
-    entries: BTreeSet<(Matches, PathBuf)>,
+    by_size: Entries,
+    by_name: Entries,
+    unreadable: Entries,
     /// The first path that did not fit.
     overflow: Option<PathBuf>,
 }
 
+/// Paths, each with the number in its [`Matches`]. The two entries of a file share their path.
+type Entries = BTreeSet<(u64, Arc<Path>)>;
+
 /// The keys that a path may succeed.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy)]
 enum Matches {
     Size(u64),
-    Name(OsString),
+    /// The hash of a file name. A collision only keeps one more key.
+    Name(u64),
     All,
+}
+
+impl Index {
+    fn entries(&mut self, matches: Matches) -> (&mut Entries, u64) {
+        match matches {
+            Matches::Size(size) => (&mut self.by_size, size),
+            Matches::Name(hash) => (&mut self.by_name, hash),
+            Matches::All => (&mut self.unreadable, 0),
+        }
+    }
 }
 
 impl Unstored {
     pub fn add(&self, file: &LocalFile) {
-        matches(&file.name, file.size).into_iter().for_each(|matches| self.insert(matches, &file.path));
+        let path: Arc<Path> = file.path.as_path().into();
+        matches(&file.name, file.size).into_iter().for_each(|matches| self.insert(matches, path.clone()));
     }
 
     /// Records a path whose contents are unknown.
     pub fn add_unreadable(&self, path: &Path) {
         // Every ext4 disk has one that only root can read.
         if !path.ends_with("lost+found") {
-            self.insert(Matches::All, path);
+            self.insert(Matches::All, path.into());
         }
     }
 
     /// Forgets a file that is stored now.
     pub fn remove(&self, file: &LocalFile) {
-        let entries = &mut self.0.lock().unwrap().entries;
-        if !entries.is_empty() {
-            for matches in matches(&file.name, file.size) {
-                entries.remove(&(matches, file.path.clone()));
-            }
-        }
+        matches(&file.name, file.size).into_iter().for_each(|matches| self.forget(matches, &file.path));
     }
 
     /// An unstored path that may be, or contain, the successor of this key. Blocks on the file system.
     pub fn successor_of(&self, key: &[u8], size: u64) -> Option<PathBuf> {
         for wanted in matches(key, size).into_iter().chain([Matches::All]) {
-            while let Some(entry) = self.first(&wanted) {
-                if still_applies(&entry) {
-                    return Some(entry.1);
+            while let Some(path) = self.first(wanted) {
+                if still_applies(wanted, &path) {
+                    return Some(path);
                 }
-                self.0.lock().unwrap().entries.remove(&entry);
+                self.forget(wanted, &path);
             }
         }
         self.0.lock().unwrap().overflow.clone()
     }
 
-    fn first(&self, wanted: &Matches) -> Option<(Matches, PathBuf)> {
-        let entries = &self.0.lock().unwrap().entries;
-        entries.range((wanted.clone(), PathBuf::new())..).next().filter(|entry| entry.0 == *wanted).cloned()
+    fn first(&self, wanted: Matches) -> Option<PathBuf> {
+        let mut index = self.0.lock().unwrap();
+        let (entries, number) = index.entries(wanted);
+        let (found, path) = entries.range((number, Arc::from(Path::new("")))..).next()?;
+        (*found == number).then(|| path.to_path_buf())
     }
 
-    fn insert(&self, matches: Matches, path: &Path) {
+    fn insert(&self, matches: Matches, path: Arc<Path>) {
         let mut index = self.0.lock().unwrap();
-        if index.entries.len() < ENTRIES_MAX {
-            index.entries.insert((matches, path.into()));
+        if index.by_size.len() + index.by_name.len() + index.unreadable.len() < ENTRIES_MAX {
+            let (entries, number) = index.entries(matches);
+            entries.insert((number, path));
         } else {
-            index.overflow.get_or_insert_with(|| path.into());
+            index.overflow.get_or_insert_with(|| path.to_path_buf());
         }
+    }
+
+    fn forget(&self, matches: Matches, path: &Path) {
+        let mut index = self.0.lock().unwrap();
+        let (entries, number) = index.entries(matches);
+        entries.remove(&(number, path.into()));
     }
 }
 
 fn matches(name: &[u8], size: u64) -> [Matches; 2] {
-    [Matches::Size(size), Matches::Name(OsStr::from_bytes(last_part(name)).into())]
+    let mut hasher = DefaultHasher::new();
+    hasher.write(last_part(name));
+    [Matches::Size(size), Matches::Name(hasher.finish())]
 }
 
 /// During a watch, a path can be deleted, rewritten or made readable after it was recorded.
-fn still_applies((matches, path): &(Matches, PathBuf)) -> bool {
+fn still_applies(matches: Matches, path: &Path) -> bool {
     match (symlink_metadata(path), matches) {
         (Err(error), _) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
-        (Ok(meta), Matches::Size(size)) => meta.len() == *size,
+        (Ok(meta), Matches::Size(size)) => meta.len() == size,
         (Ok(_), Matches::Name(_)) => true,
         (Ok(meta), Matches::All) => meta.is_dir() && read_dir(path).is_err(),
     }

@@ -5,16 +5,15 @@
 //!   folders that were named.
 //! - What cannot be read is reported, and the rest is still found. What vanishes meanwhile is not reported.
 //! - What is excluded is not looked at, so an excluded folder need not be readable.
-//! - Memory use grows with the largest folder, not with the number of files.
+//! - Memory use grows with the names in the largest folder, not with the number of files.
 
 use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
-use std::fs::{metadata, read_dir, symlink_metadata};
+use std::ffi::{CStr, OsStr, OsString};
+use std::fs::{DirEntry, metadata, read_dir, symlink_metadata};
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use std::vec::IntoIter;
 
 use crate::{exclude::Exclude, terminal::quote::quote};
 use client::{Error, Kind};
@@ -42,6 +41,9 @@ pub struct Walk {
     failed: Vec<(PathBuf, io::Error)>,
     /// The folders on the way to the present one, each with what is left of it.
     folders: Vec<Folder>,
+    /// The path and the name of the folder to begin with, until it is read.
+    top: Option<(PathBuf, Vec<u8>)>,
+    is_ordered: bool,
     exclude: Exclude,
 }
 
@@ -49,8 +51,10 @@ struct Folder {
     path: PathBuf,
     /// What the names of its files begin with.
     name: Vec<u8>,
-    left: IntoIter<Step>,
+    left: Steps,
 }
+
+type Steps = Box<dyn Iterator<Item = Step> + Send>;
 
 struct Step {
     name: OsString,
@@ -72,6 +76,12 @@ impl Walk {
     /// Walks through these files and folders, each under its own name. Of a folder with a slash at its end,
     /// only what is in it is found. An error if two have the same name.
     pub fn through(named: &[PathBuf], exclude: &Exclude) -> Result<Walk, Error> {
+        // The names in one folder cannot collide, so they need not be compared.
+        if let [only] = named
+            && own_name(only).is_none()
+        {
+            return Ok(Walk::within(only, Vec::new(), exclude));
+        }
         let mut failed = Vec::new();
         let mut steps: BTreeMap<OsString, Step> = BTreeMap::new();
         for path in named {
@@ -89,26 +99,53 @@ impl Walk {
                 }
             }
         }
-        let left = in_order(steps.into_values().collect());
+        let mut steps: Vec<Step> = steps.into_values().collect();
+        steps.sort_by_cached_key(|step| step.name_below(b""));
+        let left = Box::new(steps.into_iter());
         Ok(Walk {
             failed,
             folders: vec![Folder { path: PathBuf::new(), name: Vec::new(), left }],
+            top: None,
+            is_ordered: true,
             exclude: exclude.clone(),
         })
     }
 
     /// Walks through what is in a folder. `name` is what the names of its files begin with.
     pub fn within(path: &Path, name: Vec<u8>, exclude: &Exclude) -> Walk {
-        let mut walk = Walk { failed: Vec::new(), folders: Vec::new(), exclude: exclude.clone() };
-        match steps(path) {
-            Ok(left) => walk.folders.push(Folder { path: path.into(), name, left: in_order(left) }),
-            Err(error) => walk.failed.push((path.into(), error)),
+        Walk {
+            failed: Vec::new(),
+            folders: Vec::new(),
+            top: Some((path.into(), name)),
+            is_ordered: true,
+            exclude: exclude.clone(),
         }
-        walk
+    }
+
+    /// For an estimate, which then takes no memory: files come in any order, and a read error may go unreported.
+    pub fn unordered(self) -> Walk {
+        Walk { is_ordered: false, ..self }
+    }
+
+    fn enter(&mut self, path: &Path, name: Vec<u8>) -> io::Result<()> {
+        let steps = read_dir(path)?.map(Step::of);
+        let left = if self.is_ordered { in_order(steps)? } else { Box::new(steps.map_while(Result::ok)) };
+        self.folders.push(Folder { path: path.into(), name, left });
+        Ok(())
     }
 }
 
 impl Step {
+    fn of(entry: io::Result<DirEntry>) -> io::Result<Step> {
+        let entry = entry?;
+        let sort = match entry.file_type()? {
+            kind if kind.is_dir() => Sort::Folder,
+            kind if kind.is_file() => Sort::File,
+            _ => Sort::Other,
+        };
+        Ok(Step { name: entry.file_name(), sort, path: None, is_named: false })
+    }
+
     /// That of a folder ends in a slash.
     fn name_below(&self, folder: &[u8]) -> Vec<u8> {
         let slash: &[u8] = if self.sort == Sort::Folder { b"/" } else { b"" };
@@ -120,6 +157,11 @@ impl Iterator for Walk {
     type Item = Visited;
 
     fn next(&mut self) -> Option<Visited> {
+        if let Some((path, name)) = self.top.take()
+            && let Err(error) = self.enter(&path, name)
+        {
+            return Some(Visited::Failed(path, error));
+        }
         if let Some((path, error)) = self.failed.pop() {
             return Some(Visited::Failed(path, error));
         }
@@ -136,10 +178,7 @@ impl Iterator for Walk {
             let path = step.path.unwrap_or_else(|| folder.path.join(&step.name));
             let found = match step.sort {
                 Sort::Other => return Some(Visited::Skipped(path)),
-                Sort::Folder => steps(&path).map(|left| {
-                    self.folders.push(Folder { path: path.clone(), name, left: in_order(left) });
-                    None
-                }),
+                Sort::Folder => self.enter(&path, name).map(|()| None),
                 Sort::File => {
                     let meta = if step.is_named { metadata(&path) } else { symlink_metadata(&path) };
                     meta.and_then(|meta| match meta.is_file() {
@@ -171,8 +210,8 @@ fn look_at(path: &Path) -> io::Result<Vec<Step>> {
     match own_name(path) {
         Some(name) => Ok(vec![Step { name: name.into(), sort, path: Some(path.into()), is_named: true }]),
         None => {
-            let inside = steps(path)?.into_iter();
-            Ok(inside.map(|step| Step { path: Some(path.join(&step.name)), ..step }).collect())
+            let with_path = |step: Step| Step { path: Some(path.join(&step.name)), ..step };
+            read_dir(path)?.map(|entry| Step::of(entry).map(with_path)).collect()
         }
     }
 }
@@ -184,27 +223,24 @@ fn own_name(path: &Path) -> Option<&OsStr> {
     path.file_name().filter(|_| !is_inside)
 }
 
-fn steps(folder: &Path) -> io::Result<Vec<Step>> {
-    let step = |entry: io::Result<std::fs::DirEntry>| {
-        let entry = entry?;
-        let sort = match entry.file_type()? {
-            kind if kind.is_dir() => Sort::Folder,
-            kind if kind.is_file() => Sort::File,
-            _ => Sort::Other,
-        };
-        Ok(Step { name: entry.file_name(), sort, path: None, is_named: false })
-    };
-    read_dir(folder)?.map(step).collect()
-}
-
-/// Sorts them as their keys will be. The names of what is in a folder go on with a slash.
-fn in_order(mut steps: Vec<Step>) -> IntoIter<Step> {
-    fn of(step: &Step) -> impl Iterator<Item = u8> {
-        let slash = (step.sort == Sort::Folder).then_some(b'/');
-        step.name.as_bytes().iter().copied().chain(slash)
+/// Sorts the entries of a folder as their keys will be. There may be a million, so their names share one buffer.
+fn in_order(steps: impl Iterator<Item = io::Result<Step>>) -> io::Result<Steps> {
+    let mut names = Vec::new();
+    let mut entries = Vec::new();
+    for step in steps {
+        let step = step?;
+        let start = u32::try_from(names.len()).map_err(|_| ErrorKind::OutOfMemory)?;
+        entries.push((start, step.sort));
+        names.extend(step.name_below(b""));
+        names.push(0);
     }
-    steps.sort_unstable_by(|a, b| of(a).cmp(of(b)));
-    steps.into_iter()
+    // No name contains a zero, so a comparison is decided by the end of the shorter name.
+    entries.sort_unstable_by_key(|(start, _)| &names[*start as usize..]);
+    Ok(Box::new(entries.into_iter().map(move |(start, sort)| {
+        let name = CStr::from_bytes_until_nul(&names[start as usize..]).expect("a zero follows").to_bytes();
+        let name = OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name)).into();
+        Step { name, sort, path: None, is_named: false }
+    })))
 }
 
 fn same_name(one: &Step, other: &Step) -> Error {
@@ -258,10 +294,14 @@ mod tests {
 
     #[test]
     fn files_come_in_the_order_of_their_keys() {
-        let scratch = Scratch::with(&["a/b", "a-1", "a.jpg", "a/c/d", "a0", "B"]);
+        let scratch = Scratch::with(&["a/b", "a-1", "a.jpg", "a/c/d", "a0", "B", "B\x01"]);
         let found = names(Walk::within(scratch.0.path(), b"x/".to_vec(), &Exclude::default()));
-        assert_eq!(found, ["x/B", "x/a-1", "x/a.jpg", "x/a/b", "x/a/c/d", "x/a0"]);
+        assert_eq!(found, ["x/B", "x/B\x01", "x/a-1", "x/a.jpg", "x/a/b", "x/a/c/d", "x/a0"]);
         assert!(found.is_sorted());
+        let mut unordered =
+            names(Walk::within(scratch.0.path(), b"x/".to_vec(), &Exclude::default()).unordered());
+        unordered.sort();
+        assert_eq!(unordered, found);
     }
 
     #[test]
