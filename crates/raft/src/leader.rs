@@ -99,7 +99,7 @@ impl Node {
     }
 
     pub(crate) fn lead_on(&mut self) {
-        if !self.hears_quorum() {
+        if !self.hears_quorum_at(self.now) {
             self.become_follower(None);
             return;
         }
@@ -405,15 +405,12 @@ impl Node {
         }
     }
 
-    fn hears_quorum(&self) -> bool {
+    pub(crate) fn hears_quorum_at(&self, tick: u64) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let (me, window) = (self.config.id, self.config.election_max_ticks);
         let heard = |id: NodeId| {
             id == me
-                || leader
-                    .peers
-                    .get(&id)
-                    .is_some_and(|peer| self.now - peer.heard.unwrap_or(peer.since) <= window)
+                || leader.peers.get(&id).is_some_and(|peer| tick <= peer.heard.unwrap_or(peer.since) + window)
         };
         self.membership().has_quorum(heard)
     }

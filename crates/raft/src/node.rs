@@ -174,6 +174,17 @@ impl Node {
         }
     }
 
+    /// How many of the next ticks bring no heartbeat, no election and no loss of the quorum. A driver without input
+    /// may report these ticks together. That delays all other timers by less than one heartbeat interval.
+    pub fn idle_ticks(&self) -> u64 {
+        let due = match &self.role {
+            Role::Leader(leader) if self.hears_quorum_at(leader.heartbeat_due) => leader.heartbeat_due,
+            Role::Leader(_) => self.now,
+            _ => self.election_due.min(self.now + self.config.heartbeat_ticks),
+        };
+        due.saturating_sub(self.now + 1)
+    }
+
     /// Handles a message. Its sender must have proved that it belongs to the cluster.
     pub fn receive(&mut self, envelope: Envelope) {
         assert_eq!(envelope.to, self.config.id, "a message for somebody else");

@@ -18,6 +18,10 @@ impl ApplyPace {
         self.has_started = false;
     }
 
+    pub fn is_holding(&self) -> bool {
+        self.held.is_some()
+    }
+
     /// Takes the replica's new job, if there is one. Returns the job that is to start now.
     pub fn next(&mut self, new: Option<ApplyJob>, is_awaited: bool) -> Option<ApplyJob> {
         if let Some(new) = new {

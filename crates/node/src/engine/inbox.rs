@@ -12,7 +12,7 @@
 use std::{
     sync::{
         Condvar, Mutex,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Instant,
 };
@@ -92,6 +92,8 @@ pub struct Mail {
 pub struct Inbox {
     mail: Mutex<Mail>,
     arrived: Condvar,
+    /// Whether the engine's own thread has to run although there is no mail. It changes only while `mail` is locked.
+    is_woken: AtomicBool,
     requests_max: usize,
     /// The engine, run by whichever thread has input for it. `None` before it starts and after it ends.
     engine: Mutex<Option<Run>>,
@@ -108,6 +110,7 @@ impl Inbox {
         Inbox {
             mail: Mutex::default(),
             arrived: Condvar::new(),
+            is_woken: AtomicBool::new(false),
             requests_max,
             engine: Mutex::new(None),
             in_flight: AtomicUsize::new(0),
@@ -152,6 +155,14 @@ impl Inbox {
         self.attend_if_quiet();
     }
 
+    /// Ends the sleep of the engine's own thread.
+    pub fn wake(&self) {
+        let mail = self.mail.lock().unwrap();
+        self.is_woken.store(true, Ordering::Relaxed);
+        drop(mail);
+        self.arrived.notify_one();
+    }
+
     /// Signals the engine to stop.
     pub fn stop(&self) {
         self.mail.lock().unwrap().stop = true;
@@ -172,8 +183,12 @@ impl Inbox {
             {
                 let Ok(mut engine) = self.engine.try_lock() else { return };
                 let Some(engine) = &mut *engine else { return };
+                let planned = engine.ticker.wake_at();
                 if !self.turn(engine) {
                     return;
+                }
+                if engine.ticker.wake_at() < planned {
+                    self.wake();
                 }
             }
             // Input that arrived during this iteration was left to this thread.
@@ -200,15 +215,15 @@ impl Inbox {
 
     /// Runs the engine until it is stopped.
     pub(super) fn run(&self, engine: Run, watchdog: &Watchdog) {
-        let mut next_tick = engine.next_tick;
+        let mut wake_at = engine.ticker.wake_at();
         *self.engine.lock().unwrap() = Some(engine);
         loop {
-            self.wait(next_tick);
+            self.wait(wake_at);
             watchdog.steps();
             let mut engine = self.engine.lock().unwrap();
             let running = engine.as_mut().expect("only this thread ends it");
             if self.turn(running) {
-                next_tick = running.next_tick;
+                wake_at = running.ticker.wake_at();
             } else {
                 let ended = engine.take().expect("only this thread ends it");
                 drop(engine);
@@ -224,7 +239,8 @@ impl Inbox {
     fn wait(&self, until: Instant) {
         let mail = self.mail.lock().unwrap();
         let timeout = until.saturating_duration_since(Instant::now());
-        drop(self.arrived.wait_timeout_while(mail, timeout, |mail| mail.is_empty()).unwrap());
+        let is_idle = |mail: &mut Mail| !self.is_woken.swap(false, Ordering::Relaxed) && mail.is_empty();
+        drop(self.arrived.wait_timeout_while(mail, timeout, is_idle).unwrap());
     }
 }
 

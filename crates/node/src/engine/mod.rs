@@ -22,6 +22,7 @@ mod snapshot_requests;
 #[cfg(test)]
 mod stall_test;
 mod status;
+mod ticker;
 mod waiting;
 mod watchdog;
 
@@ -51,6 +52,7 @@ use self::{
     active_state::ActiveState,
     apply_pace::ApplyPace,
     run::{Jobs, Run},
+    ticker::Ticker,
     waiting::HeldWrites,
 };
 use crate::{
@@ -172,7 +174,8 @@ impl Engine {
         let repairs = Mutex::new(Some(jobs.apply.jobs.clone()));
         let run = Run {
             replica,
-            next_tick: Instant::now() + TICK,
+            ticker: Ticker::new(Instant::now()),
+            had_requests: false,
             settled,
             jobs,
             apply_pace: ApplyPace::default(),
@@ -234,8 +237,8 @@ impl Engine {
         self.status.clone()
     }
 
-    /// Progress of the engine's own thread, which is never idle. It also stalls if the engine is stuck on another
-    /// thread.
+    /// Progress of the engine's own thread, which runs several times a second. It also stalls if the engine is stuck
+    /// on another thread.
     pub fn watchdog(&self) -> &Watchdog {
         &self.watchdog
     }

@@ -11,8 +11,8 @@ use replica::{Effects, Input, Replica, Reply, Ticket};
 use tokio::sync::watch;
 
 use super::{
-    Condemn, EngineStatus, OfferedSnapshot, Outbound, ReplyTo, Request, TICK, Wanted, Worker, apply,
-    apply_pace::ApplyPace, inbox::Mail, maintenance, persist, waiting::HeldWrites,
+    Condemn, EngineStatus, OfferedSnapshot, Outbound, ReplyTo, Request, Wanted, Worker, apply,
+    apply_pace::ApplyPace, inbox::Mail, maintenance, persist, ticker::Ticker, waiting::HeldWrites,
 };
 use crate::{
     events,
@@ -20,8 +20,6 @@ use crate::{
     shared::{allowance::Allowance, inventory::Inventory},
 };
 
-/// The most ticks that are caught up after a pause.
-const TICKS_CAUGHT_UP_MAX: u32 = 3;
 /// Limit on the requests that wait for their commit or their read index; further ones are refused as
 /// overloaded.
 const TICKETS_MAX: usize = 16_384;
@@ -38,7 +36,9 @@ pub(super) struct Jobs {
 /// The replica, and everything that its effects go to.
 pub(super) struct Run {
     pub replica: Replica,
-    pub next_tick: Instant,
+    pub ticker: Ticker,
+    /// Whether a request has arrived since the last decision to sleep or not.
+    pub had_requests: bool,
     /// The last entry that is committed and durable here, for the anchor.
     pub settled: Arc<Mutex<LogId>>,
     pub jobs: Jobs,
@@ -65,6 +65,12 @@ pub(super) struct Run {
 impl Run {
     /// Handles queued input and elapsed ticks.
     pub fn turn(&mut self, mail: Mail) {
+        let now = Instant::now();
+        let was_sleeping = self.ticker.is_sleeping();
+        // These ticks passed before the input arrived, so they must not count against the timers that it restarts.
+        let slept_ticks = self.ticker.take_slept(now);
+        self.tick(slept_ticks);
+        self.had_requests |= !mail.requests.is_empty();
         for input in mail.completions {
             self.staged += u64::from(matches!(input, Input::Staged(_)));
             self.replica.handle(input);
@@ -74,21 +80,29 @@ impl Run {
         }
         for request in mail.requests {
             let is_refusing = || self.replica.node().is_refusing();
-            if let Some(request) = self.waiting.keep(request, is_refusing, Instant::now()) {
+            if let Some(request) = self.waiting.keep(request, is_refusing, now) {
                 self.admit(request);
             }
         }
-        let ticked = self.pass_time();
+        let due_ticks = self.ticker.take_due(now);
+        self.tick(due_ticks);
+        let ticked = slept_ticks + due_ticks > 0;
         if ticked {
             self.apply_pace.tick();
             let is_refusing = || self.replica.node().is_refusing();
-            for request in self.waiting.ended(is_refusing, Instant::now()) {
+            for request in self.waiting.ended(is_refusing, now) {
                 self.admit(request);
             }
         }
         let effects = self.replica.effects();
         self.carry_out(effects);
-        self.publish(ticked);
+        if ticked || was_sleeping {
+            self.keep_streams();
+            let has_changed = self.publish();
+            self.plan_sleep(has_changed);
+        } else if self.publish.borrow().is_stale(self.replica.node()) {
+            self.publish();
+        }
     }
 
     /// The number of requests awaiting a reply.
@@ -104,19 +118,18 @@ impl Run {
         self.jobs.maintenance.join();
     }
 
-    fn pass_time(&mut self) -> bool {
-        let now = Instant::now();
-        let mut ticks = 0;
-        while self.next_tick <= now {
-            if ticks == TICKS_CAUGHT_UP_MAX {
-                self.next_tick = now + TICK;
-                break;
-            }
+    fn tick(&mut self, ticks: u32) {
+        for _ in 0..ticks {
             self.replica.handle(Input::Tick);
-            self.next_tick += TICK;
-            ticks += 1;
         }
-        ticks > 0
+    }
+
+    /// An engine with work runs at every tick. Otherwise it sleeps until the core's next timer.
+    fn plan_sleep(&mut self, has_changed: bool) {
+        let had_requests = std::mem::take(&mut self.had_requests);
+        let has_work = !self.tickets.is_empty() || !self.waiting.is_empty() || self.apply_pace.is_holding();
+        let is_busy = has_changed || had_requests || has_work;
+        self.ticker.sleep(if is_busy { 0 } else { self.replica.node().idle_ticks() });
     }
 
     fn admit(&mut self, request: Request) {
@@ -219,21 +232,20 @@ impl Run {
         }
     }
 
-    fn publish(&mut self, ticked: bool) {
-        if ticked {
-            let me = self.replica.node().id();
-            self.outbound.keep(self.replica.node().peers_to_reach().into_iter().filter(|id| *id != me));
-        }
-        let role_changed = self.publish.borrow().is_stale(self.replica.node());
-        if ticked || role_changed {
-            let status = EngineStatus::of(&self.replica);
-            self.publish.send_if_modified(|current| {
-                let changed = **current != status;
-                if changed {
-                    *current = Arc::new(status);
-                }
-                changed
-            });
-        }
+    fn keep_streams(&mut self) {
+        let me = self.replica.node().id();
+        self.outbound.keep(self.replica.node().peers_to_reach().into_iter().filter(|id| *id != me));
+    }
+
+    /// Returns whether the status has changed.
+    fn publish(&self) -> bool {
+        let status = EngineStatus::of(&self.replica);
+        self.publish.send_if_modified(|current| {
+            let changed = **current != status;
+            if changed {
+                *current = Arc::new(status);
+            }
+            changed
+        })
     }
 }

@@ -17,11 +17,18 @@ use std::{
     time::Instant,
 };
 
+use replica::{
+    Command, Operation,
+    state::{Check, TransactionWrite},
+};
+
 use super::Request;
 use crate::shared::disk::SPACE_TIMEOUT;
 
-/// Each is at most 64 KiB.
+/// Each is at most 64 KiB, unless it is a transaction.
 const WRITES_MAX: usize = 512;
+/// Keys and values of the waiting transactions. They stay here even if their clients have given up.
+const TRANSACTIONS_MAX_BYTES: usize = 16 << 20;
 
 #[derive(Debug, Default)]
 pub struct HeldWrites {
@@ -33,6 +40,10 @@ pub struct HeldWrites {
 impl HeldWrites {
     pub fn new(is_reclaiming: Arc<AtomicBool>) -> HeldWrites {
         HeldWrites { is_reclaiming, writes: VecDeque::new() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.writes.is_empty()
     }
 
     /// Holds back a write that would be refused for lack of space, and returns any other request. `is_refusing`
@@ -47,11 +58,18 @@ impl HeldWrites {
             && self.writes.len() < WRITES_MAX
             && matches!(&request, Request::Write { command, .. } if command.operation.spec().needs_space())
             && is_refusing()
+            && self.has_room_for(&request)
         {
             self.writes.push_back((now, request));
             return None;
         }
         Some(request)
+    }
+
+    fn has_room_for(&self, request: &Request) -> bool {
+        let bytes = transaction_bytes(request);
+        let held = self.writes.iter().map(|(_, held)| transaction_bytes(held));
+        bytes == 0 || bytes + held.sum::<usize>() <= TRANSACTIONS_MAX_BYTES
     }
 
     /// The writes whose wait has ended: all of them once nothing is refused any more.
@@ -62,11 +80,27 @@ impl HeldWrites {
     }
 }
 
+fn transaction_bytes(request: &Request) -> usize {
+    let Request::Write { command: Command { operation: Operation::Transact(transaction), .. }, .. } = request
+    else {
+        return 0;
+    };
+    let conditions = transaction.conditions().iter().map(|(key, check)| match check {
+        Check::Value(value) => key.as_bytes().len() + value.len(),
+        _ => key.as_bytes().len(),
+    });
+    let writes = transaction.writes().iter().map(|(key, write)| match write {
+        TransactionWrite::Put { value, .. } => key.as_bytes().len() + value.len(),
+        TransactionWrite::Delete => key.as_bytes().len(),
+    });
+    conditions.chain(writes).sum()
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use replica::{Command, Condition, Key, Operation, Value};
+    use replica::{Condition, Key, Metadata, Value, state::Transaction};
     use tokio::sync::mpsc::unbounded_channel;
 
     use super::*;
@@ -114,5 +148,20 @@ mod tests {
         let now = Instant::now();
         let refused = (0..WRITES_MAX + 3).filter(|_| waiting.keep(put(), || true, now).is_some()).count();
         assert_eq!(refused, 3);
+    }
+
+    #[test]
+    fn waiting_transactions_are_limited_in_bytes() {
+        const BYTES: usize = 128 << 10;
+        let key = Key::new(b"k".to_vec()).unwrap();
+        let value = vec![7; BYTES / 2 - 1];
+        let conditions = vec![(key.clone(), Check::Value(value.clone()))];
+        let writes = vec![(key, TransactionWrite::Put { value, expires: None })];
+        let large = Operation::Transact(Transaction::new(conditions, writes, Metadata::default()).unwrap());
+        let mut waiting = HeldWrites::new(Arc::new(AtomicBool::new(true)));
+        let now = Instant::now();
+        let held = (0..WRITES_MAX).filter(|_| waiting.keep(request(large.clone()), || true, now).is_none());
+        assert_eq!(held.count(), TRANSACTIONS_MAX_BYTES / BYTES);
+        assert!(waiting.keep(put(), || true, now).is_none(), "a camera's write still waits");
     }
 }

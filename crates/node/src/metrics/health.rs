@@ -21,6 +21,7 @@ pub async fn live(node: &Node) -> Result<(), String> {
     let Some(member) = node.member() else { return Ok(()) };
     let watchdog = member.engine.watchdog();
     let before = watchdog.step();
+    member.engine.inbox().wake();
     let looked = async {
         while watchdog.step() == before {
             sleep(Duration::from_millis(LIVE_POLL_MS)).await;

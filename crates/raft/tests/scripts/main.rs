@@ -11,6 +11,7 @@ mod disk;
 mod disk_space;
 mod election;
 mod flow;
+mod idle;
 mod member;
 mod membership;
 mod reads;
