@@ -19,10 +19,8 @@ use crate::{
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
 /// A peer whose cable is pulled sends no reset, so a connection is pinged after this much silence.
 const KEEPALIVE_INTERVAL_MS: u64 = 2_000;
-/// How long a ping may take on a connection that carries only statuses.
-const STATUS_PING_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same where it waits behind data. [`PeerSocket`] notices a dead peer long before.
-const DATA_PING_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long a ping may wait behind data. [`PeerSocket`] notices a dead peer long before.
+const PING_TIMEOUT: Duration = Duration::from_secs(600);
 /// One message between nodes: an append of 512 KiB, or a single larger entry, with a margin.
 pub const PEER_MESSAGE_MAX_BYTES: usize = 8 << 20;
 /// The flow-control window for answers. The peer's own pings wait behind this much, and it gives them 10 s.
@@ -49,8 +47,9 @@ pub struct Dialed {
 pub async fn dial(tls: &Tls, address: &Address) -> Result<Dialed, DialError> {
     let tune = |endpoint: Endpoint| {
         endpoint
+            .http2_keep_alive_interval(Duration::from_millis(KEEPALIVE_INTERVAL_MS))
             .keep_alive_while_idle(true)
-            .keep_alive_timeout(DATA_PING_TIMEOUT)
+            .keep_alive_timeout(PING_TIMEOUT)
             .initial_stream_window_size(WINDOW_BYTES)
     };
     let traffic = Traffic::default();
@@ -94,16 +93,15 @@ pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, 
     Ok(dial_link(node, id).await?.client)
 }
 
-/// Connects to a node for its status. The connection is not pinged between requests.
+/// Connects to a node for its status.
 pub(super) async fn dial_admin(node: &Node, id: NodeId) -> Option<AdminClient<Channel>> {
     dial_services(node, id).await.map(AdminClient::new)
 }
 
-/// Connects to a node for the services that it offers to clients.
+/// Connects to a node for small requests. The connection is never pinged, so each request needs a timeout.
 pub async fn dial_services(node: &Node, id: NodeId) -> Option<Channel> {
     for address in node.book.addresses_of(id) {
-        let tune = |endpoint: Endpoint| endpoint.keep_alive_timeout(STATUS_PING_TIMEOUT);
-        let connected = connect(&node.tls, &address, tune, identity).await;
+        let connected = connect(&node.tls, &address, identity, identity).await;
         if let Ok((channel, proven)) = connected
             && proven.is_none_or(|proven| proven == id)
         {
@@ -127,8 +125,7 @@ async fn connect<S: dial::Socket>(
     };
     let endpoint = Endpoint::from_shared(address.uri())
         .map_err(|error| failed(&error))?
-        .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
-        .http2_keep_alive_interval(Duration::from_millis(KEEPALIVE_INTERVAL_MS));
+        .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS));
     Ok(match tls.current() {
         None => (dial::plain_wrapped(tune(endpoint), wrap).await.map_err(|error| failed(&error))?, None),
         Some(secured) => {

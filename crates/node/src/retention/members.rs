@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::space::Disk;
-use crate::{Member, Node, peers::dial_known};
+use crate::{Member, Node, peers::dial_services};
 
 const ANSWER_TIMEOUT_MS: u64 = 1_000;
 /// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs no
@@ -136,7 +136,7 @@ async fn ask(
 ) -> Option<(RaftClient<Channel>, Report)> {
     let mut client = match client {
         Some(client) => client,
-        None => dial_known(node, id).await.ok()?,
+        None => RaftClient::new(dial_services(node, id).await?),
     };
     let question = wire::TellRoomRequest { cluster_id: cluster_id.to_vec().into(), from: node.id.0 };
     let report = client.tell_room(question).await.ok()?.into_inner();
