@@ -110,6 +110,7 @@ pub struct Applier {
 /// What every write needs of the state, as it is in the store.
 struct Known {
     applied: LogId,
+    level: Option<u32>,
     tally: Tally,
     sessions: Sessions,
     buffers: Buffers,
@@ -178,7 +179,13 @@ fn apply_run(
     if sessions.len() > rules.sessions_max {
         sessions.retain(|_, session| session.is_some());
     }
-    *known = Some(Known { applied: run.through, tally: run.tally, sessions, buffers: run.buffers });
+    *known = Some(Known {
+        applied: run.through,
+        level: run.level,
+        tally: run.tally,
+        sessions,
+        buffers: run.buffers,
+    });
     run.touched.extend(run.blobs.iter().map(|blob| Shard::of(&blob.hash)));
     run.touched.extend(run.released.iter().map(|hash| Shard::of(hash)));
     Ok(Applied {
@@ -220,10 +227,11 @@ impl<'a> Run<'a> {
         known: Option<Known>,
         entries: usize,
     ) -> Result<Run<'a>, Error> {
-        let Known { applied, tally, sessions, buffers } = match known {
+        let Known { applied, level, tally, sessions, buffers } = match known {
             Some(known) => known,
             None => Known {
                 applied: store.applied()?,
+                level: None,
                 tally: Tally::of(store)?,
                 sessions: Sessions::default(),
                 buffers: Buffers::default(),
@@ -240,7 +248,7 @@ impl<'a> Run<'a> {
             pictures: pictures::Pending::default(),
             trash: trash::Pending::default(),
             sharers: sharing::Pending::new(),
-            level: None,
+            level,
             expiry_time: None,
             tally,
             entry: Bytes::new(),
@@ -274,7 +282,9 @@ impl<'a> Run<'a> {
         self.ruled.clear();
         self.pictures.clear();
         self.sharers.clear();
-        self.level = None;
+        if self.raised_level > 0 {
+            self.level = None;
+        }
         self.trash = trash::Pending::default();
         (self.membership, self.trust, self.expiry_time) = (None, None, None);
         Ok(())

@@ -155,7 +155,7 @@ struct Run<'a> {
     pictures: pictures::Pending,
     trash: trash::Pending,
     sharers: sharing::Pending,
-    /// The active feature level, once this run has read it.
+    /// The active feature level, once this run or an earlier one has read it.
     level: Option<u32>,
     /// The time by which values expire, once this run has read it.
     expiry_time: Option<u64>,

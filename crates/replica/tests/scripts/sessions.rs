@@ -239,3 +239,21 @@ fn one_who_applies_reads_the_tally_once() {
     store.write(&[Write::Delete(b"mtally".to_vec())], log[0].id).unwrap();
     assert_eq!(applier.apply(&log[1..]).unwrap().hash, expected);
 }
+
+/// The level decides where a value of this size is stored, and so it affects the hash.
+#[test]
+fn the_applier_reads_the_level_again_only_after_it_was_raised() {
+    let large = || put("a", &"x".repeat(RULES.apart_min_bytes));
+    let operations = [large(), Operation::Level(replica::levels::SEPARATE_VALUES), large(), large()];
+    let log = entries(1, &operations.map(|operation| Command { session: None, operation, origin: None }));
+    let reference = MemState::new();
+    let store = MemState::new();
+    let mut applier = Applier::new(RULES, Arc::new(store.clone()));
+    for entry in log.chunks(1) {
+        if entry[0].id == log[3].id {
+            store.write(&[Write::Delete(b"mlevel".to_vec())], log[2].id).unwrap();
+        }
+        let expected = state::apply_by(&RULES, &reference, entry).unwrap().hash;
+        assert_eq!(applier.apply(entry).unwrap().hash, expected);
+    }
+}

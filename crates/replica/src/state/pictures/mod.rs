@@ -248,7 +248,7 @@ impl Run<'_> {
             None => Media::by_frozen_rules(file),
         };
         let Some(media) = media else { return Ok(()) };
-        match features::level(self.store)? {
+        match self.level()? {
             level if level >= levels::PICTURES => self.add_to_index(file, media, level >= levels::ALBUMS),
             _ => Ok(()),
         }
