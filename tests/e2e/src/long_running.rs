@@ -197,25 +197,26 @@ impl Started {
 
     /// How often the threads that still exist have gone to sleep.
     pub fn wakeups(&self) -> u64 {
-        self.of_threads("voluntary_ctxt_switches:")
-            .iter()
-            .map(|count| count.parse::<u64>().expect("a number"))
-            .sum()
+        wakeups(self.process.pid())
     }
 
     /// Whether no thread runs or waits for a core. A busy loop has no wakeups, but shows here on any machine.
     pub fn is_asleep(&self) -> bool {
-        !self.of_threads("State:").iter().any(|state| state.starts_with('R'))
+        !of_threads(self.process.pid(), "State:").iter().any(|state| state.starts_with('R'))
     }
+}
 
-    fn of_threads(&self, field: &str) -> Vec<String> {
-        let threads = fs::read_dir(format!("/proc/{}/task", self.process.pid())).expect("the process runs");
-        threads
-            .flatten()
-            .filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok())
-            .filter_map(|status| {
-                Some(status.lines().find_map(|line| line.strip_prefix(field))?.trim().into())
-            })
-            .collect()
-    }
+/// How often the threads of a process that still exist have gone to sleep.
+pub fn wakeups(pid: u32) -> u64 {
+    let counts = of_threads(pid, "voluntary_ctxt_switches:");
+    counts.iter().map(|count| count.parse::<u64>().expect("a number")).sum()
+}
+
+fn of_threads(pid: u32, field: &str) -> Vec<String> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).expect("the process runs");
+    threads
+        .flatten()
+        .filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok())
+        .filter_map(|status| Some(status.lines().find_map(|line| line.strip_prefix(field))?.trim().into()))
+        .collect()
 }
