@@ -13,7 +13,9 @@
 //!   writing after its clients have gone. Data that is still in memory then, a few MiB of 200, is not
 //!   counted.
 
+mod allocations;
 mod caller;
+mod capped;
 mod closed_loop;
 mod corpus;
 mod cpu;
@@ -27,6 +29,7 @@ mod handshakes;
 mod http;
 mod idle;
 mod interleaved;
+mod memory_cap;
 mod nats;
 mod pictures;
 mod process;
@@ -38,7 +41,9 @@ mod store;
 mod thumbnails;
 mod upload;
 
+pub use allocations::allocations;
 pub use caller::Caller;
+pub use capped::capped;
 pub use closed_loop::{Kind, Stats, Until, closed_loop};
 pub use corpus::{Corpus, KEY_BYTES, KEYS, PAYLOAD_BYTES, VALUE_BYTES};
 pub use disk::{disk_written_bytes, written_bytes, written_bytes_at_rest};

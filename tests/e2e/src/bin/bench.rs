@@ -10,8 +10,9 @@ use e2e::{
     Cluster,
     bench::{
         Amount, Api, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Load, Measured, Nats, OtherStore, Pictures, RustyKv,
-        Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, catch_up, failovers, files, growth, handshakes, idle,
-        interleave, million, over_http, size, thumbnails, uploads, use_batch_scheduling,
+        Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, allocations, capped, catch_up, failovers, files,
+        growth, handshakes, idle, interleave, million, over_http, size, thumbnails, uploads,
+        use_batch_scheduling,
     },
 };
 use tokio::{
@@ -23,7 +24,8 @@ const USAGE: &str =
     "usage: bench [--tls] [--seconds N] [--clients N,N...] [--only PART,PART...] [--failovers N] [--unary]
              [--beside-etcd PROGRAM | --beside-nats PROGRAM | --beside-build PROGRAM]
        bench --only pictures [--seconds N] [--clients N,N...] [--cards | --beside-garage PROGRAM] [--beside-build PROGRAM]
-       bench idle [--seconds N]
+       bench --only catch-up --cards [--percent N] [--beside-build PROGRAM]
+       bench idle [--seconds N] [--failovers N] [--beside-build PROGRAM]
        bench --only size [--percent N] [--data-dir DIR] [--beside-build PROGRAM]
 --tls: a closed cluster beside an open one; handshakes too
 --beside-build: writes and reads beside a cluster of another rusty-kvd
@@ -33,17 +35,21 @@ only when named:
     --cards: each node has a model of an SD card; needs root and python3-fusepy
   thumbnails: first and later views, beside libjpeg-turbo if it is installed; a burst of uploads; 8 GB
   files: 10,000 pictures by one command, beside cp -r; 36 GB
+  capped: peak memory under a cap, of a node with large transactions and of the bulk commands with 1,000,000 tiny
+    files; takes --percent; needs root, script and GNU time; 8 GB
   size: these parts; --percent scales their amounts down for a trial
     growth: the routine work of one node with 10,000 and 100,000 pictures, also of --beside-build; 7 GB
     million: the same with 1,000,000 tiny blobs, and the peak memory; --data-dir keeps and reuses them; 10 GB
     memory: only that peak memory
     catch-up: a new node beside cp -r, also of --beside-build; 4 GB
+      --cards: on models of SD cards, and with a camera's uploads meanwhile
     bulk: three nodes with ten times as much data as usual beside the usual amount; half an hour and 50 GB";
 
 const PARTS: [&str; 6] = ["writes", "reads", "each", "uploads", "http", "failover"];
 /// Takes longer than all others together.
 const SIZE: &str = "size";
 const SIZE_PARTS: [&str; 5] = ["growth", "million", "memory", "catch-up", "bulk"];
+const CAPPED: &str = "capped";
 const FILES: &str = "files";
 const PICTURES: &str = "pictures";
 const THUMBNAILS: &str = "thumbnails";
@@ -150,7 +156,7 @@ async fn interrupted() {
 
 async fn run(plan: Plan) -> ExitCode {
     if plan.idle {
-        idle(plan.seconds).await;
+        idle(plan.seconds, plan.failovers, plan.other_build.as_deref()).await;
         return ExitCode::SUCCESS;
     }
     if plan.does(SIZE) || SIZE_PARTS.iter().any(|part| plan.does(part)) {
@@ -172,6 +178,10 @@ async fn run(plan: Plan) -> ExitCode {
     }
     if plan.does(THUMBNAILS) {
         thumbnails().await;
+        return ExitCode::SUCCESS;
+    }
+    if plan.does(CAPPED) {
+        capped(plan.scale).await;
         return ExitCode::SUCCESS;
     }
     if plan.does(FILES) {
@@ -208,6 +218,9 @@ async fn run(plan: Plan) -> ExitCode {
     drop(other_store);
     let mut table = Table::new("rusty-kv", plan.beside.as_ref().map_or("-", Beside::name));
     compare(&mut table, &ours, theirs.as_ref());
+    if plan.does("writes") {
+        allocations(&mut table, None).await;
+    }
     if plan.does("uploads") {
         measure_uploads(&mut table, &cluster).await;
     }
@@ -233,7 +246,7 @@ async fn by_size(plan: &Plan) {
         million(plan.scale, plan.data_dir.as_deref(), does("million")).await;
     }
     if does("catch-up") {
-        catch_up(plan.scale, plan.other_build.as_deref()).await;
+        catch_up(plan.scale, plan.other_build.as_deref(), plan.on_cards).await;
     }
     if does("bulk") {
         bulk(plan.scale).await;
@@ -271,6 +284,9 @@ async fn beside_build(plan: &Plan, program: &Path) {
     let (ours, theirs) = interleave(&RustyKv::new(&this, plan.api).await, Some(&theirs), &plan.load()).await;
     let mut table = Table::new("this build", "other");
     compare(&mut table, &ours, theirs.as_ref());
+    if plan.does("writes") {
+        allocations(&mut table, Some(program)).await;
+    }
     table.print();
 }
 
@@ -406,8 +422,10 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
         if plan.seconds == 0 {
             plan.seconds = PICTURE_SECONDS;
         }
-    } else if plan.garage.is_some() || plan.on_cards {
-        return Err("--beside-garage and --cards need --only pictures".into());
+    } else if plan.garage.is_some() {
+        return Err("--beside-garage needs --only pictures".into());
+    } else if plan.on_cards && plan.parts != ["catch-up"] {
+        return Err("--cards needs --only pictures or --only catch-up".into());
     }
     if plan.clients.is_empty() {
         plan.clients = if plan.does(PICTURES) { PICTURE_CLIENTS.into() } else { CLIENTS.into() };
@@ -416,7 +434,11 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
         plan.seconds = if plan.idle { IDLE_SECONDS } else { SECONDS };
     }
     let is_known = |part: &&String| {
-        PARTS.iter().chain(&[SIZE, FILES, PICTURES, THUMBNAILS]).chain(&SIZE_PARTS).any(|known| known == part)
+        PARTS
+            .iter()
+            .chain(&[SIZE, CAPPED, FILES, PICTURES, THUMBNAILS])
+            .chain(&SIZE_PARTS)
+            .any(|known| known == part)
     };
     match plan.parts.iter().find(|part| !is_known(part)) {
         Some(unknown) => Err(format!("no part '{unknown}'")),
