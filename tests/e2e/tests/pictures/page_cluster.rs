@@ -214,3 +214,29 @@ async fn alerts_fold_away_and_lists_name_the_outage() {
     assert_eq!(browser.errors().await, [""; 0]);
     cluster.assert_no_panics();
 }
+
+/// One file is on no board, so the refill stays where it can be looked at.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn a_refill_shows_how_far_it_is() {
+    let mut cluster = three_nodes("pictures-refill").await;
+    let key = cluster.access_key("desk", &[]).await;
+    cluster.nodes[2].stop(Signal::TERM);
+    let client = cluster.client(CALL_TIMEOUT).await;
+    let content = |number: u8| vec![number; 70_000];
+    for number in 0..4 {
+        let source = Source::Bytes(content(number).into());
+        client.put(format!("docs/{number}").as_bytes(), source, None, &mut |_, _| {}).await.unwrap();
+    }
+    for node in &mut cluster.nodes[..2] {
+        node.stop(Signal::TERM);
+        std::fs::remove_file(node.blob_file(blake3::hash(&content(0)).as_bytes())).unwrap();
+    }
+    let cluster = cluster.formed().await;
+    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    logged_in(&browser, &cluster.endpoints(&key)[0]).await;
+    browser.click("nav a", "Cluster").await;
+    browser.has(&card(&cluster, 2), "3 of 4 files").await;
+    screenshot(&browser, "refill").await;
+    assert_eq!(browser.errors().await, [""; 0]);
+}
