@@ -20,7 +20,7 @@ use tonic_health::server::HealthReporter;
 use trust::Role;
 
 use crate::{
-    listener::{Connection, Gate},
+    listener::{Connection, Gate, SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES},
     services::Services,
 };
 
@@ -34,6 +34,12 @@ const ADMIN_MESSAGE_MAX_BYTES: usize = 64 << 10;
 const TRUST_MESSAGE_MAX_BYTES: usize = 16 << 10;
 /// All logins of a cluster, each with the longest name and prefix.
 const LOGINS_MESSAGE_MAX_BYTES: usize = 4 << 20;
+/// The methods that hold a large message until it is committed. Uploads have permits of their own.
+const LARGE_METHODS: [(&str, usize); 3] = [
+    ("/rustykv.v1.Keys/Transact", TRANSACTION_MESSAGE_MAX_BYTES),
+    ("/rustykv.v1.Backup/RestoreKeys", CLIENT_MESSAGE_MAX_BYTES),
+    ("/rustykv.v1.Logins/RestoreLogins", LOGINS_MESSAGE_MAX_BYTES),
+];
 /// Total size of a request's header names and values.
 const HEADER_LIST_MAX_BYTES: u32 = 16 << 10;
 /// HTTP/2 frame size in both directions. Large frames make file transfers cheaper.
@@ -44,9 +50,12 @@ const RESETS_PENDING_MAX: usize = 20;
 /// Streams of one connection that the server has reset because of the caller's errors. One more ends the
 /// connection as well.
 const ERROR_RESETS_MAX: usize = 128;
-/// Flow-control windows, per stream and per connection. They limit the memory for incoming bytes.
+/// The flow-control window of a stream. It limits the memory for bytes that the node has not read yet.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
-const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
+const _: () = assert!(FRAME_MAX_BYTES + STREAM_WINDOW_BYTES <= UNREAD_MAX_BYTES);
+/// Requests that wait for their turn must not use up the window of their connection, because those for which they
+/// wait could then never arrive.
+const CONNECTION_WINDOW_BYTES: u32 = SHARE_WAITING_MAX_BYTES + (1 << 20);
 /// The keepalive detects a caller whose cable was pulled, because it sends no reset.
 const KEEPALIVE_INTERVAL_MS: u64 = 10_000;
 const KEEPALIVE_TIMEOUT_MS: u64 = 10_000;
@@ -80,7 +89,7 @@ pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStre
     };
     let streams_max = node.config().limits.streams_per_connection;
     let served = limited(streams_max, Duration::from_millis(CONNECTION_AGE_MS))
-        .layer(Gate::default())
+        .layer(Gate::new(&LARGE_METHODS))
         .add_service(accepting!(KvServer::new(ours.clone()), CLIENT_MESSAGE_MAX_BYTES))
         .add_service(raft)
         .add_service(accepting!(AdminServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))

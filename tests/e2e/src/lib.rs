@@ -51,6 +51,7 @@ mod service_manager;
 mod shim;
 mod small_disk;
 mod tls;
+mod transactions;
 
 pub use admission::{admit_request, connect_with, fake_identity};
 pub use binaries::{
@@ -79,6 +80,7 @@ pub use service_manager::ServiceManager;
 pub use shim::{FakeClock, SlowSync, failing_reads};
 pub use small_disk::SmallDisk;
 pub use tls::TlsClient;
+pub use transactions::{is_overloaded, large_transactions};
 
 /// Reports that this test cannot run on this machine, and why. The caller must return afterwards.
 pub fn skip(reason: &str) {

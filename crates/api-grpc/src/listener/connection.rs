@@ -33,7 +33,7 @@ use tokio::{
 };
 use tonic::transport::server::Connected;
 
-use super::Activity;
+use super::{Activity, turns::Share};
 
 /// How long the whole preface may take to arrive.
 const PREFACE_TIMEOUT_MS: u64 = 5_000;
@@ -87,6 +87,7 @@ pub struct Met {
     pub activity: Activity,
     /// Counts the bytes from the caller.
     pub traffic: Traffic,
+    pub share: Share,
 }
 
 /// The transport of a connection.
@@ -164,8 +165,14 @@ impl Connection {
 impl Connected for Connection {
     type ConnectInfo = Met;
 
+    /// Called once for each connection.
     fn connect_info(&self) -> Met {
-        Met { caller: self.caller.clone(), activity: self.activity.clone(), traffic: self.traffic.clone() }
+        Met {
+            caller: self.caller.clone(),
+            activity: self.activity.clone(),
+            traffic: self.traffic.clone(),
+            share: Share::default(),
+        }
     }
 }
 

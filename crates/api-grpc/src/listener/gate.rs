@@ -6,6 +6,7 @@
 //! - A revoked login gets an error that says so, whatever it asks.
 //! - A stream counts as open on its connection until it has ended.
 //! - The incoming bytes of a client's request are counted, and must not arrive too slowly; see `inflow`.
+//! - A large request waits for its turn; see `turns`.
 //! - A request ends at the deadline that its caller sets.
 //! - Error details are sent in the form that the caller understands; see `details`.
 
@@ -13,6 +14,7 @@ use std::{
     convert::Infallible,
     pin::Pin,
     task::{Context, Poll},
+    time::Duration,
 };
 
 use node::{
@@ -34,6 +36,7 @@ use super::{
     deadline::time_for,
     details::Form,
     inflow::{Budget, Inflow, Rate},
+    turns::{SHARE_MAX_BYTES, Share, Turns, peek_prefix},
 };
 
 /// Streams of a connection without a certificate: one request for admission, and a few retries.
@@ -46,20 +49,28 @@ const PEERS: &str = "/rustykv.v1.Raft/";
 /// Methods whose streams may be silent for as long as the client likes.
 const SILENT: [&str; 2] = ["/rustykv.v1.Kv/Calls", "/grpc.reflection."];
 
+/// The methods that take one message which may be large: each path, and the message's limit in bytes.
+type LargeMethods = &'static [(&'static str, usize)];
+
 #[derive(Clone, Debug)]
 pub struct Gate {
     incoming: Budget,
+    turns: Turns,
+    large_methods: LargeMethods,
 }
 
 #[derive(Clone, Debug)]
 pub struct Gated<S> {
     inner: S,
     incoming: Budget,
+    turns: Turns,
+    large_methods: LargeMethods,
 }
 
-impl Default for Gate {
-    fn default() -> Gate {
-        Gate { incoming: Budget::of(INCOMING_MAX_BYTES) }
+impl Gate {
+    pub fn new(large_methods: LargeMethods) -> Gate {
+        assert!(large_methods.iter().all(|(_, max_bytes)| *max_bytes <= SHARE_MAX_BYTES as usize));
+        Gate { incoming: Budget::of(INCOMING_MAX_BYTES), turns: Turns::default(), large_methods }
     }
 }
 
@@ -67,7 +78,12 @@ impl<S> Layer<S> for Gate {
     type Service = Gated<S>;
 
     fn layer(&self, inner: S) -> Gated<S> {
-        Gated { inner, incoming: self.incoming.clone() }
+        Gated {
+            inner,
+            incoming: self.incoming.clone(),
+            turns: self.turns.clone(),
+            large_methods: self.large_methods,
+        }
     }
 }
 
@@ -75,7 +91,7 @@ type Answer = http::Response<Body>;
 
 impl<S> Service<http::Request<Body>> for Gated<S>
 where
-    S: Service<http::Request<Body>, Response = Answer, Error = Infallible>,
+    S: Service<http::Request<Body>, Response = Answer, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send + 'static,
 {
     type Response = Answer;
@@ -88,27 +104,53 @@ where
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         let (form, time) = (Form::read_by(request.headers()), time_for(request.headers()));
-        match self.pass(request) {
-            Ok((request, open_stream)) => {
-                let answer = self.inner.call(request);
-                Box::pin(async move {
-                    let answer = match time {
-                        None => answer.await,
-                        Some(time) => timeout(time, answer)
-                            .await
-                            .unwrap_or_else(|_| Ok(Status::from(too_late()).into_http())),
-                    };
-                    answer.map(|answer| form.give(answer, Some(open_stream)))
-                })
-            }
-            Err(refusal) => Box::pin(async move { Ok(form.give(refusal.into_http(), None)) }),
-        }
+        let (request, open_stream, share) = match self.pass(request) {
+            Ok(passed) => passed,
+            Err(refusal) => return Box::pin(async move { Ok(form.give(refusal.into_http(), None)) }),
+        };
+        let path = request.uri().path();
+        let Some(&(_, max_bytes)) = self.large_methods.iter().find(|(large, _)| *large == path) else {
+            return Box::pin(respond(self.inner.call(request), time, form, open_stream));
+        };
+        // The service that was polled is the one that is ready.
+        let unpolled = self.inner.clone();
+        let mut inner = std::mem::replace(&mut self.inner, unpolled);
+        let turns = self.turns.clone();
+        let answer = async move {
+            let (head, body) = request.into_parts();
+            let (prefix, body) = peek_prefix(AxumBody::new(body).into_data_stream()).await;
+            let _turn = match turns.wait(&share, &prefix, max_bytes as u32).await {
+                Ok(turn) => turn,
+                Err(refusal) => return Ok(refusal.into_http()),
+            };
+            inner.call(http::Request::from_parts(head, Body::new(AxumBody::from_stream(body)))).await
+        };
+        Box::pin(respond(answer, time, form, open_stream))
     }
 }
 
+/// Waits for the answer for as long as the caller allows.
+async fn respond(
+    answer: impl Future<Output = Result<Answer, Infallible>>,
+    time: Option<Duration>,
+    form: Form,
+    open_stream: OpenStream,
+) -> Result<Answer, Infallible> {
+    let answer = match time {
+        None => answer.await,
+        Some(time) => {
+            timeout(time, answer).await.unwrap_or_else(|_| Ok(Status::from(too_late()).into_http()))
+        }
+    };
+    answer.map(|answer| form.give(answer, Some(open_stream)))
+}
+
 impl<S> Gated<S> {
-    fn pass(&self, mut request: http::Request<Body>) -> Result<(http::Request<Body>, OpenStream), Status> {
-        let Met { caller, activity, traffic } =
+    fn pass(
+        &self,
+        mut request: http::Request<Body>,
+    ) -> Result<(http::Request<Body>, OpenStream, Share), Status> {
+        let Met { caller, activity, traffic, share } =
             request.extensions_mut().remove::<Met>().expect("every connection of ours says whom it met");
         let path = request.uri().path();
         may_pass(&caller, path)?;
@@ -127,14 +169,14 @@ impl<S> Gated<S> {
         if of_node {
             request.extensions_mut().insert(traffic);
             // Transfers between nodes have limits of their own, and clients must not use up their share.
-            return Ok((request, open_stream));
+            return Ok((request, open_stream, share));
         }
         let (incoming, held) = (self.incoming.clone(), open_stream.clone());
         let request = request.map(|body| {
             let bytes = AxumBody::new(body).into_data_stream();
             Body::new(AxumBody::from_stream(Inflow::new(bytes, rate, incoming, held)))
         });
-        Ok((request, open_stream))
+        Ok((request, open_stream, share))
     }
 }
 
@@ -155,8 +197,6 @@ fn only_nodes() -> Status {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use proto::v1::Outcome;
     use raft::NodeId;
     use tokio::time::Instant;
@@ -198,7 +238,7 @@ mod tests {
         let mut request = http::Request::new(Body::empty());
         *request.uri_mut() = path.parse().unwrap();
         request.extensions_mut().insert(met.clone());
-        let answer = Gate::default().layer(reached.clone()).call(request).await.unwrap();
+        let answer = Gate::new(&[]).layer(reached.clone()).call(request).await.unwrap();
         Status::from_header_map(answer.headers()).map(|status| status.code())
     }
 
@@ -216,6 +256,7 @@ mod tests {
             caller: Caller { remote: None, proven },
             activity: Activity::default(),
             traffic: Default::default(),
+            share: Share::default(),
         };
         for path in services {
             assert_eq!(
@@ -266,8 +307,9 @@ mod tests {
             caller: Caller { remote: None, proven: Proven::Open },
             activity: Activity::default(),
             traffic: Default::default(),
+            share: Share::default(),
         });
-        let answer = Gate::default().layer(Busy).call(request).await.unwrap();
+        let answer = Gate::new(&[]).layer(Busy).call(request).await.unwrap();
         let status = Status::from_header_map(answer.headers()).unwrap();
         let detail = proto::details::read(status.details()).unwrap();
         assert_eq!(
@@ -308,8 +350,9 @@ mod tests {
                 caller,
                 activity: activity.clone(),
                 traffic: Default::default(),
+                share: Share::default(),
             });
-            let answer = Gate::default().layer(Streaming).call(request).await.unwrap();
+            let answer = Gate::new(&[]).layer(Streaming).call(request).await.unwrap();
             assert!(is_open(), "{path}: the answer is still being read");
             drop(answer);
             assert!(!is_open(), "{path}");
@@ -323,6 +366,7 @@ mod tests {
             caller: Caller { remote: None, proven: unauthenticated() },
             activity: Activity::default(),
             traffic: Default::default(),
+            share: Share::default(),
         };
         for _ in 0..UNAUTHENTICATED_STREAMS_MAX {
             assert_eq!(asked(&met, ADMISSION, &reached).await, None);

@@ -29,7 +29,7 @@ use super::OpenStream;
 const RATE_MIN_BYTES: usize = 30 << 10;
 const STRETCH_MS: u64 = 30_000;
 /// Length of the prefix of each message (gRPC over HTTP/2, "Length-Prefixed-Message").
-const PREFIX_BYTES: usize = 5;
+pub const PREFIX_BYTES: usize = 5;
 
 /// The minimum that a sender must deliver in each stretch of waiting.
 #[derive(Clone, Copy, Debug)]

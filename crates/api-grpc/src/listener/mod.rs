@@ -13,6 +13,7 @@ mod details;
 mod gate;
 mod handshakes;
 mod inflow;
+mod turns;
 
 use std::{
     io,
@@ -48,6 +49,7 @@ use self::handshakes::{Handshake, Handshakes};
 pub use activity::{Activity, OpenStream};
 pub use connection::{Connection, Met};
 pub use gate::Gate;
+pub use turns::{SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES};
 
 /// Connections accepted and not yet served.
 const ACCEPTED_QUEUED: usize = 16;

@@ -13,6 +13,7 @@ mod grpc_errors;
 mod gzip;
 mod hung_disks;
 mod kills;
+mod large_requests;
 mod limits;
 mod logins;
 mod mdns;

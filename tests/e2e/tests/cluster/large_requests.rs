@@ -1,0 +1,71 @@
+//! Large requests wait for their turn, and nothing else waits with them.
+
+use std::time::Duration;
+
+use client::Source;
+use e2e::frames::{DATA, END_HEADERS, Frames, HEADERS, PING, frame, headers};
+use e2e::{Cluster, Discovery, Noise, SlowSync, is_overloaded, large_transactions, within};
+use tokio::time::timeout;
+
+/// Their bytes are more than a leader leaves uncommitted, and they fill the queues of two connections.
+const TRANSACTIONS: usize = 32;
+const SYNC_MS: u64 = 500;
+const STALLED_BYTES: u32 = 1 << 20;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_burst_of_transactions_waits_for_a_slow_disk() {
+    let mut cluster = Cluster::new("large-burst", 1, Discovery::Alone).with_slow_timing();
+    let slow = SlowSync::new(cluster.path(), SYNC_MS);
+    cluster.nodes[0].env.extend(slow.env());
+    let cluster = cluster.formed().await;
+    let address = cluster.nodes[0].address();
+    slow.begin();
+    let errors = within(120, "all are answered", large_transactions(&address, TRANSACTIONS, 2)).await;
+    assert!(errors.is_empty(), "{errors:?}");
+    // They do not all fit into the queue of one connection.
+    let errors = within(120, "all are answered", large_transactions(&address, TRANSACTIONS, 1)).await;
+    assert!(!errors.is_empty() && errors.iter().all(is_overloaded), "{errors:?}");
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn stalled_transactions_block_neither_cameras_nor_peers() {
+    let cluster = Cluster::new("large-stalled", 3, Discovery::Peers).with_slow_timing().formed().await;
+    let leader = cluster.settled().await;
+    let address = cluster.nodes[leader].address();
+
+    let _first = stall(&address).await;
+    let errors = within(15, "one client cannot take all turns", large_transactions(&address, 1, 1)).await;
+    assert!(errors.is_empty(), "{errors:?}");
+
+    let second = stall(&address).await;
+    cluster.kv(leader).set(b"small", vec![7; 64 << 10]).await.expect("a small picture needs no turn");
+    let mut waiting = Box::pin(large_transactions(&address, 1, 1));
+    assert!(timeout(Duration::from_secs(2), &mut waiting).await.is_err(), "all turns are taken");
+    let client = cluster.client(Duration::from_secs(10)).await;
+    let picture = Source::Bytes(Noise::new(2, 1 << 20).into_bytes());
+    client.put(b"picture", picture, None, &mut |_, _| {}).await.expect("a large picture needs no turn");
+
+    drop(second);
+    let errors = within(15, "a closed connection frees its turns", waiting).await;
+    assert!(errors.is_empty(), "{errors:?}");
+    cluster.assert_no_panics();
+}
+
+/// A client that begins many transactions, and sends only their lengths.
+async fn stall(address: &str) -> Frames {
+    let mut frames = Frames::open(address).await.unwrap();
+    let head = headers("/rustykv.v1.Keys/Transact", None);
+    let prefix = [&[0][..], &STALLED_BYTES.to_be_bytes()].concat();
+    for stream in (1..).step_by(2).take(TRANSACTIONS) {
+        frames
+            .send(&[frame(HEADERS, END_HEADERS, stream, &head), frame(DATA, 0, stream, &prefix)])
+            .await
+            .unwrap();
+    }
+    frames.send(&[frame(PING, 0, 0, b"12345678")]).await.unwrap();
+    frames.next_of(&[PING]).await.expect("the node has read them");
+    frames
+}
