@@ -108,7 +108,7 @@ pub struct BenchArgs {
     /// Compare with Garage, with and without fsync; needs `--only pictures`
     #[arg(long, value_name = "PROGRAM")]
     beside_garage: Option<String>,
-    /// Give each node a model of an SD card; needs `--only pictures` and root
+    /// Give each node a model of an SD card; needs root, and `--only pictures` or `--only catch-up`
     #[arg(long)]
     pub cards: bool,
     /// Compare a closed cluster with an open one
@@ -120,13 +120,13 @@ pub struct BenchArgs {
     /// Numbers of concurrent clients
     #[arg(long, value_name = "N,N...")]
     clients: Option<String>,
-    /// Parts to run: writes, reads, each, uploads, http, files, pictures, thumbnails, failover, size
+    /// Parts to run: writes, reads, each, uploads, http, files, pictures, thumbnails, failover, size, capped
     #[arg(long, value_name = "PART,PART...")]
     only: Option<String>,
     /// Number of failovers to measure
     #[arg(long, value_name = "N")]
     failovers: Option<u64>,
-    /// Run `size`, or its parts growth, million, catch-up and bulk, with this share of the data
+    /// Run `capped`, `size`, or its parts growth, million, catch-up and bulk, with this share of the data
     #[arg(long, value_name = "N")]
     percent: Option<u64>,
     /// Keep the blobs of `--only million` in this directory, and reuse them
