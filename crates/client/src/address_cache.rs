@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use atomic_file::{FileSync, MODE_DEFAULT, Options, replace_file};
 use discovery::Peer;
 use serde::{Deserialize, Serialize};
 
@@ -96,14 +97,15 @@ impl AddressCache {
         let addresses = cluster.peers.iter().map(Peer::to_string).collect();
         let disk =
             OnDisk { cluster_id: cluster.id.to_string(), cluster_name: cluster.name.clone(), addresses };
-        let temp = self.dir.join(format!(".{:08x}.tmp", random()));
-        let written = fs::write(&temp, serde_json::to_vec_pretty(&disk)?);
-        let written =
-            written.and_then(|()| home::hand_over(&temp, &self.dir)).and_then(|()| fs::rename(&temp, path));
-        if written.is_err() {
-            let _best_effort = fs::remove_file(&temp);
-        }
-        written
+        let temporary = self.dir.join(format!(".{:08x}.tmp", random()));
+        let options = Options {
+            temporary: &temporary,
+            mode: MODE_DEFAULT,
+            owner: home::owner_of_new_files(&self.dir)?,
+            sync_file: FileSync::Skip,
+            sync_directory: false,
+        };
+        Ok(replace_file(path, &serde_json::to_vec_pretty(&disk)?, options)?)
     }
 
     fn evict_oldest(&self, for_path: &Path) -> io::Result<()> {

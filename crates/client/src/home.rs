@@ -9,6 +9,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 
+use atomic_file::Owner;
+
 const PROGRAM: &str = "rusty-kv";
 const DIRECTORY_MODE: u32 = 0o700;
 
@@ -45,11 +47,20 @@ pub fn make(dir: &Path) -> io::Result<()> {
 
 /// If root has made `path`, gives it to the owner of `dir`.
 pub fn hand_over(path: &Path, dir: &Path) -> io::Result<()> {
-    if !rustix::process::geteuid().is_root() {
-        return Ok(());
+    match owner_of_new_files(dir)? {
+        Some(Owner { uid, gid }) => lchown(path, Some(uid), Some(gid)),
+        None => Ok(()),
     }
-    let owner = metadata(dir)?;
-    if owner.uid() == 0 { Ok(()) } else { lchown(path, Some(owner.uid()), Some(owner.gid())) }
+}
+
+/// The owner of `dir`, if this process runs as root and `dir` belongs to another user.
+pub(crate) fn owner_of_new_files(dir: &Path) -> io::Result<Option<Owner>> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(None);
+    }
+    let dir = metadata(dir)?;
+    let owner = Owner { uid: dir.uid(), gid: dir.gid() };
+    Ok((owner.uid != 0).then_some(owner))
 }
 
 #[cfg(test)]

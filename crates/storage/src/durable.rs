@@ -6,10 +6,12 @@
 
 use std::{
     fs::{self, DirBuilder, File},
-    io::{self, Write as _},
+    io,
     os::unix::fs::DirBuilderExt as _,
     path::Path,
 };
+
+use atomic_file::{FileSync, MODE_DEFAULT, Options, parent_of};
 
 use crate::Error;
 
@@ -20,7 +22,11 @@ const DIR_MODE: u32 = 0o700;
 /// names are durable, and freeing space does not change that.
 pub fn sync_dir(dir: &Path) -> Result<(), Error> {
     let synced = File::open(dir).and_then(|dir| dir.sync_all());
-    synced.map_err(|source| Error::Io { what: "cannot sync", path: dir.into(), source })
+    synced.map_err(|source| dir_not_synced(dir, source))
+}
+
+fn dir_not_synced(dir: &Path, source: io::Error) -> Error {
+    Error::Io { what: "cannot sync", path: dir.into(), source }
 }
 
 /// Makes the bytes that an earlier process wrote to this file durable, and drops them from the page cache, so
@@ -61,11 +67,19 @@ pub(crate) fn create_dir_unsynced(dir: &Path) -> Result<(), Error> {
 /// Writes a file with these bytes to `path`, replacing any other. After a crash, either the old file or the
 /// new one is there, complete.
 pub fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    let temp = path.with_extension("new");
-    File::create(&temp)
-        .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_data()))
-        .map_err(Error::io("cannot write", &temp))?;
-    rename(&temp, path)
+    let temporary = path.with_extension("new");
+    let options = Options {
+        temporary: &temporary,
+        mode: MODE_DEFAULT,
+        owner: None,
+        sync_file: FileSync::Data,
+        sync_directory: true,
+    };
+    atomic_file::replace_file(path, bytes, options).map_err(|error| match error {
+        atomic_file::Error::Write(source) => Error::io("cannot write", &temporary)(source),
+        atomic_file::Error::Rename(source) => Error::io("cannot rename", &temporary)(source),
+        atomic_file::Error::SyncDirectory(source) => dir_not_synced(parent_of(path), source),
+    })
 }
 
 /// Moves a synced file or directory to its final name within the same directory, and makes the name durable.
@@ -79,13 +93,5 @@ pub(crate) fn unlink(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed.map_err(Error::io("cannot remove", path)).and_then(|()| sync_dir(parent_of(path))),
-    }
-}
-
-/// The directory that holds `path`'s name.
-fn parent_of(path: &Path) -> &Path {
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new(if path.is_absolute() { "/" } else { "." }),
     }
 }

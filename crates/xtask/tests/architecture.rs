@@ -13,8 +13,9 @@ use serde_json::Value;
 /// Each crate with all workspace crates that it may use. A line names only crates of the lines above it, so
 /// the dependencies cannot form a cycle.
 const LAYERS: &[(&str, &str)] = &[
+    ("atomic-file", ""),
     ("raft", ""),
-    ("storage", "raft"),
+    ("storage", "atomic-file raft"),
     ("storage-rocks", "raft storage"),
     ("replica", "raft storage"),
     // Not for `replica`: these rules may change with a release, and what apply writes must not.
@@ -23,22 +24,22 @@ const LAYERS: &[(&str, &str)] = &[
     ("discovery", ""),
     ("trust", ""),
     ("dial", "trust"),
-    ("client", "rules proto discovery trust dial"),
+    ("client", "atomic-file rules proto discovery trust dial"),
     ("transfer", "client proto rules"),
-    ("backup", "client proto rules transfer trust"),
+    ("backup", "atomic-file client proto rules transfer trust"),
     ("rusty-kv", "rules proto discovery trust dial client transfer backup"),
     ("config", "discovery"),
     ("thumbnails", "rules"),
-    ("node", "raft storage replica rules proto discovery trust dial config thumbnails"),
+    ("node", "atomic-file raft storage replica rules proto discovery trust dial config thumbnails"),
     ("store", "raft storage replica rules proto trust thumbnails node"),
-    ("alerts", "raft storage replica rules proto trust node store"),
+    ("alerts", "atomic-file raft storage replica rules proto trust node store"),
     // The protocols are siblings: none uses another.
     ("api-grpc", "raft storage replica rules proto discovery trust dial config node store alerts"),
     ("api-http", "raft rules proto thumbnails node store alerts"),
     ("api-ftp", "rules proto node store"),
     (
         "rusty-kvd",
-        "raft storage storage-rocks replica rules discovery trust config thumbnails node store alerts api-grpc api-http api-ftp",
+        "atomic-file raft storage storage-rocks replica rules discovery trust config thumbnails node store alerts api-grpc api-http api-ftp",
     ),
     ("programs", "rusty-kv rusty-kvd"),
     ("xtask", ""),

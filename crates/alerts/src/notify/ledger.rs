@@ -2,13 +2,13 @@
 //! does not work, in a file on the board that sends them.
 
 use std::{
-    fs::{self, File},
-    io::{self, Write as _},
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 
+use atomic_file::{FileSync, MODE_DEFAULT, Options, replace_file, sync_parent};
 use node::{
     Error, Node,
     membership::features::leader_changed,
@@ -141,15 +141,21 @@ fn changed() -> Error {
 /// Atomic and synced, because the next event may well be a power cut. `None` removes the file.
 fn replace(path: &Path, bytes: Option<Vec<u8>>) -> io::Result<()> {
     match bytes {
-        None if !path.exists() => return Ok(()),
-        None => fs::remove_file(path)?,
+        None if !path.exists() => Ok(()),
+        None => {
+            fs::remove_file(path)?;
+            sync_parent(path)
+        }
         Some(bytes) => {
-            let new = path.with_extension("new");
-            let mut file = File::create(&new)?;
-            file.write_all(&bytes)?;
-            file.sync_all()?;
-            fs::rename(new, path)?;
+            let temporary = path.with_extension("new");
+            let options = Options {
+                temporary: &temporary,
+                mode: MODE_DEFAULT,
+                owner: None,
+                sync_file: FileSync::All,
+                sync_directory: true,
+            };
+            Ok(replace_file(path, &bytes, options)?)
         }
     }
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
 }

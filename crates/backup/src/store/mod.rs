@@ -17,6 +17,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use atomic_file::{FileSync, MODE_PRIVATE, Options, replace_file};
 use proto::v1::{BackupRecord, Reason};
 use rustix::{
     fs::{FlockOperation, flock},
@@ -271,12 +272,21 @@ impl Store {
 
     /// Writes a file under a temporary name, and gives it its own once it is durable.
     fn publish(&self, temporary: &str, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let (new, folder) = (self.dir.join(NEW).join(temporary), path.parent().expect("it has a folder"));
-        self.write(&new, bytes)?;
-        File::open(&new)?.sync_all()?;
+        let staging = self.dir.join(NEW);
+        let folder = path.parent().expect("it has a folder");
+        fs::create_dir_all(&staging)?;
         fs::create_dir_all(folder)?;
-        fs::rename(&new, path)?;
-        // On FAT, the size and the location of a file are part of its directory entry.
+        let temporary = staging.join(temporary);
+        let options = Options {
+            temporary: &temporary,
+            mode: MODE_PRIVATE,
+            owner: None,
+            sync_file: FileSync::All,
+            sync_directory: false,
+        };
+        replace_file(path, bytes, options)?;
+        // On FAT, the size and the location of a file are part of its directory entry. So the file is synced once
+        // more under its new name, before the folders are.
         File::open(path)?.sync_all()?;
         sync_folder(folder)?;
         sync_folder(&self.dir)

@@ -12,11 +12,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
-use std::io::{self, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use atomic_file::{FileSync, MODE_PRIVATE, Options, replace_file};
 use base64::engine::general_purpose::STANDARD as BASE64;
 use base64::{DecodeError, Engine as _};
 use discovery::Peer;
@@ -364,12 +365,13 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
 }
 
 pub(super) fn replace(dir: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let temp = dir.join(format!(".{:08x}.tmp", random()));
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp)?;
-    let written = file.write_all(bytes).and_then(|()| file.sync_all());
-    let written = written.and_then(|()| home::hand_over(&temp, dir)).and_then(|()| fs::rename(&temp, path));
-    if written.is_err() {
-        let _best_effort = fs::remove_file(&temp);
-    }
-    written
+    let temporary = dir.join(format!(".{:08x}.tmp", random()));
+    let options = Options {
+        temporary: &temporary,
+        mode: MODE_PRIVATE,
+        owner: home::owner_of_new_files(dir)?,
+        sync_file: FileSync::All,
+        sync_directory: false,
+    };
+    Ok(replace_file(path, bytes, options)?)
 }

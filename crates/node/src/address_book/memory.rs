@@ -5,11 +5,11 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
 };
 
+use atomic_file::{FileSync, MODE_DEFAULT, Options, replace_file};
 use raft::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -86,9 +86,13 @@ impl Memory {
 
 fn write(path: &Path, members: &BTreeMap<String, Member>) -> io::Result<()> {
     let text = toml::to_string(members).map_err(io::Error::other)?;
-    let temp = path.with_extension("tmp");
-    let mut file = fs::File::create(&temp)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_data()?;
-    fs::rename(&temp, path)
+    let temporary = path.with_extension("tmp");
+    let options = Options {
+        temporary: &temporary,
+        mode: MODE_DEFAULT,
+        owner: None,
+        sync_file: FileSync::Data,
+        sync_directory: false,
+    };
+    Ok(replace_file(path, text.as_bytes(), options)?)
 }

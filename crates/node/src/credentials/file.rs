@@ -10,13 +10,9 @@
 //!   not lock the node out, and older versions read the file as before;
 //! - `Debug` shows no key.
 
-use std::{
-    fmt, fs,
-    io::{self, Write as _},
-    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
-    path::Path,
-};
+use std::{fmt, fs, io, os::unix::fs::PermissionsExt as _, path::Path};
 
+use atomic_file::{FileSync, Options, replace_file};
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use serde::{Deserialize, Serialize};
 use trust::Credentials;
@@ -182,14 +178,15 @@ fn contents(stored: &str, path: &Path) -> String {
 }
 
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let temp = path.with_extension("tmp");
-    let _stale = fs::remove_file(&temp);
-    let mut out = fs::OpenOptions::new().write(true).create_new(true).mode(MODE).open(&temp)?;
-    out.write_all(bytes)?;
-    out.sync_all()?;
-    fs::rename(&temp, path)?;
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::File::open(dir)?.sync_all()
+    let temporary = path.with_extension("tmp");
+    let options = Options {
+        temporary: &temporary,
+        mode: MODE,
+        owner: None,
+        sync_file: FileSync::All,
+        sync_directory: true,
+    };
+    Ok(replace_file(path, bytes, options)?)
 }
 
 fn file(path: &Path, error: io::Error) -> CredentialsError {

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use atomic_file::{FileSync, MODE_DEFAULT, Options, replace_file};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     process::{Child, Command},
@@ -117,8 +118,16 @@ fn write_state(dir: &Path, state: State) -> io::Result<()> {
 
 /// Writes a file so that no reader sees a part of it.
 pub fn replace(dir: &Path, name: &str, text: &str) -> io::Result<()> {
-    let (new, path) = (dir.join("new"), dir.join(name));
-    fs::write(&new, text)
-        .and_then(|()| fs::rename(&new, &path))
+    let path = dir.join(name);
+    let temporary = dir.join("new");
+    let options = Options {
+        temporary: &temporary,
+        mode: MODE_DEFAULT,
+        owner: None,
+        sync_file: FileSync::Skip,
+        sync_directory: false,
+    };
+    replace_file(&path, text.as_bytes(), options)
+        .map_err(io::Error::from)
         .map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())))
 }

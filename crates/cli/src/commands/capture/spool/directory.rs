@@ -144,6 +144,8 @@ impl Directory {
         Ok(())
     }
 
+    /// Unlike `atomic_file::replace_file`, this writes through the open directory, because its path may lead to
+    /// another disk by now.
     fn write_file(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         self.is_synced = false;
         let written = self
