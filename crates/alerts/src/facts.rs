@@ -9,7 +9,7 @@ use proto::v1::StatusResponse;
 use raft::{Membership, NodeId};
 use replica::WallTime;
 use rules::health::thresholds::RETENTION_SLACK_DIVISOR;
-use store::folders::DateTime;
+use time::Date;
 
 use crate::{report::Alert, symptoms::SymptomId};
 
@@ -93,7 +93,7 @@ pub enum CameraClock {
     #[default]
     Plausible,
     /// With the time under which its newest picture is listed.
-    Wrong(DateTime),
+    Wrong(Date),
     /// Its pictures could not be read.
     Unknown,
 }

@@ -67,7 +67,7 @@ impl Stored {
                 // One damaged picture must not keep the other alerts from being judged.
                 let clock = match wrong_clock_in_state(state, &camera.folder()) {
                     Ok(None) => CameraClock::Plausible,
-                    Ok(Some(clock)) => CameraClock::Wrong(clock.time.datetime),
+                    Ok(Some(clock)) => CameraClock::Wrong(clock.time.datetime.date()),
                     Err(_) => CameraClock::Unknown,
                 };
                 stored.cameras.push(StoredCamera {

@@ -7,7 +7,6 @@ use rules::health::{
     Condition,
     thresholds::{BACKUP_OLD_S, CAMERA_GRACE_MAX_S, PURGE_QUIET_S, RETENTION_QUIET_S},
 };
-use store::folders::DateTime;
 
 use super::{
     protected_backups,
@@ -114,8 +113,7 @@ fn camera_clock_wrong(CameraFacts { name, clock, .. }: &CameraFacts) -> AlertChe
     match clock {
         CameraClock::Plausible => AlertCheck::Clear,
         CameraClock::Unknown => AlertCheck::Unknown,
-        CameraClock::Wrong(DateTime { year, month, day, .. }) => AlertCheck::when(true, || {
-            let date = format!("{year}-{month:02}-{day:02}");
+        CameraClock::Wrong(date) => AlertCheck::when(true, || {
             format!("the clock of the camera {name} is wrong: its new pictures are listed under {date}")
         }),
     }

@@ -135,8 +135,7 @@ fn wrong_clock_is_reported_until_it_is_known_to_be_right() {
     use crate::facts::CameraClock;
 
     let mut facts = with_camera(None, 1);
-    facts.stored().cameras[0].clock =
-        CameraClock::Wrong(store::folders::DateTime::of_unix(1_585_735_200).unwrap());
+    facts.stored().cameras[0].clock = CameraClock::Wrong(time::macros::date!(2020 - 04 - 01));
     facts.recorded = judge(&facts).alerts;
     assert!(facts.recorded[0].message.ends_with("2020-04-01"));
     facts.stored().cameras[0].clock = CameraClock::Unknown;

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
     use crate::{
         fixture::Fixture,
-        folders::{DateTime, albums},
+        folders::{albums, datetime},
     };
 
     /// 2026-12-20T09:38:12Z
@@ -97,7 +97,7 @@ mod tests {
 
     /// All times here are seconds after `NOW_S`.
     fn text(seconds: i64) -> String {
-        DateTime::of_unix(NOW_S + seconds).unwrap().text()
+        datetime::text(datetime::of_unix(NOW_S + seconds).unwrap())
     }
 
     fn write(fixture: &Fixture, name: String, written_s: i64, exif: Option<String>) {

@@ -1,64 +1,46 @@
 //! Days and times of day, as calendars and names have them.
 
-use std::fmt::{Display, Formatter, Result};
+use std::{
+    fmt::{Display, Formatter, Result},
+    ops::RangeInclusive,
+};
 
 use replica::state::FileTime;
 use serde::{Serialize, Serializer};
-use time::{Date, Month, OffsetDateTime, macros::format_description};
+use time::{OffsetDateTime, PrimitiveDateTime, macros::format_description};
 
-/// A date and a time of day, without a time zone.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct DateTime {
-    pub year: u16,
-    pub month: u8,
-    pub day: u8,
-    pub hour: u8,
-    pub minute: u8,
-    pub second: u8,
-}
+/// Browsers read only years of four digits in the usual format.
+const YEARS: RangeInclusive<i32> = 1_000..=9_999;
 
 /// One instant in the viewer's local time and in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ZonedTime {
-    pub local: DateTime,
-    pub in_utc: DateTime,
+    pub local: PrimitiveDateTime,
+    pub in_utc: PrimitiveDateTime,
 }
 
 /// When a file was taken or written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Time {
-    pub datetime: DateTime,
+    pub datetime: PrimitiveDateTime,
     pub ms: u16,
     /// Otherwise it is taken as the viewer's local time.
     pub is_utc: bool,
 }
 
-impl DateTime {
-    /// `None` for a year that does not have four digits.
-    pub fn of_unix(seconds: i64) -> Option<DateTime> {
-        DateTime::of(OffsetDateTime::from_unix_timestamp(seconds).ok()?)
-    }
+/// The date and the time of day in UTC; `None` for a year that does not have four digits.
+pub(super) fn of_unix(seconds: i64) -> Option<PrimitiveDateTime> {
+    without_offset(OffsetDateTime::from_unix_timestamp(seconds).ok()?)
+}
 
-    fn of(time: OffsetDateTime) -> Option<DateTime> {
-        let year = u16::try_from(time.year()).ok().filter(|year| (1_000..10_000).contains(year))?;
-        let (hour, minute, second) = time.to_hms();
-        Some(DateTime { year, month: time.month().into(), day: time.day(), hour, minute, second })
-    }
+fn without_offset(time: OffsetDateTime) -> Option<PrimitiveDateTime> {
+    YEARS.contains(&time.year()).then(|| PrimitiveDateTime::new(time.date(), time.time()))
+}
 
-    /// A day beyond the end of its month counts into the next one.
-    pub fn unix(&self) -> i64 {
-        let first = Month::try_from(self.month)
-            .and_then(|month| Date::from_calendar_date(self.year.into(), month, 1));
-        let [day, hour, minute, second] = [self.day, self.hour, self.minute, self.second].map(i64::from);
-        let first = first.expect("the date is possible").midnight().assume_utc().unix_timestamp();
-        first + (day - 1) * 86_400 + hour * 3_600 + minute * 60 + second
-    }
-
-    /// `2026-12-20T09:38:12`, which browsers take for a time by their own clock if nothing follows.
-    pub fn text(&self) -> String {
-        let DateTime { year, month, day, hour, minute, second } = self;
-        format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
-    }
+/// `2026-12-20T09:38:12`, which browsers take for a time by their own clock if nothing follows.
+pub(super) fn text(time: PrimitiveDateTime) -> String {
+    let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
+    time.format(format).expect("it has a date and a time")
 }
 
 impl ZonedTime {
@@ -68,12 +50,12 @@ impl ZonedTime {
             "[year]-[month]-[day]T[hour]:[minute]:[second][offset_hour sign:mandatory]:[offset_minute]"
         );
         let time = OffsetDateTime::parse(text, format).ok()?;
-        Some(ZonedTime { local: DateTime::of(time)?, in_utc: DateTime::of_unix(time.unix_timestamp())? })
+        Some(ZonedTime { local: without_offset(time)?, in_utc: of_unix(time.unix_timestamp())? })
     }
 
     /// How far local time is ahead of UTC.
     pub fn utc_offset_s(&self) -> i64 {
-        self.local.unix() - self.in_utc.unix()
+        (self.local - self.in_utc).whole_seconds()
     }
 }
 
@@ -85,21 +67,21 @@ impl Time {
 
     /// `ms`: since 1970.
     pub fn of_unix_ms(ms: i64) -> Option<Time> {
-        let datetime = DateTime::of_unix(ms.div_euclid(1_000))?;
+        let datetime = of_unix(ms.div_euclid(1_000))?;
         Some(Time { datetime, ms: ms.rem_euclid(1_000) as u16, is_utc: true })
     }
 
     /// Milliseconds since 1970 in the local time with this offset.
     pub fn local_ms(&self, utc_offset_s: i64) -> i64 {
         let utc_offset_s = if self.is_utc { utc_offset_s } else { 0 };
-        (self.datetime.unix() + utc_offset_s) * 1_000 + i64::from(self.ms)
+        (self.datetime.as_utc().unix_timestamp() + utc_offset_s) * 1_000 + i64::from(self.ms)
     }
 }
 
 /// As browsers read it: with a `Z` if it is in UTC.
 impl Display for Time {
     fn fmt(&self, to: &mut Formatter<'_>) -> Result {
-        to.write_str(&self.datetime.text())?;
+        to.write_str(&text(self.datetime))?;
         to.write_str(if self.is_utc { "Z" } else { "" })
     }
 }
@@ -112,32 +94,26 @@ impl Serialize for Time {
 
 #[cfg(test)]
 mod tests {
+    use time::macros::datetime;
+
     use super::*;
 
-    const DAY_S: i64 = 86_400;
-    const DAYS_IN_400_YEARS: i64 = 146_097;
-
     #[test]
-    fn every_day_of_four_centuries_is_the_one_after_the_day_before() {
-        let first = DateTime { year: 1970, month: 1, day: 1, hour: 0, minute: 0, second: 0 };
-        assert_eq!((first.unix(), DateTime::of_unix(0)), (0, Some(first)));
-        let mut before = first;
-        for day in 1..=DAYS_IN_400_YEARS {
-            let next = DateTime::of_unix(day * DAY_S).unwrap();
-            let follows = (next.day == before.day + 1 && next.month == before.month)
-                || (next.day == 1 && next.month == before.month % 12 + 1 && before.day >= 28);
-            assert!(follows, "{before:?} {next:?}");
-            assert_eq!(next.unix(), day * DAY_S);
-            before = next;
+    fn years_have_four_digits() {
+        let first = datetime!(1000-01-01 00:00:00);
+        let last = datetime!(9999-12-31 23:59:59);
+        for (time, outward_s) in [(first, -1), (last, 1)] {
+            let seconds = time.as_utc().unix_timestamp();
+            assert_eq!(of_unix(seconds), Some(time));
+            assert_eq!(of_unix(seconds + outward_s), None);
         }
-        assert_eq!((before.year, before.month, before.day), (2370, 1, 1));
     }
 
     #[test]
     fn a_time_is_written_as_browsers_read_it() {
-        assert_eq!(DateTime::of_unix(1_797_759_492).unwrap().text(), "2026-12-20T09:38:12");
-        assert_eq!(DateTime::of_unix(951_782_400).unwrap().text(), "2000-02-29T00:00:00");
-        assert_eq!(DateTime::of_unix(i64::MAX / 2), None);
+        assert_eq!(text(of_unix(1_797_759_492).unwrap()), "2026-12-20T09:38:12");
+        assert_eq!(text(of_unix(951_782_400).unwrap()), "2000-02-29T00:00:00");
+        assert_eq!(of_unix(i64::MAX / 2), None);
     }
 
     #[test]
@@ -150,7 +126,7 @@ mod tests {
 
     #[test]
     fn zoned_time_is_parsed() {
-        let seen = |text| ZonedTime::read(text).map(|seen| (seen.local.text(), seen.in_utc.text()));
+        let seen = |given| ZonedTime::read(given).map(|seen| (text(seen.local), text(seen.in_utc)));
         let expected = ("2026-12-20T00:00:00".to_owned(), "2026-12-19T23:00:00".to_owned());
         assert_eq!(seen("2026-12-20T00:00:00+01:00"), Some(expected));
         assert_eq!(seen("2026-12-31T20:30:00-03:30").unwrap().1, "2027-01-01T00:00:00");

@@ -22,7 +22,7 @@ mod timeline;
 
 pub use albums::{Album, Albums, albums, is_indexing, subalbums};
 pub use clock::{WrongClock, wrong_clock, wrong_clock_in_state};
-pub use datetime::{DateTime, Time, ZonedTime};
+pub use datetime::{Time, ZonedTime};
 pub use file::{File, Kind};
 pub use listing::{Entry, Page, backwards, forwards};
 pub use newest::newest;

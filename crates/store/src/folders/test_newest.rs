@@ -7,7 +7,7 @@ use replica::{
     state::{self, AccessRole, Transaction, TransactionWrite},
 };
 
-use super::{DateTime, Folder, albums, newest, summary};
+use super::{Folder, albums, datetime, newest, summary};
 use crate::{fixture::Fixture, truncation};
 
 /// 2026-12-20T09:38:12Z
@@ -66,8 +66,10 @@ const UNDATED_SCHEME: u64 = 6;
 
 /// The name of picture `number` when the camera's clock shows `clock_s`.
 fn name(scheme: u64, clock_s: i64, number: u64) -> String {
-    let DateTime { year: y, month: m, day: d, hour: h, minute, second: s } =
-        DateTime::of_unix(clock_s).unwrap();
+    let clock = datetime::of_unix(clock_s).unwrap();
+    let (y, month, d) = clock.to_calendar_date();
+    let m = u8::from(month);
+    let (h, minute, s) = clock.as_hms();
     match scheme {
         0 => format!("{number}-{y}{m:02}{d:02}{h:02}{minute:02}{s:02}-01.jpg"),
         1 => format!("{y}-{m:02}-{d:02}/{h:02}-{minute:02}-{s:02}_{number}.jpg"),

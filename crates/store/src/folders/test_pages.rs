@@ -8,7 +8,7 @@ use replica::{
     state::{self, AccessRole, BucketChange},
 };
 
-use super::{DateTime, Entry, File, Folder, Timeline, ZonedTime, albums, subalbums, test_newest::Draw};
+use super::{Entry, File, Folder, Timeline, ZonedTime, albums, datetime, subalbums, test_newest::Draw};
 use crate::fixture::{Fixture, photograph};
 
 /// 2026-12-20T09:38:12Z
@@ -39,7 +39,10 @@ fn write(draw: &mut Draw, number: u64, days: u64, model: &mut Model) -> Operatio
     let (folder, album) = FOLDERS[draw.below(9).min(draw.below(12)) as usize];
     // Whole minutes, so that many files have the same time.
     let at = (NOW_S - draw.below(days * DAY_S as u64) as i64) / 60 * 60;
-    let DateTime { year: y, month: m, day: d, hour: h, minute, .. } = DateTime::of_unix(at).unwrap();
+    let clock = datetime::of_unix(at).unwrap();
+    let (y, month, d) = clock.to_calendar_date();
+    let m = u8::from(month);
+    let (h, minute, _) = clock.as_hms();
     let mut about = Metadata::written(WallTime { ms: NOW_S as u64 * 1_000, is_certain: true });
     let mut bytes = b"GIF89a".to_vec();
     let (name, time) = match draw.below(10) {
@@ -124,7 +127,7 @@ fn browse(fixture: &Fixture, now_s: i64, then_s: i64, most: usize) -> Vec<(Strin
         for day in days {
             let [since, until] = [day, day + 1].map(|day| {
                 let [local, in_utc] =
-                    [0, then_s].map(|offset| DateTime::of_unix(day * DAY_S - offset).unwrap());
+                    [0, then_s].map(|offset| datetime::of_unix(day * DAY_S - offset).unwrap());
                 ZonedTime { local, in_utc }
             });
             let (timeline, mut before) = (open(then_s), None);

@@ -162,7 +162,7 @@ impl<'a> Timeline<'a> {
 impl Range {
     fn of(span: [&ZonedTime; 2]) -> Range {
         let lists = [span.map(|at| at.local), span.map(|at| at.in_utc)];
-        Range(lists.map(|ends| ends.map(|at| (at.unix() * 1_000, Vec::new()))))
+        Range(lists.map(|ends| ends.map(|at| (at.as_utc().unix_timestamp() * 1_000, Vec::new()))))
     }
 }
 
