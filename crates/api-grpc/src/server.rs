@@ -3,7 +3,9 @@
 use std::{io, sync::Arc, time::Duration};
 
 use alerts::Monitor;
-use node::{Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES};
+use node::{
+    Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES, startup::ServiceState,
+};
 use proto::v1::{
     DESCRIPTORS, admin_server::AdminServer, alerts_server::AlertsServer, backup_server::BackupServer,
     cameras_server::CamerasServer, keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer,
@@ -72,13 +74,18 @@ macro_rules! accepting {
 }
 
 /// Serves until the node stops.
-pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStream<io::Result<Connection>>) {
+pub async fn serve(
+    node: Arc<Node>,
+    state: ServiceState,
+    monitor: Arc<Monitor>,
+    callers: ReceiverStream<io::Result<Connection>>,
+) {
     let (health, health_service) = tonic_health::server::health_reporter();
     let health_watch = tokio::spawn(report_health(node.clone(), health));
     // Existing tools use either of the two versions.
     let reflection_v1 = reflection().build_v1().expect("our own descriptors are sound");
     let reflection_v1alpha = reflection().build_v1alpha().expect("our own descriptors are sound");
-    let ours = Services::new(node.clone(), monitor);
+    let ours = Services::new(node.clone(), state, monitor);
     let raft = RaftServer::new(RaftService::new(node.clone()))
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);

@@ -1,8 +1,11 @@
 //! What the parts of a running node share.
+//!
+//! Something is a field here only if requests of several kinds, or the status, need it. Other state belongs to the task
+//! or the service that uses it.
 
 use std::{
     net::SocketAddr,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
     time::Instant,
 };
 
@@ -16,31 +19,25 @@ use crate::{
     changes::Changes,
     convert::{Identity, PROTOCOL_VERSION},
     counters::Counts,
-    engine::{Engine, OfferedSnapshot, active_state::ActiveState},
+    engine::{Engine, active_state::ActiveState},
     fatal::Fatal,
     revocations::Revocations,
     shared::{
         alerts::Alerts,
-        backup_snapshots::BackupSnapshots,
-        board_hint,
         custom_certificate::CertificateStore,
         damage::Damage,
         disk::Disk,
         feature_level::Features,
-        guesses::Guesses,
         hardware::Hardware,
         holdings::Holdings,
         last_backup::LastBackup,
-        locks::Locks,
-        name_status::NameStatus,
         relay::Relay,
         removal::Removal,
-        scrub::Scrub,
         settings::{LiveSettings, ftp_listener},
+        shutdown::Shutdown,
         thumbnail_cache::ThumbnailCache,
         timekeeper::Timekeeper,
         tls::Tls,
-        turns::Turns,
         unformed::Unformed,
         uploads::Uploads,
         uses::Uses,
@@ -65,18 +62,13 @@ pub struct Node {
     pub(crate) state: ActiveState,
     /// Recent key changes, for watches.
     pub(crate) changes: Arc<Changes>,
-    /// The frozen copy of the state that peers may fetch.
-    pub(crate) offered: Arc<OfferedSnapshot>,
-    /// The open snapshots that backups read.
-    pub(crate) backup_snapshots: Arc<BackupSnapshots>,
     pub(crate) last_backup: LastBackup,
     pub(crate) fatal: Fatal,
-    pub(crate) disk: Disk,
+    pub(crate) disk: Arc<Disk>,
     pub(crate) counts: Arc<Counts>,
     /// This node's part in a closed cluster.
     pub(crate) tls: Tls,
     pub(crate) custom_certificate: CertificateStore,
-    pub(crate) guesses: Guesses,
     pub(crate) revocations: Arc<Revocations>,
     pub(crate) settings: Arc<LiveSettings>,
     pub(crate) uses: Uses,
@@ -84,22 +76,15 @@ pub struct Node {
     pub(crate) removal: Removal,
     pub(crate) features: Features,
     pub(crate) relay: Relay,
-    pub(crate) locks: Locks,
     pub(crate) timekeeper: Timekeeper,
-    pub(crate) scrub: Scrub,
-    pub(crate) damage: Damage,
-    pub(crate) hardware: Hardware,
+    pub(crate) damage: Arc<Damage>,
+    pub(crate) hardware: Arc<Hardware>,
     pub(crate) alerts: Alerts,
-    /// Which board may receive the state; one at a time.
-    pub(crate) turns: Turns,
-    pub(crate) name_status: Mutex<NameStatus>,
     member: OnceLock<Member>,
     formed: watch::Sender<bool>,
-    alarm: Mutex<String>,
     uploads: Uploads,
     thumbnails: ThumbnailCache,
-    leaving: watch::Sender<bool>,
-    stopping: watch::Sender<bool>,
+    pub(crate) shutdown: Shutdown,
 }
 
 /// A node's part in a formed cluster.
@@ -112,6 +97,7 @@ pub struct Member {
 pub struct Parts {
     pub id: NodeId,
     pub boot: u64,
+    pub board: Option<u64>,
     pub config: Config,
     pub book: Arc<Book>,
     pub blobs: Blobs,
@@ -127,7 +113,7 @@ impl Node {
             id: parts.id,
             boot: parts.boot,
             started: Instant::now(),
-            board: board_hint::of(&parts.config),
+            board: parts.board,
             blobs: Arc::new(Holdings::new(parts.blobs, parts.config.limits.uploads)),
             thumbnails: ThumbnailCache::new(
                 &parts.config.data_dir,
@@ -139,35 +125,26 @@ impl Node {
             book: parts.book,
             state: parts.state,
             changes: Arc::default(),
-            offered: Arc::default(),
-            backup_snapshots: Arc::default(),
             last_backup: LastBackup::default(),
             fatal: parts.fatal,
-            disk: Disk::new(parts.space),
+            disk: Arc::new(Disk::new(parts.space)),
             counts: Arc::default(),
             tls: parts.tls,
             custom_certificate: CertificateStore::default(),
-            guesses: Guesses::default(),
             revocations: Arc::default(),
             uses: Uses::default(),
             unformed: Unformed::default(),
             removal: Removal::default(),
             features: Features::default(),
             relay: Relay::default(),
-            locks: Locks::default(),
             timekeeper: Timekeeper::default(),
-            scrub: Scrub::default(),
-            damage: Damage::default(),
-            hardware: Hardware::default(),
+            damage: Arc::default(),
+            hardware: Arc::default(),
             alerts: Alerts::default(),
-            turns: Turns::default(),
-            name_status: Mutex::default(),
             member: OnceLock::new(),
             formed: watch::Sender::new(false),
-            alarm: Mutex::default(),
             uploads: Uploads::default(),
-            leaving: watch::Sender::new(false),
-            stopping: watch::Sender::new(false),
+            shutdown: Shutdown::default(),
         }
     }
 
@@ -301,11 +278,7 @@ impl Node {
 
     /// A problem that only an operator can solve, described for the operator; empty if there is none.
     pub fn alarm(&self) -> String {
-        self.alarm.lock().unwrap().clone()
-    }
-
-    pub fn raise_alarm(&self, what: String) {
-        *self.alarm.lock().unwrap() = what;
+        self.member().map(|member| member.engine.alarm()).unwrap_or_default()
     }
 
     pub fn thumbnails(&self) -> &ThumbnailCache {
@@ -316,31 +289,24 @@ impl Node {
         &self.uploads
     }
 
-    pub(crate) fn leave(&self) {
-        self.leaving.send_replace(true);
-    }
-
     /// Resolves once the node is about to stop. It still serves, but clients should move to another one.
     pub async fn leaving(&self) {
-        let _ = self.leaving.subscribe().wait_for(|leaving| *leaving).await;
+        self.shutdown.leaving().await;
     }
 
     pub fn stop(&self) {
-        self.stopping.send_replace(true);
+        self.shutdown.stop();
     }
 
     pub fn is_stopping(&self) -> bool {
-        *self.stopping.borrow()
+        self.shutdown.is_stopping()
     }
 
     /// Resolves once the node begins to stop.
     pub async fn stopped(&self) {
-        let mut stopping = self.stopping.subscribe();
-        let _ = stopping.wait_for(|stopping| *stopping).await;
+        self.shutdown.stopped().await;
     }
-}
 
-impl Node {
     /// The message for the owner of a board that was removed from its cluster.
     pub(crate) fn removed_message(&self) -> String {
         format!("this board was removed from its cluster: to add it again, {}", self.how_to_rejoin())

@@ -28,7 +28,7 @@ use crate::{
     repair::serve_copy,
     requests::{blocking, read_state, write},
     retention::space_report,
-    shared::{traffic::Incoming, unformed::Hello},
+    shared::{traffic::Incoming, turns::Turns, unformed::Hello},
     snapshots,
     stream::{Reply, ResponseStream, response_stream},
 };
@@ -42,11 +42,13 @@ const PAGES_QUEUED: usize = 1;
 #[derive(Clone)]
 pub struct RaftService {
     node: Arc<Node>,
+    /// Which board with a damaged state may receive a new one.
+    turns: Turns,
 }
 
 impl RaftService {
     pub fn new(node: Arc<Node>) -> RaftService {
-        RaftService { node }
+        RaftService { node, turns: Turns::default() }
     }
 
     /// This node's membership, if the peer belongs to the same cluster. Any node of the cluster may send
@@ -325,12 +327,12 @@ impl raft_server::Raft for RaftService {
     ) -> Reply<Self::PullSnapshotStream> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
-        self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+        let member = self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
         let mark = request
             .mark
             .map(crate::convert::log_id_from_wire)
             .ok_or_else(|| malformed("a snapshot without a position"))?;
-        let copy = self.node.offered.get(mark);
+        let copy = member.engine.offered().get(mark);
         let copy = copy.ok_or_else(|| {
             not_executed(Reason::UnknownNode, format!("there is no snapshot at {mark} here (any more)"))
         })?;
@@ -346,7 +348,7 @@ impl raft_server::Raft for RaftService {
         let request = request.into_inner();
         let from = NodeId(request.from);
         self.member_of(&caller, &request.cluster_id, from).await?;
-        Ok(Response::new(serve_state(&self.node, from, request.asks_only).await?))
+        Ok(Response::new(serve_state(&self.node, &self.turns, from, request.asks_only).await?))
     }
 }
 

@@ -130,7 +130,6 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         clock_ms: now.ms,
         clock_synchronized: now.is_certain,
         log_bytes: node.disk.log_bytes(),
-        snapshot_index: node.offered.mark().map_or(0, |mark| mark.index),
         leader_changes: node.counts.leader_changes.get(),
         disk_waits_ms: node.disk.waits_ms(),
         feature_level: node.features.level(),
@@ -170,6 +169,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         response.state_hash = status.state_hash.to_vec().into();
         response.entries_sent = status.peers.iter().map(|peer| peer.entries_sent).sum();
         response.members = status.membership.members().map(|id| one(node, id, &status)).collect();
+        response.snapshot_index = member.engine.offered().mark().map_or(0, |mark| mark.index);
         response.mark_index = status.mark.index;
         response.membership_change = change_in_progress(&status.membership, status.changing);
         response.alarm = node.alarm();

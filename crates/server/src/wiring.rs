@@ -31,12 +31,14 @@ pub fn start(prepared: Prepared, listeners: Vec<TcpListener>) -> io::Result<(Run
             |error| log::warn!(path:% = socket.display(), error:%; "cannot listen on the local socket"),
         )
         .ok();
+    let service_state = prepared.service_state();
     let mut running = prepared.start(listen);
     let monitor = Monitor::new(node.clone());
     tokio::spawn(monitor.clone().run());
     tokio::spawn(alerts::notify::run(node.clone(), monitor.clone()));
     running.serve(api_grpc::serve(
         node.clone(),
+        service_state,
         monitor.clone(),
         listener::open(node.clone(), listeners, local),
     ));

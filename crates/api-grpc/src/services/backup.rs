@@ -45,20 +45,20 @@ impl backup_server::Backup for Services {
 
     async fn freeze(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStream> {
         self.admit_backup(&request).await?;
-        Ok(Response::new(backup::freeze(&self.node).await?))
+        Ok(Response::new(backup::freeze(&self.node, &self.backup_snapshots).await?))
     }
 
     async fn freeze_stale(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStaleStream> {
         // Without a quorum, the node cannot know whether a login has been revoked.
         Caller::of(&request).is_local()?;
-        Ok(Response::new(backup::freeze_stale(&self.node).await?))
+        Ok(Response::new(backup::freeze_stale(&self.node, &self.backup_snapshots).await?))
     }
 
     async fn read_keys(&self, request: Request<wire::ReadKeysRequest>) -> Reply<wire::ReadKeysResponse> {
         // Reading a snapshot needs no check of the feature level, which may wait for a quorum.
         Caller::of(&request).may(Role::Admin, None)?;
         let wire::ReadKeysRequest { moment, prefix, after } = request.into_inner();
-        let records = backup::read_keys(&self.node, moment, prefix, after).await?;
+        let records = backup::read_keys(&self.backup_snapshots, moment, prefix, after).await?;
         Ok(Response::new(wire::ReadKeysResponse { records }))
     }
 
@@ -67,7 +67,8 @@ impl backup_server::Backup for Services {
         let wire::ReadValueRequest { moment, key, offset, local_only } = request.into_inner();
         let key = messages::key(&key)?;
         let permit = try_permit(&self.backup_values, "downloads for backups")?;
-        let chunks = backup::read_value(&self.node, moment, key, offset, local_only).await?;
+        let chunks =
+            backup::read_value(&self.node, &self.backup_snapshots, moment, key, offset, local_only).await?;
         let (parts, stream) = response_stream();
         tokio::spawn(async move {
             parts.give_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;

@@ -48,7 +48,7 @@ impl locks_server::Locks for Services {
         let request = request.into_inner();
         self.admit_to_lock(&caller, &request.name).await?;
         let wait = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
-        let (taken, lock) = match locks::take(&self.node, wanted(request)?, wait).await? {
+        let (taken, lock) = match locks::take(&self.node, &self.locks, wanted(request)?, wait).await? {
             Asked::Taken(lock) => (true, Some(lock)),
             Asked::Held(lock) => (false, lock),
         };
@@ -59,7 +59,7 @@ impl locks_server::Locks for Services {
         let caller = Caller::of(&request);
         let wire::RenewLockRequest { name, fence } = request.into_inner();
         self.admit_to_lock(&caller, &name).await?;
-        let held = locks::renew(&self.node, &name, fence).await?;
+        let held = locks::renew(&self.node, &self.locks, &name, fence).await?;
         Ok(Response::new(wire::RenewLockResponse { held }))
     }
 
@@ -67,7 +67,7 @@ impl locks_server::Locks for Services {
         let caller = Caller::of(&request);
         let wire::FreeLockRequest { name, fence } = request.into_inner();
         self.admit_to_lock(&caller, &name).await?;
-        let freed = locks::free(&self.node, name, fence).await?;
+        let freed = locks::free(&self.node, &self.locks, name, fence).await?;
         Ok(Response::new(wire::FreeLockResponse { freed }))
     }
 

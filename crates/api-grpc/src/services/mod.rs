@@ -24,7 +24,13 @@ mod watch;
 
 use std::sync::Arc;
 
-use node::{Node, caller::Caller};
+use node::{
+    Node,
+    auth::Admissions,
+    caller::Caller,
+    shared::{backup_snapshots::BackupSnapshots, locks::Locks, scrub::Scrub},
+    startup::ServiceState,
+};
 use store::{Handle, Store};
 use tokio::sync::Semaphore;
 use tonic::Request;
@@ -35,17 +41,25 @@ pub struct Services {
     node: Arc<Node>,
     store: Store,
     monitor: Arc<::alerts::Monitor>,
+    admissions: Arc<Admissions>,
+    backup_snapshots: Arc<BackupSnapshots>,
+    locks: Arc<Locks>,
+    scrub: Arc<Scrub>,
     lists: Arc<Semaphore>,
     backup_values: Arc<Semaphore>,
     receiver_tests: Arc<Semaphore>,
 }
 
 impl Services {
-    pub fn new(node: Arc<Node>, monitor: Arc<::alerts::Monitor>) -> Services {
+    pub fn new(node: Arc<Node>, state: ServiceState, monitor: Arc<::alerts::Monitor>) -> Services {
         Services {
             store: Store::new(node.clone()),
             node,
             monitor,
+            admissions: Arc::default(),
+            backup_snapshots: state.backup_snapshots,
+            locks: state.locks,
+            scrub: Arc::default(),
             lists: Arc::new(Semaphore::new(kv::LISTS_MAX)),
             backup_values: Arc::new(Semaphore::new(backup::VALUES_MAX)),
             receiver_tests: Arc::new(Semaphore::new(notifications::TESTS_MAX)),

@@ -22,7 +22,7 @@ impl scrub_server::Scrub for Services {
     async fn scrub_now(&self, request: Request<wire::ScrubNowRequest>) -> Reply<Self::ScrubNowStream> {
         Caller::of(&request).may(Role::Admin, None)?;
         member(&self.node)?;
-        let mut seen = verify_now(&self.node);
+        let mut seen = verify_now(&self.node, &self.scrub);
         let (source, answer) = response_stream();
         let node = self.node.clone();
         tokio::spawn(async move {

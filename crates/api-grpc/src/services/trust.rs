@@ -13,7 +13,7 @@ use super::Services;
 impl trust_server::Trust for Services {
     async fn admit(&self, request: Request<wire::AdmitRequest>) -> Reply<wire::AdmitResponse> {
         let caller = Caller::of(&request);
-        Ok(Response::new(auth::admit(&self.node, &caller, request.into_inner()).await?))
+        Ok(Response::new(auth::admit(&self.node, &self.admissions, &caller, request.into_inner()).await?))
     }
 
     async fn renew(&self, request: Request<wire::RenewRequest>) -> Reply<wire::Certificate> {

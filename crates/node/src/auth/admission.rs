@@ -13,7 +13,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use proto::v1::{self as wire, Reason, admit_request::Who as Applicant};
 use replica::state::{self, AuthorityRecord, Login, TokenGrant, TokenRecord, TrustChange, TrustOutcome};
-use tokio::time::Instant;
+use tokio::{sync::Mutex, time::Instant};
 use trust::{Authority, CLIENT_LIFE_S, Grant, NODE_LIFE_S, Role, Subject, UnixSecs, Who};
 
 use super::{cluster_time, logins, tokens};
@@ -25,7 +25,7 @@ use crate::{
     error::{malformed, not_admitted, not_executed, rejected, unreadable},
     membership::changes::add_learner,
     requests::{leads, member, read_barrier},
-    shared::{charged::Charged, tls::Secured},
+    shared::{charged::Charged, guesses::Guesses, tls::Secured},
 };
 
 /// Requests for certificates are small.
@@ -62,9 +62,19 @@ impl Signer {
     }
 }
 
+/// What a node remembers between admissions. All its listeners must share one.
+#[derive(Default)]
+pub struct Admissions {
+    guesses: Guesses,
+    /// Held during an admission, so that callers with the same token are handled one after another: a board
+    /// becomes a member before its use of the token is counted.
+    charged: Mutex<Charged>,
+}
+
 /// Admits a board or a client that has a valid token.
 pub async fn admit(
     node: &Arc<Node>,
+    admissions: &Admissions,
     caller: &Caller,
     request: wire::AdmitRequest,
 ) -> Result<wire::AdmitResponse, Error> {
@@ -82,19 +92,19 @@ pub async fn admit(
         Ok(known.filter(|token| trust::verify_proof(&token.secret_hash, exporter, &request.csr, &proof)))
     };
     // A caller that knows the secret is not guessing, so wrong guesses of others do not lock it out.
-    let may_try = || match proven()?.is_some() || node.guesses.may_try(remote.ip(), Instant::now()) {
+    let may_try = || match proven()?.is_some() || admissions.guesses.may_try(remote.ip(), Instant::now()) {
         true => Ok(()),
         false => Err(not_executed(Reason::Overloaded, "too many wrong tokens lately; try again in a minute")),
     };
     may_try()?;
     // Only the leader admits callers, because it knows every use of the token.
     leads(node)?;
-    let mut paid = node.tls.admitting.lock().await;
+    let mut paid = admissions.charged.lock().await;
     // Check again: many callers may have been waiting for the lock, and their wrong proofs have been counted since.
     may_try()?;
     read_barrier(node).await?;
     let Some(token) = proven()? else {
-        node.guesses.note(remote.ip(), Instant::now());
+        admissions.guesses.note(remote.ip(), Instant::now());
         node.tls.refused(remote.ip(), "a wrong token");
         return Err(not_admitted(
             "this token is not known here: it was revoked or belongs to another cluster; `rusty-kv token \

@@ -17,7 +17,7 @@ mod rotation;
 mod saved_authority;
 mod tokens;
 
-pub use admission::{admit, renew};
+pub use admission::{Admissions, admit, renew};
 pub use cluster_time::keep_time;
 pub use creation::{create, found};
 pub use joining::join;

@@ -27,7 +27,10 @@ use crate::{
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, member, read_barrier, read_state},
-    shared::backup_snapshots::{BackupSnapshot, Slot},
+    shared::{
+        backup_snapshots::{BackupSnapshot, BackupSnapshots, Slot},
+        disk::Disk,
+    },
     stream::{ResponseStream, Unread, response_stream},
 };
 
@@ -37,14 +40,14 @@ const PERIOD_MS: u64 = 1_000;
 const SHORT_MARKS: u64 = 2;
 
 /// Waits until a snapshot has to end because the disk needs space. Returns false if it has ended otherwise.
-async fn until_in_the_way(node: &Node, id: u64) -> bool {
+async fn until_in_the_way(disk: &Disk, snapshots: &BackupSnapshots, id: u64) -> bool {
     loop {
         sleep(Duration::from_millis(PERIOD_MS)).await;
-        let Some(snapshot) = node.backup_snapshots.get(id) else { return false };
-        let space = *node.disk.space.borrow();
+        let Some(snapshot) = snapshots.get(id) else { return false };
+        let space = *disk.space.borrow();
         let is_short = space.free_bytes < SHORT_MARKS.saturating_mul(space.low_mark_bytes);
         // Deleted small values remain in the state's tables. After a compaction, only the snapshot still holds them.
-        let has_old_tables = node.disk.compacted() > snapshot.revision;
+        let has_old_tables = disk.compacted() > snapshot.revision;
         if is_short && (has_old_tables || snapshot.is_in_the_way.load(Ordering::Relaxed)) {
             return true;
         }
@@ -83,31 +86,38 @@ fn cors_of(state: &dyn StateStore) -> Result<Vec<wire::BucketCors>, replica::Err
 }
 
 /// Takes a snapshot. The first message describes it; a second one is the error that ends it.
-pub async fn freeze(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
-    let slot = take_slot(node)?;
+pub async fn freeze(
+    node: &Arc<Node>,
+    snapshots: &Arc<BackupSnapshots>,
+) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
+    let slot = take_slot(&node.disk, snapshots)?;
     read_barrier(node).await?;
     let frozen = read_state(node, |state| Ok(state.freeze()?)).await?;
-    open(node, slot, frozen, None).await
+    open(node, snapshots.clone(), slot, frozen, None).await
 }
 
 /// As [`freeze`], but without a quorum. A node that was removed from its cluster may do this too.
-pub async fn freeze_stale(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
+pub async fn freeze_stale(
+    node: &Arc<Node>,
+    snapshots: &Arc<BackupSnapshots>,
+) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
     let member = node.member().map_or_else(|| member(node), Ok)?;
-    let slot = take_slot(node)?;
+    let slot = take_slot(&node.disk, snapshots)?;
     let committed_revision = member.engine.known_commit();
     let stale = wire::Staleness { node_name: node.config.node_name.to_string(), committed_revision };
-    open(node, slot, replayed(node, member).await?, Some(stale)).await
+    open(node, snapshots.clone(), slot, replayed(node, member).await?, Some(stale)).await
 }
 
-fn take_slot(node: &Node) -> Result<Slot, Error> {
-    check_space(node)?;
-    node.backup_snapshots.begin().ok_or_else(|| {
+fn take_slot(disk: &Disk, snapshots: &Arc<BackupSnapshots>) -> Result<Slot, Error> {
+    check_space(disk)?;
+    snapshots.begin().ok_or_else(|| {
         not_executed(Reason::Overloaded, "too many backups are in progress on this node; try again")
     })
 }
 
 async fn open(
     node: &Arc<Node>,
+    snapshots: Arc<BackupSnapshots>,
     mut slot: Slot,
     frozen: Arc<dyn StateStore>,
     stale: Option<wire::Staleness>,
@@ -133,7 +143,7 @@ async fn open(
             () = node.stopped() => {
                 not_executed(Reason::Stopping, "this node is shutting down; retry at another node")
             }
-            is_in_the_way = until_in_the_way(&node, id) => {
+            is_in_the_way = until_in_the_way(&node.disk, &snapshots, id) => {
                 if !is_in_the_way {
                     return;
                 }
@@ -141,7 +151,7 @@ async fn open(
                 not_executed(Reason::NoRoom, "the disk needs the space of deleted values; start again")
             }
         };
-        node.backup_snapshots.end(id);
+        snapshots.end(id);
         let _: Result<(), Unread> = messages.give(Err(end)).await;
     });
     Ok(stream)
@@ -149,24 +159,25 @@ async fn open(
 
 /// The next page of the keys of a snapshot.
 pub async fn read_keys(
-    node: &Node,
+    snapshots: &BackupSnapshots,
     id: u64,
     prefix: Bytes,
     after: Bytes,
 ) -> Result<Vec<wire::BackupRecord>, Error> {
-    let snapshot = get(node, id)?;
+    let snapshot = get(snapshots, id)?;
     blocking(move || page(&*snapshot.state, &prefix, &after)).await
 }
 
 /// The bytes of a large value of a snapshot, from `offset` on.
 pub async fn read_value(
     node: &Arc<Node>,
+    snapshots: &BackupSnapshots,
     id: u64,
     key: Key,
     offset: u64,
     local_only: bool,
 ) -> Result<Outgoing, Error> {
-    let snapshot = get(node, id)?;
+    let snapshot = get(snapshots, id)?;
     let found = blocking(move || value_of(&*snapshot.state, &key)).await?;
     let Some((blobs, size)) = found.filter(|(_, size)| offset <= *size) else {
         return Err(rejected(Reason::Malformed, "the snapshot has no such large value"));
@@ -179,8 +190,8 @@ pub async fn read_value(
     Ok(outgoing_blobs(node, blobs, offset, size - offset))
 }
 
-fn get(node: &Node, id: u64) -> Result<Arc<BackupSnapshot>, Error> {
-    node.backup_snapshots
+fn get(snapshots: &BackupSnapshots, id: u64) -> Result<Arc<BackupSnapshot>, Error> {
+    snapshots
         .get(id)
         .ok_or_else(|| not_executed(Reason::Changed, "this snapshot has ended; take a newer one"))
 }

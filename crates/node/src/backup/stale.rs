@@ -15,6 +15,7 @@ use crate::{
     Error, Member, Node,
     error::{not_executed, stopping},
     requests::{blocking, read_state},
+    shared::disk::Disk,
 };
 
 /// Size of the entries that are applied in one step.
@@ -28,7 +29,7 @@ pub async fn replayed(node: &Node, member: &Member) -> Result<Arc<dyn StateStore
     let (log, last) = (member.engine.log().ok_or_else(stopping)?, member.engine.status().durable);
     let mut replay = Replay { log, fork, last, end: None };
     loop {
-        check_space(node)?;
+        check_space(&node.disk)?;
         let step;
         (step, replay) = blocking(move || Ok((replay.step()?, replay))).await?;
         match step {
@@ -100,8 +101,8 @@ pub fn last_write(state: &dyn StateStore) -> Result<Option<WallTime>, replica::E
 }
 
 /// A copy of the state writes to the disk, which must not fill up.
-pub fn check_space(node: &Node) -> Result<(), Error> {
-    if node.disk.space.borrow().state == SpaceState::Floor {
+pub fn check_space(disk: &Disk) -> Result<(), Error> {
+    if disk.space.borrow().state == SpaceState::Floor {
         let message = "the disk of this node is too full for a backup; delete data or free space there";
         return Err(not_executed(Reason::NoRoom, message));
     }

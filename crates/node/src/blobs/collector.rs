@@ -27,7 +27,11 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use crate::{Node, requests::read_barrier, shared::inventory::GARBAGE_MAX};
+use crate::{
+    Node,
+    requests::read_barrier,
+    shared::{backup_snapshots::BackupSnapshots, inventory::GARBAGE_MAX},
+};
 
 /// A blob counts as garbage if it has no key after one to two periods.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -37,6 +41,7 @@ const UNSAVED_COLLECTION_MAX_BLOBS: usize = 1_024;
 
 struct Collector {
     node: Arc<Node>,
+    backup_snapshots: Arc<BackupSnapshots>,
     reported_garbage: bool,
     /// The newest `collect` entry that was acted on, or that is too old for that.
     collected: Index,
@@ -47,11 +52,12 @@ struct Collector {
 }
 
 /// Runs until the inventory is closed.
-pub async fn collect_garbage(node: Arc<Node>) {
+pub async fn collect_garbage(node: Arc<Node>, backup_snapshots: Arc<BackupSnapshots>) {
     let inventory = node.blobs.inventory.clone();
     let mut closing = inventory.closing.subscribe();
     let mut collector = Collector {
         node: node.clone(),
+        backup_snapshots: backup_snapshots.clone(),
         reported_garbage: false,
         collected: 0,
         is_held_up: false,
@@ -91,7 +97,7 @@ pub async fn collect_garbage(node: Arc<Node>) {
             _ = closing.changed() => false,
             () = inventory.wakes_collector.notified() => false,
             () = sleep_until(period_ends), if is_waiting => false,
-            () = node.backup_snapshots.ended.notified() => true,
+            () = backup_snapshots.ended.notified() => true,
         };
     }
 }
@@ -148,6 +154,7 @@ impl Collector {
         inventory.uncollected.begin_collection();
         let mut sweep = Sweep {
             node: &self.node,
+            backup_snapshots: &self.backup_snapshots,
             state: self.node.state.get(),
             collect: self.collected,
             left: candidates,
@@ -195,6 +202,7 @@ impl Collector {
 /// The work for one `collect` entry.
 struct Sweep<'a> {
     node: &'a Node,
+    backup_snapshots: &'a BackupSnapshots,
     state: Arc<dyn StateStore>,
     collect: Index,
     /// What has not been decided yet.
@@ -273,7 +281,7 @@ impl Sweep<'_> {
                 return Ok(true);
             }
             let refers = *is_referenced.insert(state::refers_to(&*self.state, &hash)?);
-            is_needed = !refers && self.node.backup_snapshots.need(&hash)?;
+            is_needed = !refers && self.backup_snapshots.need(&hash)?;
             Ok(refers || is_needed)
         };
         let stays = || {

@@ -28,6 +28,8 @@ pub struct Counts {
     pub writes_unknown: Count,
     /// Blobs fetched from another node, because they were missing or damaged here.
     pub blobs_repaired: Count,
+    /// Blobs that the scrub has found intact.
+    pub blobs_verified: Count,
     /// Watches that missed changes, because those were no longer kept.
     pub watches_too_old: Count,
     buckets: Mutex<Vec<Bucket>>,

@@ -97,6 +97,8 @@ pub struct Engine {
     log: Weak<dyn LogStore>,
     /// The index in the anchor at the start.
     anchored: Index,
+    offered: Arc<OfferedSnapshot>,
+    alarm: Arc<Mutex<String>>,
 }
 
 /// Called when this node has become suspect. Makes sure that it never takes part again under its id.
@@ -110,13 +112,10 @@ pub struct Surroundings {
     pub changes: Arc<Changes>,
     pub revocations: Arc<Revocations>,
     pub settings: Arc<LiveSettings>,
-    /// Where a frozen copy of the state is placed for peers to fetch.
-    pub offered: Arc<OfferedSnapshot>,
     /// Requests to fetch a snapshot. The channel holds only one, because the replica repeats a
     /// request as long as it applies.
     pub wanted: tokio::sync::mpsc::Sender<Wanted>,
     pub condemn: Condemn,
-    pub alarm: Box<dyn Fn(String) + Send>,
     pub counts: Arc<Counts>,
     pub fatal: Fatal,
     pub requests_max: usize,
@@ -134,6 +133,8 @@ impl Engine {
         let (weak_log, anchored) = (Arc::downgrade(&log), anchor.read().reached.index);
         let fatal = around.fatal;
         let is_blocked = Arc::new(AtomicBool::new(false));
+        let offered = Arc::new(OfferedSnapshot::default());
+        let alarm = Arc::new(Mutex::new(String::new()));
         let apply = apply::Apply {
             log: log.clone(),
             home: home.clone(),
@@ -163,13 +164,7 @@ impl Engine {
             ),
             apply: apply::start(apply, fatal.clone()),
             log_reads: log_reads::start(log, inbox.clone(), fatal.clone()),
-            maintenance: maintenance::start(
-                home,
-                state,
-                around.offered.clone(),
-                inbox.clone(),
-                fatal.clone(),
-            ),
+            maintenance: maintenance::start(home, state, offered.clone(), inbox.clone(), fatal.clone()),
         };
         let repairs = Mutex::new(Some(jobs.apply.jobs.clone()));
         let run = Run {
@@ -187,11 +182,11 @@ impl Engine {
             allowance: around.allowance,
             generation,
             blobs: around.blobs,
-            offered: around.offered,
+            offered: offered.clone(),
             wanted: around.wanted,
             staged: 0,
             condemn: Some(around.condemn),
-            alarm: around.alarm,
+            alarm: alarm.clone(),
             fatal,
         };
         let thread = thread::Builder::new()
@@ -211,6 +206,8 @@ impl Engine {
             thread: Mutex::new(Some(thread)),
             log: weak_log,
             anchored,
+            offered,
+            alarm,
         }
     }
 
@@ -222,6 +219,16 @@ impl Engine {
     /// The last index known to be committed. After a restart, the core learns that only from a leader.
     pub fn known_commit(&self) -> Index {
         self.status().commit.max(self.anchored)
+    }
+
+    /// The frozen copy of the state that peers may fetch.
+    pub fn offered(&self) -> &OfferedSnapshot {
+        &self.offered
+    }
+
+    /// Tells the operator how the members' states differ; empty unless they do.
+    pub fn alarm(&self) -> String {
+        self.alarm.lock().unwrap().clone()
     }
 
     pub fn inbox(&self) -> &Arc<Inbox> {

@@ -58,7 +58,7 @@ pub(super) struct Run {
     pub staged: u64,
     /// `None` after it has been called: the process then exits, but not immediately.
     pub condemn: Option<Condemn>,
-    pub alarm: Box<dyn Fn(String) + Send>,
+    pub alarm: Arc<Mutex<String>>,
     pub fatal: Fatal,
 }
 
@@ -212,7 +212,7 @@ impl Run {
         if let Some(alarm) = effects.alarm {
             log::error!(message_id = events::STATES_DIFFER, alarm = alarm.as_str(); "the members' states \
                                                                                      differ");
-            (self.alarm)(alarm);
+            *self.alarm.lock().unwrap() = alarm;
         }
         if let Some(suspect) = &effects.suspect
             && let Some(condemn) = self.condemn.take()

@@ -190,7 +190,7 @@ fn engine(
     let anchor = Anchor::create(&dir.join(id.to_string()), AnchorRecord::blank(id)).unwrap();
     let (fatal, _) = Fatal::channel();
     let (wanted, _) = tokio::sync::mpsc::channel(1);
-    let (condemn, alarm) = (Box::new(|_: &_| {}), Box::new(|_| {}));
+    let condemn = Box::new(|_: &_| {});
     let state = ActiveState::new(Arc::new(state));
     let engine = Engine::start(
         replica,
@@ -201,10 +201,8 @@ fn engine(
             changes: Arc::default(),
             revocations: Arc::default(),
             settings: Arc::default(),
-            offered: Arc::default(),
             wanted,
             condemn,
-            alarm,
             counts: Arc::default(),
             fatal,
             requests_max: 16,

@@ -15,7 +15,7 @@ use crate::{
     error::{not_executed, rejected},
     membership::features::leader_changed,
     requests::{fate_unknown, leads, read_barrier, read_current, read_state, write},
-    shared::locks::queue::Ticket,
+    shared::locks::{Locks, queue::Ticket},
 };
 
 /// The result of a request for a lock.
@@ -28,36 +28,36 @@ pub enum Asked {
 
 /// A ticket in the wait queue, removed however the call ends.
 struct QueuedTicket<'a> {
-    node: &'a Node,
+    locks: &'a Locks,
     ticket: Ticket,
     is_served: bool,
 }
 
 impl Drop for QueuedTicket<'_> {
     fn drop(&mut self) {
-        self.node.locks.queue.lock().unwrap().leave(&self.ticket, self.is_served, Instant::now());
+        self.locks.queue.lock().unwrap().leave(&self.ticket, self.is_served, Instant::now());
     }
 }
 
 impl QueuedTicket<'_> {
     fn is_first(&self) -> bool {
-        self.node.locks.queue.lock().unwrap().is_first(&self.ticket)
+        self.locks.queue.lock().unwrap().is_first(&self.ticket)
     }
 }
 
 /// Acquires a lock, waiting in the queue if `wait` is not zero. Nobody overtakes earlier waiters, except the
 /// current holder: acquiring the lock again renews it.
-pub async fn take(node: &Arc<Node>, wanted: Lock, wait: Duration) -> Result<Asked, Error> {
+pub async fn take(node: &Arc<Node>, locks: &Locks, wanted: Lock, wait: Duration) -> Result<Asked, Error> {
     let until = Instant::now() + wait;
     leads(node)?;
-    let mut waiting = if wait.is_zero() { None } else { Some(queue_up(node, &wanted)?) };
+    let mut waiting = if wait.is_zero() { None } else { Some(queue_up(locks, &wanted)?) };
     loop {
         let is_last_look = Instant::now() >= until;
         let held = read(node, &wanted.name).await?;
         let taken = match &held {
             Some(own) if own.holder != wanted.holder => None,
-            Some(own) => renew(node, &own.name, own.fence).await?.then(|| own.clone()),
-            None if is_next(node, &wanted, waiting.as_ref()) => {
+            Some(own) => renew(node, locks, &own.name, own.fence).await?.then(|| own.clone()),
+            None if is_next(locks, &wanted, waiting.as_ref()) => {
                 match change_lock(node, LockChange::Take(wanted.clone())).await? {
                     LockOutcome::Taken { fence } => Some(Lock { fence, ..wanted.clone() }),
                     _ => None,
@@ -79,24 +79,24 @@ pub async fn take(node: &Arc<Node>, wanted: Lock, wait: Duration) -> Result<Aske
 }
 
 /// Whether no waiter for a free lock is ahead of this caller.
-fn is_next(node: &Node, wanted: &Lock, waiting: Option<&QueuedTicket<'_>>) -> bool {
+fn is_next(locks: &Locks, wanted: &Lock, waiting: Option<&QueuedTicket<'_>>) -> bool {
     match waiting {
         Some(waiting) => waiting.is_first(),
-        None => node.locks.queue.lock().unwrap().may_go_first(&wanted.name, wanted.holder),
+        None => locks.queue.lock().unwrap().may_go_first(&wanted.name, wanted.holder),
     }
 }
 
-fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<QueuedTicket<'a>, Error> {
-    let ticket = node.locks.queue.lock().unwrap().join(&wanted.name, wanted.holder);
+fn queue_up<'a>(locks: &'a Locks, wanted: &Lock) -> Result<QueuedTicket<'a>, Error> {
+    let ticket = locks.queue.lock().unwrap().join(&wanted.name, wanted.holder);
     let message = "too many clients are waiting for locks; try again";
     let ticket = ticket.ok_or_else(|| not_executed(Reason::Overloaded, message))?;
-    Ok(QueuedTicket { node, ticket, is_served: false })
+    Ok(QueuedTicket { locks, ticket, is_served: false })
 }
 
 /// Records that the holder is alive. Returns false if the lock is lost.
-pub async fn renew(node: &Arc<Node>, name: &str, fence: Index) -> Result<bool, Error> {
+pub async fn renew(node: &Arc<Node>, locks: &Locks, name: &str, fence: Index) -> Result<bool, Error> {
     let term = leads(node)?;
-    if !node.locks.leases.lock().unwrap().hear(term.0, fence, Instant::now()) {
+    if !locks.leases.lock().unwrap().hear(term.0, fence, Instant::now()) {
         return Ok(false);
     }
     let held = read(node, name).await?;
@@ -108,10 +108,10 @@ pub async fn renew(node: &Arc<Node>, name: &str, fence: Index) -> Result<bool, E
 }
 
 /// Returns false if the lock was not held with this fencing number.
-pub async fn free(node: &Arc<Node>, name: String, fence: Index) -> Result<bool, Error> {
+pub async fn free(node: &Arc<Node>, locks: &Locks, name: String, fence: Index) -> Result<bool, Error> {
     leads(node)?;
     let freed = change_lock(node, LockChange::Free { name: name.clone(), fence }).await;
-    node.locks.queue.lock().unwrap().wake(&name);
+    locks.queue.lock().unwrap().wake(&name);
     Ok(freed? == LockOutcome::Freed)
 }
 

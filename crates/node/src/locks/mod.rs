@@ -30,7 +30,7 @@ use crate::{
     Error, Node,
     engine::EngineStatus,
     requests::{read_state, write},
-    shared::locks::leases::Silent,
+    shared::locks::{Locks, leases::Silent},
 };
 
 pub use holding::{Asked, free, list, renew, take};
@@ -41,39 +41,45 @@ const PERIOD_MS: u64 = 1_000;
 const FREED_AT_ONCE_MAX: usize = 64;
 
 /// Releases expired locks while this node is the leader. Runs as long as the node.
-pub async fn keep_locks(node: Arc<Node>) {
+pub async fn keep_locks(node: Arc<Node>, locks: Arc<Locks>) {
     let Some(member) = node.member() else { return };
     let mut seen = None;
     while timeout(Duration::from_millis(PERIOD_MS), node.stopped()).await.is_err() {
-        node.locks.queue.lock().unwrap().forget(Instant::now());
+        locks.queue.lock().unwrap().forget(Instant::now());
         let status = member.engine.status();
         if !status.settled_leader {
             // The waiters must move to the new leader.
-            node.locks.queue.lock().unwrap().wake_all();
+            locks.queue.lock().unwrap().wake_all();
         } else if node.features.level() >= levels::LOCKS
-            && let Err(why) = look(&node, &status, &mut seen).await
+            && let Err(why) = look(&node, &locks, &status, &mut seen).await
         {
             log::debug!(reason = why.message(); "expired locks cannot be released yet");
         }
     }
-    node.locks.queue.lock().unwrap().wake_all();
+    locks.queue.lock().unwrap().wake_all();
 }
 
 /// `status`: that of a settled leader. `seen`: the term, and the last entry that changed the locks, as of the
 /// last read of the state. The state is read again only if either has changed.
-async fn look(node: &Arc<Node>, status: &EngineStatus, seen: &mut Option<(u64, Index)>) -> Result<(), Error> {
+async fn look(
+    node: &Arc<Node>,
+    locks: &Arc<Locks>,
+    status: &EngineStatus,
+    seen: &mut Option<(u64, Index)>,
+) -> Result<(), Error> {
     let now = (status.term.0, node.changes.locks_changed());
     if *seen != Some(now) {
         let held = read_state(node, state::locks).await?;
         // Releasing a lock wakes the next waiter, unless the releasing call ended before its entry took effect.
         let is_free = |name: &str| held.binary_search_by(|lock| (*lock.name).cmp(name)).is_err();
-        node.locks.queue.lock().unwrap().wake_free(is_free);
-        node.locks.leases.lock().unwrap().see(status.term.0, held, Instant::now);
+        locks.queue.lock().unwrap().wake_free(is_free);
+        locks.leases.lock().unwrap().see(status.term.0, held, Instant::now);
         *seen = Some(now);
     }
-    let silent = node.locks.leases.lock().unwrap().give_up(Instant::now());
+    let silent = locks.leases.lock().unwrap().give_up(Instant::now());
     for some in silent.chunks(FREED_AT_ONCE_MAX) {
-        let mut freeing: JoinSet<_> = some.iter().cloned().map(|lock| expire(node.clone(), lock)).collect();
+        let mut freeing: JoinSet<_> =
+            some.iter().cloned().map(|lock| expire(node.clone(), locks.clone(), lock)).collect();
         while let Some(freed) = freeing.join_next().await {
             // Otherwise the node is stopping.
             if let Ok(freed) = freed {
@@ -84,11 +90,15 @@ async fn look(node: &Arc<Node>, status: &EngineStatus, seen: &mut Option<(u64, I
     Ok(())
 }
 
-async fn expire(node: Arc<Node>, Silent { name, fence, term }: Silent) -> Result<(), Error> {
+async fn expire(
+    node: Arc<Node>,
+    locks: Arc<Locks>,
+    Silent { name, fence, term }: Silent,
+) -> Result<(), Error> {
     let change = LockChange::Expire { name: name.clone(), fence, term };
     let freed =
         write(&node, Command { session: None, operation: Operation::Lock(change), origin: None }, None).await;
-    node.locks.queue.lock().unwrap().wake(&name);
+    locks.queue.lock().unwrap().wake(&name);
     if freed? == Outcome::Lock(LockOutcome::Freed) {
         log::info!(lock = name.as_str(), fence; "the lease of a lock expired; releasing it");
     }

@@ -282,7 +282,7 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Counter,
         labels: &[],
         help: "Large values that were read again from this node's disk, and were intact.",
-        read: |look| one(look.node.scrub.verified()),
+        read: |look| one(look.node.counts.blobs_verified.get()),
     },
     Family {
         name: "rusty_kv_blobs_damaged_total",

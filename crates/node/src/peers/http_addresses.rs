@@ -40,7 +40,7 @@ fn shared_host(node: &Node) -> Option<String> {
     let network = &node.config.network;
     let scope = if node.tls.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
     let is_usable = scope.as_ref().is_some_and(|scope| *scope != Scope::Loopback)
-        && node.name_status.lock().unwrap().conflict.is_none();
+        && node.settings.name_status().conflict.is_none();
     let shared = node.settings.shared();
     let name = shared.name.as_ref().filter(|_| is_usable).map(|name| format!("{name}.local"));
     shared.address.map(|address| address.to_string()).or(name)

@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use super::name_claim::{Answers, Claim, Role};
-use crate::{Node, net::subnet, shared::name_status::NameStatus};
+use crate::{Node, net::subnet, shared::settings::NameStatus};
 
 /// Interval between two looks at this node's role and addresses.
 const POLL_MS: u64 = 200;
@@ -30,7 +30,7 @@ const HOST_PREFIX_BITS: u8 = 32;
 pub fn shared_endpoint(node: &Node) -> wire::SharedEndpoint {
     let network = &node.config.network;
     let shared = node.settings.shared();
-    let status = *node.name_status.lock().unwrap();
+    let status = node.settings.name_status();
     let port = |listener: Option<SocketAddr>| listener.map_or(0, |listener| listener.port().into());
     wire::SharedEndpoint {
         name: shared.name.clone().unwrap_or_default(),
@@ -185,7 +185,7 @@ struct Reporter<'a> {
 
 impl Reporter<'_> {
     fn report(&self, status: NameStatus) {
-        let before = std::mem::replace(&mut *self.node.name_status.lock().unwrap(), status);
+        let before = self.node.settings.replace_name_status(status);
         let name = self.label;
         if let (None, Some(host)) = (before.conflict, status.conflict) {
             log::warn!(name, host:%; "another host has the shared name; choose another one");

@@ -14,6 +14,7 @@ use crate::{
     engine::EngineStatus,
     error::not_executed,
     requests::{member, not_leader, read_barrier, read_state},
+    shared::turns::Turns,
     snapshots,
     stream::{ResponseStream, response_stream},
 };
@@ -33,6 +34,7 @@ const PAGES_QUEUED: usize = 1;
 /// it.
 pub async fn serve_state(
     node: &Arc<Node>,
+    turns: &Turns,
     to: NodeId,
     asks_only: bool,
 ) -> Result<ResponseStream<wire::RenewStateResponse>, Error> {
@@ -47,7 +49,7 @@ pub async fn serve_state(
         ));
     }
     let lasts = Duration::from_secs(if asks_only { RESERVED_S } else { GIVING_MAX_S });
-    let turn = node.turns.take(to, Instant::now(), lasts).ok_or_else(|| {
+    let turn = turns.take(to, Instant::now(), lasts).ok_or_else(|| {
         not_executed(Reason::Busy, "another board is receiving the state; this one is next")
     })?;
     let offer = |mark| wire::RenewStateResponse {

@@ -139,7 +139,7 @@ fn repair_pass(node: &Node) -> Result<(), replica::Error> {
         node.damage.repaired.add_one();
         node.damage.forget(&record_key);
     }
-    owners::update(node, lost)
+    owners::update(&node.state, &node.damage, lost)
 }
 
 /// The file is only a hint, so unreadable parts are skipped.

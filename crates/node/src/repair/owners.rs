@@ -7,24 +7,28 @@ use std::{collections::BTreeSet, time::Instant};
 
 use replica::state;
 
-use crate::{Node, events, shared::damage::OwnerSearch};
+use crate::{
+    engine::active_state::ActiveState,
+    events,
+    shared::damage::{Damage, OwnerSearch},
+};
 
 /// The pause after a search is this many times as long as the search.
 const PAUSE_FACTOR: u32 = 50;
 
 /// `lost`: the record keys of the values that no peer has. It blocks.
-pub fn update(node: &Node, lost: BTreeSet<Vec<u8>>) -> Result<(), replica::Error> {
-    let state = node.state.get();
+pub fn update(state: &ActiveState, damage: &Damage, lost: BTreeSet<Vec<u8>>) -> Result<(), replica::Error> {
+    let state = state.get();
     let applied = state.applied()?.index;
     let begun = Instant::now();
-    let last = *node.damage.owner_search.lock().unwrap();
+    let last = *damage.owner_search.lock().unwrap();
     let is_due = last.is_none_or(|last| last.applied != applied && begun >= last.pause_ends);
-    let has_unnamed = lost.iter().any(|record_key| node.damage.hash_of_lost(record_key).is_none());
+    let has_unnamed = lost.iter().any(|record_key| damage.hash_of_lost(record_key).is_none());
     if !is_due && !has_unnamed {
         return Ok(());
     }
     for (record_key, owner) in state::owners(&*state, lost)? {
-        let former = node.damage.values.lock().unwrap().insert(record_key, Some(owner.clone())).flatten();
+        let former = damage.values.lock().unwrap().insert(record_key, Some(owner.clone())).flatten();
         if former.as_ref() != Some(&owner) {
             log::error!(
                 message_id = events::VALUES_DAMAGED, key:? = String::from_utf8_lossy(&owner.key);
@@ -33,6 +37,6 @@ pub fn update(node: &Node, lost: BTreeSet<Vec<u8>>) -> Result<(), replica::Error
         }
     }
     let pause_ends = Instant::now() + begun.elapsed() * PAUSE_FACTOR;
-    *node.damage.owner_search.lock().unwrap() = Some(OwnerSearch { applied, pause_ends });
+    *damage.owner_search.lock().unwrap() = Some(OwnerSearch { applied, pause_ends });
     Ok(())
 }

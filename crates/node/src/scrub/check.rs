@@ -1,14 +1,15 @@
 //! Verifies one blob on the disk, at idle I/O priority where possible, and caches its block checksums.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use replica::state::BlobRef;
 use storage::{BlobHash, BlockChecksums};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
-    Node,
     blobs::{Reading, on_disk, on_record},
+    counters::Counts,
+    shared::{disk::Disk, holdings::Holdings},
 };
 
 /// From `linux/ioprio.h`, which libc lacks.
@@ -25,59 +26,68 @@ pub enum BlobStatus {
     Unread,
 }
 
-/// Compares a blob on the disk with its hash, and reports it if it is damaged. `pace` gets the size of each
-/// chunk that was read, and returns how long to wait before the next one.
-pub async fn check(node: &Node, blob: BlobRef, mut pace: impl FnMut(u64) -> Duration + Send) -> BlobStatus {
-    let (files, hash) = (node.blobs.files.clone(), BlobHash(blob.hash));
-    let mut next = on_disk(hash, move || at_idle_priority(|| Reading::uncached(&files, blob))).await;
-    loop {
-        let mut reading = match next {
-            Ok(Some(reading)) => reading,
-            Ok(None) => return BlobStatus::Unread,
-            Err(error @ storage::Error::Corrupt { .. }) => {
-                on_record(&node.blobs, hash, error).await;
-                return BlobStatus::Damaged;
-            }
-            Err(error) => {
-                log::debug!(blob:% = hash, error:%; "a blob cannot be verified now");
-                return BlobStatus::Unread;
-            }
-        };
-        let step = on_disk(hash, move || {
-            let chunk = at_idle_priority(|| reading.next())?;
-            Ok((chunk.map(|chunk| chunk.len() as u64), reading))
-        });
-        next = match step.await {
-            Ok((None, reading)) => {
-                save_checksums(node, &reading).await;
-                node.scrub.verified.fetch_add(1, Ordering::Relaxed);
-                return BlobStatus::Intact;
-            }
-            Ok((Some(bytes), reading)) => {
-                let pause = pace(bytes);
-                if !pause.is_zero() {
-                    sleep(pause).await;
+/// Verifies the blobs on this disk.
+pub struct BlobChecker {
+    pub blobs: Arc<Holdings>,
+    pub disk: Arc<Disk>,
+    pub counts: Arc<Counts>,
+}
+
+impl BlobChecker {
+    /// Compares a blob on the disk with its hash, and reports it if it is damaged. `pace` gets the size of each
+    /// chunk that was read, and returns how long to wait before the next one.
+    pub async fn check(&self, blob: BlobRef, mut pace: impl FnMut(u64) -> Duration + Send) -> BlobStatus {
+        let (files, hash) = (self.blobs.files.clone(), BlobHash(blob.hash));
+        let mut next = on_disk(hash, move || at_idle_priority(|| Reading::uncached(&files, blob))).await;
+        loop {
+            let mut reading = match next {
+                Ok(Some(reading)) => reading,
+                Ok(None) => return BlobStatus::Unread,
+                Err(error @ storage::Error::Corrupt { .. }) => {
+                    on_record(&self.blobs, hash, error).await;
+                    return BlobStatus::Damaged;
                 }
-                Ok(Some(reading))
-            }
-            Err(error) => Err(error),
-        };
+                Err(error) => {
+                    log::debug!(blob:% = hash, error:%; "a blob cannot be verified now");
+                    return BlobStatus::Unread;
+                }
+            };
+            let step = on_disk(hash, move || {
+                let chunk = at_idle_priority(|| reading.next())?;
+                Ok((chunk.map(|chunk| chunk.len() as u64), reading))
+            });
+            next = match step.await {
+                Ok((None, reading)) => {
+                    self.save_checksums(&reading).await;
+                    self.counts.blobs_verified.add_one();
+                    return BlobStatus::Intact;
+                }
+                Ok((Some(bytes), reading)) => {
+                    let pause = pace(bytes);
+                    if !pause.is_zero() {
+                        sleep(pause).await;
+                    }
+                    Ok(Some(reading))
+                }
+                Err(error) => Err(error),
+            };
+        }
     }
-}
 
-async fn save_checksums(node: &Node, reading: &Reading) {
-    if let Some(checksums) = reading.new_checksums().filter(BlockChecksums::is_worth_saving)
-        && !node.disk.is_full()
-    {
-        let files = node.blobs.files.clone();
-        let _ = spawn_blocking(move || files.save_checksums(&checksums)).await;
+    async fn save_checksums(&self, reading: &Reading) {
+        if let Some(checksums) = reading.new_checksums().filter(BlockChecksums::is_worth_saving)
+            && !self.disk.is_full()
+        {
+            let files = self.blobs.files.clone();
+            let _ = spawn_blocking(move || files.save_checksums(&checksums)).await;
+        }
     }
-}
 
-/// Removes the checksums that a power cut or an older version has left without their blobs.
-pub async fn remove_orphaned_checksums(node: &Node) {
-    let files = node.blobs.files.clone();
-    let _ = spawn_blocking(move || at_idle_priority(|| files.remove_orphaned_checksums())).await;
+    /// Removes the checksums that a power cut or an older version has left without their blobs.
+    pub async fn remove_orphaned_checksums(&self) {
+        let files = self.blobs.files.clone();
+        let _ = spawn_blocking(move || at_idle_priority(|| files.remove_orphaned_checksums())).await;
+    }
 }
 
 /// Runs `work` at idle I/O priority, if the system and the disk's scheduler support that.

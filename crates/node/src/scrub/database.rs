@@ -6,7 +6,7 @@ use storage::{Error, Scan};
 use tokio::task::spawn_blocking;
 
 use super::check::at_idle_priority;
-use crate::Node;
+use crate::{engine::active_state::ActiveState, shared::damage::Damage};
 
 const STEP_ITEMS: usize = 4_096;
 const STEP_BYTES: usize = 1 << 20;
@@ -19,8 +19,8 @@ pub struct Step {
 }
 
 /// Reads some records, from the key `start` on.
-pub async fn step(node: &Node, start: Vec<u8>) -> Result<Step, Error> {
-    let state = node.state.get();
+pub async fn step(state: &ActiveState, damage: &Damage, start: Vec<u8>) -> Result<Step, Error> {
+    let state = state.get();
     let scan = Scan { start, end: None, max_items: STEP_ITEMS, max_bytes: STEP_BYTES };
     let Ok(page) = spawn_blocking(move || at_idle_priority(|| state.scan(&scan))).await else {
         return Err(Error::Engine { what: "cannot read", message: "the node is stopping".into() });
@@ -34,7 +34,7 @@ pub async fn step(node: &Node, start: Vec<u8>) -> Result<Step, Error> {
         Err(Error::DamagedValue { key, .. }) => Ok(Step { bytes: 0, next: Some(after(&key)) }),
         Err(error) => {
             if matches!(error, Error::DamagedTables { .. }) {
-                node.damage.set_in_tables(true);
+                damage.set_in_tables(true);
             }
             Err(error)
         }

@@ -1,6 +1,6 @@
 //! Rereads the blobs and the state on this disk to find corruption.
 //!
-//! - [`keep_verified`] does so continuously and slowly: everything is read within a month;
+//! - [`Rounds`] does so continuously and slowly: everything is read within a month;
 //! - [`verify_now`] reads everything at once, when an operator asks for it.
 //!
 //! A damaged blob counts as missing from then on, and the blob keeper fetches another copy. The damaged file
@@ -11,5 +11,6 @@ mod database;
 mod now;
 mod rounds;
 
+pub use check::BlobChecker;
 pub use now::verify_now;
-pub use rounds::keep_verified;
+pub use rounds::Rounds;

@@ -13,14 +13,17 @@ use tokio::{
 };
 
 use super::{
-    check::{BlobStatus, check, remove_orphaned_checksums},
+    check::{BlobChecker, BlobStatus},
     database,
 };
 use crate::{
     Node,
     blobs::{is_here, is_unwanted},
     repair::repair_all,
-    shared::{lost_blob::Named, scrub::Progress},
+    shared::{
+        lost_blob::Named,
+        scrub::{Progress, Scrub},
+    },
 };
 
 /// Interval between progress reports.
@@ -39,26 +42,26 @@ const NAMED_MAX: usize = 64;
 const KEYS_MAX: usize = 4;
 
 /// Verifies everything. Returns a receiver for the progress.
-pub fn verify_now(node: &Arc<Node>) -> watch::Receiver<Progress> {
-    let mut run = node.scrub.run.lock().unwrap();
+pub fn verify_now(node: &Arc<Node>, scrub: &Arc<Scrub>) -> watch::Receiver<Progress> {
+    let mut run = scrub.run.lock().unwrap();
     if let Some(run) = &*run {
         return run.subscribe();
     }
     let shown = Arc::new(watch::Sender::new(Progress::default()));
     let seen = shown.subscribe();
     *run = Some(shown.clone());
-    tokio::spawn(run_while_watched(node.clone(), shown));
+    tokio::spawn(run_while_watched(node.clone(), scrub.clone(), shown));
     seen
 }
 
-async fn run_while_watched(node: Arc<Node>, shown: Arc<watch::Sender<Progress>>) {
+async fn run_while_watched(node: Arc<Node>, scrub: Arc<Scrub>, shown: Arc<watch::Sender<Progress>>) {
     let mut run = pin!(Run::new(&node, &shown).carry_out());
     loop {
         let ended = tokio::select! {
             ended = &mut run => Some(ended),
             () = shown.closed() => None,
         };
-        let mut shared = node.scrub.run.lock().unwrap();
+        let mut shared = scrub.run.lock().unwrap();
         // A new caller may have subscribed since the last one left.
         if ended.is_some() || shown.receiver_count() == 0 {
             *shared = None;
@@ -70,6 +73,7 @@ async fn run_while_watched(node: Arc<Node>, shown: Arc<watch::Sender<Progress>>)
 
 struct Run<'a> {
     node: &'a Arc<Node>,
+    checker: BlobChecker,
     shown: &'a watch::Sender<Progress>,
     now: Progress,
     reported: Instant,
@@ -81,13 +85,15 @@ struct Run<'a> {
 impl<'a> Run<'a> {
     fn new(node: &'a Arc<Node>, shown: &'a watch::Sender<Progress>) -> Run<'a> {
         let (damaged, unread) = (BTreeSet::new(), BTreeSet::new());
-        Run { node, shown, now: Progress::default(), reported: Instant::now(), damaged, unread }
+        let checker =
+            BlobChecker { blobs: node.blobs.clone(), disk: node.disk.clone(), counts: node.counts.clone() };
+        Run { node, checker, shown, now: Progress::default(), reported: Instant::now(), damaged, unread }
     }
 
     async fn carry_out(mut self) -> Progress {
         let repaired_before = self.node.damage.repaired.get();
         (0..=u8::MAX).for_each(|folder| self.node.blobs.inventory.check(folder));
-        remove_orphaned_checksums(self.node).await;
+        self.checker.remove_orphaned_checksums().await;
         // The state comes last, because a node with damaged tables soon restarts.
         let mut ended = self.verify_blobs().await;
         if ended.is_ok() {
@@ -128,7 +134,7 @@ impl<'a> Run<'a> {
         let _ = self.reporting(spawn_blocking(move || state.drop_caches())).await;
         let mut next = Some(Vec::new());
         while let Some(start) = next {
-            let step = self.reporting(database::step(node, start)).await?;
+            let step = self.reporting(database::step(&node.state, &node.damage, start)).await?;
             self.now.database_bytes += step.bytes;
             next = step.next;
         }
@@ -165,12 +171,14 @@ impl<'a> Run<'a> {
 
     async fn verify(&mut self, blob: BlobRef) {
         let before = self.now.read_bytes;
-        let found = check(self.node, blob, |bytes| {
-            self.now.read_bytes += bytes;
-            report(self.shown, &self.now, &mut self.reported);
-            Duration::ZERO
-        })
-        .await;
+        let found = self
+            .checker
+            .check(blob, |bytes| {
+                self.now.read_bytes += bytes;
+                report(self.shown, &self.now, &mut self.reported);
+                Duration::ZERO
+            })
+            .await;
         match found {
             BlobStatus::Intact => drop(self.unread.remove(&blob)),
             BlobStatus::Damaged => {

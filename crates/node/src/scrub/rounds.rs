@@ -27,11 +27,11 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{
-    check::{check, remove_orphaned_checksums},
-    database,
+use super::{check::BlobChecker, database};
+use crate::{
+    engine::active_state::ActiveState,
+    shared::{damage::Damage, shutdown::Shutdown},
 };
-use crate::Node;
 
 const ROUND_S: u64 = 14 * 86_400;
 const PART_S: u64 = ROUND_S / 256;
@@ -49,70 +49,79 @@ const STATE_PART_S: u64 = PART_S / 2;
 /// In `scrub-state` when this round has read the state. It sorts after all keys.
 const STATE_END: &[u8] = &[u8::MAX];
 
-/// Runs as long as the node.
-pub async fn keep_verified(node: Arc<Node>) {
-    let path = node.config.data_dir.join("scrub");
-    let mut part = read_position(&path).unwrap_or(node.boot as u8);
-    sleep(Duration::from_secs(FIRST_S)).await;
-    remove_orphaned_checksums(&node).await;
-    while !node.is_stopping() {
-        let next_at = Instant::now() + Duration::from_secs(PART_S);
-        node.blobs.inventory.check(part);
-        if let Err(error) = verify_part(&node, part, next_at).await {
-            log::warn!(error:%; "cannot read from the state which blobs to verify; trying again in an hour");
-        } else {
-            if let Err(error) = verify_state(&node, part == 0).await {
-                log::warn!(error:%; "the state could not be verified; trying again in an hour");
-            }
-            part = part.wrapping_add(1);
-            let path: PathBuf = path.clone();
-            if let Ok(Err(error)) = spawn_blocking(move || write_position(&path, part)).await {
-                log::warn!(error:%; "the next start will verify some blobs again, because the file `scrub` \
+/// The task that verifies this disk in the background.
+pub struct Rounds {
+    pub checker: BlobChecker,
+    pub state: ActiveState,
+    pub damage: Arc<Damage>,
+    pub data_dir: PathBuf,
+    /// Where the round starts if no position was saved.
+    pub default_part: u8,
+}
+
+impl Rounds {
+    /// Runs as long as the node.
+    pub async fn run(self, shutdown: Shutdown) {
+        let path = self.data_dir.join("scrub");
+        let mut part = read_position(&path).unwrap_or(self.default_part);
+        sleep(Duration::from_secs(FIRST_S)).await;
+        self.checker.remove_orphaned_checksums().await;
+        while !shutdown.is_stopping() {
+            let next_at = Instant::now() + Duration::from_secs(PART_S);
+            self.checker.blobs.inventory.check(part);
+            if let Err(error) = self.verify_part(part, next_at).await {
+                log::warn!(error:%; "cannot read from the state which blobs to verify; trying again in an hour");
+            } else {
+                if let Err(error) = self.verify_state(part == 0).await {
+                    log::warn!(error:%; "the state could not be verified; trying again in an hour");
+                }
+                part = part.wrapping_add(1);
+                let path: PathBuf = path.clone();
+                if let Ok(Err(error)) = spawn_blocking(move || write_position(&path, part)).await {
+                    log::warn!(error:%; "the next start will verify some blobs again, because the file `scrub` \
                                      cannot be written");
+                }
             }
-        }
-        sleep_until(next_at).await;
-    }
-}
-
-/// Reads the blobs whose hashes start with the byte `part`. Yields to uploads, but only until `next_at`.
-async fn verify_part(node: &Arc<Node>, part: u8, next_at: Instant) -> Result<(), replica::Error> {
-    let mut after = before_part(part);
-    loop {
-        let state = node.state.get();
-        let page = spawn_blocking(move || state::blobs(&*state, after, PAGE_ITEMS)).await;
-        // The node is stopping.
-        let Ok(page) = page else { return Ok(()) };
-        let page: Vec<BlobRef> = page?.into_iter().take_while(|blob| blob.hash[0] == part).collect();
-        let Some(last) = page.last() else { return Ok(()) };
-        after = Some(last.hash);
-        for blob in page {
-            while node.blobs.is_receiving() && Instant::now() < next_at {
-                sleep(Duration::from_millis(GIVE_WAY_MS)).await;
-            }
-            check(node, blob, pause_after).await;
+            sleep_until(next_at).await;
         }
     }
-}
 
-/// Reads the next records of the state, or its first ones in a new round.
-async fn verify_state(
-    node: &Node,
-    is_new_round: bool,
-) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let path = node.config.data_dir.join("scrub-state");
-    let saved = tokio::fs::read(&path).await.unwrap_or_default();
-    let mut start = if is_new_round { Vec::new() } else { saved.clone() };
-    let deadline = Instant::now() + Duration::from_secs(STATE_PART_S);
-    while start != STATE_END && Instant::now() < deadline {
-        let step = database::step(node, start).await?;
-        start = step.next.unwrap_or(STATE_END.to_vec());
-        sleep(pause_after(step.bytes)).await;
+    /// Reads the blobs whose hashes start with the byte `part`. Yields to uploads, but only until `next_at`.
+    async fn verify_part(&self, part: u8, next_at: Instant) -> Result<(), replica::Error> {
+        let mut after = before_part(part);
+        loop {
+            let state = self.state.get();
+            let page = spawn_blocking(move || state::blobs(&*state, after, PAGE_ITEMS)).await;
+            // The node is stopping.
+            let Ok(page) = page else { return Ok(()) };
+            let page: Vec<BlobRef> = page?.into_iter().take_while(|blob| blob.hash[0] == part).collect();
+            let Some(last) = page.last() else { return Ok(()) };
+            after = Some(last.hash);
+            for blob in page {
+                while self.checker.blobs.is_receiving() && Instant::now() < next_at {
+                    sleep(Duration::from_millis(GIVE_WAY_MS)).await;
+                }
+                self.checker.check(blob, pause_after).await;
+            }
+        }
     }
-    if start != saved {
-        tokio::fs::write(&path, start).await?;
+
+    /// Reads the next records of the state, or its first ones in a new round.
+    async fn verify_state(&self, is_new_round: bool) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        let path = self.data_dir.join("scrub-state");
+        let saved = tokio::fs::read(&path).await.unwrap_or_default();
+        let mut start = if is_new_round { Vec::new() } else { saved.clone() };
+        let deadline = Instant::now() + Duration::from_secs(STATE_PART_S);
+        while start != STATE_END && Instant::now() < deadline {
+            let step = database::step(&self.state, &self.damage, start).await?;
+            start = step.next.unwrap_or(STATE_END.to_vec());
+            sleep(pause_after(step.bytes)).await;
+        }
+        if start != saved {
+            tokio::fs::write(&path, start).await?;
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// The last hash before those that begin with the byte `part`.

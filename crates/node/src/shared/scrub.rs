@@ -1,27 +1,16 @@
-//! What the scrub has verified, and the progress of a run.
+//! The progress of the scrub that an operator has asked for.
 
-use std::sync::{
-    Arc, Mutex,
-    atomic::{AtomicU64, Ordering},
-};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::watch;
 
 use super::lost_blob::Named;
 
-/// This node's scrub totals and current run.
+/// Lets operators who ask at the same time share one run.
 #[derive(Default)]
 pub struct Scrub {
-    pub(crate) verified: AtomicU64,
-    /// Publishes the progress of the run that an operator has asked for.
+    /// Publishes the progress of the current run.
     pub(crate) run: Mutex<Option<Arc<watch::Sender<Progress>>>>,
-}
-
-impl Scrub {
-    /// Blobs found intact since the start of the process.
-    pub fn verified(&self) -> u64 {
-        self.verified.load(Ordering::Relaxed)
-    }
 }
 
 /// The progress of a run.

@@ -23,6 +23,15 @@ pub struct LiveSettings {
     stored: watch::Sender<Settings>,
     service: Mutex<Option<AddressService>>,
     ftp_problem: Mutex<Option<String>>,
+    name_status: Mutex<NameStatus>,
+}
+
+/// What this node does about the shared name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NameStatus {
+    pub is_announced: bool,
+    /// The address of a host outside the cluster that has the name.
+    pub conflict: Option<IpAddr>,
 }
 
 impl LiveSettings {
@@ -91,6 +100,15 @@ impl LiveSettings {
     pub async fn until(&self, condition: impl Fn() -> bool) {
         let mut stored = self.stored();
         while !condition() && stored.changed().await.is_ok() {}
+    }
+
+    pub(crate) fn name_status(&self) -> NameStatus {
+        *self.name_status.lock().unwrap()
+    }
+
+    /// Returns the previous status.
+    pub(crate) fn replace_name_status(&self, status: NameStatus) -> NameStatus {
+        std::mem::replace(&mut *self.name_status.lock().unwrap(), status)
     }
 
     pub fn service(&self) -> AddressService {

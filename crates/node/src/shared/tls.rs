@@ -19,7 +19,6 @@ use raft::NodeId;
 use tokio::{sync::watch, time::Instant};
 use trust::{Clock, Credentials, UnixSecs, Who};
 
-use super::charged::Charged;
 use crate::{
     address_book::Address,
     credentials::{CredentialsError, NodeCredentials},
@@ -41,9 +40,6 @@ pub struct Tls {
     standing: Mutex<watch::Sender<bool>>,
     /// Held while this node creates or joins a cluster, so that only one such request runs at a time.
     pub(crate) entering: tokio::sync::Mutex<()>,
-    /// Held during an admission, so that callers with the same token are handled one after another: a board
-    /// becomes a member before its use of the token is counted.
-    pub(crate) admitting: tokio::sync::Mutex<Charged>,
     refused: AtomicU64,
     logged: Mutex<BTreeSet<IpAddr>>,
     logged_removed: Mutex<BTreeSet<IpAddr>>,
@@ -78,7 +74,6 @@ impl Tls {
             heard_at: Mutex::new(Instant::now()),
             standing: Mutex::new(watch::Sender::new(true)),
             entering: tokio::sync::Mutex::default(),
-            admitting: tokio::sync::Mutex::default(),
             refused: AtomicU64::new(0),
             logged: Mutex::default(),
             logged_removed: Mutex::default(),

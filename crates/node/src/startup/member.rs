@@ -22,9 +22,9 @@ use crate::{
     recovery::watch_for_damage,
     repair::{PeerFallback, keep_repaired, watch_for_lost_files},
     retention::{keep_buckets, keep_expiry_time},
-    scrub::keep_verified,
+    scrub::{BlobChecker, Rounds},
     settings::follow_settings,
-    shared::disk::disk_space_of,
+    shared::{backup_snapshots::BackupSnapshots, disk::disk_space_of, locks::Locks},
     snapshots::{Fetcher, clear_aside_when_short},
     supervision::{compact_tables, keep_usage_measured, maintenance, watch_hardware},
     uses::record_uses,
@@ -38,6 +38,14 @@ pub(super) struct MemberParts {
     pub home: Arc<dyn StateHome>,
     pub anchor: Anchor,
     pub fatal: Fatal,
+    pub services: ServiceState,
+}
+
+/// State that one background task shares with one gRPC service, and with nothing else.
+#[derive(Clone)]
+pub struct ServiceState {
+    pub locks: Arc<Locks>,
+    pub backup_snapshots: Arc<BackupSnapshots>,
 }
 
 /// Shortest configurable interval between `collect` entries. A node that holds garbage may be down, and its
@@ -51,9 +59,10 @@ impl MemberParts {
     pub async fn start(self, node: Arc<Node>, started: Started) {
         let fatal = self.fatal.clone();
         let cluster_id = started.cluster_id;
+        let services = self.services.clone();
         let opening = node.clone();
         match spawn_blocking(move || self.open(&opening, started)).await {
-            Ok(Ok((replica, stores))) => run(node, cluster_id, replica, stores, fatal),
+            Ok(Ok((replica, stores))) => run(node, cluster_id, replica, stores, fatal, services),
             Ok(Err(error)) => fatal.report("this node", &error),
             Err(_) => {}
         }
@@ -89,7 +98,14 @@ impl MemberParts {
     }
 }
 
-fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, fatal: Fatal) {
+fn run(
+    node: Arc<Node>,
+    cluster_id: [u8; 16],
+    replica: Replica,
+    stores: Stores,
+    fatal: Fatal,
+    services: ServiceState,
+) {
     let home = stores.home.clone();
     home.set_fallback(Arc::new(PeerFallback::new(&node)));
     let (outbound, new_peers) = Outbound::new();
@@ -100,13 +116,8 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
         changes: node.changes.clone(),
         revocations: node.revocations.clone(),
         settings: node.settings.clone(),
-        offered: node.offered.clone(),
         wanted,
         condemn: condemn(&node, fatal.clone()),
-        alarm: Box::new({
-            let node = node.clone();
-            move |what| node.raise_alarm(what)
-        }),
         counts: node.counts.clone(),
         fatal,
         requests_max: node.config.limits.requests_queued,
@@ -123,7 +134,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     tokio::spawn(Fetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
     tokio::spawn(clear_aside_when_short(node.clone(), cluster_id));
     tokio::spawn(keep_complete(node.clone()));
-    tokio::spawn(collect_garbage(node.clone()));
+    tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));
     tokio::spawn(replace_failed_voters(node.clone()));
     tokio::spawn(keep_level(node.clone()));
     tokio::spawn(build_picture_index(node.clone()));
@@ -132,21 +143,40 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     tokio::spawn(keep_expiry_time(node.clone()));
     tokio::spawn(record_uses(node.clone()));
     tokio::spawn(follow_settings(node.clone()));
-    tokio::spawn(keep_locks(node.clone()));
-    tokio::spawn(compact_tables(node.clone()));
+    tokio::spawn(keep_locks(node.clone(), services.locks));
+    tokio::spawn(compact_tables(
+        node.state.clone(),
+        node.disk.clone(),
+        node.fatal.clone(),
+        node.shutdown.clone(),
+    ));
     tokio::spawn(follow_backups(node.clone()));
-    tokio::spawn(keep_verified(node.clone()));
+    tokio::spawn(scrub_rounds(&node).run(node.shutdown.clone()));
     tokio::spawn(watch_for_damage(node.clone()));
     tokio::spawn(keep_repaired(node.clone()));
     tokio::spawn(watch_for_lost_files(node.clone()));
-    tokio::spawn(keep_usage_measured(node.clone()));
-    tokio::spawn(watch_hardware(node.clone()));
+    tokio::spawn(keep_usage_measured(node.disk.clone(), node.config.data_dir.clone()));
+    tokio::spawn(watch_hardware(node.hardware.clone(), node.counts.clone(), node.shutdown.clone()));
     if node.tls.current().is_some() {
         tokio::spawn(auth::keep_time(node.clone()));
         tokio::spawn(auth::found(node.clone()));
         tokio::spawn(auth::keep_renewed(node.clone()));
     }
     tokio::spawn(maintenance::watch_role(node));
+}
+
+fn scrub_rounds(node: &Node) -> Rounds {
+    Rounds {
+        checker: BlobChecker {
+            blobs: node.blobs.clone(),
+            disk: node.disk.clone(),
+            counts: node.counts.clone(),
+        },
+        state: node.state.clone(),
+        damage: node.damage.clone(),
+        data_dir: node.config.data_dir.clone(),
+        default_part: node.boot as u8,
+    }
 }
 
 /// Opens a stream to each peer that the engine starts to send to.

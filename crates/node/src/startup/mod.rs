@@ -12,6 +12,7 @@ mod prepared;
 mod running;
 mod stores;
 
+pub use member::ServiceState;
 pub use prepared::Prepared;
 pub use running::Running;
 pub use stores::{HomeFactory, Stores, random};

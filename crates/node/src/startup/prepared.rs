@@ -8,7 +8,7 @@ use tokio::{sync::mpsc::UnboundedReceiver, task::spawn_blocking};
 
 use super::{
     forming::form,
-    member::MemberParts,
+    member::{MemberParts, ServiceState},
     running::Running,
     stores::{self, HomeFactory, OpenError, Stores, random, with_advice},
 };
@@ -23,7 +23,7 @@ use crate::{
     metrics,
     peers::{lan, locate},
     recovery::Recovered,
-    shared::tls::Tls,
+    shared::{board_hint, tls::Tls},
     supervision::{self, Phase, maintenance},
 };
 
@@ -94,6 +94,7 @@ impl Prepared {
         let parts = Parts {
             id,
             boot: random()?,
+            board: board_hint::of(&config),
             config,
             book,
             blobs,
@@ -102,7 +103,8 @@ impl Prepared {
             space: report,
             tls,
         };
-        let member = MemberParts { log, image, home, anchor, fatal };
+        let services = ServiceState { locks: Arc::default(), backup_snapshots: Arc::default() };
+        let member = MemberParts { log, image, home, anchor, fatal, services };
         let node = Arc::new(Node::new(parts));
         report_data_in_memory(&node);
         // A damaged state must not keep the node from starting: it still votes, and a snapshot will replace it.
@@ -115,6 +117,10 @@ impl Prepared {
 
     pub fn node(&self) -> &Arc<Node> {
         &self.node
+    }
+
+    pub fn service_state(&self) -> ServiceState {
+        self.member.services.clone()
     }
 
     /// Spawns the node's tasks. Peers reach it at `listen`.

@@ -74,7 +74,7 @@ impl Running {
         }
         // In this order, because an upload breaks when the address moves.
         finish_uploads(&node).await;
-        node.leave();
+        node.shutdown.leave();
         for task in leaving {
             let _ = task.await;
         }

@@ -8,7 +8,11 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::{task::spawn_blocking, time::sleep};
 
-use crate::Node;
+use crate::{
+    engine::active_state::ActiveState,
+    fatal::Fatal,
+    shared::{disk::Disk, shutdown::Shutdown},
+};
 
 const PERIOD_S: u64 = 1;
 /// Deletions count as finished after this long without one.
@@ -17,11 +21,12 @@ const QUIET_S: u64 = 3;
 const WAIT_MAX_S: u64 = 60;
 
 /// Compacts the tables of the state when that is worth the writes. Runs as long as the node.
-pub async fn compact_tables(node: Arc<Node>) {
+pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: Fatal, shutdown: Shutdown) {
     let mut timing = Timing::default();
-    while !node.is_stopping() {
+    while !shutdown.is_stopping() {
         sleep(Duration::from_secs(PERIOD_S)).await;
-        let (state, space) = (node.state.get(), *node.disk.space.borrow());
+        let state = state.get();
+        let space = *disk.space.borrow();
         let compacted = spawn_blocking(move || {
             if !timing.is_time(state.has_reclaimable_space(&space), state.deferrable_bytes(&space)) {
                 return Ok((timing, None));
@@ -33,11 +38,11 @@ pub async fn compact_tables(node: Arc<Node>) {
         let through;
         (timing, through) = match compacted.await {
             Ok(Ok(looked)) => looked,
-            Ok(Err(error)) => return node.fatal.report("the state", &error),
+            Ok(Err(error)) => return fatal.report("the state", &error),
             Err(_) => return,
         };
         if let Some(through) = through {
-            node.disk.set_compacted(through);
+            disk.set_compacted(through);
             log::info!(applied = through; "the space of deleted small values is free again");
         }
     }

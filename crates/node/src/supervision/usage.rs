@@ -3,7 +3,7 @@
 use std::{
     fs, io,
     os::unix::fs::MetadataExt as _,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -12,7 +12,7 @@ use proto::v1::DiskUsage;
 use storage::{DataDir, SpaceReport, SpaceState};
 use tokio::{task::spawn_blocking, time::sleep};
 
-use crate::Node;
+use crate::shared::disk::Disk;
 
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// A measurement scans every blob, so the pause after it is this many times as long as it took.
@@ -21,18 +21,19 @@ const PAUSE_FACTOR: u32 = 100;
 const BLOCK_BYTES: u64 = 512;
 
 /// Runs as long as the node.
-pub async fn keep_usage_measured(node: Arc<Node>) {
-    let mut readings = node.disk.space.subscribe();
+pub async fn keep_usage_measured(disk: Arc<Disk>, data_dir: PathBuf) {
+    let mut readings = disk.space.subscribe();
     let is_wanted = |space: &SpaceReport| {
-        space.state != SpaceState::Enough || node.disk.is_capacity_wanted.load(Ordering::Relaxed)
+        space.state != SpaceState::Enough || disk.is_capacity_wanted.load(Ordering::Relaxed)
     };
     while readings.wait_for(is_wanted).await.is_ok() {
-        let (data_dir, start) = (node.config.data_dir.clone(), Instant::now());
+        let data_dir = data_dir.clone();
+        let start = Instant::now();
         let Ok(usage) = spawn_blocking(move || measure(&data_dir)).await else { return };
-        node.disk.set_usage(usage.ok());
+        disk.set_usage(usage.ok());
         sleep(PAUSE_MIN.max(start.elapsed() * PAUSE_FACTOR)).await;
-        if !is_wanted(&node.disk.space.borrow()) {
-            node.disk.set_usage(None);
+        if !is_wanted(&disk.space.borrow()) {
+            disk.set_usage(None);
         }
     }
 }

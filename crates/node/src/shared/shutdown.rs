@@ -1,0 +1,35 @@
+//! Tells tasks that the node stops. It first *leaves*: it still serves, but sends its clients elsewhere. Then it
+//! *stops*. Neither step is ever taken back.
+
+use tokio::sync::watch;
+
+/// Cheap to clone; all clones refer to the same node.
+#[derive(Clone, Default)]
+pub struct Shutdown {
+    leaving: watch::Sender<bool>,
+    stopping: watch::Sender<bool>,
+}
+
+impl Shutdown {
+    pub fn leave(&self) {
+        self.leaving.send_replace(true);
+    }
+
+    /// Resolves once the node leaves.
+    pub async fn leaving(&self) {
+        let _ = self.leaving.subscribe().wait_for(|leaving| *leaving).await;
+    }
+
+    pub fn stop(&self) {
+        self.stopping.send_replace(true);
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        *self.stopping.borrow()
+    }
+
+    /// Resolves once the node begins to stop.
+    pub async fn stopped(&self) {
+        let _ = self.stopping.subscribe().wait_for(|stopping| *stopping).await;
+    }
+}
