@@ -51,8 +51,8 @@ use args::{Bucket, Ca, Camera, Cluster, Key, Leader, Member, Powertest, Token, V
 pub use args::{command, completion_script};
 use commands::{
     bucket, ca, camera, can_stop, cluster, compact, copy, delete, discover, doctor, download, get, key,
-    leader, list, lock, login, member, member_list, page, powertest, recover, restore, scrub, set, status,
-    sync, token, txn, upload, wait, watch,
+    leader, list, lock, login, member, page, powertest, restore, scrub, set, status, sync, token, txn,
+    upload, wait, watch,
 };
 use exit::Exit;
 use interrupt::interrupted;
@@ -199,7 +199,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Discover => discover::discover(settings, console).await,
         Verb::Doctor(_) => doctor::doctor(settings, console).await,
         Verb::Wait(args) => wait::wait(args, settings, console).await,
-        Verb::Member(Member::List) => member_list::list(settings, console).await,
+        Verb::Member(Member::List) => member::list::list(settings, console).await,
         Verb::Member(Member::Add(args)) => member::add(args, settings, console).await,
         Verb::Member(Member::Promote(args)) => member::promote(args, settings, console).await,
         Verb::Member(Member::Replace(args)) => member::replace(args, settings, console).await,
@@ -221,7 +221,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Benchmark(args) => commands::benchmark::benchmark(args, settings, console).await,
         Verb::Cluster(Cluster::Create(args)) => cluster::create(args, settings, console).await,
         Verb::Cluster(Cluster::Join(args)) => cluster::join(args, settings, console).await,
-        Verb::Cluster(Cluster::Set(args)) => commands::cluster_set::run(args, settings, console).await,
-        Verb::Cluster(Cluster::Recover(args)) => recover::recover(args, settings, console).await,
+        Verb::Cluster(Cluster::Set(args)) => cluster::set::run(args, settings, console).await,
+        Verb::Cluster(Cluster::Recover(args)) => cluster::recover::recover(args, settings, console).await,
     }
 }

@@ -1,6 +1,8 @@
 //! `cluster create` and `cluster join`: run on the board itself, through the node's own socket.
 
 mod next_steps;
+pub mod recover;
+pub mod set;
 mod twin;
 
 use std::path::Path;

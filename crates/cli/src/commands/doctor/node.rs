@@ -16,12 +16,12 @@ use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
     commands::{
+        cluster::recover::program,
         doctor::{
             disk,
             facts::{Config, EXIT_CONFIG, Hidden, LocalNode, NoSyncs, Service, Syncs},
             program::{answer, ask},
         },
-        recover::program,
     },
     local_node::socket,
 };

@@ -1,6 +1,8 @@
 //! `bucket create|set|list|delete`: names under which HTTP clients see keys, and how long they keep them. In
 //! a pipe, `list` prints one name a line.
 
+mod dry_run;
+
 use std::io::IsTerminal as _;
 
 use proto::v1::{self, BucketRules, WhenFull as Full};
@@ -10,7 +12,7 @@ use tokio::time::Instant;
 use crate::{
     args::{BucketName, Limit, SetBucket, WhenFull},
     bucket_rules::{Loss, can_delete, loss_by, rules_of},
-    commands::{bucket_dry_run, trash},
+    commands::trash,
     connect::connect,
     exit::Exit,
     folders::Total,
@@ -117,7 +119,7 @@ pub async fn set(
                 trash::purged_by(&client, name, keep_s).await?.files()
             ));
         }
-        return bucket_dry_run::show(&client, &buckets, name, &rules, console).await;
+        return dry_run::show(&client, &buckets, name, &rules, console).await;
     }
     if !confirm_trash(&client, &args).await? {
         return Ok(unchanged(console));

@@ -5,6 +5,8 @@
 //! - A change is accepted first and completed later. Each command waits for the completion, except with
 //!   `--no-wait`. After the deadline the change still continues.
 
+pub mod list;
+
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};

@@ -1,5 +1,7 @@
 //! `upload`: stores one file under a key, or many below a prefix, each under its own name.
 
+mod hint;
+
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
@@ -9,7 +11,6 @@ use crate::{
     commands::{
         capture,
         set::{stdin, store},
-        upload_hint,
     },
     connect::connect,
     exclude::Exclude,
@@ -63,8 +64,8 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     let exit = store(&target, value, args.condition.condition(), &client, console).await?;
     if exit == Exit::Done && target.key.ends_with(b"/") {
         console.message(&no_folder(&paths[0], path));
-    } else if exit == Exit::Done && upload_hint::is_media(path) {
-        upload_hint::show(&client, &target.key, console).await;
+    } else if exit == Exit::Done && hint::is_media(path) {
+        hint::show(&client, &target.key, console).await;
     }
     Ok(exit)
 }
@@ -152,8 +153,8 @@ async fn many(
     let changes = std::mem::take(&mut report.changes);
     let exit = conclude(ended, report, &Action::stored(&prefix, args.dry_run), console);
     changes.report(&client, console).await;
-    if is_complete && walk().is_ok_and(upload_hint::has_media) {
-        upload_hint::show(&client, &prefix, console).await;
+    if is_complete && walk().is_ok_and(hint::has_media) {
+        hint::show(&client, &prefix, console).await;
     }
     exit
 }

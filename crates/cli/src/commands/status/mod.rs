@@ -9,7 +9,7 @@ use proto::v1::DiskUsage;
 use crate::{
     alerts,
     args::Status,
-    commands::member_list::{contact, state_of},
+    commands::member::list::{contact, state_of},
     exit::Exit,
     json_output, lost,
     membership::{becomes, catching_up},
