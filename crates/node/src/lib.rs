@@ -6,7 +6,9 @@
 //! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`clock`]; [`convert`] to and from
 //!    protobuf; [`credentials`]; the [`caller`] of a connection; [`net`] listeners; [`stream`]s of responses.
 //! 2. **Components.** The [`engine`] that owns the replica; the [`changes`] that watches read; the
-//!    `address_book`; [`counters`]; the [`revocations`] of logins; and the rest of the [`shared`] data. [`Node`] holds them together.
+//!    `address_book`; [`counters`]; the [`revocations`] of logins; the [`disk`] and the other `hardware`; the blobs in
+//!    its [`holdings`]; [`uploads`] in flight; the [`thumbnail_cache`]; the [`custom_certificate`]; and the [`shared`]
+//!    data. [`Node`] holds them together, and none of them knows it.
 //! 3. **Requests.** [`requests`] to the engine; connections to [`peers`]; [`blobs`] and [`objects`].
 //! 4. **Features.** [`retention`], [`locks`], [`membership`], [`auth`], [`web_access`], [`backup`], [`scrub`],
 //!    `repair` of single values, `recovery` of a damaged state, `snapshots`, the `picture_index`, last `uses`,
@@ -25,10 +27,13 @@ pub mod clock;
 pub mod convert;
 pub mod counters;
 pub mod credentials;
+pub mod custom_certificate;
+pub mod disk;
 pub mod engine;
 pub mod error;
 pub mod events;
 pub mod fatal;
+pub mod holdings;
 pub mod locks;
 pub mod media;
 pub mod membership;
@@ -49,9 +54,12 @@ pub mod startup;
 pub mod status;
 pub mod stream;
 pub mod supervision;
+pub mod thumbnail_cache;
+pub mod uploads;
 pub mod web_access;
 
 mod address_book;
+mod hardware;
 mod node;
 pub mod picture_index;
 mod recovery;

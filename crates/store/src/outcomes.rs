@@ -12,7 +12,7 @@ use std::{
 use node::{
     Node,
     error::Kind,
-    shared::upload_outcomes::{Failure, Step, StepEnd},
+    uploads::outcomes::{Failure, Step, StepEnd},
 };
 use proto::v1::Reason;
 use replica::{Key, state::AccessRole};

@@ -22,8 +22,7 @@ use std::{
 
 use node::{
     caller::{Caller, Proven},
-    net::Permit,
-    shared::traffic::Traffic,
+    net::{Permit, traffic::Traffic},
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},

@@ -4,10 +4,10 @@
 use node::{
     Error, Node,
     backup::{self, Restored, restore, restore_access_key},
-    blobs::CHUNK_BYTES,
     caller::Caller,
     convert::hash_of,
     error::{rejected, stopping},
+    holdings::CHUNK_BYTES,
     membership::features::require_level,
     objects::{self, Intake},
     requests::{fate_unknown, try_permit},

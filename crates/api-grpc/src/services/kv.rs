@@ -3,9 +3,9 @@
 mod listing;
 
 use node::{
-    blobs::CHUNK_BYTES,
     caller::Caller,
     error::{malformed, not_executed, rejected},
+    holdings::CHUNK_BYTES,
     requests::{member, try_permit},
     stream::{Reply, ResponseStream, Source, response_stream},
 };

@@ -25,11 +25,8 @@ mod watch;
 use std::sync::Arc;
 
 use node::{
-    Node,
-    auth::Admissions,
-    caller::Caller,
-    shared::{backup_snapshots::BackupSnapshots, locks::Locks, scrub::Scrub},
-    startup::ServiceState,
+    Node, auth::Admissions, blobs::backup_snapshots::BackupSnapshots, caller::Caller, locks::Locks,
+    scrub::Scrub, startup::ServiceState,
 };
 use store::{Handle, Store};
 use tokio::sync::Semaphore;

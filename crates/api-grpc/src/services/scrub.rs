@@ -5,8 +5,8 @@ use node::{
     caller::Caller,
     error::not_executed,
     requests::member,
-    scrub::verify_now,
-    shared::{lost_blob::Named, scrub::Progress},
+    scrub::{Progress, verify_now},
+    shared::lost_blob::Named,
     stream::{Reply, ResponseStream, response_stream},
 };
 use proto::v1::{self as wire, Reason, scrub_server};

@@ -16,7 +16,7 @@ use replica::state::{self, AuthorityRecord, Login, TokenGrant, TokenRecord, Trus
 use tokio::{sync::Mutex, time::Instant};
 use trust::{Authority, CLIENT_LIFE_S, Grant, NODE_LIFE_S, Role, Subject, UnixSecs, Who};
 
-use super::{cluster_time, logins, tokens};
+use super::{charged::Charged, cluster_time, guesses::Guesses, logins, tokens};
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
@@ -25,7 +25,7 @@ use crate::{
     error::{malformed, not_admitted, not_executed, rejected, unreadable},
     membership::changes::add_learner,
     requests::{leads, member, read_barrier},
-    shared::{charged::Charged, guesses::Guesses, tls::Secured},
+    shared::tls::Secured,
 };
 
 /// Requests for certificates are small.

@@ -7,8 +7,10 @@
 
 mod admission;
 mod belonging;
+mod charged;
 mod cluster_time;
 mod creation;
+mod guesses;
 mod joining;
 mod local_login;
 mod logins;

@@ -21,16 +21,16 @@ use super::{
 };
 use crate::{
     Error, Node,
-    blobs::is_here,
+    blobs::{
+        backup_snapshots::{BackupSnapshot, BackupSnapshots, Slot},
+        is_here,
+    },
     clock,
     convert::{cors, logins, receivers, settings, shown, shown_bucket, shown_camera, time_to_wire},
+    disk::Disk,
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, member, read_barrier, read_state},
-    shared::{
-        backup_snapshots::{BackupSnapshot, BackupSnapshots, Slot},
-        disk::Disk,
-    },
     stream::{ResponseStream, Unread, response_stream},
 };
 

@@ -13,9 +13,9 @@ use storage::{LogStore, SpaceState, StateStore};
 
 use crate::{
     Error, Member, Node,
+    disk::Disk,
     error::{not_executed, stopping},
     requests::{blocking, read_state},
-    shared::disk::Disk,
 };
 
 /// Size of the entries that are applied in one step.

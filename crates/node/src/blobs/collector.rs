@@ -27,11 +27,8 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use crate::{
-    Node,
-    requests::read_barrier,
-    shared::{backup_snapshots::BackupSnapshots, inventory::GARBAGE_MAX},
-};
+use super::backup_snapshots::BackupSnapshots;
+use crate::{Node, holdings::inventory::GARBAGE_MAX, requests::read_barrier};
 
 /// A blob counts as garbage if it has no key after one to two periods.
 const PERIOD: Duration = Duration::from_secs(5);

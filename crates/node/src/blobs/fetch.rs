@@ -24,10 +24,8 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    Member, Node,
-    peers::dial_for_blobs,
+    Member, Node, holdings::push_links::PushLink, net::traffic::Incoming, peers::dial_for_blobs,
     requests::read_barrier,
-    shared::{push_links::PushLink, traffic::Incoming},
 };
 
 /// A transfer is abandoned if the member sends nothing for this long.

@@ -32,7 +32,7 @@ use super::{
 };
 use crate::{
     Node,
-    shared::{downlink::FETCHES_MAX, inventory::Inventory},
+    holdings::{downlink::FETCHES_MAX, inventory::Inventory},
 };
 
 /// How long to wait before fetching a blob that an entry has just named: usually its upload delivers it.

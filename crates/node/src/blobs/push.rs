@@ -19,14 +19,11 @@ use tokio::{
 };
 use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
 
-use super::{CHUNKS_QUEUED, serve};
 use crate::{
     Node,
+    holdings::{CHUNKS_QUEUED, push_links::PushLink, serve},
+    net::traffic::{Traffic, unless_stalled},
     peers::{DialError, dial_link},
-    shared::{
-        push_links::PushLink,
-        traffic::{Traffic, unless_stalled},
-    },
 };
 
 /// A peer that accepts no data for this long is dropped from the transfer. The upload sends it the file

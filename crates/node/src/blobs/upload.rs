@@ -24,11 +24,12 @@ use tokio::{
     time::{Instant, sleep, timeout_at},
 };
 
-use super::{Push, Sink, SinkError, push::Question};
+use super::{Push, push::Question};
 use crate::{
     Error, Member, Node,
     engine::EngineStatus,
     error::{not_executed, rejected},
+    holdings::{Sink, SinkError},
     requests::not_leader,
 };
 

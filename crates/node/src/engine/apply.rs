@@ -22,13 +22,14 @@ use replica::{
 use storage::{Error, LogStore, StateHome, StateStore};
 use tokio::sync::{oneshot, watch};
 
-use super::{EngineStatus, Inbox, ReplyTo, Request, Worker, active_state::ActiveState};
+use super::{EngineStatus, Inbox, ReplyTo, Request, Worker};
 use crate::{
     changes::Changes,
     events,
     fatal::Fatal,
+    holdings::inventory::Inventory,
     revocations::Revocations,
-    shared::{inventory::Inventory, settings::LiveSettings},
+    shared::{active_state::ActiveState, settings::LiveSettings},
 };
 
 /// Interval between two checks whether the last reader of a replaced state is done.

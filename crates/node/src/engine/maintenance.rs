@@ -7,8 +7,8 @@ use raft::Index;
 use replica::Input;
 use storage::{StateHome, StateStore};
 
-use super::{Inbox, OfferedSnapshot, Worker, active_state::ActiveState};
-use crate::fatal::Fatal;
+use super::{Inbox, OfferedSnapshot, Worker};
+use crate::{fatal::Fatal, shared::active_state::ActiveState};
 
 pub enum Job {
     /// Make the state durable up to this entry at least.

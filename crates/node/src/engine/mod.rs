@@ -8,7 +8,6 @@
 //! - After a long pause of the process, the node first handles the messages that are waiting, and does not catch
 //!   up on all the ticks that it missed.
 
-pub mod active_state;
 mod apply;
 mod apply_pace;
 mod inbox;
@@ -49,7 +48,6 @@ use tokio::{
 };
 
 use self::{
-    active_state::ActiveState,
     apply_pace::ApplyPace,
     run::{Jobs, Run},
     ticker::Ticker,
@@ -58,9 +56,11 @@ use self::{
 use crate::{
     changes::Changes,
     counters::Counts,
+    disk::allowance::Allowance,
     fatal::Fatal,
+    holdings::inventory::Inventory,
     revocations::Revocations,
-    shared::{allowance::Allowance, inventory::Inventory, settings::LiveSettings},
+    shared::{active_state::ActiveState, settings::LiveSettings},
 };
 
 pub use offered::OfferedSnapshot;

@@ -14,11 +14,7 @@ use super::{
     Condemn, EngineStatus, OfferedSnapshot, Outbound, ReplyTo, Request, Wanted, Worker, apply,
     apply_pace::ApplyPace, inbox::Mail, maintenance, persist, ticker::Ticker, waiting::HeldWrites,
 };
-use crate::{
-    events,
-    fatal::Fatal,
-    shared::{allowance::Allowance, inventory::Inventory},
-};
+use crate::{disk::allowance::Allowance, events, fatal::Fatal, holdings::inventory::Inventory};
 
 /// Limit on the requests that wait for their commit or their read index; further ones are refused as
 /// overloaded.

@@ -23,7 +23,7 @@ use replica::{
 };
 
 use super::Request;
-use crate::shared::disk::SPACE_TIMEOUT;
+use crate::disk::SPACE_TIMEOUT;
 
 /// Each is at most 64 KiB, unless it is a transaction.
 const WRITES_MAX: usize = 512;

@@ -10,12 +10,12 @@ use replica::{
 };
 use tokio::time::{Instant, timeout_at};
 
+use super::{memory::Locks, queue::Ticket};
 use crate::{
     Error, Node,
     error::{not_executed, rejected},
     membership::features::leader_changed,
     requests::{fate_unknown, leads, read_barrier, read_current, read_state, write},
-    shared::locks::{Locks, queue::Ticket},
 };
 
 /// The result of a request for a lock.

@@ -13,6 +13,9 @@
 //!   saw the lease expire.
 
 mod holding;
+mod leases;
+mod memory;
+mod queue;
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,14 +29,15 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+use self::leases::Silent;
 use crate::{
     Error, Node,
     engine::EngineStatus,
     requests::{read_state, write},
-    shared::locks::{Locks, leases::Silent},
 };
 
 pub use holding::{Asked, free, list, renew, take};
+pub use memory::Locks;
 
 /// Interval between checks for expired leases.
 const PERIOD_MS: u64 = 1_000;

@@ -2,6 +2,7 @@
 
 mod limits;
 pub mod subnet;
+pub mod traffic;
 
 use std::{
     io,

@@ -21,8 +21,9 @@ use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 use super::threshold::BLOB_THRESHOLD_BYTES;
 use crate::{
     Error, Node,
-    blobs::{CHUNK_BYTES, Upload, UploadError, is_here, upload_failed},
+    blobs::{Upload, UploadError, is_here, upload_failed},
     error::{not_executed, rejected},
+    holdings::CHUNK_BYTES,
     requests::{member, refused, try_permit},
     retention::Limit,
 };

@@ -13,8 +13,9 @@ use tokio::sync::mpsc;
 
 use crate::{
     Error, Node,
-    blobs::{RemoteRange, Unavailable, is_here, is_nowhere, serve},
+    blobs::{RemoteRange, Unavailable, is_here, is_nowhere},
     error::not_executed,
+    holdings::serve,
     requests::read_state,
 };
 

@@ -11,9 +11,7 @@ use trust::Who;
 
 use super::socket::PeerSocket;
 use crate::{
-    Node,
-    address_book::Address,
-    shared::{push_links::PushLink, tls::Tls, traffic::Traffic},
+    Node, address_book::Address, holdings::push_links::PushLink, net::traffic::Traffic, shared::tls::Tls,
 };
 
 const CONNECT_TIMEOUT_MS: u64 = 1_000;

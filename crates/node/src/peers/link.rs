@@ -25,7 +25,7 @@ use crate::{
     convert::PROTOCOL_VERSION,
     engine::Inbox,
     events,
-    shared::traffic::{Traffic, unless_stalled},
+    net::traffic::{Traffic, unless_stalled},
 };
 
 const RETRY_PAUSE_MS: u64 = 100;

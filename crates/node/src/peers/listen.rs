@@ -14,7 +14,7 @@ use crate::{
     Node,
     convert::message_from_wire,
     error::malformed,
-    shared::traffic::{Incoming, PROGRESS_MIN_BYTES},
+    net::traffic::{Incoming, PROGRESS_MIN_BYTES},
 };
 
 /// Hands a peer's messages to the engine until the stream ends.

@@ -20,7 +20,7 @@ use tokio::{
     time::{Instant, Sleep, sleep},
 };
 
-use crate::shared::traffic::Traffic;
+use crate::net::traffic::Traffic;
 
 /// The connection ends after this long without a sign of life.
 const SILENCE_MAX: Duration = Duration::from_secs(5);

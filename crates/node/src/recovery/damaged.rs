@@ -19,7 +19,8 @@ use super::{
 use crate::{
     address_book::{Address, Book, Memory, Origin},
     events,
-    shared::{tls::Tls, traffic::Incoming},
+    net::traffic::Incoming,
+    shared::tls::Tls,
     snapshots::{Shortage, SnapshotReceiver, SpaceWait, Untaken},
     supervision::{Phase, with_extended_timeout},
 };

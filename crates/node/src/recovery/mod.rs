@@ -32,7 +32,9 @@ mod install;
 mod repairs;
 mod request;
 mod serve;
+mod turns;
 
 pub use damaged::{Damaged, Recovered};
 pub use detect::watch_for_damage;
 pub use serve::serve_state;
+pub use turns::Turns;

@@ -10,8 +10,9 @@ use tonic::Code;
 use super::install::Offer;
 use crate::{
     address_book::Address,
+    net::traffic::Incoming,
     peers::{Dialed, dial},
-    shared::{tls::Tls, traffic::Incoming},
+    shared::tls::Tls,
 };
 
 const DIAL_TIMEOUT_MS: u64 = 3_000;

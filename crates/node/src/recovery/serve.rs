@@ -9,12 +9,12 @@ use proto::v1::{self as wire, Reason};
 use raft::{NodeId, RoleName};
 use tokio::{sync::mpsc, time::timeout};
 
+use super::turns::Turns;
 use crate::{
     Error, Node,
     engine::EngineStatus,
     error::not_executed,
     requests::{member, not_leader, read_barrier, read_state},
-    shared::turns::Turns,
     snapshots,
     stream::{ResponseStream, response_stream},
 };

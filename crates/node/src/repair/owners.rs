@@ -8,9 +8,11 @@ use std::{collections::BTreeSet, time::Instant};
 use replica::state;
 
 use crate::{
-    engine::active_state::ActiveState,
     events,
-    shared::damage::{Damage, OwnerSearch},
+    shared::{
+        active_state::ActiveState,
+        damage::{Damage, OwnerSearch},
+    },
 };
 
 /// The pause after a search is this many times as long as the search.

@@ -17,7 +17,7 @@ use super::{
     deletion::{Claim, ENTRY_BYTES, Evicting},
     planted::{Bug, is_planted},
 };
-use crate::shared::touched::TouchedShards;
+use crate::holdings::touched::TouchedShards;
 
 /// An update ends after so many holders, and the next one continues.
 pub const UPDATE_HOLDERS_MAX: usize = 20_000;

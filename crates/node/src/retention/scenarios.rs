@@ -11,9 +11,9 @@ use storage::{MemState, StateStore, testing::Counted};
 use tokio::time::Instant;
 
 use super::{account::Account, choice::Lists, deletion::Choice, seen::Seen, space::Quota};
-use crate::shared::{
-    expiry_clock::{Clock, View},
-    touched::TouchedShards,
+use crate::{
+    holdings::touched::TouchedShards,
+    shared::expiry_clock::{Clock, View},
 };
 
 mod sharing;

@@ -14,7 +14,7 @@ use super::{
     choice::{gives_way, holds_values},
     space::working_bytes,
 };
-use crate::shared::{allowance::Reservation, expiry_clock::pause_s, touched::TouchedShards};
+use crate::{disk::allowance::Reservation, holdings::touched::TouchedShards, shared::expiry_clock::pause_s};
 
 /// The state at an index.
 #[derive(Clone, Default)]

@@ -7,9 +7,9 @@ use storage::{BlobHash, BlockChecksums};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
-    blobs::{Reading, on_disk, on_record},
     counters::Counts,
-    shared::{disk::Disk, holdings::Holdings},
+    disk::Disk,
+    holdings::{Holdings, Reading, on_disk, on_record},
 };
 
 /// From `linux/ioprio.h`, which libc lacks.

@@ -6,7 +6,7 @@ use storage::{Error, Scan};
 use tokio::task::spawn_blocking;
 
 use super::check::at_idle_priority;
-use crate::{engine::active_state::ActiveState, shared::damage::Damage};
+use crate::shared::{active_state::ActiveState, damage::Damage};
 
 const STEP_ITEMS: usize = 4_096;
 const STEP_BYTES: usize = 1 << 20;

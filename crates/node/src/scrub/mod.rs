@@ -9,8 +9,10 @@
 mod check;
 mod database;
 mod now;
+mod progress;
 mod rounds;
 
 pub use check::BlobChecker;
 pub use now::verify_now;
+pub use progress::{Progress, Scrub};
 pub use rounds::Rounds;

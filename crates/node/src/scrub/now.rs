@@ -15,15 +15,13 @@ use tokio::{
 use super::{
     check::{BlobChecker, BlobStatus},
     database,
+    progress::{Progress, Scrub},
 };
 use crate::{
     Node,
     blobs::{is_here, is_unwanted},
     repair::repair_all,
-    shared::{
-        lost_blob::Named,
-        scrub::{Progress, Scrub},
-    },
+    shared::lost_blob::Named,
 };
 
 /// Interval between progress reports.

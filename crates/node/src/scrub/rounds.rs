@@ -28,10 +28,7 @@ use tokio::{
 };
 
 use super::{check::BlobChecker, database};
-use crate::{
-    engine::active_state::ActiveState,
-    shared::{damage::Damage, shutdown::Shutdown},
-};
+use crate::shared::{active_state::ActiveState, damage::Damage, shutdown::Shutdown};
 
 const ROUND_S: u64 = 14 * 86_400;
 const PART_S: u64 = ROUND_S / 256;

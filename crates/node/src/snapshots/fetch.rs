@@ -20,8 +20,8 @@ use crate::{
     Node,
     engine::{Inbox, SnapshotRequests, Wanted},
     events,
+    net::traffic::Incoming,
     peers::dial_for_blobs,
-    shared::traffic::Incoming,
 };
 
 /// A transfer is interrupted if nothing of it arrives for this long.

@@ -10,11 +10,13 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use crate::{
     Member, Node, auth,
     backup::follow_backups,
-    blobs::{collect_garbage, keep_complete},
+    blobs::{backup_snapshots::BackupSnapshots, collect_garbage, keep_complete},
+    disk::{compact_tables, disk_space_of, keep_usage_measured},
     engine::{Condemn, Engine, NewPeer, Outbound, SnapshotRequests, Stores, Surroundings, TICK_MS},
     events,
     fatal::Fatal,
-    locks::keep_locks,
+    hardware::watch_hardware,
+    locks::{Locks, keep_locks},
     membership::{features::keep_level, replacement::replace_failed_voters},
     objects::expire_uploads,
     peers::Link,
@@ -24,9 +26,8 @@ use crate::{
     retention::{keep_buckets, keep_expiry_time},
     scrub::{BlobChecker, Rounds},
     settings::follow_settings,
-    shared::{backup_snapshots::BackupSnapshots, disk::disk_space_of, locks::Locks},
     snapshots::{Fetcher, clear_aside_when_short},
-    supervision::{compact_tables, keep_usage_measured, maintenance, watch_hardware},
+    supervision::maintenance,
     uses::record_uses,
 };
 

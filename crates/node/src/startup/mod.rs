@@ -6,6 +6,7 @@
 //!    part in it (`member`);
 //! 4. [`Running::stop`] ends the node within a bounded time.
 
+mod board_hint;
 mod forming;
 mod member;
 mod prepared;

@@ -7,6 +7,7 @@ use storage::{Blobs, DataDir, Reserve, SpaceMonitor};
 use tokio::{sync::mpsc::UnboundedReceiver, task::spawn_blocking};
 
 use super::{
+    board_hint,
     forming::form,
     member::{MemberParts, ServiceState},
     running::Running,
@@ -17,13 +18,12 @@ use crate::planted::Planted;
 use crate::{
     Node, Parts,
     address_book::{Address, Book, Memory, Origin},
-    engine::active_state::ActiveState,
     events,
     fatal::Fatal,
     metrics,
     peers::{lan, locate},
     recovery::Recovered,
-    shared::{board_hint, tls::Tls},
+    shared::{active_state::ActiveState, tls::Tls},
     supervision::{self, Phase, maintenance},
 };
 

@@ -10,7 +10,7 @@ use raft::RoleName;
 use storage::{BlobHash, LogStore, Reserve, SpaceMonitor, SpaceState, StateStore};
 use tokio::{task::spawn_blocking, time::Instant};
 
-use crate::{Node, address_book::Memory, events, fatal::Fatal, shared::disk::disk_space_of};
+use crate::{Node, address_book::Memory, disk::disk_space_of, events, fatal::Fatal};
 
 const SPACE_PERIOD_MS: u64 = 1_000;
 /// Changes come in bursts: all members are found within seconds.

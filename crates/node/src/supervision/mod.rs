@@ -15,20 +15,14 @@
 //! The threads that apply, read or flush are not watched. They may take long, and no vote or acknowledgement
 //! waits for them.
 
-mod compaction;
-mod hardware;
 pub mod maintenance;
 mod opening;
 mod phase;
 mod stall;
-mod usage;
 mod watch;
 
-pub use compaction::compact_tables;
-pub use hardware::watch_hardware;
 pub use opening::with_extended_timeout;
 pub use phase::Phase;
-pub use usage::keep_usage_measured;
 pub use watch::watch;
 
 use sd_notify::NotifyState;

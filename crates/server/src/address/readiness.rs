@@ -4,7 +4,7 @@
 
 use std::time::Instant;
 
-use node::shared::upload_outcomes::Streak;
+use node::uploads::outcomes::Streak;
 use rules::health::thresholds::{ADDRESS_FAULT, ADDRESS_RETRY};
 
 /// The values are sent to the service, which may be of another version.
@@ -76,7 +76,7 @@ impl Readiness {
 mod tests {
     use std::time::Duration;
 
-    use node::shared::upload_outcomes::Failure;
+    use node::uploads::outcomes::Failure;
 
     use super::{State::*, *};
 

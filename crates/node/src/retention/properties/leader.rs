@@ -9,6 +9,8 @@ use storage::{MemState, StateStore};
 use tokio::time::Instant;
 
 use crate::{
+    disk::allowance::Allowance,
+    holdings::touched::TouchedShards,
     retention::{
         account::Account,
         choice::Lists,
@@ -17,7 +19,7 @@ use crate::{
         seen::Seen,
         space::{Disk, Load, Making, Need},
     },
-    shared::{allowance::Allowance, expiry_clock::Clock, touched::TouchedShards},
+    shared::expiry_clock::Clock,
 };
 
 pub struct Leader {

@@ -8,10 +8,10 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::{task::spawn_blocking, time::sleep};
 
+use super::Disk;
 use crate::{
-    engine::active_state::ActiveState,
     fatal::Fatal,
-    shared::{disk::Disk, shutdown::Shutdown},
+    shared::{active_state::ActiveState, shutdown::Shutdown},
 };
 
 const PERIOD_S: u64 = 1;

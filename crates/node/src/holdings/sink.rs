@@ -9,11 +9,8 @@ use bytes::Bytes;
 use storage::{BlobHash, Blobs};
 use tokio::{sync::mpsc, task::JoinHandle};
 
-use super::{CHUNK_BYTES, CHUNKS_QUEUED};
-use crate::{
-    fatal::Fatal,
-    shared::{holdings::Holdings, inventory::Inventory},
-};
+use super::{CHUNK_BYTES, CHUNKS_QUEUED, Holdings, inventory::Inventory};
+use crate::fatal::Fatal;
 
 const DEFERRED_MAX_BYTES: usize = 2 * CHUNK_BYTES;
 

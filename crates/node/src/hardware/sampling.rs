@@ -11,10 +11,8 @@ use std::{
 use rules::board::{SENSORS, voltage_alarm};
 use tokio::{task::spawn_blocking, time::sleep};
 
-use crate::{
-    counters::Counts,
-    shared::{hardware::Hardware, shutdown::Shutdown},
-};
+use super::Hardware;
+use crate::{counters::Counts, shared::shutdown::Shutdown};
 
 const SYNC_PERIOD: Duration = Duration::from_secs(60);
 /// The kernel asks the firmware every 2 s, and shows only the last result.

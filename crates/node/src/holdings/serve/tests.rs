@@ -4,7 +4,7 @@ use storage::{BLOB_BLOCK_BYTES, Blobs, testing::Scratch};
 use tokio::{runtime, time::timeout};
 
 use super::*;
-use crate::shared::full_reads::ABANDONED_MAX_READS;
+use crate::holdings::full_reads::ABANDONED_MAX_READS;
 
 const LARGE_BYTES: u64 = SMALL_BLOB_MAX_BYTES + 1;
 

@@ -1,5 +1,7 @@
 //! Recent measurements of the board: its supply voltage, the latency of its disk, and whether its data is on one.
 
+mod sampling;
+
 use std::{
     collections::VecDeque,
     sync::{
@@ -12,6 +14,8 @@ use std::{
 use rules::health::thresholds::UNDER_VOLTAGE_HOLD;
 
 use crate::counters::durations::{BOUNDS_US, Tally};
+
+pub use sampling::watch_hardware;
 
 /// Samples of the sync histogram, one a minute. The latency covers the time since the oldest.
 const SYNC_SAMPLES_MAX: usize = 10;

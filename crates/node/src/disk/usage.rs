@@ -12,7 +12,7 @@ use proto::v1::DiskUsage;
 use storage::{DataDir, SpaceReport, SpaceState};
 use tokio::{task::spawn_blocking, time::sleep};
 
-use crate::shared::disk::Disk;
+use super::Disk;
 
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// A measurement scans every blob, so the pause after it is this many times as long as it took.

@@ -14,7 +14,7 @@ use proto::v1::raft_client::RaftClient;
 use raft::NodeId;
 use tokio::time::{Instant, sleep};
 
-use super::traffic::Traffic;
+use crate::net::traffic::Traffic;
 
 const IDLE_MAX_MS: u64 = 10_000;
 /// After this time a connection is not used again, because certificates and addresses change.

@@ -1,4 +1,11 @@
-//! What is known about the disk: its free space, and how well it keeps up.
+//! What is known about the disk: its free space, and how well it keeps up. Two tasks measure what fills it,
+//! and reclaim the space of deleted small values.
+
+pub mod allowance;
+mod compaction;
+mod forecast;
+mod headroom;
+mod usage;
 
 use std::{
     sync::{
@@ -16,7 +23,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{allowance::Allowance, forecast::Forecast, headroom::Headroom};
+use self::{allowance::Allowance, forecast::Forecast, headroom::Headroom};
+
+pub use compaction::compact_tables;
+pub use usage::keep_usage_measured;
 
 /// How long new data waits for space. Shorter than the time after which the outcome of a write is unknown.
 pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -4,13 +4,13 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::watch;
 
-use super::lost_blob::Named;
+use crate::shared::lost_blob::Named;
 
 /// Lets operators who ask at the same time share one run.
 #[derive(Default)]
 pub struct Scrub {
     /// Publishes the progress of the current run.
-    pub(crate) run: Mutex<Option<Arc<watch::Sender<Progress>>>>,
+    pub(super) run: Mutex<Option<Arc<watch::Sender<Progress>>>>,
 }
 
 /// The progress of a run.

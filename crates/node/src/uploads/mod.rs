@@ -1,11 +1,14 @@
 //! The uploads in flight over HTTP, S3 and FTP, which a stopping node waits for. Their clients send their data
 //! only once, whereas gRPC clients retry at another node.
 
+mod camera_refusals;
+pub mod outcomes;
+
 use std::time::Duration;
 
 use tokio::{sync::watch, time::timeout};
 
-use super::{camera_refusals::CameraRefusals, upload_outcomes::UploadOutcomes};
+use self::{camera_refusals::CameraRefusals, outcomes::UploadOutcomes};
 
 /// After the last upload: its response has to reach the client, which may also rename the file, or send the next
 /// part.

@@ -24,10 +24,10 @@ use storage::{BlobHash, BlockChecksums, Error, SMALL_BLOB_MAX_BYTES};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
 use super::{
-    CHUNKS_QUEUED,
+    CHUNKS_QUEUED, Holdings,
+    full_reads::Verdict,
     reading::{BlobFile, Reading, damaged},
 };
-use crate::shared::{full_reads::Verdict, holdings::Holdings};
 
 /// With a larger blob, clients would time out while they wait for the first byte of a whole download.
 const VERIFIED_FIRST_MAX_BYTES: u64 = 32 << 20;

@@ -1,4 +1,19 @@
 //! The blobs that this node holds, and what is known of those that it lacks.
+//!
+//! [`Sink`] writes a blob to this disk, and [`serve()`] reads one from it. Work that involves the peers or the log is in
+//! [`blobs`](crate::blobs).
+
+pub mod downlink;
+mod full_reads;
+pub mod inventory;
+pub mod push_links;
+mod reading;
+mod refill;
+mod serve;
+mod sink;
+mod sources;
+pub mod touched;
+mod uncollected;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,12 +30,20 @@ use tokio::{
     time::Instant,
 };
 
-use super::{
+use self::{
     downlink::Downlink, full_reads::FullReads, inventory::Inventory, push_links::PushLinks, refill::Refill,
     sources::Sources,
 };
 use crate::events;
 
+pub use reading::Reading;
+pub use serve::{on_disk, on_record, serve};
+pub use sink::{Sink, SinkError};
+
+/// Largest chunk on the wire and in a queue.
+pub const CHUNK_BYTES: usize = 256 << 10;
+/// Chunks queued between the two sides of one transfer.
+pub(crate) const CHUNKS_QUEUED: usize = 4;
 /// Limit on the lost blobs that are listed; there may be more.
 const LOST_MAX: usize = 64;
 /// Limit on the blobs in transfer to one peer, for each upload allowed at a time. Transfers to a peer with a slow
@@ -36,7 +59,7 @@ pub struct Holdings {
     /// Connections for the next blobs.
     pub links: Arc<PushLinks>,
     pub downlink: Downlink,
-    pub full_reads: FullReads,
+    full_reads: FullReads,
     uploads_max: usize,
     pushes_max: usize,
     pushes: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
