@@ -5,8 +5,9 @@
 //! (milliseconds) are numbers. Dates are text in UTC: `2026-12-20T09:38:12Z`. Ids and hashes are hex strings:
 //! 16 digits for a node id, 32 for a cluster id, 64 for a hash. A field whose value is not known is absent.
 //!
-//! The objects are in one file for each subject: `keys`, `objects` (buckets and access keys), `cameras`,
-//! `cluster`, `disks`, `alerts` and `maintenance`.
+//! The objects that several commands print are defined here, and the table links to them. Each of the others is
+//! defined with its command: in `commands/NAME.rs`, or in the folder `commands/NAME/`, usually in `json.rs`.
+//! `df` is in `commands/inspect/`.
 //!
 //! | command | stdout |
 //! |---|---|
@@ -21,49 +22,49 @@
 //! | `list` | one [`Listed`] per line; with `--depth` also one `{"prefix" or "prefix_b64"}` per folder |
 //! | `stat` | one [`Listed`] per key, with `hash` also for a small value |
 //! | `du` | one `{"prefix" or "prefix_b64", "keys", "bytes"}` per folder, and then one for the prefix itself |
-//! | `df` | one [`Disk`] per member |
+//! | `df` | one `Disk` per member |
 //! | `version` | one `{"version"}` |
-//! | `watch` | one [`KeyChange`] per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
-//! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`]; with `--list` one [`ListedBackup`] per line, or with a key one [`BackupVersion`] |
-//! | `restore` | one [`Restored`], at its end; with `--dry-run` before it one [`Write`] per key that would be written |
+//! | `watch` | one `KeyChange` per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
+//! | `backup` | one `Backup`; with `--verify` one `VerifiedBackup`; with `--list` one `ListedBackup` per line, or with a key one `BackupVersion` |
+//! | `restore` | one `Restored`, at its end; with `--dry-run` before it one [`Write`] per key that would be written |
 //! | `bucket set --dry-run` | one `{"name", "dry_run", "objects", "bytes", "uncertain"}`: what would be deleted, and how many of these have an uncertain age |
-//! | `trash list` | one [`TrashEntry`] per line |
+//! | `trash list` | one `TrashEntry` per line |
 //! | `mirror list` | one object per mirror: `name`, `prefix`, `to`, `behind_s`, `missed`, `worker` if a board runs it, `verified_ms` unless it is unverified, and `never_matched` if so |
 //! | `mirror check` | `key`, `result` and `why` for each bad file; then `intact`, `sent`, `missing`, `unreadable`, `waiting` |
-//! | `trash restore` | one [`RestoredFile`] per line |
+//! | `trash restore` | one `RestoredFile` per line |
 //! | `trash empty` | one `{"result": "done", "files", "bytes"}` |
-//! | `camera add` | one [`NewCamera`] |
-//! | `camera list` | one [`Camera`] per line |
+//! | `camera add` | one `NewCamera` |
+//! | `camera list` | one `Camera` per line |
 //! | `camera remove` | one `{"result": "done" or "absent", "name"}` |
 //! | `notify add`, `heartbeat` | one `{"result": "done", "id", "existed"}` |
-//! | `notify list` | one [`Receiver`] per line |
+//! | `notify list` | one `Receiver` per line |
 //! | `notify remove` | one `{"result": "done" or "absent", "id"}`; `id` is null with `absent` |
 //! | `notify test` | one `{"result": "done" or "failed", "id", "error"}` per receiver; `error` is null with `done` |
 //! | `bucket create`, `set` | one `{"result": "done" or "unchanged", "name"}` |
-//! | `bucket list` | one [`Bucket`] per line |
+//! | `bucket list` | one `Bucket` per line |
 //! | `bucket delete` | one `{"result": "done" or "absent", "name"}` |
-//! | `key new` | one [`NewKey`] |
-//! | `key list` | one [`AccessKey`] per line |
-//! | `key rotate` | one [`RotatedKey`], or `{"result": "absent", "id"}` |
+//! | `key new` | one `NewKey` |
+//! | `key list` | one `AccessKey` per line |
+//! | `key rotate` | one `RotatedKey`, or `{"result": "absent", "id"}` |
 //! | `key revoke` | one `{"result": "done" or "absent", "id"}` |
 //! | `page` | one `{"links", "valid_s", "id", "fingerprint", "certificate_page"}`, with the id of the access key, the SHA-256 of what `ca export` prints (null if it could not be read), and the HTTP page that offers it |
-//! | `status` | one [`Status`] |
+//! | `status` | one `Status` |
 //! | `alerts` | one [`Alerts`] |
-//! | `discover` | one [`Node`] per line |
-//! | `doctor` | one [`Examination`]; with `--quiet` only the checks that need attention |
+//! | `discover` | one `Node` per line |
+//! | `doctor` | one `Examination`; with `--quiet` only the checks that need attention |
 //! | `wait` | one `{"result": "ready" or "healthy"}` |
-//! | `member list` | one [`Members`] |
-//! | `member add`, `promote`, `replace`, `remove` | one [`Change`] |
+//! | `member list` | one `Members` |
+//! | `member add`, `promote`, `replace`, `remove` | one `Change` |
 //! | `leader transfer` | one `{"result": "done" or "unchanged", "node_id", "name"}` with the present leader |
-//! | `compact` | one [`Compacted`] per node that answers |
-//! | `scrub` | one [`Scrubbed`] per member |
+//! | `compact` | one `Compacted` per node that answers |
+//! | `scrub` | one `Scrubbed` per member |
 //! | `can-stop` | one `{"can_stop", "why", "node_id", "name"}`; `why` is a list of sentences, empty if the node can be stopped; `node_id` is absent if no node has this name |
 //! | `cluster create` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id", "token", "token_id"}`; the token, for other boards, is present only with `done` |
 //! | `cluster join` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id"}` |
 //! | `token new` | one `{"token", "id"}`; with `--cloud-init` also `"user_data"`, the text of the file |
 //! | `token show` | one `{"id", "for", "prefix" or "prefix_b64", "left_s", "uses_left", "name"}` per line; `name` is absent unless one was given; `for` is `board`, `read`, `write` or `admin` |
 //! | `login` | one `{"result": "done", "cluster_name", "cluster_id", "role", "path"}` |
-//! | `login list` | one [`Login`] per line |
+//! | `login list` | one `Login` per line |
 //! | `login revoke` | one `{"result": "done" or "unchanged", "id", "name"}` per login |
 //! | `logout` | one `{"result": "done", "id", "revoked", "path"}`; `revoked` is false if only the file was deleted |
 //! | `whoami` | one `{"kind", "role", "cluster_name", "id", "name"}`; `kind` is `login`, `local` (root on a board) or `open`; `role` is as for `login` |
@@ -71,10 +72,10 @@
 //! | `ca rotate` | one `{"result": "done" or "unchanged", "authorities", "shown"}` |
 //! | `ca rotate --https` | one `{"result": "done"}` |
 //! | `ca export` | one `{"certificate"}`, in PEM |
-//! | `powertest run` | one [`PowertestRun`], at its end |
-//! | `powertest verify` | one [`Verified`]; with `--delete` and if nothing is lost, followed by what `delete --prefix` prints |
-//! | `benchmark` | one [`Measurement`] per line, at its end |
-//! | `cluster recover` | one [`Recovery`], before anything is done; followed by what `rusty-kvd` prints |
+//! | `powertest run` | one `PowertestRun`, at its end |
+//! | `powertest verify` | one `Verified`; with `--delete` and if nothing is lost, followed by what `delete --prefix` prints |
+//! | `benchmark` | one `Measurement` per line, at its end |
+//! | `cluster recover` | one `Recovery`, before anything is done; followed by what `rusty-kvd` prints |
 //!
 //! `result` of a [`Write`] is `done`, `condition_false` (the revisions are those of the unchanged key, and
 //! absent if there is no such key) or `absent` (the key to delete did not exist).
@@ -84,41 +85,25 @@
 //! `usage` (2), `not_executed` (3), `unknown` (4), `rejected` (5), `verification` (6) or `file` (7). `reason` is
 //! the name that the protocol gives it (`proto/rustykv/v1/error.proto`), and is absent if no node gave one.
 
+mod access;
 mod alerts;
-mod cameras;
 mod cluster;
-mod disks;
 mod keys;
-mod logins;
-mod maintenance;
-mod notifications;
-mod objects;
 mod shared;
-mod trash;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use proto::v1;
 use serde_json::{Map, Value};
 
 pub use self::{
+    access::{access_role, client_role, login_id},
     alerts::{Alert, Alerts, severity},
-    cameras::{Camera, NewCamera},
-    cluster::{Change, Compacted, Lost, Member, Members, Node, Pending, SelfReport, Status, node_id, role},
-    disks::Disk,
-    keys::{
-        Entry, File, KeyChange, Listed, MetaFields, Write, current, entry, file, key_change, listed, too_old,
-        write,
-    },
-    logins::{Login, client_role, login_id},
-    maintenance::{
-        Backup, BackupContents, BackupVersion, Check, Examination, ListedBackup, Measurement, MissingStep,
-        PowertestRun, Recovery, Restored, Scrubbed, Survivor, Verified, VerifiedBackup, WrongKey,
-    },
-    notifications::Receiver,
-    objects::{AccessKey, Bucket, BucketUsage, NewKey, RotatedKey, access_role},
+    cluster::{Lost, Member, Pending, SelfReport, node_id, role},
+    keys::{Entry, File, Listed, MetaFields, Write, entry, file, listed, write},
     shared::Shared,
-    trash::{RestoredFile, TrashEntry},
 };
+use crate::terminal::text::timestamp;
 
 /// `{name: text}` or `{name_b64: base64}`.
 pub fn bytes(name: &str, bytes: &[u8]) -> Map<String, Value> {
@@ -133,4 +118,9 @@ pub fn bytes(name: &str, bytes: &[u8]) -> Map<String, Value> {
 pub fn with(name: &str, value: &[u8], fields: Value) -> Map<String, Value> {
     let Value::Object(fields) = fields else { unreachable!("only objects have fields") };
     bytes(name, value).into_iter().chain(fields).collect()
+}
+
+/// `None` unless the time is certain.
+pub fn date(time: Option<&v1::WallTime>) -> Option<String> {
+    time.filter(|time| time.certain).map(|time| timestamp(time.ms))
 }

@@ -8,12 +8,12 @@
 
 use std::time::Duration;
 
+use clap::Subcommand;
 use proto::v1::{self, RotationStep, StatusResponse};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    args::RotateCa,
     connect::connect,
     exit::Exit,
     settings::Settings,
@@ -30,7 +30,42 @@ const OTHERS_FOLLOW_S: u64 = 2;
 /// How much of a hash is shown. The JSON output has all of it.
 const SHOWN_BYTES: usize = 8;
 
-pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+#[derive(Subcommand)]
+pub enum Ca {
+    /// Show which authorities are trusted, and by which nodes
+    Show,
+    /// Start to trust a new authority; use --finish once all logins in use have learned of it
+    Rotate(RotateCa),
+    /// Print the certificate that HTTP clients have to trust for https, in PEM
+    Export,
+}
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv ca rotate [OPTIONS]")]
+pub struct RotateCa {
+    /// Stop trusting the old authority, as soon as every node uses certificates of the new one
+    #[arg(long)]
+    pub finish: bool,
+    /// Finish even if some nodes do not answer; these must be wiped and join again
+    #[arg(long, requires = "finish")]
+    pub force: bool,
+    /// Replace the authority for https instead, at once; every device must then trust the new `ca export`
+    #[arg(long, conflicts_with_all = ["finish", "force"])]
+    pub https: bool,
+    /// With --https: do not ask for confirmation
+    #[arg(short, long, requires = "https")]
+    pub yes: bool,
+}
+
+pub async fn run(command: Ca, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Ca::Show => show(settings, console).await,
+        Ca::Rotate(args) => rotate(args, settings, console).await,
+        Ca::Export => export(settings, console).await,
+    }
+}
+
+async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let found = client.rotate_authority(RotationStep::Unspecified).await?;
     let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
@@ -53,7 +88,7 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
     Ok(Exit::Done)
 }
 
-pub async fn rotate(args: RotateCa, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn rotate(args: RotateCa, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     match args {
         RotateCa { https: true, yes, .. } => rotate_https(&client, yes, console).await,
@@ -85,7 +120,7 @@ async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) ->
 }
 
 /// Prints the certificate that HTTP clients have to trust. Nodes and logins do not use it.
-pub async fn export(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn export(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let v1::GetHttpAuthorityResponse { certificate: root, unconfirmed } =
         connect(settings).await?.http_authority_response().await?;
     if unconfirmed {

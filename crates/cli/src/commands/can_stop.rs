@@ -3,7 +3,6 @@
 use serde_json::json;
 
 use crate::{
-    args::CanStop,
     connect::connect,
     exit::Exit,
     json_output,
@@ -15,6 +14,13 @@ use crate::{
     terminal::console::Console,
 };
 use client::{Error, Kind, admission, view::ClusterView};
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv can-stop [OPTIONS] [NODE]")]
+pub struct CanStop {
+    /// A member, by its name or a prefix of its id [default: the node of this board]
+    pub node: Option<String>,
+}
 
 pub async fn can_stop(args: CanStop, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let judged = match args.node {

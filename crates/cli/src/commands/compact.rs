@@ -1,7 +1,8 @@
 //! `compact`: each node compacts its own log.
 
+use serde::Serialize;
+
 use crate::{
-    args::Compact,
     connect::connect,
     exit::Exit,
     json_output,
@@ -11,6 +12,26 @@ use crate::{
     terminal::console::Console,
 };
 use client::{Error, view::MemberView};
+
+#[derive(clap::Args)]
+pub struct Compact {
+    /// Only this node, by its name or a prefix of its id
+    #[arg(long)]
+    pub node: Option<String>,
+}
+
+/// What a node removed from its log, or why it removed nothing.
+#[derive(Serialize)]
+pub struct Compacted {
+    pub node_id: String,
+    pub name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mark_index: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub freed_entries: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
 
 pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
@@ -27,7 +48,7 @@ pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> R
     let mut exit = Exit::Done;
     for member in view.members.iter().filter(is_asked) {
         let done = client.compact(&member.addresses).await;
-        console.json(&json_output::Compacted {
+        console.json(&Compacted {
             node_id: json_output::node_id(member.node_id),
             name: member.name.clone(),
             mark_index: done.as_ref().ok().map(|done| done.mark_index),

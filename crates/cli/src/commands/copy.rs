@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::task::{JoinError, JoinSet};
 
 use crate::{
-    args::Copy,
+    args::{Bytes, bytes},
     connect::connect,
     disk_space,
     exit::Exit,
@@ -42,6 +42,28 @@ use proto::v1::Reason;
 const KEYS_MAX: usize = 16;
 /// How often a key is copied again because it was written meanwhile.
 const CHANGES_MAX: u32 = 8;
+
+#[derive(clap::Args)]
+pub struct Copy {
+    /// The key; with a trailing slash, all keys below it. For local files there are upload and download
+    #[arg(value_parser = bytes())]
+    pub from: Bytes,
+    /// The new key; with a trailing slash, or if it is a folder of a bucket, a prefix for the old name
+    #[arg(value_parser = bytes())]
+    pub to: Bytes,
+    /// FROM may be a folder without a trailing slash; if TO has one, the folder keeps its name below TO
+    #[arg(short, long, short_alias = 'R')]
+    pub recursive: bool,
+    /// Proceed even if a full bucket with delete-oldest then deletes some of these keys, or newer ones
+    #[arg(long)]
+    pub evict_newer: bool,
+    /// Keep existing keys that have different contents, and their sources; exit with 1 if there are any
+    #[arg(short, long)]
+    pub no_clobber: bool,
+    /// Do not ask before keys are replaced where there is no trash
+    #[arg(short, long)]
+    pub yes: bool,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Action {

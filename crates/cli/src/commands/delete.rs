@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::{
-    args::{Ages, Delete},
+    args::{Ages, Bytes, When, bytes},
     commands::set::condition_false,
     connect::connect,
     exit::Exit,
@@ -28,6 +28,42 @@ use client::{Client, Condition, Deleted, Error, Item, Kind};
 
 /// Maximum number of concurrent deletes.
 const IN_FLIGHT: usize = 16;
+
+#[derive(clap::Args)]
+#[command(
+    override_usage = "rusty-kv delete [OPTIONS] <KEY>...\n       rusty-kv delete [OPTIONS] --prefix <PREFIX>",
+    mut_arg("if_absent", |arg| arg.help("Never deletes anything; accepted for compatibility"))
+)]
+pub struct Delete {
+    /// The keys to remove
+    #[arg(value_parser = bytes(), required_unless_present = "prefix", value_name = "KEY")]
+    pub keys: Vec<Bytes>,
+    /// Remove all keys that begin with this, after showing their number and asking for confirmation
+    #[arg(long, value_parser = bytes(), conflicts_with = "keys")]
+    pub prefix: Option<Bytes>,
+    /// Each KEY may be a folder: remove all keys below KEY/, after asking as with --prefix
+    #[arg(short, long, short_alias = 'R', conflicts_with_all = ["prefix", "if_absent", "if_revision"])]
+    pub recursive: bool,
+    /// Exit with 0 even if there is no such key; this does not replace --yes
+    #[arg(short, long, conflicts_with_all = ["if_absent", "if_revision"])]
+    pub force: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub yes: bool,
+    /// With -r or --prefix: only show what would be deleted
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Allow an empty prefix, which means every key
+    #[arg(long, conflicts_with = "keys")]
+    pub all: bool,
+    #[command(flatten)]
+    pub ages: Ages,
+    /// With an age: also delete keys whose time comes from a clock that was not synchronized
+    #[arg(long)]
+    pub trust_clock: bool,
+    #[command(flatten)]
+    pub condition: When,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use serde::Serialize;
+
 use crate::{
     exit::Exit,
-    json_output,
+    json_output::node_id,
     settings::Settings,
     terminal::{console::Console, text::table},
 };
@@ -17,11 +19,37 @@ use client::{
 /// Time for two queries and their answers.
 const LOOK_MS: u64 = 2_500;
 
+/// A node seen by mDNS.
+#[derive(Serialize)]
+pub struct Node {
+    pub node_id: String,
+    pub name: String,
+    pub cluster_name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// `blank`, `promised` or `formed`.
+    pub state: String,
+    pub addresses: Vec<String>,
+}
+
+impl From<&Seen> for Node {
+    fn from(seen: &Seen) -> Node {
+        Node {
+            node_id: node_id(seen.node_id),
+            name: seen.name.clone(),
+            cluster_name: seen.cluster_name.clone(),
+            cluster_id: seen.cluster_id.map(|id| id.to_string()),
+            state: seen.state.clone(),
+            addresses: seen.addresses.iter().map(ToString::to_string).collect(),
+        }
+    }
+}
+
 pub async fn discover(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let time = settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS));
     let seen = find::discover(settings.cluster.as_deref(), time).await?;
     if console.is_json() {
-        seen.iter().try_for_each(|node| console.object(&json_output::Node::from(node)))?;
+        seen.iter().try_for_each(|node| console.object(&Node::from(node)))?;
     } else {
         let head = ["CLUSTER", "CLUSTER ID", "NAME", "ID", "STATE", "ADDRESS"];
         console.data(table(head, seen.iter().map(row).collect()).as_bytes())?;

@@ -11,7 +11,7 @@ use tokio::fs::File;
 use tokio::io::AsyncWrite;
 
 use crate::{
-    args::Get,
+    args::{Bytes, bytes},
     connect::connect,
     exit::Exit,
     json_output, lost,
@@ -20,6 +20,20 @@ use crate::{
     terminal::{bar::Bar, console::Console, escape::escape, text::precise_size},
 };
 use client::{Client, Error, Kind, Meta, Sink, Value, standard};
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv get [OPTIONS] <KEY>")]
+pub struct Get {
+    /// The key to read
+    #[arg(value_parser = bytes())]
+    pub key: Bytes,
+    /// Print all keys that begin with KEY, each followed by its value on the next line
+    #[arg(long)]
+    pub prefix: bool,
+    /// Write binary values even to a terminal
+    #[arg(long)]
+    pub force: bool,
+}
 
 pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;

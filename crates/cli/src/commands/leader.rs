@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use clap::Subcommand;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    args::Transfer,
     connect::connect,
     exit::Exit,
     json_output,
@@ -22,7 +22,25 @@ use client::{Error, Kind, view::ClusterView};
 /// between.
 const ASK_AGAIN_MS: u64 = 5_000;
 
-pub async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+#[derive(Subcommand)]
+pub enum Leader {
+    /// Transfer the leadership to another voter
+    Transfer(Transfer),
+}
+
+#[derive(clap::Args)]
+pub struct Transfer {
+    /// A voter, by its name or a prefix of its id [default: the most suitable one]
+    pub node: Option<String>,
+}
+
+pub async fn run(command: Leader, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Leader::Transfer(args) => transfer(args, settings, console).await,
+    }
+}
+
+async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let deadline = Instant::now() + client.options.timeout;
     let view = wait_for_leader(&client, deadline).await?;

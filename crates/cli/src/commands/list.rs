@@ -1,9 +1,9 @@
 //! `list`: prints keys as they arrive, page by page.
 
-use std::fmt::Display;
+use std::{fmt::Display, num::NonZeroUsize};
 
 use crate::{
-    args::List,
+    args::{Ages, Bytes, bytes},
     connect::connect,
     exit::Exit,
     folders::{Entry, Levels, folder_named},
@@ -22,6 +22,32 @@ use client::{Client, Error, Item, WallTime};
 /// The columns of `--long` on a terminal. In a pipe there is no heading and no time, because programs count
 /// the columns.
 const HEADING: &str = "        SIZE   REVISION    CREATED TIME                  KEY\n";
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv list [OPTIONS] [PREFIX]")]
+pub struct List {
+    /// Only keys that begin with this
+    #[arg(value_parser = bytes())]
+    pub prefix: Option<Bytes>,
+    /// Show only this many levels below the prefix, and each deeper folder as one line
+    #[arg(short, long, value_name = "N", alias = "max-depth", conflicts_with_all = ["older_than", "newer_than"])]
+    pub depth: Option<NonZeroUsize>,
+    /// List at most this many keys
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    pub limit: Option<u64>,
+    /// Start after this key
+    #[arg(long, value_name = "KEY", value_parser = bytes())]
+    pub after: Option<Bytes>,
+    /// Show size, modify revision and create revision before each key; on a terminal also the time of the
+    /// last write, in UTC
+    #[arg(short, long, conflicts_with = "null")]
+    pub long: bool,
+    /// Write raw keys, each followed by a zero byte
+    #[arg(short = '0', long)]
+    pub null: bool,
+    #[command(flatten)]
+    pub ages: Ages,
+}
 
 pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;

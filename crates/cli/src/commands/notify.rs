@@ -1,15 +1,19 @@
 //! `notify add|heartbeat|list|remove|test`. Only `list` prints URLs; messages and errors name receivers by id.
 
-use std::io::{BufRead as _, IsTerminal as _, Read as _, stdin};
+use std::{
+    io::{BufRead as _, IsTerminal as _, Read as _, stdin},
+    time::Duration,
+};
 
-use proto::v1::ReceiverFormat;
+use clap::{Subcommand, ValueEnum};
+use proto::v1::{self, ReceiverFormat};
+use serde::Serialize;
 use serde_json::json;
 
 use crate::{
-    args::{AddReceiver, Notify, NotifyFormat},
+    args::parse_duration,
     connect::connect,
     exit::Exit,
-    json_output::Receiver,
     settings::Settings,
     terminal::{
         console::Console,
@@ -22,6 +26,110 @@ use client::{Client, Error, Kind, standard};
 const LINE_MAX_BYTES: u64 = 4 << 10;
 const NONE: &str = "there are no receivers; `rusty-kv notify add URL` adds one";
 const UNKNOWN: &str = "there is no such receiver; `rusty-kv notify list` shows all";
+
+#[derive(Subcommand)]
+pub enum Notify {
+    /// Send alerts to a URL: one message when a condition has lasted a while, and one when it ends
+    ///
+    /// Adding a URL again changes the settings that are given. user:password@ in the URL is sent as basic authentication.
+    Add(AddReceiver),
+    /// Call a URL every minute while the cluster serves and stores, for a service that raises the alarm when the calls stop
+    #[command(override_usage = "rusty-kv notify heartbeat [OPTIONS] <URL>")]
+    Heartbeat {
+        /// An http or https URL; - reads it from stdin, which keeps it out of the shell's history
+        url: String,
+    },
+    /// List the receivers, and whether deliveries to them work
+    List,
+    /// Remove a receiver and its undelivered messages
+    #[command(override_usage = "rusty-kv notify remove [OPTIONS] <RECEIVER>")]
+    Remove {
+        /// Its id, as `rusty-kv notify list` shows it, or its URL; - reads either from stdin
+        receiver: String,
+    },
+    /// Send a test message now; exits with 1 unless every receiver accepts it
+    Test {
+        /// Only to the receiver with this id or URL; - reads either from stdin
+        receiver: Option<String>,
+    },
+}
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv notify add [OPTIONS] <URL>")]
+pub struct AddReceiver {
+    /// An http or https URL; - reads it from stdin, which keeps it out of the shell's history
+    pub url: String,
+    /// How the messages are sent [default: slack, discord or telegram for their URLs, otherwise json]
+    #[arg(long, value_enum)]
+    pub format: Option<NotifyFormat>,
+    /// How long a condition must last: 30s, 10m, 1h [default: 2m]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub after: Option<Duration>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub enum NotifyFormat {
+    /// A JSON object with alert, state, subject, message and since
+    Json,
+    /// Text with a title, a priority and a tag, for the URL of an ntfy topic
+    Ntfy,
+    /// For an incoming webhook of Slack
+    Slack,
+    /// For the webhook of a Discord channel
+    Discord,
+    /// For a Telegram bot; the URL ends with /botTOKEN/sendMessage?chat_id=ID
+    Telegram,
+}
+
+/// A receiver. Times are in milliseconds since 1970.
+#[derive(Serialize)]
+pub struct Receiver {
+    pub id: u64,
+    /// With its secrets.
+    pub url: String,
+    /// `json`, `ntfy`, `slack`, `discord`, `telegram` or `heartbeat`.
+    pub format: &'static str,
+    /// Absent for a heartbeat.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_s: Option<u64>,
+    /// Messages that are not delivered yet.
+    pub pending: u64,
+    /// Messages that were given up: too many waited, or the receiver kept rejecting them.
+    pub dropped: u64,
+    /// Absent before the first delivery, and for a heartbeat.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_success_ms: Option<u64>,
+    /// Present while deliveries fail, as is `failing_since_ms`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_since_ms: Option<u64>,
+}
+
+impl From<v1::Receiver> for Receiver {
+    fn from(receiver: v1::Receiver) -> Receiver {
+        let format = receiver.format();
+        Receiver {
+            id: receiver.id,
+            url: receiver.url,
+            format: match format {
+                v1::ReceiverFormat::Json => "json",
+                v1::ReceiverFormat::Ntfy => "ntfy",
+                v1::ReceiverFormat::Slack => "slack",
+                v1::ReceiverFormat::Discord => "discord",
+                v1::ReceiverFormat::Telegram => "telegram",
+                v1::ReceiverFormat::Heartbeat => "heartbeat",
+                v1::ReceiverFormat::Unspecified => "unknown",
+            },
+            after_s: (format != v1::ReceiverFormat::Heartbeat).then_some(receiver.after_s),
+            pending: receiver.pending,
+            dropped: receiver.dropped,
+            last_success_ms: receiver.last_success.map(|time| time.ms),
+            error: Some(receiver.last_error).filter(|error| !error.is_empty()),
+            failing_since_ms: receiver.failing_since.map(|time| time.ms),
+        }
+    }
+}
 
 pub async fn run(command: Notify, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match command {

@@ -7,7 +7,6 @@ use proto::v1::{AccessRole, NewAccessKeyRequest, NewLinkResponse};
 use serde_json::json;
 
 use crate::{
-    args::Page,
     connect::connect,
     exit::Exit,
     operands::access_key,
@@ -23,6 +22,20 @@ use client::{Client, Error, Kind};
 
 /// The name of the access key that the nodes use for a link without one.
 const SHARED_KEY: &str = "page";
+
+#[derive(clap::Args)]
+pub struct Page {
+    /// The access key whose rights the browser gets: its id, or its name if no other one has it [default: one
+    /// named `page`, made if there is none]
+    #[arg(long = "key", value_name = "ID")]
+    pub key_id: Option<String>,
+    /// Create an access key of this name for one phone or browser, so that `key revoke NAME` logs out only that one
+    #[arg(long, value_name = "NAME", conflicts_with = "key_id")]
+    pub device: Option<String>,
+    /// With --device: let it view and download, but neither upload nor delete
+    #[arg(long, requires = "device", conflicts_with = "key_id")]
+    pub read_only: bool,
+}
 
 pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use proto::v1::ScrubNowResponse;
+use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::{
     commands::status::unfinished,
     connect::connect,
     exit::Exit,
-    json_output,
+    json_output::{self, Lost},
     settings::Settings,
     survey::formed,
     terminal::{
@@ -27,6 +28,29 @@ use client::{
 
 /// Blobs without an intact copy that are printed.
 const LOST_MAX: usize = 20;
+
+/// What a node found when it read all its blobs, or why it did not.
+#[derive(Serialize)]
+pub struct Scrubbed {
+    pub node_id: String,
+    pub name: String,
+    pub images: u64,
+    pub bytes: u64,
+    /// What was read of its database; absent if its version does not verify that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub database_bytes: Option<u64>,
+    /// Whether the tables of its database are damaged.
+    pub database_damaged: bool,
+    pub damaged: u64,
+    pub repaired: u64,
+    /// Blobs of which the node has no intact copy.
+    pub not_repaired: u64,
+    /// Some of these blobs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<Lost>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
 
 pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
@@ -138,7 +162,7 @@ fn summary(done: &ScrubNowResponse) -> String {
     }
 }
 
-fn to_json(member: &MemberView, result: &Result<ScrubNowResponse, Error>) -> json_output::Scrubbed {
+fn to_json(member: &MemberView, result: &Result<ScrubNowResponse, Error>) -> Scrubbed {
     let done = result.as_ref().cloned().unwrap_or_default();
     let lost = done.named.iter().map(|lost| {
         let keys = lost.keys.iter().map(|key| key.to_vec()).collect();
@@ -146,7 +170,7 @@ fn to_json(member: &MemberView, result: &Result<ScrubNowResponse, Error>) -> jso
         let uploads = parts.map(UploadView::of).collect();
         json_output::Lost::from(&LostView { hash: lost.hash.to_vec(), keys, uploads })
     });
-    json_output::Scrubbed {
+    Scrubbed {
         node_id: json_output::node_id(member.node_id),
         name: member.name.clone(),
         images: done.images,

@@ -2,6 +2,7 @@
 
 use std::{
     io::{Seek as _, SeekFrom},
+    path::PathBuf,
     time::Duration,
 };
 
@@ -9,7 +10,7 @@ use serde_json::json;
 use tokio::fs::File;
 
 use crate::{
-    args::Set,
+    args::{Bytes, When, bytes, parse_age},
     connect::connect,
     exit::Exit,
     json_output,
@@ -20,6 +21,28 @@ use crate::{
 use client::{Client, Condition, Error, Meta, Ready, Source, Transacted, Value, Written, standard};
 
 const STDIN: &str = "/dev/stdin";
+
+#[derive(clap::Args)]
+#[command(
+    override_usage = "rusty-kv set [OPTIONS] <KEY> <VALUE>\n       rusty-kv set [OPTIONS] <KEY> -\n       \
+                      rusty-kv set [OPTIONS] <KEY> --file <FILE>"
+)]
+pub struct Set {
+    /// 1 to 4096 bytes
+    #[arg(value_parser = bytes())]
+    pub key: Bytes,
+    /// The value, or - for stdin
+    #[arg(value_parser = bytes(), allow_hyphen_values = true, required_unless_present = "file")]
+    pub value: Option<Bytes>,
+    /// Take the value from a file
+    #[arg(long, value_name = "FILE", conflicts_with = "value")]
+    pub file: Option<PathBuf>,
+    /// Delete the key after this time: 10m, 12h, 30d
+    #[arg(long, value_name = "TIME", value_parser = parse_age)]
+    pub ttl: Option<Duration>,
+    #[command(flatten)]
+    pub condition: When,
+}
 
 pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let text = args.value.as_ref().filter(|value| value.0 != b"-");

@@ -1,14 +1,16 @@
 //! `sync`: stores what is new in a folder, once or as it appears.
 
-use std::path::Path;
-use std::time::Duration;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use tokio::time::sleep;
 
 use crate::{
-    args::Sync,
+    args::{Bytes, bytes},
     connect::connect,
-    exclude::Exclude,
+    exclude::{Exclude, Pattern},
     exit::Exit,
     files::{
         conclude, count,
@@ -28,6 +30,44 @@ use crate::{
 use client::{Client, Error, Kind};
 
 const CONNECT_PAUSE_MS: u64 = 5_000;
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv sync [OPTIONS] <DIR> <PREFIX/>")]
+pub struct Sync {
+    /// The local folder; its own name does not become part of the keys
+    #[arg(value_name = "DIR")]
+    pub folder: PathBuf,
+    /// The prefix to store its files under
+    #[arg(value_name = "PREFIX/", value_parser = bytes())]
+    pub prefix: Bytes,
+    /// Keep running until Ctrl+C, and store each file once its writer has closed it
+    ///
+    /// While the cluster is unavailable, the files wait in the folder, however long it takes.
+    #[arg(long)]
+    pub watch: bool,
+    /// Upload old files even if a full bucket with delete-oldest then deletes newer ones
+    #[arg(long, conflicts_with = "watch")]
+    pub evict_newer: bool,
+    /// Also delete the keys below PREFIX/ whose files are not in the folder
+    ///
+    /// Keys stay where the folder looks like an unplugged disk: an empty folder that no earlier run saw as an
+    /// ordinary one with files, a mount point without its disk, or a dangling link. They also stay if their files
+    /// may have been renamed to files that were not uploaded. The command counts them and exits with 7.
+    #[arg(long)]
+    pub delete: bool,
+    /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk
+    #[arg(short, long, requires = "delete", conflicts_with = "watch")]
+    pub yes: bool,
+    /// Leave out the files and folders that match, such as '*.tmp' or 'cache/'; may be repeated
+    ///
+    /// A pattern matches at any depth, or only directly below the prefix if it begins with a slash. With a trailing
+    /// slash it matches only folders. --delete never deletes a key that matches.
+    #[arg(long, value_name = "PATTERN")]
+    pub exclude: Vec<Pattern>,
+    /// Only show what would be stored, replaced and deleted
+    #[arg(long, conflicts_with = "watch")]
+    pub dry_run: bool,
+}
 
 pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let (folder, prefix) = (&args.folder, as_folder(args.prefix.0));

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use clap::ArgGroup;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    args::Wait,
     connect::connect,
     exit::Exit,
     local_node::socket,
@@ -24,6 +24,18 @@ const DEFAULT_MS: u64 = 30_000;
 const LOOK_MS: u64 = 2_000;
 /// The key for a read that needs a leader and a quorum. Any key will do, as long as the login allows it.
 const PROBE: &[u8] = b"ready?";
+
+#[derive(clap::Args)]
+#[command(group = ArgGroup::new("until").required(true), override_usage = "rusty-kv wait [OPTIONS] \
+                                                                           <--ready|--healthy>")]
+pub struct Wait {
+    /// Until a linearizable read succeeds
+    #[arg(long, group = "until")]
+    pub ready: bool,
+    /// Until every member is up and healthy
+    #[arg(long, group = "until")]
+    pub healthy: bool,
+}
 
 pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let time = settings.timeout.unwrap_or(Duration::from_millis(DEFAULT_MS));

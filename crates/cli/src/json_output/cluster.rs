@@ -4,47 +4,9 @@ use proto::v1::Role;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{alerts::Alerts, bytes};
+use super::bytes;
 use crate::terminal::text::timestamp;
-use client::{
-    find::Seen,
-    view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, UploadView, Verdict},
-};
-
-/// The state of the cluster.
-#[derive(Serialize)]
-pub struct Status {
-    pub cluster_name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cluster_id: Option<String>,
-    /// `healthy`, `degraded` or `unavailable`.
-    pub verdict: &'static str,
-    /// Sentences for people.
-    pub why: Vec<String>,
-    /// How many more voters may fail; absent when unavailable.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub can_lose: Option<usize>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub leader_id: Option<String>,
-    /// Absent if the boards share no name and no address.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub shared: Option<super::Shared>,
-    /// The active feature level, which all members understand. 0: as in the first release; buckets and access
-    /// keys need 1.
-    pub feature_level: u32,
-    pub members: Vec<Member>,
-    pub pending: Vec<Pending>,
-    pub warnings: Vec<String>,
-    pub waits: Vec<String>,
-    /// The membership change in progress, as text for people.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub change: Option<String>,
-    /// Large values that no voter holds.
-    pub blobs_lost: Vec<Lost>,
-    /// The fields `alerts` and `unchecked`; absent if the nodes are too old to have alerts.
-    #[serde(flatten, skip_serializing_if = "Option::is_none")]
-    pub alerts: Option<Alerts>,
-}
+use client::view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, UploadView};
 
 #[derive(Serialize)]
 pub struct Lost {
@@ -55,53 +17,6 @@ pub struct Lost {
     /// `{"upload", "key_b64"}`. The id of an upload in S3 begins with this number.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub uploads: Vec<Map<String, Value>>,
-}
-
-/// The members of the cluster.
-#[derive(Serialize)]
-pub struct Members {
-    pub cluster_name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub leader_id: Option<String>,
-    pub members: Vec<Member>,
-    pub pending: Vec<Pending>,
-    /// The membership change in progress, as text for people.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub change: Option<String>,
-    /// The fields `alerts` and `unchecked`; absent if the nodes are too old to have alerts.
-    #[serde(flatten, skip_serializing_if = "Option::is_none")]
-    pub alerts: Option<Alerts>,
-}
-
-/// The result of a membership change.
-#[derive(Serialize)]
-pub struct Change {
-    /// `done`, `unchanged` (the requested state already held) or `under_way` (only with `--no-wait`: the
-    /// change continues automatically).
-    pub result: &'static str,
-    /// `add`, `promote`, `replace` or `remove`.
-    pub change: &'static str,
-    /// The node that was added, promoted or removed, or that replaces the other; absent if no node has this
-    /// name.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub node_id: Option<String>,
-    pub name: String,
-    /// What will still happen, as text for people.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub next: Option<String>,
-}
-
-/// What a node removed from its log, or why it removed nothing.
-#[derive(Serialize)]
-pub struct Compacted {
-    pub node_id: String,
-    pub name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mark_index: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub freed_entries: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
 }
 
 /// A member. The fields from `role` on are present only while it answers.
@@ -215,46 +130,6 @@ pub struct Pending {
     pub earlier_id: Option<String>,
 }
 
-/// A node seen by mDNS.
-#[derive(Serialize)]
-pub struct Node {
-    pub node_id: String,
-    pub name: String,
-    pub cluster_name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cluster_id: Option<String>,
-    /// `blank`, `promised` or `formed`.
-    pub state: String,
-    pub addresses: Vec<String>,
-}
-
-impl From<&ClusterView> for Status {
-    fn from(view: &ClusterView) -> Status {
-        let (verdict, why, can_lose) = match &view.verdict {
-            Verdict::Healthy { can_lose } => ("healthy", Vec::new(), Some(*can_lose)),
-            Verdict::Degraded { can_lose, why } => ("degraded", why.clone(), Some(*can_lose)),
-            Verdict::Unavailable { why } => ("unavailable", why.clone(), None),
-        };
-        Status {
-            cluster_name: view.name.clone(),
-            cluster_id: view.id.map(|id| id.to_string()),
-            verdict,
-            why,
-            can_lose,
-            leader_id: view.leader_id.map(node_id),
-            shared: super::Shared::of(view),
-            feature_level: view.feature_level,
-            members: view.members.iter().map(|member| Member::new(member, view)).collect(),
-            pending: view.pending.iter().map(Pending::from).collect(),
-            warnings: view.warnings.clone(),
-            waits: view.waits.iter().map(|wait| wait.text.clone()).collect(),
-            change: view.change.clone(),
-            blobs_lost: view.lost.iter().map(Lost::from).collect(),
-            alerts: None,
-        }
-    }
-}
-
 impl From<&LostView> for Lost {
     fn from(lost: &LostView) -> Lost {
         let upload = |upload: &UploadView| {
@@ -270,21 +145,8 @@ impl From<&LostView> for Lost {
     }
 }
 
-impl From<&ClusterView> for Members {
-    fn from(view: &ClusterView) -> Members {
-        Members {
-            cluster_name: view.name.clone(),
-            leader_id: view.leader_id.map(node_id),
-            members: view.members.iter().map(|member| Member::new(member, view)).collect(),
-            pending: view.pending.iter().map(Pending::from).collect(),
-            change: view.change.clone(),
-            alerts: None,
-        }
-    }
-}
-
 impl Member {
-    fn new(member: &MemberView, view: &ClusterView) -> Member {
+    pub(crate) fn new(member: &MemberView, view: &ClusterView) -> Member {
         let (kind, intent, replaces) = match member.standing {
             Standing::Voter => ("voter", None, None),
             Standing::Outgoing => ("outgoing", None, None),
@@ -360,19 +222,6 @@ impl From<&PendingView> for Pending {
             why: pending.why.clone(),
             removed: pending.removed,
             earlier_id: pending.earlier.map(node_id),
-        }
-    }
-}
-
-impl From<&Seen> for Node {
-    fn from(seen: &Seen) -> Node {
-        Node {
-            node_id: node_id(seen.node_id),
-            name: seen.name.clone(),
-            cluster_name: seen.cluster_name.clone(),
-            cluster_id: seen.cluster_id.map(|id| id.to_string()),
-            state: seen.state.clone(),
-            addresses: seen.addresses.iter().map(ToString::to_string).collect(),
         }
     }
 }

@@ -4,14 +4,11 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::bytes;
 use crate::terminal::text::timestamp;
-use client::{
-    Item, Meta,
-    watch::{KeyChanged, What},
-};
+use client::{Item, Meta};
 
 /// A key and its metadata.
 #[derive(Serialize)]
@@ -29,22 +26,6 @@ pub struct Listed {
     pub entry: Entry,
     /// When the value was written. Absent if that is not known, or if the clock of the node that took the
     /// value was not synchronized.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub time: Option<String>,
-}
-
-/// A change of a key. Those of one revision happened at once.
-#[derive(Serialize)]
-pub struct KeyChange {
-    /// `put` or `delete`.
-    pub r#type: &'static str,
-    #[serde(flatten)]
-    pub key: Map<String, Value>,
-    pub revision: u64,
-    /// Of the value; only with `put`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub size: Option<u64>,
-    /// As in a listing; only with `put`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
 }
@@ -101,25 +82,6 @@ pub fn entry(key: &[u8], meta: &Meta) -> Entry {
 pub fn listed(item: &Item) -> Listed {
     let time = item.written.and_then(|written| written.certain_ms()).map(timestamp);
     Listed { entry: entry(&item.key, &item.meta), time }
-}
-
-pub fn key_change(kind: &'static str, change: &KeyChanged) -> KeyChange {
-    let (size, time) = match &change.what {
-        What::Put { meta, written, .. } => {
-            (Some(meta.size), written.and_then(|written| written.certain_ms()).map(timestamp))
-        }
-        What::Deleted(_) => (None, None),
-    };
-    KeyChange { r#type: kind, key: bytes("key", &change.key), revision: change.revision, size, time }
-}
-
-pub fn current(revision: Option<u64>) -> Value {
-    json!({"type": "current", "revision": revision})
-}
-
-/// The error of a watch that missed changes. Beside the usual fields it has the revision to begin at.
-pub fn too_old(begin_after: u64, message: &str) -> Value {
-    json!({"error": {"kind": "too_old", "message": message, "next": "", "begin_after": begin_after}})
 }
 
 pub fn file(key: &[u8], file: &Path, result: &'static str) -> File {

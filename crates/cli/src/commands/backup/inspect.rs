@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use tokio::task::spawn_blocking;
 
+use super::json::{BackupContents, ListedBackup, VerifiedBackup};
 use crate::{
     exit::Exit,
-    json_output::{BackupContents, ListedBackup, VerifiedBackup},
     terminal::{
         backup_progress::on_terminal,
         console::Console,

@@ -1,6 +1,8 @@
 //! `backup`: writes a snapshot of the cluster to a folder, or checks what is there.
 
+mod args;
 mod inspect;
+mod json;
 mod usage;
 mod versions;
 
@@ -13,12 +15,11 @@ use std::{
 use rustix::{fs::Mode, process::umask};
 use tokio::task::spawn_blocking;
 
+pub use self::args::Backup;
 use crate::{
-    args::Backup,
     exit::Exit,
     files::source::Source,
     interrupt::unless_interrupted,
-    json_output,
     local_node::socket,
     settings::Settings,
     survey::formed,
@@ -325,9 +326,9 @@ fn summary(saved: &Saved, time: Duration) -> String {
     )
 }
 
-fn to_json(saved: &Saved, pruned: &Pruned) -> json_output::Backup {
+fn to_json(saved: &Saved, pruned: &Pruned) -> json::Backup {
     let stale = saved.manifest.stale.is_some();
-    json_output::Backup {
+    json::Backup {
         result: match (saved.manifest.is_complete(), saved.manifest.lost.is_empty() || stale) {
             (true, _) => "done",
             (false, true) => "incomplete",

@@ -2,8 +2,9 @@
 
 use clap::Command;
 
+use super::args::Backup;
 use crate::{
-    args::{self, Backup},
+    commands::grammar,
     terminal::{escape::escape, quote::quote},
 };
 use client::{Error, Kind};
@@ -13,7 +14,7 @@ pub fn check(args: &Backup) -> Result<(), Error> {
         return Ok(());
     }
     // `backup` is the natural name of such a directory.
-    let verb = args.dir.to_str().filter(|word| *word != "backup" && is_verb(&args::command(), word));
+    let verb = args.dir.to_str().filter(|word| *word != "backup" && is_verb(&grammar::command(), word));
     match (verb, &args.key) {
         (Some(verb), key) if key.is_some() || !args.verify && !args.dir.exists() => {
             let dir = key.as_ref().map_or("DIR".into(), |dir| quote(&escape(&dir.0)));

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use tokio::task::spawn_blocking;
 
+use super::json::BackupVersion;
 use crate::{
     exit::Exit,
-    json_output::BackupVersion,
     terminal::{
         console::Console,
         escape::escape,

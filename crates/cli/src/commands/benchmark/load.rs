@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use super::json::Measurement;
 use client::{Client, Error, Kind, Sink, Source};
 use tokio::task::JoinSet;
-
-use crate::json_output::Measurement;
 
 const VALUE_BYTES: usize = 100;
 /// Small writes overwrite this many keys in turn.

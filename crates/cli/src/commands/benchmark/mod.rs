@@ -3,27 +3,34 @@
 //! It writes a bounded amount under a random prefix outside all buckets, and only if the disks have space for
 //! it. It deletes its keys after an error or a signal too; where that fails, it prints the command that does.
 
+mod json;
 mod load;
 mod space;
 
-use std::pin::pin;
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use client::{Client, Error, Kind};
 
+use self::json::Measurement;
 use self::load::Load;
 use crate::{
-    args::Benchmark,
+    args::parse_duration,
     connect::connect,
     exit::Exit,
     interrupt::{interrupted_or_hung_up, unless_interrupted},
-    json_output::Measurement,
     settings::Settings,
     terminal::{
         console::Console,
         text::{size, table},
     },
 };
+
+#[derive(clap::Args)]
+pub struct Benchmark {
+    /// The longest time for each of the six measurements
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "3s")]
+    pub time: Duration,
+}
 
 pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let mut client = connect(settings).await?;

@@ -1,7 +1,9 @@
 //! `bucket create|set|list|delete`: names under which HTTP clients see keys, and how long they keep them. In
 //! a pipe, `list` prints one name a line.
 
+mod args;
 mod dry_run;
+mod json;
 
 use std::io::IsTerminal as _;
 
@@ -9,14 +11,14 @@ use proto::v1::{self, BucketRules, WhenFull as Full};
 use serde_json::json;
 use tokio::time::Instant;
 
+pub use self::args::Bucket;
+use self::args::{BucketName, Limit, SetBucket, WhenFull};
 use crate::{
-    args::{BucketName, Limit, SetBucket, WhenFull},
     bucket_rules::{Loss, can_delete, loss_by, rules_of},
     commands::trash,
     connect::connect,
     exit::Exit,
     folders::Total,
-    json_output,
     settings::Settings,
     terminal::{
         ask::{ask, confirm},
@@ -31,7 +33,16 @@ use client::{Client, Error, Kind};
 /// Up to this number, `--keep 6m` may have been meant as months.
 const MONTHS_MAX: u64 = 36;
 
-pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+pub async fn run(command: Bucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Bucket::Create(args) => create(args, settings, console).await,
+        Bucket::Set { rules, dry_run } => set(rules, dry_run, settings, console).await,
+        Bucket::List => list(settings, console).await,
+        Bucket::Delete(args) => delete(args, settings, console).await,
+    }
+}
+
+async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let name = &args.name;
     // All questions come first, so that "no" or Ctrl+C leaves no bucket without its rules.
@@ -82,7 +93,7 @@ pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> 
     Ok(Exit::Done)
 }
 
-pub async fn set(
+async fn set(
     args: SetBucket,
     is_dry_run: bool,
     settings: &Settings,
@@ -254,7 +265,7 @@ impl SetBucket {
     }
 }
 
-pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let mut buckets = client.list_buckets().await?;
     if console.is_for_humans() && !buckets.is_empty() {
@@ -270,7 +281,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
     }
     for bucket in &buckets {
         match console.is_json() {
-            true => console.object(&json_output::Bucket::from(bucket))?,
+            true => console.object(&json::Bucket::from(bucket))?,
             false => console.data(format!("{}\n", clean(&bucket.name)).as_bytes())?,
         }
     }
@@ -336,7 +347,7 @@ fn own_part(name: &str) -> Option<&str> {
     bucket.filter(|bucket| *bucket != name)
 }
 
-pub async fn delete(args: BucketName, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn delete(args: BucketName, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let name = args.name;
     let was_there = connect(settings).await?.delete_bucket(&name).await?;
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": name}))?;

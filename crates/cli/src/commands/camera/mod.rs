@@ -1,5 +1,8 @@
 //! `camera add|list|set|remove`.
 
+mod args;
+mod json;
+
 pub(super) mod setup;
 
 use std::time::Duration;
@@ -7,12 +10,13 @@ use std::time::Duration;
 use proto::v1;
 use serde_json::json;
 
+pub use self::args::Camera;
+use self::args::{AddCamera, RemoveCamera, SetCamera};
+pub use self::json::NewCamera;
 use crate::{
     alerts,
-    args::{AddCamera, RemoveCamera, SetCamera},
     connect::connect,
     exit::Exit,
-    json_output,
     settings::Settings,
     terminal::{
         console::Console,
@@ -27,7 +31,16 @@ const DAY_MS: u64 = 86_400_000;
 /// A board without power delays the list by up to this time.
 const SURVEY_MS: u64 = 2_000;
 
-pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+pub async fn run(command: Camera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Camera::Add(args) => add(args, settings, console).await,
+        Camera::List => list(settings, console).await,
+        Camera::Set(args) => set(args, settings, console).await,
+        Camera::Remove(args) => remove(args, settings, console).await,
+    }
+}
+
+async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let silent_after_s = args.silent_after_s.unwrap_or(0);
     let name = clean(&args.name);
     let again = format!("for a new password, run `rusty-kv key rotate {name}`");
@@ -60,7 +73,7 @@ pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Res
     Ok(Exit::Done)
 }
 
-pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let v1::ListCamerasResponse { cameras, now } = client.list_cameras().await?;
     let now_ms = now.unwrap_or_default().ms;
@@ -68,7 +81,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
     let listed = alerts::fetch(Some(&client), &survey, settings).await.ok().flatten();
     let alerts = listed.as_ref().map(|listed| &listed.alerts[..]);
     let cameras: Vec<_> =
-        cameras.into_iter().map(|status| json_output::Camera::new(status, now_ms, alerts)).collect();
+        cameras.into_iter().map(|status| json::Camera::new(status, now_ms, alerts)).collect();
     if console.is_json() {
         cameras.iter().try_for_each(|camera| console.object(camera))?;
         return Ok(Exit::Done);
@@ -93,7 +106,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
     Ok(Exit::Done)
 }
 
-fn row(camera: &json_output::Camera) -> [String; 6] {
+fn row(camera: &json::Camera) -> [String; 6] {
     let last = match camera.last_write_age_ms {
         Some(ms) if ms >= 2 * DAY_MS => format!("{} days ago", ms / DAY_MS),
         Some(ms) => format!("{} ago", age(ms)),
@@ -118,7 +131,7 @@ fn row(camera: &json_output::Camera) -> [String; 6] {
     ]
 }
 
-pub async fn set(args: SetCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn set(args: SetCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let was_there = client.set_camera(&args.name, args.silent_after_s).await?;
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;
@@ -143,7 +156,7 @@ fn absent(name: &str, console: &Console) -> Exit {
     console.no("absent", &format!("there is no camera {}; `rusty-kv camera list` shows all", clean(name)))
 }
 
-pub async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let was_there = client.remove_camera(&args.name).await?;
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;

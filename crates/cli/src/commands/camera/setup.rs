@@ -9,13 +9,10 @@ use std::net::IpAddr;
 use client::{Client, Peer};
 use proto::v1::{self, WhenFull};
 
-use super::{BUCKET, watching};
-use crate::{
-    json_output::NewCamera,
-    terminal::{
-        quote::quote,
-        text::{clean, size, span},
-    },
+use super::{BUCKET, json::NewCamera, watching};
+use crate::terminal::{
+    quote::quote,
+    text::{clean, size, span},
 };
 
 const HTTP_PORT: u16 = 50080;

@@ -4,6 +4,7 @@
 //! `schedule` runs the `command` and fills the `spool`; `uploader` empties it, and `disk_watch` reports its faults.
 //! `dating` decides a picture's time from what `clock` reads.
 
+mod args;
 mod clock;
 mod command;
 mod comment;
@@ -26,6 +27,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+pub use self::args::Capture;
 use self::{
     disk_watch::DiskWatch,
     picture::{PICTURE_MAX_BYTES, Picture, Unusable, folder},
@@ -35,7 +37,6 @@ use self::{
 };
 use super::lock::signals::Signals;
 use crate::{
-    args::Capture,
     connect::connect,
     exit::Exit,
     json_output,

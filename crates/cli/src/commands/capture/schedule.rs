@@ -8,13 +8,13 @@ use rules::{jpeg, names};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
+    args::Capture,
     command::{self, Outcome},
     picture::Picture,
     spool::Spool,
     trouble::Trouble,
 };
 use crate::{
-    args::Capture,
     commands::lock::signals::Signals,
     terminal::{
         console::Console,

@@ -1,12 +1,14 @@
-//! `cluster create` and `cluster join`: run on the board itself, through the node's own socket.
+//! `cluster create|join|set|recover`. The first two are here: they run on the board itself, through the node's own
+//! socket.
 
 mod next_steps;
 pub mod recover;
-pub mod set;
+mod set;
 mod twin;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Subcommand;
 use dial::Channel;
 use proto::v1;
 use proto::v1::logins_client::LoginsClient;
@@ -14,8 +16,9 @@ use proto::v1::trust_client::TrustClient;
 use serde_json::json;
 use tokio::time::timeout;
 
+use self::recover::Recover;
+use self::set::SetCluster;
 use crate::{
-    args::{CreateCluster, JoinCluster},
     commands::token,
     exit::Exit,
     local_node::socket,
@@ -30,7 +33,55 @@ use client::{ClusterId, Error, Kind, admission, matches_cluster};
 const JOIN_TIMEOUT_S: u64 = 60;
 const CREATE_TIMEOUT_S: u64 = 30;
 
-pub async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+#[derive(Subcommand)]
+pub enum Cluster {
+    /// Create a closed cluster on this board, and print the command with which other boards join it
+    Create(CreateCluster),
+    /// Join this board to a closed cluster
+    Join(JoinCluster),
+    /// Set the shared address and name and the FTP port for all boards, or show them
+    Set(SetCluster),
+    /// Start a new cluster from the data that this machine's node still holds; exits with the code of
+    /// rusty-kvd, which does the work
+    Recover(Recover),
+}
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv cluster create [OPTIONS]")]
+pub struct CreateCluster {
+    /// Boards that join become voters until there are this many
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=7))]
+    pub voters: u32,
+    /// Reuse the certificate authorities of an earlier cluster, saved in this file by `rusty-kv backup
+    /// --authority`: its logins stay valid
+    #[arg(long, value_name = "FILE")]
+    pub authority: Option<PathBuf>,
+    /// The node's own socket [default: the one of its service]
+    #[arg(long, value_name = "PATH", env = "RUSTY_KV_SOCKET")]
+    pub socket: Option<PathBuf>,
+}
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv cluster join [OPTIONS] <TOKEN>")]
+pub struct JoinCluster {
+    /// The token that `rusty-kv cluster create` or `rusty-kv token new` printed, or - to read it from stdin,
+    /// to keep it out of the process list; members are found by mDNS, or at --addr
+    pub token: String,
+    /// The node's own socket [default: the one of its service]
+    #[arg(long, value_name = "PATH", env = "RUSTY_KV_SOCKET")]
+    pub socket: Option<PathBuf>,
+}
+
+pub async fn run(command: Cluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Cluster::Create(args) => create(args, settings, console).await,
+        Cluster::Join(args) => join(args, settings, console).await,
+        Cluster::Set(args) => set::run(args, settings, console).await,
+        Cluster::Recover(args) => recover::recover(args, settings, console).await,
+    }
+}
+
+async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let saved = args.authority.as_deref().map(authority::read).transpose()?;
     let saved_at = saved.as_ref().map(|saved| timestamp(saved.time_s.saturating_mul(1_000)));
     // Logins look for the cluster by its name.
@@ -92,7 +143,7 @@ pub async fn create(args: CreateCluster, settings: &Settings, console: &Console)
     Ok(Exit::Done)
 }
 
-pub async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     // A mistyped token is reported before any node is asked.
     let token = given_token::read(&args.token, console).await?.to_string();
     let socket = socket::path(args.socket.as_deref())?;

@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::{
-    args::Recover,
     connect::connect,
     exit::{Exit, rejected},
     json_output,
@@ -32,11 +31,48 @@ use client::{
     view::{ClusterView, MemberView, Verdict, quorum, short_id},
 };
 use proto::v1::Reason;
+use serde::Serialize;
 use tokio::time::Instant;
 
 const PROGRAM: &str = "rusty-kvd";
 /// The names that cargo gives to this program and to `rusty-kvd`.
 const CARGO_NAMES: (&str, &str) = ("client", "server");
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv cluster recover [OPTIONS] --accept-loss")]
+pub struct Recover {
+    /// Accept that data held only by the lost nodes is lost
+    #[arg(long, required = true)]
+    pub accept_loss: bool,
+    /// Confirm with the cluster's name instead of being asked for it
+    #[arg(short, long, value_name = "NAME")]
+    pub yes: Option<String>,
+    /// Recover even if another reachable node has more data than this machine's node; the difference is lost
+    #[arg(long)]
+    pub even_if_behind: bool,
+    /// The data directory of this machine's node [default: as configured for rusty-kvd]
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+}
+
+/// What is left of a cluster.
+#[derive(Serialize)]
+pub struct Recovery {
+    pub cluster_name: String,
+    pub nodes: Vec<Survivor>,
+}
+
+#[derive(Serialize)]
+pub struct Survivor {
+    pub node_id: String,
+    pub name: String,
+    pub reachable: bool,
+    /// Whether this is the node of this machine, which is stopped.
+    pub here: bool,
+    /// The end of its log or the last entry it applied, whichever is later; absent if unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reaches: Option<u64>,
+}
 
 pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     // Without a terminal, this shows what may be lost and does nothing more.
@@ -212,8 +248,8 @@ fn furthest(nodes: &[Remnant]) -> Option<(&Remnant, u64)> {
         .max_by_key(|(node, index)| (*index, node.reach.is_here()))
 }
 
-fn recovery(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> json_output::Recovery {
-    let survivor = |node: &Remnant| json_output::Survivor {
+fn recovery(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> Recovery {
+    let survivor = |node: &Remnant| Survivor {
         node_id: json_output::node_id(node.node_id),
         name: node.name.clone(),
         reachable: matches!(node.reach, Reach::To(_)),
@@ -221,7 +257,7 @@ fn recovery(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> json_ou
         reaches: node.reach.index(),
     };
     let cluster_name = own.cluster_name.clone().unwrap_or_else(|| view.name.clone());
-    json_output::Recovery { cluster_name, nodes: nodes.iter().map(survivor).collect() }
+    Recovery { cluster_name, nodes: nodes.iter().map(survivor).collect() }
 }
 
 fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {

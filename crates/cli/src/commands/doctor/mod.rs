@@ -12,6 +12,7 @@ mod cluster;
 mod disk;
 mod facts;
 mod finding;
+mod json;
 mod judge;
 mod large_files;
 mod machine;
@@ -21,7 +22,7 @@ mod program;
 mod reconnect;
 mod report;
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
@@ -40,6 +41,13 @@ use finding::State;
 const TIME_MS: u64 = 15_000;
 /// Time for two mDNS queries and their answers.
 const HEAR_MS: u64 = 2_500;
+
+#[derive(clap::Args)]
+pub struct Doctor {
+    /// The socket of the node to examine; RUSTY_KV_SOCKET does the same [default: the one of its service]
+    #[arg(long, value_name = "PATH")]
+    pub socket: Option<PathBuf>,
+}
 
 pub async fn doctor(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     if let Some(measured) = disk::measured_for_parent() {

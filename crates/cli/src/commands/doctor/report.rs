@@ -1,11 +1,13 @@
 //! Prints the findings: one line each, and below those that are not ok what to do. The missing steps of the
 //! guide follow the summary, on stderr, because scripts read the lines of stdout as findings.
 
+use super::json::{Check, Examination, MissingStep};
 use crate::{
     commands::doctor::finding::{Finding, State, Step},
-    json_output,
-    terminal::text::counted,
-    terminal::{console::Console, text::clean},
+    terminal::{
+        console::Console,
+        text::{clean, counted},
+    },
 };
 use client::Error;
 
@@ -20,12 +22,9 @@ pub fn write(findings: &[Finding], steps: &[Step], console: &Console) -> Result<
     let shown: Vec<&Finding> =
         findings.iter().filter(|finding| !console.quiet || finding.state >= State::Attention).collect();
     if console.is_json() {
-        let step = |step: &Step| json_output::MissingStep {
-            name: step.name,
-            detail: step.detail.clone(),
-            next: step.next,
-        };
-        return console.object(&json_output::Examination {
+        let step =
+            |step: &Step| MissingStep { name: step.name, detail: step.detail.clone(), next: step.next };
+        return console.object(&Examination {
             checks: shown.into_iter().map(check).collect(),
             missing_steps: steps.iter().map(step).collect(),
         });
@@ -44,9 +43,9 @@ pub fn write(findings: &[Finding], steps: &[Step], console: &Console) -> Result<
     Ok(())
 }
 
-fn check(finding: &Finding) -> json_output::Check {
+fn check(finding: &Finding) -> Check {
     let some = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-    json_output::Check {
+    Check {
         name: finding.check,
         state: finding.state.name(),
         detail: finding.detail.clone(),

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::{
-    args::Download,
+    args::{Bytes, bytes},
     commands::get::{show, stream},
     exit::Exit,
     files::{
@@ -34,6 +34,24 @@ use hints::Asked;
 
 /// How long half-written files may take to be removed after Ctrl+C.
 const REMOVAL_MS: u64 = 1_000;
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv download [OPTIONS] <KEY> [FILE]\n       \
+                      rusty-kv download [OPTIONS] <PREFIX/> <DIR>")]
+pub struct Download {
+    /// The key to read; with a trailing slash, all keys below it
+    #[arg(value_parser = bytes())]
+    pub key: Bytes,
+    /// The file or folder to write to, or - for stdout [default: the last part of the key, in this folder]
+    ///
+    /// Nothing is written outside of the folder, nor through links in it. Unchanged files are not downloaded
+    /// again.
+    #[arg(value_name = "FILE")]
+    pub file: Option<PathBuf>,
+    /// Read what this board has, without a quorum; it may lack the latest writes. Requires root on a board
+    #[arg(long)]
+    pub stale: bool,
+}
 
 impl Download {
     /// Whether everything below a prefix is meant.

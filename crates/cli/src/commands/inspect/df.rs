@@ -1,14 +1,16 @@
 //! `df`: the disk of each member. It needs no quorum.
 
+use serde::Serialize;
+
 use client::{
     Error,
     view::{ClusterView, DAY_S, MemberView},
 };
 
+use super::Units;
 use crate::{
-    args::Df,
     commands::trash,
-    json_output::{self, Disk},
+    json_output,
     settings::Settings,
     survey::{Caveat, Surveyed, survey_all_or_local},
     terminal::{
@@ -16,6 +18,34 @@ use crate::{
         text::{age, clean, natural_order, precise_size, table},
     },
 };
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv df [OPTIONS]", disable_help_flag = true)]
+pub struct Df {
+    #[command(flatten)]
+    pub units: Units,
+}
+
+/// The disk of a member. The numbers are absent if it does not answer.
+#[derive(Serialize)]
+pub struct Disk {
+    pub name: String,
+    pub node_id: String,
+    /// Absent for a node of version 0.2 or older.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub free_bytes: Option<u64>,
+    /// The free space above the low mark, which the store may still fill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub available_bytes: Option<u64>,
+    /// Time until that is used up, at the rate of the last hours; absent if that is unknown or years away.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub full_in_s: Option<u64>,
+    /// What the trashes hold. It is not free, but makes way for new data. Absent without a trash or a quorum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trash_bytes: Option<u64>,
+}
 
 pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), Error> {
     let Surveyed { survey, caveat, client } = survey_all_or_local(settings).await?;

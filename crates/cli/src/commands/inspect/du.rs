@@ -5,8 +5,9 @@
 
 use client::{Client, Error};
 
+use super::Units;
 use crate::{
-    args::Du,
+    args::{Bytes, bytes},
     commands::trash,
     connect::connect,
     exit::Exit,
@@ -19,6 +20,22 @@ use crate::{
         text::precise_size,
     },
 };
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv du [OPTIONS] [PREFIX]...", disable_help_flag = true)]
+pub struct Du {
+    /// Folders, or other beginnings of keys [default: all keys]
+    #[arg(value_parser = bytes(), value_name = "PREFIX")]
+    pub prefixes: Vec<Bytes>,
+    /// Show folders down to this many levels below the prefix
+    #[arg(short, long, value_name = "N", alias = "max-depth", default_value_t = 1)]
+    pub depth: usize,
+    /// Show only the total
+    #[arg(short, long, conflicts_with = "depth")]
+    pub summarize: bool,
+    #[command(flatten)]
+    pub units: Units,
+}
 
 pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;

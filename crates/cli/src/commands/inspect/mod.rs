@@ -4,17 +4,46 @@ mod df;
 mod du;
 mod stat;
 
+use clap::{ArgAction, Subcommand};
+use clap_complete::Shell;
 use client::Error;
 use serde_json::json;
 
-use crate::{
-    args::{self, Inspect},
-    exit::Exit,
-    settings::Settings,
-    terminal::console::Console,
-};
+use self::df::Df;
+use self::du::Du;
+use self::stat::Stat;
+use crate::{commands::grammar, exit::Exit, settings::Settings, terminal::console::Console};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+#[derive(Subcommand)]
+pub enum Inspect {
+    /// Show the size, time, revisions and hash of keys, without reading their values
+    Stat(Stat),
+    /// Show the size and the number of keys of each folder
+    Du(Du),
+    /// Show the size and the free space of each board's disk
+    Df(Df),
+    /// Print the version of this program; `status` shows those of the nodes
+    Version,
+    /// Print the script that completes commands in a shell: source <(rusty-kv completion bash)
+    #[command(alias = "completions", override_usage = "rusty-kv completion <SHELL>")]
+    Completion {
+        /// The shell that will read the script
+        shell: Shell,
+    },
+}
+
+// `-h` means what it means for the system's du and df.
+#[derive(clap::Args)]
+pub struct Units {
+    /// Show sizes with units even in a pipe
+    #[arg(short, long)]
+    pub human_readable: bool,
+    /// Print help
+    #[arg(long = "help", id = "help", action = ArgAction::Help)]
+    _help: Option<bool>,
+}
 
 pub async fn run(command: Inspect, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let printed = match command {
@@ -24,7 +53,7 @@ pub async fn run(command: Inspect, settings: &Settings, console: &Console) -> Re
         Inspect::Version if console.is_json() => console.object(&json!({"version": VERSION})),
         Inspect::Version => console.data(format!("rusty-kv {VERSION}\n").as_bytes()),
         Inspect::Completion { shell } => {
-            console.data(args::completion_script(&mut args::command(), shell).as_bytes())
+            console.data(grammar::completion_script(&mut grammar::command(), shell).as_bytes())
         }
     };
     printed.map(|()| Exit::Done)

@@ -3,7 +3,7 @@
 use client::{Error, Item};
 
 use crate::{
-    args::Stat,
+    args::{Bytes, bytes},
     commands::list::time,
     connect::connect,
     exit::Exit,
@@ -17,6 +17,14 @@ use crate::{
         text::{counted, precise_size},
     },
 };
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv stat [OPTIONS] <KEY>...")]
+pub struct Stat {
+    /// The keys to show
+    #[arg(value_parser = bytes(), required = true, value_name = "KEY")]
+    pub keys: Vec<Bytes>,
+}
 
 pub async fn stat(args: Stat, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;

@@ -2,6 +2,7 @@
 
 use proto::v1;
 
+use super::json::AccessKey;
 use crate::{
     connect::connect,
     exit::Exit,
@@ -21,7 +22,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
         console.message("there are no access keys yet; `rusty-kv key new NAME` creates one");
     } else if console.is_json() {
         for (index, key) in listed.keys.iter().enumerate() {
-            console.object(&json_output::AccessKey::new(key, listed.activity.get(index)))?;
+            console.object(&AccessKey::new(key, listed.activity.get(index)))?;
         }
     } else if console.is_for_humans() {
         console.data(with_dates(&listed).as_bytes())?;

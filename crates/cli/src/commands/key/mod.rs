@@ -1,5 +1,7 @@
 //! `key new|list|rotate|revoke`: the access keys of HTTP clients.
 
+mod args;
+mod json;
 mod list;
 mod recipes;
 mod rotate;
@@ -7,19 +9,17 @@ mod rotate;
 use proto::v1;
 use serde_json::json;
 
+pub use self::args::Key;
+use self::args::{KeyRole, NewKey, RevokeKey};
 use crate::{
-    args::{KeyRole, NewKey, RevokeKey},
     connect::connect,
     exit::Exit,
-    json_output,
     operands::{access_key, missing},
     settings::Settings,
     terminal::{console::Console, quote::quote, text::clean},
 };
 use client::{Client, Error, Kind, NewAccessKey};
-pub use list::list;
 use recipes::{RESTIC_BUCKET, Scope, caveat, is_for_backups, keeps_all, recipes};
-pub use rotate::rotate;
 
 /// The bucket in the examples, if there is none.
 const SOME_BUCKET: &str = "photos";
@@ -28,7 +28,16 @@ const LOOKED_AT_MAX: u64 = 500;
 /// Placeholder for an unknown address; no client accepts it as one.
 const SOME_ADDRESS: &str = "HOST:PORT";
 
-pub async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+pub async fn run(command: Key, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Key::New(args) => new(args, settings, console).await,
+        Key::List => list::list(settings, console).await,
+        Key::Rotate(args) => rotate::rotate(args, settings, console).await,
+        Key::Revoke(args) => revoke(args, settings, console).await,
+    }
+}
+
+async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let role = match args.role {
         KeyRole::Read => v1::AccessRole::Read,
         KeyRole::Add => v1::AccessRole::Add,
@@ -47,7 +56,7 @@ pub async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result
         if console.is_json() { None } else { Some(Examples::find(&client, &request.prefix, role).await?) };
     let made = client.new_access_key(request).await?;
     let printed = match &examples {
-        None => console.object(&json_output::NewKey::from(&made)),
+        None => console.object(&json::NewKey::from(&made)),
         Some(examples) => show(&made, examples, console),
     };
     let id = &made.key.id;
@@ -141,7 +150,7 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
     Ok(())
 }
 
-pub async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let meant = access_key::meant(&client, &args.id).await?;
     let (id, was_there) = match &meant {

@@ -3,13 +3,11 @@
 use proto::v1;
 use serde_json::json;
 
-use super::{Examples, show};
+use super::{Examples, args::RotateKey, json::RotatedKey, show};
 use crate::{
-    args::RotateKey,
     commands::camera::setup::Setup,
     connect::connect,
     exit::Exit,
-    json_output,
     operands::access_key,
     settings::Settings,
     terminal::{console::Console, text::clean},
@@ -40,9 +38,7 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
     let made = NewAccessKey { key: key.clone(), secret: rotated.secret, addresses: rotated.addresses };
     let (id, name) = (clean(&key.id), clean(&key.name));
     let printed = match camera {
-        _ if console.is_json() => {
-            console.object(&json_output::RotatedKey::new(&made, camera.as_ref().map(Setup::json)))
-        }
+        _ if console.is_json() => console.object(&RotatedKey::new(&made, camera.as_ref().map(Setup::json))),
         Some(setup) => {
             console.message(&format!("the camera {name} cannot upload until you enter its new password\n"));
             console.data(setup.settings().as_bytes()).inspect(|()| console.message(&setup.notes()))

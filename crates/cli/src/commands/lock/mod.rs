@@ -4,6 +4,7 @@
 //! before the lease is, so that it has ended when another machine begins. The lock is given back
 //! only when what the command has started has ended, too.
 
+mod args;
 pub(super) mod program;
 pub(super) mod signals;
 mod tree;
@@ -17,12 +18,12 @@ use rustix::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
+pub use self::args::{ELECT_HELP, Lock};
 use self::{
     program::Program,
     signals::{Event, Signals},
 };
 use crate::{
-    args::Lock,
     connect::connect,
     exit::Exit,
     explain_stopped_node,

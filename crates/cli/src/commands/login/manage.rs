@@ -3,10 +3,11 @@
 use proto::v1::{self, ClientRole, Reason};
 use serde_json::json;
 
+use super::json::Login;
 use crate::{
     connect::connect,
     exit::Exit,
-    json_output::{self, client_role, login_id},
+    json_output::{client_role, login_id},
     operands::missing,
     settings::Settings,
     terminal::{
@@ -28,7 +29,7 @@ pub async fn list(all: bool, settings: &Settings, console: &Console) -> Result<E
     let mut logins = listed.map_err(|error| advise(error, "logins are listed from feature level 7 on"))?;
     logins.retain(|login| all || login.revoked.is_none());
     if console.is_json() {
-        logins.iter().try_for_each(|login| console.object(&json_output::Login::from(login)))?;
+        logins.iter().try_for_each(|login| console.object(&Login::from(login)))?;
     } else if !logins.is_empty() {
         let head = ["ID", "ROLE", "PREFIX", "CREATED", "LAST USE", "NAME"];
         console.data(table(head, logins.iter().map(row).collect()).as_bytes())?;

@@ -1,6 +1,8 @@
 //! `login`, `logout` and `whoami`: the login of this user, on this machine, to a closed cluster.
 
+mod args;
 mod export;
+mod json;
 mod manage;
 
 pub use manage::named;
@@ -8,8 +10,9 @@ pub use manage::named;
 use proto::v1::Reason;
 use serde_json::json;
 
+pub use self::args::Login;
+use self::args::LoginCommand;
 use crate::{
-    args::{Login as Args, LoginCommand},
     connect::connect,
     exit::Exit,
     json_output::login_id,
@@ -19,7 +22,7 @@ use crate::{
 };
 use client::{Error, Kind, Logins, admission, find};
 
-pub async fn run(args: Args, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+pub async fn run(args: Login, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match (args.command, args.token) {
         (None, token) => login(&token.unwrap_or_default(), settings, console).await,
         (Some(_), Some(_)) => Err(Error::new(Kind::Usage, "give either a token or a command", "")),

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use super::json::Members;
 use crate::{
     alerts,
     connect::connect,
     exit::Exit,
-    json_output,
     membership::becomes,
     operands::named::distinct_id,
     settings::Settings,
@@ -32,8 +32,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
     }
     let listed = alerts::beside(Some(&client), &survey, settings).await;
     if console.is_json() {
-        console
-            .object(&json_output::Members { alerts: listed.as_ref().map(Into::into), ..(&view).into() })?;
+        console.object(&Members { alerts: listed.as_ref().map(Into::into), ..(&view).into() })?;
     } else {
         shown_address::choose(&mut view, settings).await;
         console.data(report(&view).as_bytes())?;

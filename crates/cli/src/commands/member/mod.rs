@@ -1,18 +1,21 @@
-//! `member add`, `promote`, `replace`, `remove`: each makes one membership change.
+//! `member add`, `promote`, `replace`, `remove`: each makes one membership change. `list` shows the members.
 //!
 //! - If the requested state already holds, the command says so and succeeds, so that scripts can repeat it.
 //!   This does not apply to a name that no node has: a node that is gone is recognised only by its full id.
 //! - A change is accepted first and completed later. Each command waits for the completion, except with
 //!   `--no-wait`. After the deadline the change still continues.
 
+mod args;
+mod json;
 pub mod list;
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+pub use self::args::Member;
+use self::args::{AddMember, PromoteMember, RemoveMember, ReplaceMember, WaitOptions};
 use crate::{
-    args::{AddMember, PromoteMember, RemoveMember, ReplaceMember, WaitOptions},
     connect::connect,
     exit::{Exit, rejected},
     json_output,
@@ -35,7 +38,17 @@ const UNSEEN_MS: u64 = 5_000;
 /// With fewer voters, the cluster cannot lose one.
 const SAFE_VOTERS: usize = 3;
 
-pub async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+pub async fn run(command: Member, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Member::List => list::list(settings, console).await,
+        Member::Add(args) => add(args, settings, console).await,
+        Member::Promote(args) => promote(args, settings, console).await,
+        Member::Replace(args) => replace(args, settings, console).await,
+        Member::Remove(args) => remove(args, settings, console).await,
+    }
+}
+
+async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let work = Work::begin("add", settings, console, args.waiting).await?;
     let among = work.everybody();
     let Some(node) = meant(&args.node, &among)? else { return Ok(nobody(console, &args.node, &among)) };
@@ -53,7 +66,7 @@ pub async fn add(args: AddMember, settings: &Settings, console: &Console) -> Res
     work.apply(node_id, change, goal, format!("is {what}")).await
 }
 
-pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn promote(args: PromoteMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let work = Work::begin("promote", settings, console, args.waiting).await?;
     let members = named::members(&work.view);
     let Some(node) = meant(&args.node, &members)? else {
@@ -76,7 +89,7 @@ pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console
     .await
 }
 
-pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let work = Work::begin("replace", settings, console, args.waiting).await?;
     let (voters, learners): (Vec<Candidate>, Vec<Candidate>) = named::members(&work.view)
         .into_iter()
@@ -128,7 +141,7 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
     Ok(exit)
 }
 
-pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let work = Work::begin("remove", settings, console, args.waiting).await?;
     let members = named::members(&work.view);
     let Some(node) = meant(&args.node, &members)? else {
@@ -136,7 +149,7 @@ pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) 
         if !named::is_full_id(&args.node) {
             return Ok(nobody(console, &args.node, &members));
         }
-        console.json(&json_output::Change {
+        console.json(&json::Change {
             result: "unchanged",
             change: "remove",
             node_id: None,
@@ -343,7 +356,7 @@ impl<'a> Work<'a> {
         let name = self.view.member(node_id).map_or(label, |member| &member.name).to_string();
         let next = Some(next.to_string()).filter(|next| !next.is_empty());
         let node_id = Some(json_output::node_id(node_id));
-        self.console.json(&json_output::Change { result, change: self.verb, node_id, name, next })?;
+        self.console.json(&json::Change { result, change: self.verb, node_id, name, next })?;
         self.console.message(text);
         Ok(Exit::Done)
     }

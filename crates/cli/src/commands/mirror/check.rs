@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
+    args::MirrorCheck,
     audit::Audit,
     batch::{STAGED_MAX_BYTES, Sender},
     compare::{Found, find},
@@ -22,7 +23,6 @@ use super::{
     worker::first_batch,
 };
 use crate::{
-    args::MirrorCheck,
     exit::Exit,
     json_output,
     terminal::{console::Console, spinner::Spinner, text::counted},

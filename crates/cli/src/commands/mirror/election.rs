@@ -9,13 +9,13 @@ use proto::v1::{MirrorSettings, Reason};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
+    args::Mirror,
     audit::{Audit, CHECK_PERIOD, board_name, has_files},
     rclone::Rclone,
     remote::Remote,
     worker::Worker,
 };
 use crate::{
-    args::Mirror,
     connect::connect,
     exit::Exit,
     files::with_transfer_timeout,

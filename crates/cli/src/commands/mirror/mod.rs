@@ -9,6 +9,7 @@
 //!   `memory`;
 //! - `check` and `list`: the commands of these names.
 
+mod args;
 mod audit;
 mod batch;
 mod check;
@@ -29,8 +30,9 @@ mod worker;
 
 use serde_json::json;
 
+pub use self::args::Mirror;
+use self::args::MirrorCommand;
 use crate::{
-    args::{Mirror, MirrorCommand},
     connect::connect,
     exit::Exit,
     files::with_transfer_timeout,

@@ -19,8 +19,10 @@
 //! Not included: deletes. An absent key has no revision, so a late attempt to create it could not be
 //! distinguished from a delete that was lost.
 
+mod args;
 mod boards;
 mod gaps;
+mod json;
 mod ledger;
 mod reach;
 mod reading;
@@ -29,5 +31,13 @@ mod turn;
 mod verdict;
 mod verify;
 
-pub use run::run;
-pub use verify::verify;
+pub use self::args::Powertest;
+use crate::{exit::Exit, settings::Settings, terminal::console::Console};
+use client::Error;
+
+pub async fn run(command: Powertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Powertest::Run(args) => run::run(args, settings, console).await,
+        Powertest::Verify(args) => verify::verify(args, settings, console).await,
+    }
+}

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
+use super::{args::RunPowertest, json::PowertestRun};
 use crate::{
-    args::RunPowertest,
     commands::powertest::{
         boards,
         gaps::Gaps,
@@ -22,7 +22,7 @@ use crate::{
         verdict::{Acknowledged, KeyStatus, ReadResult, Wrong, judge},
     },
     exit::Exit,
-    interrupted, json_output,
+    interrupted,
     local_node::socket,
     settings::Settings,
     survey,
@@ -327,12 +327,7 @@ impl Test {
         let (acknowledged, gaps, longest) =
             (progress.acknowledged, progress.gaps.count, progress.gaps.longest(now));
         let longest_gap_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
-        console.json(&json_output::PowertestRun {
-            acknowledged,
-            gaps,
-            longest_gap_ms,
-            wrong: progress.wrong,
-        })?;
+        console.json(&PowertestRun { acknowledged, gaps, longest_gap_ms, wrong: progress.wrong })?;
         console.message(&format!(
             "{} acknowledged in {}; the longest time without one was {:.1} s\nonce all boards are up and \
              healthy: {verify}",

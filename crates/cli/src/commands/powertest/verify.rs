@@ -5,8 +5,11 @@
 
 use tokio::task::JoinSet;
 
-use crate::{
+use super::{
     args::VerifyPowertest,
+    json::{Verified, WrongKey},
+};
+use crate::{
     commands::{
         delete::delete_prefix,
         powertest::{
@@ -17,7 +20,6 @@ use crate::{
         },
     },
     exit::Exit,
-    json_output,
     settings::Settings,
     terminal::{console::Console, text::counted},
 };
@@ -45,11 +47,7 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
         return Err(no_answer(error));
     }
     let (acknowledged, keys) = (history.acknowledged, history.last.len());
-    console.json(&json_output::Verified {
-        acknowledged,
-        keys,
-        wrong: wrong.iter().map(as_json).collect(),
-    })?;
+    console.json(&Verified { acknowledged, keys, wrong: wrong.iter().map(as_json).collect() })?;
     if !wrong.is_empty() {
         let count = format!("{} of {}", wrong.len(), counted(keys as u64, "key"));
         let lines: Vec<String> = wrong.iter().map(|wrong| format!("\n  {wrong}")).collect();
@@ -107,8 +105,8 @@ async fn compare(client: &Client, history: &History) -> (Vec<Wrong>, Option<Erro
     (wrong, unread)
 }
 
-fn as_json(wrong: &Wrong) -> json_output::WrongKey {
-    json_output::WrongKey {
+fn as_json(wrong: &Wrong) -> WrongKey {
+    WrongKey {
         key: wrong.key.clone(),
         result: if wrong.verdict == KeyStatus::Lost { "lost" } else { "strange" },
         acknowledged_revision: wrong.last.map(|last| last.revision),

@@ -1,6 +1,8 @@
 //! `restore`: brings a backup back into a cluster, or writes it to a folder.
 
+mod args;
 mod into_cluster;
+mod json;
 mod new_boards;
 mod question;
 mod summary;
@@ -12,8 +14,8 @@ use backup::{export::Exporter, plan::RestorePlan};
 use client::Error;
 use tokio::task::spawn_blocking;
 
+pub use self::args::Restore;
 use crate::{
-    args::Restore,
     connect::connect,
     exit::Exit,
     files::{report::Report, with_transfer_timeout},

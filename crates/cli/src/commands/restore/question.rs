@@ -6,8 +6,8 @@ use std::io::{IsTerminal as _, stderr, stdin};
 use backup::progress::{Outcome, Outcomes};
 use client::Error;
 
+use super::args::Restore;
 use crate::{
-    args::Restore,
     folders::folders_of,
     terminal::{ask::ask, console::Console, escape::escape, text::counted},
 };

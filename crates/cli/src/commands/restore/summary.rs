@@ -3,10 +3,9 @@
 use backup::{history::Older, plan::RestorePlan, store::Store};
 use client::Error;
 
-use super::{Ending, Run, new_boards};
+use super::{Ending, Run, json::Restored, new_boards};
 use crate::{
     exit::Exit,
-    json_output::Restored,
     terminal::{
         escape::escape,
         quote::quote,

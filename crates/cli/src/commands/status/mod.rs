@@ -3,12 +3,13 @@
 //! On a terminal the members are sorted by name, and the text fits its width. A pipe gets all columns and
 //! unwrapped lines, in the order of the ids, because scripts read them. For them it also keeps the raw `FREE`.
 
+mod json;
+
 use discovery::DEFAULT_PORT;
 use proto::v1::DiskUsage;
 
 use crate::{
     alerts,
-    args::Status,
     commands::member::list::{contact, state_of},
     exit::Exit,
     json_output, lost,
@@ -36,6 +37,13 @@ const LOST_KEYS_SHOWN: usize = 3;
 /// What to do about a lost part of an upload if no board is off.
 const NEXT_OF_UPLOAD: &str = "send this part again, or abort the upload";
 
+#[derive(clap::Args)]
+pub struct Status {
+    /// Exit with 0 if healthy, 10 if degraded, 11 if unavailable
+    #[arg(long)]
+    pub check: bool,
+}
+
 pub async fn status(args: Status, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let Surveyed { survey, caveat, client } = match survey_all_or_local(settings).await {
         Err(error) if args.check && error.kind == Kind::NotExecuted => {
@@ -50,7 +58,7 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
     let listed = alerts::beside(client.as_ref(), &survey, settings).await;
     view.verdict = alerts::with_outcomes(view.verdict, listed.as_ref().map_or(&[], |listed| &listed.alerts));
     let printed = if console.is_json() {
-        console.object(&json_output::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })
+        console.object(&json::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })
     } else {
         shown_address::choose(&mut view, settings).await;
         let width = console.width();

@@ -1,13 +1,18 @@
 //! `token new|show|revoke`: manages the tokens that admit boards and users.
 
+mod args;
+mod cloud_init;
+
 use std::path::Path;
 
 use proto::v1::{self, Reason};
 use serde_json::json;
 use trust::Token;
 
+pub use self::args::Token;
+use self::args::{NewToken, RevokeToken, Role};
+use self::cloud_init::CloudInit;
 use crate::{
-    args::{self, NewToken, RevokeToken, Role},
     commands::login::named,
     connect::connect,
     exit::Exit,
@@ -24,7 +29,15 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 
-pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+pub async fn run(command: Token, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Token::New(args) => new(args, settings, console).await,
+        Token::Show => show(settings, console).await,
+        Token::Revoke(args) => revoke(args, settings, console).await,
+    }
+}
+
+async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let ttl_s = args.ttl.map_or(0, |ttl| ttl.as_secs().max(1));
     if args.first_boot.cloud_init {
         return for_blank_card(args.first_boot, ttl_s, settings, console).await;
@@ -67,7 +80,7 @@ pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Resu
 
 /// Prints the `user-data` file. The token is made last, so that a mistake leaves none behind.
 async fn for_blank_card(
-    args: args::FirstBoot,
+    args: CloudInit,
     ttl_s: u64,
     settings: &Settings,
     console: &Console,
@@ -124,7 +137,7 @@ pub fn id_of(token: &str) -> String {
     token.parse().map(|token: Token| hex::encode(token.id)).unwrap_or_default()
 }
 
-pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let found = connect(settings).await?.list_tokens().await?;
     if found.tokens.is_empty() && console.is_for_humans() {
         console.message("there are no tokens; `rusty-kv token new` creates one");
@@ -159,7 +172,7 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
     Ok(Exit::Done)
 }
 
-pub async fn revoke(args: RevokeToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn revoke(args: RevokeToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let bad = || Error::new(Kind::Usage, "a token's id is 16 hex digits", "`rusty-kv token show` lists them");
     let id = u64::from_str_radix(&args.id, 16).ok().filter(|_| args.id.len() == 16).ok_or_else(bad)?;
     let client = connect(settings).await?;

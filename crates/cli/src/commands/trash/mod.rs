@@ -1,21 +1,23 @@
 //! `trash list|restore|empty`: what users have deleted or replaced in buckets.
 
+mod args;
 mod choice;
 mod entries;
 mod forecast;
+mod json;
 mod losses;
 mod restore;
 
 use proto::v1::{BucketTrash, TrashEntry};
 use serde_json::json;
 
+pub use self::args::Trash;
+use self::args::{EmptyTrash, ListTrash};
 use self::entries::{Entries, bucket_name, deleted_ms};
 use crate::{
-    args::{EmptyTrash, ListTrash, Trash},
     connect::connect,
     exit::Exit,
     folders::{Total, buckets_for_hint},
-    json_output,
     settings::Settings,
     terminal::{
         ask::confirm,
@@ -59,7 +61,7 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
             clean(&entry.by),
         ];
         if console.is_json() {
-            console.object(&json_output::TrashEntry::from(&entry))?;
+            console.object(&json::TrashEntry::from(&entry))?;
         } else if is_table {
             lines.push(row.into());
             if lines.len() == ALIGNED_LINES_MAX {

@@ -9,17 +9,18 @@ use std::collections::BTreeMap;
 use proto::v1::{BucketRules, RestoredEntry, TrashEntry};
 
 use super::{
+    args::RestoreTrash,
     choice::{Choice, Wanted},
     entries::{Entries, bucket_name},
     forecast::Forecast,
+    json::RestoredFile,
     losses::{Gaps, created_warning, purged_warning},
 };
 use crate::{
-    args::RestoreTrash,
     disk_space,
     exit::Exit,
     folders::{buckets, buckets_for_hint, trashes_for_hint},
-    json_output::{self, RestoredFile},
+    json_output,
     second_copies::SecondCopies,
     terminal::{
         console::Console,

@@ -3,14 +3,13 @@
 mod steps;
 mod words;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use tokio::{fs::File, io::AsyncReadExt as _};
 
 use self::steps::Steps;
 use crate::{
-    args::Txn,
     connect::connect,
     encoding::decode,
     exit::Exit,
@@ -22,6 +21,14 @@ use client::{Error, Kind, Transacted, standard};
 
 /// Longest text: more than the largest transaction has with all its quotes and some comments.
 const TEXT_MAX_BYTES: u64 = 8 << 20;
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv txn [OPTIONS] <FILE>")]
+pub struct Txn {
+    /// The file with the transaction, or - for stdin. First come lines such as `if KEY absent`, `if KEY revision
+    /// N` and `if KEY value VALUE`, then `set KEY VALUE` and `delete KEY`
+    pub file: PathBuf,
+}
 
 pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let steps = Steps::parse(&read(&args.file).await?)?;

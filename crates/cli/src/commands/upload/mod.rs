@@ -7,13 +7,13 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 use crate::{
-    args::Upload,
+    args::{Bytes, When, bytes},
     commands::{
         capture,
         set::{stdin, store},
     },
     connect::connect,
-    exclude::Exclude,
+    exclude::{Exclude, Pattern},
     exit::Exit,
     files::{
         conclude, count,
@@ -31,6 +31,55 @@ use crate::{
     undo::{Changes, must_ask},
 };
 use client::{Client, Error, Kind, Ready, Source};
+
+#[derive(clap::Args)]
+#[command(
+    override_usage = "rusty-kv upload [OPTIONS] <KEY> <FILE>\n       \
+                      rusty-kv upload [OPTIONS] <FILE>... --to <PREFIX/>",
+    mut_arg("if_absent", |arg| arg.short('n').visible_alias("no-clobber")),
+    after_long_help = "\
+Examples:
+  rusty-kv upload front.jpg photo.jpg             # photo.jpg under the key front.jpg
+  rusty-kv upload *.jpg --to holiday/rome/        # each under its own name
+  rusty-kv upload photos --to holiday/            # the whole folder: holiday/photos/...
+  rusty-kv upload photos/ --to holiday/rome/      # what is in the folder: holiday/rome/...
+  rpicam-still -o - | rusty-kv upload - --to cams/front/    # named by its time"
+)]
+pub struct Upload {
+    /// With --to, files and folders; else the key and the file to store under it, or - for stdin
+    ///
+    /// A folder is uploaded recursively under its own name; with a trailing slash, only its contents are.
+    /// Links and devices in a folder are skipped. Unchanged files are not sent again, so the same command
+    /// resumes after an interruption.
+    #[arg(value_parser = bytes(), required = true, value_name = "FILE")]
+    pub words: Vec<Bytes>,
+    /// Store each file under its own name, below this prefix; stdin is named by its time
+    #[arg(long, value_name = "PREFIX/", value_parser = bytes(), conflicts_with = "if_revision")]
+    pub to: Option<Bytes>,
+    /// Upload old files even if a full bucket with delete-oldest then deletes newer ones
+    #[arg(long, requires = "to")]
+    pub evict_newer: bool,
+    /// Leave out the files and folders that match, such as '*.tmp' or 'cache/'; may be repeated
+    ///
+    /// A pattern matches at any depth, or only directly below the prefix if it begins with a slash. With a trailing
+    /// slash it matches only folders.
+    #[arg(long, value_name = "PATTERN", requires = "to")]
+    pub exclude: Vec<Pattern>,
+    /// Only show what would be stored and replaced
+    #[arg(long, requires = "to")]
+    pub dry_run: bool,
+    /// Do not ask before files are replaced where there is no trash
+    #[arg(short, long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub condition: When,
+}
+
+impl Upload {
+    pub fn is_stdin_only(&self) -> bool {
+        matches!(&self.words[..], [word] if word.0 == b"-")
+    }
+}
 
 pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let paths: Vec<PathBuf> =

@@ -1,11 +1,8 @@
-//! The commands for what HTTP clients need.
+//! The arguments of `bucket`.
 
 use clap::{Subcommand, ValueEnum};
 
-use super::{
-    Bytes, bytes,
-    units::{parse_age, parse_size},
-};
+use crate::args::{parse_age, parse_size};
 
 #[derive(Subcommand)]
 pub enum Bucket {
@@ -95,70 +92,4 @@ fn parse_trash(text: &str) -> Result<Limit, String> {
 
 fn parse_max(text: &str) -> Result<Limit, String> {
     if text == "none" { Ok(Limit::None) } else { parse_size(text).map(Limit::To) }
-}
-
-#[derive(clap::Args)]
-pub struct Page {
-    /// The access key whose rights the browser gets: its id, or its name if no other one has it [default: one
-    /// named `page`, made if there is none]
-    #[arg(long = "key", value_name = "ID")]
-    pub key_id: Option<String>,
-    /// Create an access key of this name for one phone or browser, so that `key revoke NAME` logs out only that one
-    #[arg(long, value_name = "NAME", conflicts_with = "key_id")]
-    pub device: Option<String>,
-    /// With --device: let it view and download, but neither upload nor delete
-    #[arg(long, requires = "device", conflicts_with = "key_id")]
-    pub read_only: bool,
-}
-
-#[derive(Subcommand)]
-pub enum Key {
-    /// Print a new access key, and how to use it with curl, rclone, restic and aws
-    New(NewKey),
-    /// List the access keys; on a terminal, also their creation and last use. Secrets cannot be shown again
-    List,
-    /// Give an access key or a camera a new secret; the old one stops working, with its links and sessions
-    Rotate(RotateKey),
-    /// Revoke an access key, so that it no longer grants access
-    Revoke(RevokeKey),
-}
-
-#[derive(clap::Args)]
-#[command(override_usage = "rusty-kv key new [OPTIONS] <NAME>")]
-pub struct NewKey {
-    /// What the access key is for, such as a camera or a backup
-    pub name: String,
-    /// What its owner may do; `add` stores new objects, and neither reads, replaces nor deletes any [default:
-    /// write]
-    #[arg(long, value_enum, default_value_t, hide_default_value = true)]
-    pub role: KeyRole,
-    /// Allow only this bucket, or only its objects that begin with PATH
-    #[arg(long, value_name = "BUCKET/PATH", value_parser = bytes())]
-    pub prefix: Option<Bytes>,
-    /// Let the secret cross the network unencrypted, for a device that cannot use https; the secret then has
-    /// 16 characters
-    #[arg(long)]
-    pub allow_http: bool,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum KeyRole {
-    Read,
-    Add,
-    #[default]
-    Write,
-}
-
-#[derive(clap::Args)]
-#[command(override_usage = "rusty-kv key rotate [OPTIONS] <ID>")]
-pub struct RotateKey {
-    /// The access key's id, as `rusty-kv key list` shows it, or its name if no other one has it
-    pub id: String,
-}
-
-#[derive(clap::Args)]
-#[command(override_usage = "rusty-kv key revoke [OPTIONS] <ID>")]
-pub struct RevokeKey {
-    /// The access key's id, as `rusty-kv key list` shows it, or its name if no other one has it
-    pub id: String,
 }

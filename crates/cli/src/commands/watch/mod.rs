@@ -1,5 +1,7 @@
 //! `watch`: prints changes as they happen, and runs a command for each.
 
+mod json;
+
 use std::{
     convert::Infallible,
     ffi::{OsStr, OsString},
@@ -21,11 +23,10 @@ use tokio::{
 };
 
 use crate::{
-    args::Watch,
+    args::{Bytes, bytes},
     connect::connect,
     exit::Exit,
     interrupt::unless_interrupted,
-    json_output,
     settings::Settings,
     terminal::{console::Console, escape::escape, text::counted},
 };
@@ -44,6 +45,22 @@ const QUESTION_TIMEOUT: Duration = Duration::from_secs(6);
 const READER_PERIOD_MS: u64 = 500;
 /// Changes whose command has not run yet. When there are more, the watch waits.
 const COMMANDS_WAITING_MAX: usize = 65_536;
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv watch [OPTIONS] [PREFIX]")]
+pub struct Watch {
+    /// Only keys that begin with this
+    #[arg(value_parser = bytes())]
+    pub prefix: Option<Bytes>,
+    /// Begin with the changes after this revision; 0: with all keys as they are, followed by the line
+    /// `current` [default: from now on]
+    #[arg(long, value_name = "REVISION")]
+    pub from: Option<u64>,
+    /// Run this command with a shell for each change; RUSTY_KV_TYPE, RUSTY_KV_KEY and RUSTY_KV_REVISION in
+    /// its environment describe the change
+    #[arg(long, value_name = "COMMAND")]
+    pub exec: Option<OsString>,
+}
 
 /// A command that runs once for each change, one after the other.
 struct Commands {
@@ -130,9 +147,7 @@ async fn print_changes(
                     }
                 }
             }
-            Watched::Current if console.is_json() => {
-                console.object(&json_output::current(watch.revision()))?
-            }
+            Watched::Current if console.is_json() => console.object(&json::current(watch.revision()))?,
             Watched::Current => console.data(b"current\n")?,
             Watched::TooOld { begin_after } => return Ok(too_old(begin_after, console)),
         }
@@ -190,7 +205,7 @@ fn kind(change: &KeyChanged) -> &'static str {
 
 fn write(change: &KeyChanged, console: &Console, lines: &mut Vec<u8>) {
     if console.is_json() {
-        let change = json_output::key_change(kind(change), change);
+        let change = json::key_change(kind(change), change);
         serde_json::to_writer(&mut *lines, &change).expect("memory takes every byte");
     } else {
         lines.extend_from_slice(format!("{} {}", kind(change), console.key(&change.key)).as_bytes());
@@ -207,7 +222,7 @@ fn too_old(begin_after: u64, console: &Console) -> Exit {
         ),
     };
     if console.is_json() {
-        console.warn(&json_output::too_old(begin_after, &message).to_string());
+        console.warn(&json::too_old(begin_after, &message).to_string());
         return Exit::No;
     }
     console.no("too_old", &message)

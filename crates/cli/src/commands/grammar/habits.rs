@@ -123,7 +123,7 @@ fn with_tip(mut error: clap::Error, grammar: Command, argv: &[OsString]) -> clap
 
 #[cfg(test)]
 mod tests {
-    use crate::args::command;
+    use crate::command;
 
     #[test]
     fn synonyms_name_the_same_subcommand() {

@@ -2,10 +2,7 @@
 
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
-use super::{
-    Bytes, bytes,
-    units::{parse_duration, parse_size},
-};
+use crate::args::{Bytes, bytes, parse_duration, parse_size};
 
 #[derive(clap::Args)]
 #[command(

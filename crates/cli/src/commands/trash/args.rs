@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
-use super::{Bytes, bytes, parse_age};
+use crate::args::{Bytes, bytes, parse_age};
 
 #[derive(Subcommand)]
 pub enum Trash {

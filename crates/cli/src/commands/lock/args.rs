@@ -1,8 +1,8 @@
-//! The commands that watch keys, change them atomically, and take locks.
+//! The arguments of `lock` and `elect`.
 
-use std::{ffi::OsString, path::PathBuf, time::Duration};
+use std::{ffi::OsString, time::Duration};
 
-use super::{Bytes, bytes, units::parse_duration};
+use crate::args::parse_duration;
 
 const LOCK_NAME_MAX_BYTES: usize = 256;
 const LEASE_MIN: Duration = Duration::from_secs(5);
@@ -19,7 +19,7 @@ Exit codes: that of the command, or
  124  the lock was lost, and the command was terminated
  125  the command never ran";
 
-pub(super) const ELECT_HELP: &str = "\
+pub const ELECT_HELP: &str = "\
 Start this on several machines. One runs the command, and another takes over when that one dies or loses the network,
 or when the command exits. Its child processes are then terminated, and this machine is a candidate again after a
 delay of 1s to 60s. `elect` runs until it is asked to stop.
@@ -30,30 +30,6 @@ Exit codes, once asked to stop: that of the command, or 0 if it was not running 
  124  the election was lost meanwhile, and the command was terminated
 At any time:
  125  the program does not exist, or the cluster refuses this user";
-
-#[derive(clap::Args)]
-#[command(override_usage = "rusty-kv watch [OPTIONS] [PREFIX]")]
-pub struct Watch {
-    /// Only keys that begin with this
-    #[arg(value_parser = bytes())]
-    pub prefix: Option<Bytes>,
-    /// Begin with the changes after this revision; 0: with all keys as they are, followed by the line
-    /// `current` [default: from now on]
-    #[arg(long, value_name = "REVISION")]
-    pub from: Option<u64>,
-    /// Run this command with a shell for each change; RUSTY_KV_TYPE, RUSTY_KV_KEY and RUSTY_KV_REVISION in
-    /// its environment describe the change
-    #[arg(long, value_name = "COMMAND")]
-    pub exec: Option<OsString>,
-}
-
-#[derive(clap::Args)]
-#[command(override_usage = "rusty-kv txn [OPTIONS] <FILE>")]
-pub struct Txn {
-    /// The file with the transaction, or - for stdin. First come lines such as `if KEY absent`, `if KEY revision
-    /// N` and `if KEY value VALUE`, then `set KEY VALUE` and `delete KEY`
-    pub file: PathBuf,
-}
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv lock [OPTIONS] <NAME> -- <COMMAND>...", after_help = LOCK_HELP)]

@@ -1,10 +1,9 @@
-//! Cameras.
+//! What `camera` prints with `-o json`. Fields are only ever added.
 
-use client::Client;
 use proto::v1;
 use serde::Serialize;
 
-use super::objects::date;
+use crate::json_output::date;
 
 /// A camera that was just added. The URLs and the address are those of the node that answered, and are absent if
 /// it does not serve their protocol.

@@ -1,4 +1,4 @@
-//! The commands for logins.
+//! The arguments of `login`.
 
 use std::path::PathBuf;
 

@@ -1,9 +1,9 @@
-//! The commands for cameras.
+//! The arguments of `camera`.
 
 use clap::Subcommand;
-use client::Client;
 
-use super::units::parse_age;
+use crate::args::parse_age;
+use client::Client;
 
 #[derive(Subcommand)]
 pub enum Camera {

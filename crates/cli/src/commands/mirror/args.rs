@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
-use super::{Bytes, bytes, parse_duration};
+use crate::args::{Bytes, bytes, parse_duration};
 
 /// A mirror records its position once a minute, so a shorter time would raise false alarms.
 const ALERT_AFTER_MIN: Duration = Duration::from_secs(90);

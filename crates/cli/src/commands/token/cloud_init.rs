@@ -11,7 +11,7 @@ const URL_BYTES: usize = 1024;
 const HOSTNAME_BYTES: usize = 63;
 
 #[derive(clap::Args)]
-pub struct FirstBoot {
+pub struct CloudInit {
     /// Print a user-data file for the boot partition of a blank card: the board installs rusty-kv and joins
     /// at its first boot. The token can be used once, and lies on the card until it expires
     #[arg(long, requires = "repo", conflicts_with_all = OTHER_TOKENS, help_heading = HEADING)]
@@ -102,7 +102,7 @@ mod tests {
     fn options_belong_together() {
         let parses = |options: &str| {
             let line = format!("rusty-kv token new {options}");
-            crate::args::command().try_get_matches_from(line.split(' ')).is_ok()
+            crate::command().try_get_matches_from(line.split(' ')).is_ok()
         };
         assert!(parses("--client --role read --uses 2"));
         assert!(parses("--cloud-init --repo http://a --ttl 1h --hostname pi4 --join-addr pi1,pi2:7"));

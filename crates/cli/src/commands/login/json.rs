@@ -1,8 +1,10 @@
-//! Logins.
+//! What `login` prints with `-o json`. Fields are only ever added.
 
-use proto::v1::{self, ClientRole};
+use proto::v1;
 use serde::Serialize;
 use serde_json::{Map, Value};
+
+use crate::json_output::{bytes, client_role, login_id};
 
 /// A login. Times are in milliseconds since 1970.
 #[derive(Serialize)]
@@ -32,25 +34,11 @@ impl From<&v1::Login> for Login {
             id: login_id(login.id),
             name: login.name.clone(),
             role: client_role(login.role()),
-            prefix: super::bytes("prefix", &login.prefix),
+            prefix: bytes("prefix", &login.prefix),
             created_ms: login.created.unwrap_or_default().ms,
             last_use_ms: login.last_use.map(|time| time.ms),
             revoked_ms: login.revoked.map(|time| time.ms),
             token_id: (!login.token_id.is_empty()).then(|| hex::encode(&login.token_id)),
         }
-    }
-}
-
-pub fn login_id(id: u64) -> String {
-    format!("{id:016x}")
-}
-
-/// What a token or a login is for.
-pub fn client_role(role: ClientRole) -> &'static str {
-    match role {
-        ClientRole::Unspecified => "board",
-        ClientRole::Read => "read",
-        ClientRole::Write => "write",
-        ClientRole::Admin => "admin",
     }
 }

@@ -1,11 +1,10 @@
-//! What the `trash` commands print.
+//! What `trash` prints with `-o json`. Fields are only ever added.
 
 use proto::v1;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::bytes;
-use crate::terminal::text::timestamp;
+use crate::{json_output::bytes, terminal::text::timestamp};
 
 /// Contents that a key has lost.
 #[derive(Serialize)]

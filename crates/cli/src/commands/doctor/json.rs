@@ -1,0 +1,46 @@
+//! What `doctor` prints with `-o json`. Fields are only ever added.
+
+use serde::Serialize;
+
+/// What `doctor` found.
+#[derive(Serialize)]
+pub struct Examination {
+    pub checks: Vec<Check>,
+    /// The steps of the guide that the cluster is known to lack. They do not change the exit code.
+    pub missing_steps: Vec<MissingStep>,
+}
+
+/// A step of the guide.
+#[derive(Serialize)]
+pub struct MissingStep {
+    /// `three boards`, `shared address`, `camera`, `phone`, `notification` or `backup`.
+    pub name: &'static str,
+    /// What is missing, as text for people.
+    pub detail: String,
+    /// What to do.
+    pub next: &'static str,
+}
+
+/// One check. Checks that do not apply to a machine are absent.
+#[derive(Serialize)]
+pub struct Check {
+    /// `machine`, `clock`, `system`, `processor`, `page size`, `power`, `wi-fi`, `journal`, `configuration`,
+    /// `service`, `port`, `node`, `disk`, `free space`, `login`, `cluster`, `member`, `reach`, `multicast`,
+    /// `versions`, `backup`, `certificates` or `alerts`. `wi-fi`, `reach`, `free space` and `alerts` may be
+    /// present more than once.
+    pub name: &'static str,
+    /// `ok`, `unknown` (it could not be examined), `attention` (it works, but not well, or not for long) or
+    /// `broken`.
+    pub state: &'static str,
+    /// What was found, as text for people.
+    pub detail: String,
+    /// What that means, as text for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
+    /// The next step; a command if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// The alert that it shows, such as `board-down`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alert: Option<String>,
+}

@@ -1,0 +1,42 @@
+//! What `watch` prints with `-o json`. Fields are only ever added.
+
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+use crate::{json_output::bytes, terminal::text::timestamp};
+use client::watch::{KeyChanged, What};
+
+/// A change of a key. Those of one revision happened at once.
+#[derive(Serialize)]
+pub struct KeyChange {
+    /// `put` or `delete`.
+    pub r#type: &'static str,
+    #[serde(flatten)]
+    pub key: Map<String, Value>,
+    pub revision: u64,
+    /// Of the value; only with `put`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<u64>,
+    /// As in a listing; only with `put`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<String>,
+}
+
+pub fn key_change(kind: &'static str, change: &KeyChanged) -> KeyChange {
+    let (size, time) = match &change.what {
+        What::Put { meta, written, .. } => {
+            (Some(meta.size), written.and_then(|written| written.certain_ms()).map(timestamp))
+        }
+        What::Deleted(_) => (None, None),
+    };
+    KeyChange { r#type: kind, key: bytes("key", &change.key), revision: change.revision, size, time }
+}
+
+pub fn current(revision: Option<u64>) -> Value {
+    json!({"type": "current", "revision": revision})
+}
+
+/// The error of a watch that missed changes. Beside the usual fields it has the revision to begin at.
+pub fn too_old(begin_after: u64, message: &str) -> Value {
+    json!({"error": {"kind": "too_old", "message": message, "next": "", "begin_after": begin_after}})
+}
