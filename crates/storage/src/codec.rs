@@ -71,6 +71,7 @@ pub(crate) struct LogMeta {
     pub mark: LogId,
 }
 
+#[cfg(any(test, feature = "testing"))]
 pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
     let mut bytes = Vec::new();
     append_entry(&mut bytes, entry);

@@ -18,8 +18,8 @@
 //! - [`DataDir`]: one node's directory, which holds all of the above. It is created atomically, locked while
 //!   in use, and refused when parts are missing.
 //!
-//! The state on a disk is implemented in `storage-rocks`, so that this crate needs no C++. [`contract`] tests
-//! every implementation.
+//! The state on a disk is implemented in `storage-rocks`, so that this crate needs no C++. The feature
+//! `testing` adds stores in memory, and the `contract` that tests every implementation.
 //!
 //! This crate does not know what the bytes mean (see `replica`), and it starts no threads: every call here
 //! may block for seconds, so the caller provides the thread.
@@ -29,6 +29,7 @@ mod anchor_record;
 mod blobs;
 mod cache_file;
 mod codec;
+#[cfg(any(test, feature = "testing"))]
 pub mod contract;
 mod data_dir;
 mod durable;
@@ -37,7 +38,9 @@ mod fallback;
 mod latch;
 mod log_image;
 mod log_store;
+#[cfg(any(test, feature = "testing"))]
 mod mem;
+#[cfg(any(test, feature = "testing"))]
 mod mem_home;
 mod reserve;
 mod segment_log;
@@ -45,6 +48,7 @@ mod space;
 mod state_home;
 mod state_store;
 mod suspicion;
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod volatile;
 
@@ -60,7 +64,9 @@ pub use data_dir::{DataDir, Opened};
 pub use error::Error;
 pub use fallback::{Fallback, Fetched};
 pub use log_store::{Formation, LogImage, LogStore, Started};
+#[cfg(any(test, feature = "testing"))]
 pub use mem::{MemLog, MemState};
+#[cfg(any(test, feature = "testing"))]
 pub use mem_home::MemHome;
 pub use reserve::Reserve;
 pub use segment_log::SegmentLog;

@@ -24,6 +24,7 @@ pub mod dates;
 mod dir;
 mod download;
 mod error;
+#[cfg(any(test, feature = "testing"))]
 pub mod fixture;
 pub mod folders;
 mod handle;
