@@ -106,7 +106,7 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
 struct Days {
     days: Vec<Day>,
     /// Instead of days, all pictures and videos, if they are few. The last one comes first.
-    files: Vec<Entry>,
+    files: Vec<File>,
     folders: Vec<String>,
     /// The rest are in the listing by name.
     has_more_folders: bool,
@@ -133,7 +133,11 @@ pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         if before.is_none()
             && let Page { entries, next: None } = timeline.page(None, None, FEW)?
         {
-            return Ok(Days { files: entries, ..found });
+            let files = entries.into_iter().filter_map(|entry| match entry {
+                Entry::File(file) => Some(file),
+                Entry::Folder { .. } => None,
+            });
+            return Ok(Days { files: files.collect(), ..found });
         }
         let (days, next) = timeline.days(before.as_deref(), DAYS)?;
         Ok(Days { days, next: next.as_deref().map(position), ..found })

@@ -47,22 +47,23 @@ pub async fn move_to_album(store: &Handle, params: &Params<'_>) -> Result<Respon
     }
     store.prepare_bucket(&target).await.map_err(uploads::refused)?;
     match store.move_to_free_name(&source, &name, about(&source.record)).await {
-        Ok(key) => Ok(json(&serde_json::json!({ "key": String::from_utf8_lossy(key.as_bytes()) }))),
+        Ok(key) => Ok(json(&NewKey { key: String::from_utf8_lossy(key.as_bytes()).into_owned() })),
         Err(Error::ConditionFalse(_) | Error::SourceChanged) => Err(changed()),
         Err(error) => Err(error.into()),
     }
 }
 
+/// Where a file is after it was kept, moved or restored.
 #[derive(Debug, Serialize)]
-pub struct Kept {
+pub struct NewKey {
     pub key: String,
 }
 
 /// Copies a file to where no rule deletes it.
-pub async fn keep(store: &Handle, key: &str) -> Result<Kept, PageError> {
+pub async fn keep(store: &Handle, key: &str) -> Result<NewKey, PageError> {
     store.principal().check(Access::Read, key.as_bytes())?;
     if key.starts_with(KEPT) {
-        return Ok(Kept { key: key.to_owned() });
+        return Ok(NewKey { key: key.to_owned() });
     }
     if key.len() > OBJECT_KEY_MAX_BYTES {
         return Err(PageError::new(Why::Wrong, "the name of this file is too long to keep it"));
@@ -80,10 +81,10 @@ pub async fn keep(store: &Handle, key: &str) -> Result<Kept, PageError> {
             return Err(PageError::new(Why::Full, "too many files of this name are kept already"));
         };
         if is_there {
-            return Ok(Kept { key: name });
+            return Ok(NewKey { key: name });
         }
         match store.copy(&source, named(&name)?, Condition::Absent, about(&source.record)).await {
-            Ok(_) => return Ok(Kept { key: name }),
+            Ok(_) => return Ok(NewKey { key: name }),
             Err(Error::NoBucket(_)) => make_bucket(store).await?,
             Err(Error::ConditionFalse(_) | Error::SourceChanged) => {}
             Err(error) => return Err(error.into()),

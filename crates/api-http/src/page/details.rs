@@ -30,13 +30,29 @@ struct BoardDetails {
     name: String,
     is_here: bool,
     address: Option<String>,
-    role: &'static str,
-    state: &'static str,
+    role: ShownRole,
+    state: ShownState,
     since_ms: Option<u64>,
     holds_address: bool,
     announces_name: bool,
     /// `None` if the board did not respond.
     readings: Option<Readings>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum ShownRole {
+    Leader,
+    Voter,
+    Learner,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum ShownState {
+    Up,
+    Down,
+    Unresponsive,
 }
 
 #[derive(Debug, Serialize)]
@@ -90,14 +106,14 @@ impl BoardDetails {
             is_here: board.id == node.id(),
             address: page_address(node, board),
             role: match board.role {
-                BoardRole::Leader => "leader",
-                BoardRole::Voter => "voter",
-                BoardRole::Learner => "learner",
+                BoardRole::Leader => ShownRole::Leader,
+                BoardRole::Voter => ShownRole::Voter,
+                BoardRole::Learner => ShownRole::Learner,
             },
             state: match board.state {
-                BoardState::Up => "up",
-                BoardState::Unresponsive => "unresponsive",
-                BoardState::Down => "down",
+                BoardState::Up => ShownState::Up,
+                BoardState::Unresponsive => ShownState::Unresponsive,
+                BoardState::Down => ShownState::Down,
             },
             since_ms: board.since_ms,
             holds_address: shared.is_some_and(|shared| shared.holds_address),

@@ -17,7 +17,7 @@ use hyper::{
 };
 use proto::v1::Reason;
 use s3s::{Body, dto::StreamingBlob};
-use serde_json::json as object;
+use serde::Serialize;
 use store::{
     Download, Error, Handle, Key, View,
     folders::{Entry, File, Timeline, ZonedTime},
@@ -79,6 +79,12 @@ enum Cause {
     BadName,
 }
 
+#[derive(Serialize)]
+struct DownloadSize {
+    files: usize,
+    bytes: u64,
+}
+
 pub async fn size(
     permits: &Arc<Semaphore>,
     store: &Handle,
@@ -86,7 +92,7 @@ pub async fn size(
 ) -> Result<Response<Body>, PageError> {
     drop(permit(permits)?);
     let contents = list(store, params).await?;
-    Ok(json(&object!({ "files": contents.files.len(), "bytes": contents.bytes })))
+    Ok(json(&DownloadSize { files: contents.files.len(), bytes: contents.bytes }))
 }
 
 pub async fn answer(

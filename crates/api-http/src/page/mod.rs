@@ -25,6 +25,8 @@ mod json;
 mod params;
 mod share;
 mod shell;
+#[cfg(test)]
+mod tests;
 mod thumbnails;
 mod trash;
 mod uploads;

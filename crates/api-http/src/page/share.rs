@@ -10,7 +10,7 @@ use hyper::{
 };
 use node::web_access::authority;
 use s3s::{Body, S3Error, service::S3Service};
-use serde_json::json as object;
+use serde::Serialize;
 use store::{AccessKey, Handle, Key, Keyring, Principal, Store, visible};
 
 use super::{
@@ -58,6 +58,12 @@ impl Link {
     }
 }
 
+#[derive(Serialize)]
+struct NewLink {
+    token: String,
+    until_s: u64,
+}
+
 /// Returns the token for the file that the viewer has seen.
 pub async fn create(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let Principal::Key(key) = store.principal() else { return Err(PageError::wrong()) };
@@ -70,7 +76,7 @@ pub async fn create(store: &Handle, params: &Params<'_>) -> Result<Response<Body
     }
     let until_s = authority::time(store.node()).await?.0 + seconds;
     let link = Link { key_id: key.id.clone(), until_s, revision, file: params.text("key")? };
-    Ok(json(&object!({ "token": link.token(key), "until_s": until_s })))
+    Ok(json(&NewLink { token: link.token(key), until_s }))
 }
 
 /// Answers a GET or HEAD of a link.

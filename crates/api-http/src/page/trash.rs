@@ -3,11 +3,10 @@
 use hyper::Response;
 use s3s::Body;
 use serde::Serialize;
-use serde_json::json as object;
 use store::{Access, Handle, RestorePosition, Restored, Trash, Trashed, dates, folders::Kind};
 
 use super::{
-    changes,
+    changes::{self, NewKey},
     error::{PageError, Why},
     json::json,
     params::{Params, position},
@@ -37,6 +36,26 @@ struct ShownEntry {
     may_restore: bool,
 }
 
+#[derive(Serialize)]
+struct TrashPage {
+    entries: Vec<ShownEntry>,
+    next: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Deleted {
+    /// The entry in the trash, if it was found.
+    id: Option<String>,
+}
+
+#[derive(Serialize)]
+struct FolderStep {
+    restored: usize,
+    renamed: usize,
+    failures: Vec<&'static str>,
+    next: Option<String>,
+}
+
 /// Includes the trashes of deleted buckets.
 pub async fn sizes(store: &Handle) -> Result<Response<Body>, PageError> {
     let show = |Trash { name, keep_s, files, bytes, .. }| ShownTrash { name, keep_s, files, bytes };
@@ -59,7 +78,7 @@ pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         may_restore: store.principal().may(Access::Change, &entry.key),
     };
     let entries: Vec<_> = page.entries.into_iter().map(show).collect();
-    Ok(json(&object!({ "entries": entries, "next": page.next.map(|id| id.to_string()) })))
+    Ok(json(&TrashPage { entries, next: page.next.map(|id| id.to_string()) }))
 }
 
 /// Deletes a file for a viewer who was promised a trash, and returns the id of its entry.
@@ -73,14 +92,16 @@ pub async fn delete(store: &Handle, params: &Params<'_>) -> Result<Response<Body
     // The file is deleted, even if this lookup fails.
     let entry = store.view(move |view| view.trashed_since(&key, position)).await.ok().flatten();
     let id = entry.filter(|entry| entry.revision == revision).map(|entry| entry.id.to_string());
-    Ok(json(&object!({ "id": id })))
+    Ok(json(&Deleted { id }))
 }
 
 /// Replaces nothing, so it can be repeated.
 pub async fn restore(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let (bucket, id) = (params.text("bucket")?, params.number("id")?);
     match store.restore_trashed(&bucket, &[id], false).await?.pop().expect("each id has a result") {
-        Restored::At { key, .. } => Ok(json(&object!({ "key": String::from_utf8_lossy(key.as_bytes()) }))),
+        Restored::At { key, .. } => {
+            Ok(json(&NewKey { key: String::from_utf8_lossy(key.as_bytes()).into_owned() }))
+        }
         Restored::Failed(reason) => Err(PageError::new(Why::Changed, reason)),
     }
 }
@@ -93,10 +114,10 @@ pub async fn restore_folder(store: &Handle, params: &Params<'_>) -> Result<Respo
         None => RestorePosition::default(),
     };
     let step = store.restore_folder(folder, from).await?;
-    Ok(json(&object!({
-        "restored": step.restored,
-        "renamed": step.renamed,
-        "failures": step.failures,
-        "next": step.next.map(|next| position(&next.encode())),
-    })))
+    Ok(json(&FolderStep {
+        restored: step.restored,
+        renamed: step.renamed,
+        failures: step.failures,
+        next: step.next.map(|next| position(&next.encode())),
+    }))
 }

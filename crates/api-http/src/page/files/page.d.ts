@@ -1,6 +1,6 @@
-// The types that the page's scripts share in their JSDoc comments. Only `tsc` reads this file; it is not served.
+// The types that the page's scripts share in their JSDoc comments. This file is for `tsc`; it is not served.
 
-// ---- The node's JSON, as the Rust files in the parent folder serialize it.
+// ---- The node's JSON, as the Rust files in the parent folder serialize it. ../tests compares the two.
 
 /** A reason of the node (error.rs), or `silent` if it did not answer. */
 type Why =
