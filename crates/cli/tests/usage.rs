@@ -22,6 +22,19 @@ fn help_and_version_go_to_stdout_under_the_installed_name() {
 }
 
 #[test]
+fn help_groups_the_commands() {
+    let user = User::new("grouped-help");
+    for (args, code) in [(&["--help"][..], 0), (&["-h"], 0), (&["help"], 0), (&[], 2)] {
+        let (stdout, stderr) = expect(user.run(args), code);
+        let text = String::from_utf8(stdout).unwrap() + &stderr;
+        assert!(text.contains("<COMMAND>\n\nKey commands:\n  set "), "{text}");
+        assert!(text.contains("\n\nCamera commands:\n  camera "), "{text}");
+        assert!(!text.contains("Commands:"), "{text}");
+        assert!(!text.contains('\x1b'), "a pipe gets no styles: {text:?}");
+    }
+}
+
+#[test]
 fn help_of_shared_arguments_fits_the_command() {
     let user = User::new("shared-help");
     let help = |verb| String::from_utf8(expect(user.run(&["help", verb]), 0).0).unwrap();

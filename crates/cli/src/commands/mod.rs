@@ -1,7 +1,8 @@
 //! One module for each command, with its arguments, its JSON and its code. A large one has the first two in
 //! `args.rs` and `json.rs` in its folder.
 //!
-//! This file lists the commands, and runs the one that was chosen. `grammar` makes a parser of the list.
+//! This file lists the commands, and runs the one that was chosen. `grammar` makes a parser of the list. A new
+//! command also needs a group in `grammar/help.rs`.
 
 mod alerts;
 mod backup;

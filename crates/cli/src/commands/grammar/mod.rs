@@ -3,13 +3,14 @@
 
 mod completion;
 mod habits;
+mod help;
 
 use std::{
     ffi::OsString,
     io::{Write as _, stdout},
 };
 
-use clap::{CommandFactory as _, Parser};
+use clap::{CommandFactory as _, Parser, error::ErrorKind};
 
 use super::Verb;
 use crate::{
@@ -55,7 +56,7 @@ pub struct Args {
 
 /// Parses a command line. Returns `Err` once everything is printed: help, version, or what is wrong.
 pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
-    habits::parse(command(), &argv.into_iter().collect::<Vec<_>>()).map_err(|error| {
+    parse_with_grouped_help(&argv.into_iter().collect::<Vec<_>>()).map_err(|error| {
         if error.use_stderr() {
             let _stderr_closed = error.print();
             return Exit::Usage;
@@ -64,6 +65,16 @@ pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
         let console = Console::new(Format::Text, false);
         printed
             .map_or_else(|error| console.fail(&Error::file("cannot write to stdout", error)), |()| Exit::Done)
+    })
+}
+
+/// Parses a second time if the result is a help text, so that ordinary runs do not pay for rendering the groups.
+fn parse_with_grouped_help(argv: &[OsString]) -> Result<Args, clap::Error> {
+    habits::parse(command(), argv).or_else(|error| match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            habits::parse(help::with_groups(command()), argv)
+        }
+        _ => Err(error),
     })
 }
 
@@ -81,6 +92,17 @@ mod tests {
     #[test]
     fn the_grammar_is_sound() {
         command().debug_assert();
+    }
+
+    #[test]
+    fn groups_do_not_change_the_help_of_a_command() {
+        for name in command().get_subcommands().map(clap::Command::get_name) {
+            for words in [["rusty-kv", "help", name], ["rusty-kv", name, "--help"]] {
+                let plain = command().try_get_matches_from(words).unwrap_err();
+                let grouped = parse_with_grouped_help(&words.map(OsString::from)).err().unwrap();
+                assert_eq!(grouped.to_string(), plain.to_string());
+            }
+        }
     }
 
     fn set(words: &[&str]) -> Set {
