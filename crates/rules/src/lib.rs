@@ -11,6 +11,7 @@ pub mod media;
 pub mod mtime;
 pub mod name_time;
 pub mod names;
+pub mod trash;
 pub mod video;
 
 /// How long the trash of a new bucket keeps its entries.

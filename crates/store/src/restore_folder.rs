@@ -5,7 +5,10 @@
 //! - What was moved and then deleted comes back under its last name only. That hides the entries of its moves, so
 //!   these wait for a second pass.
 
-use rules::TRASH_RESTORED_MAX;
+use rules::{
+    TRASH_RESTORED_MAX,
+    trash::{Choose, EntryState, last_lost},
+};
 
 use crate::{error::Result, handle::Handle, keys::bucket_of, trash::Restored, view::View};
 
@@ -76,10 +79,10 @@ fn choose(
             chosen.extend(at.chosen.take().map(|id| (id, finished)));
         }
         at.id = entry.id;
-        if !entry.is_hidden {
-            at.chosen = (entry.is_moved == at.takes_moved).then_some(entry.id);
-        } else if entry.is_restored {
-            at.chosen = None;
+        match last_lost(EntryState { is_hidden: entry.is_hidden, is_restored: entry.is_restored }) {
+            Choose::ThisEntry => at.chosen = (entry.is_moved == at.takes_moved).then_some(entry.id),
+            Choose::Nothing => at.chosen = None,
+            Choose::AsBefore => {}
         }
         if chosen.len() == TRASH_RESTORED_MAX {
             break;

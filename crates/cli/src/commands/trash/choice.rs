@@ -1,6 +1,7 @@
 //! Chooses the entry of a key that `trash restore` brings back. Pure.
 
 use proto::v1::{TrashEntry, WallTime};
+use rules::trash::{Choose, EntryState, last_lost};
 
 use super::entries::{deleted_ms, written_ms};
 
@@ -38,14 +39,16 @@ impl Choice {
         {
             self.gap_until = entry.gap_until.filter(|until| until.ms >= ms).or(self.gap_until);
         }
-        let is_back = entry.hidden && entry.restored;
+        let state = EntryState { is_hidden: entry.hidden, is_restored: entry.restored };
         match wanted {
             _ if self.is_final => {}
-            Wanted::Last if is_back => self.entry = None,
-            Wanted::Last if !entry.hidden => self.entry = Some(entry),
-            Wanted::Last => {}
+            Wanted::Last => match last_lost(state) {
+                Choose::ThisEntry => self.entry = Some(entry),
+                Choose::Nothing => self.entry = None,
+                Choose::AsBefore => {}
+            },
             Wanted::FirstSince(ms) | Wanted::AsAt(ms) if deleted_ms(&entry) < ms => {}
-            Wanted::FirstSince(_) if entry.hidden => self.is_final = is_back,
+            Wanted::FirstSince(_) if entry.hidden => self.is_final = entry.restored,
             // Such as an upload under a temporary name. The key had nothing then.
             Wanted::AsAt(ms) if entry.hidden && entry.moved && written_ms(&entry) >= ms + SECOND_MS => {}
             Wanted::FirstSince(_) | Wanted::AsAt(_) => (self.entry, self.is_final) = (Some(entry), true),
