@@ -266,6 +266,8 @@ const AFTER_HELP: &str = "Configuration sources, from lowest to highest preceden
                           flags. The key that a flag sets follows it in brackets; the packaged \
                           rusty-kv.toml explains all keys.
 
+The manual is in /usr/share/doc/rusty-kv-cli/docs.
+
 Three nodes on one machine:
   rusty-kvd --port 50051 --expect 3 --interface lo
   rusty-kvd --port 50052 --expect 3 --interface lo
