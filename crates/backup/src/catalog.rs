@@ -84,8 +84,20 @@ fn compare(store: &Store, old: &Name, next: &Name) -> Option<Vec<FolderLoss>> {
     let has_rules = |folder: &[u8]| deletes(&old, folder) && deletes(&next, folder);
     let arrived =
         arrivals(unshared(store, &old, &next), unshared(store, &next, &old), |folder| deletes(&next, folder));
-    let found = losses(old_files.flatten(), next_files.flatten(), has_rules, &arrived);
+    let mut found = losses(old_files.flatten(), next_files.flatten(), has_rules, &arrived);
+    // On full disks, `delete-oldest` replaces old files by new ones even without a size limit.
+    found.retain(|loss| {
+        let turns_over = deletes_oldest(&old, &loss.folder) && deletes_oldest(&next, &loss.folder);
+        loss.has_shrunk() || loss.is_rewritten() || !turns_over
+    });
     is_intact.then_some(found)
+}
+
+fn deletes_oldest(backup: &Manifest, folder: &str) -> bool {
+    backup
+        .buckets
+        .iter()
+        .any(|bucket| bucket.deletes_oldest && folder.strip_suffix('/') == Some(bucket.name.as_str()))
 }
 
 /// The keys in those files of a backup that the other one lacks.
@@ -111,7 +123,7 @@ pub fn remember(store: &Store, policy: &Policy) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
-    use proto::v1::{Bucket, BucketRules, FreezeResponse};
+    use proto::v1::{Bucket, BucketRules, FreezeResponse, WhenFull};
     use tempfile::tempdir;
 
     use super::*;
@@ -146,6 +158,26 @@ mod tests {
             save(&store, "cams/1", old);
             save(&store, "z", next);
             assert_eq!(protected(&store).len(), count, "{old:?} {next:?}");
+        }
+    }
+
+    #[test]
+    fn a_bucket_that_deletes_its_oldest_files_may_turn_over() {
+        for (when_full, count) in [(WhenFull::DeleteOldest, 0), (WhenFull::Refuse, 1)] {
+            let folder = tempdir().unwrap();
+            let store = Store::open(folder.path(), Use::Write).unwrap();
+            let rules = BucketRules { when_full: when_full.into(), ..Default::default() };
+            let buckets = vec![Bucket { name: "cams".into(), rules: Some(rules), ..Default::default() }];
+            let head = FreezeResponse { buckets, ..Default::default() };
+            for pictures in [10..30, 30..50] {
+                let lines: Vec<_> =
+                    pictures.map(|n| format!(r#"{{"key":"cams/{n}","value":"{n}{n}"}}"#)).collect();
+                let file = store.keep_keys(lines.join("\n").as_bytes()).unwrap();
+                let mut manifest = Manifest::begin(&head, "own".into(), b"");
+                manifest.files.push(file.to_hex().to_string());
+                store.complete(&manifest).unwrap();
+            }
+            assert_eq!(protected(&store).len(), count, "{when_full:?}");
         }
     }
 

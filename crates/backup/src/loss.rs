@@ -47,8 +47,13 @@ impl FolderLoss {
     }
 
     /// Deleted files count towards the half, so that a mix of both mistakes does not hide either.
-    fn is_rewritten(&self) -> bool {
+    pub fn is_rewritten(&self) -> bool {
         self.changed >= MANY_FILES && 2 * self.unchanged < self.files
+    }
+
+    /// Ransomware that turns `a.jpg` into `a.jpg.locked` changes no file, and the folder keeps its size.
+    fn is_replaced(&self) -> bool {
+        self.lost_files() >= MANY_FILES && 2 * self.lost_files() > self.files
     }
 
     fn count(&mut self, old: Option<&BackupRecord>, next: Option<&BackupRecord>, arrived: &BlobFilter) {
@@ -108,7 +113,7 @@ pub(crate) fn losses(
 ) -> Vec<FolderLoss> {
     let mut found = Vec::new();
     let mut judge = |folder: &[u8], counts: FolderLoss| {
-        if (counts.has_shrunk() || counts.is_rewritten()) && !has_rules(folder) {
+        if (counts.has_shrunk() || counts.is_rewritten() || counts.is_replaced()) && !has_rules(folder) {
             found.push(FolderLoss { folder: escape(folder), ..counts });
             found.sort_by_key(|loss| Reverse(loss.bytes));
             found.truncate(LOSSES_MAX);
@@ -195,6 +200,23 @@ mod tests {
                 [files("a/", 0..unchanged, "good"), files("a/", unchanged..unchanged + changed, value)];
             let found = lost(&[files("a/", 0..all, "good")], &next);
             assert_eq!(found.len(), usize::from(is_loss), "{all} {unchanged} {changed} {value}");
+        }
+    }
+
+    #[test]
+    fn new_names_are_a_loss_only_with_new_contents() {
+        for (all, replaced, value, is_loss) in [
+            (20, 20, "evil", true),
+            (20, 20, "good", false),
+            (19, 19, "evil", false),
+            (40, 20, "evil", false),
+            (41, 21, "evil", true),
+        ] {
+            let old = files("a/", 0..all, "good");
+            let next = [files("a/", replaced..all, "good"), files("a/locked-", 0..replaced, value)].concat();
+            let arrived = arrivals(old.iter().cloned(), next.iter().cloned(), |_| false);
+            let found = losses(old.into_iter(), next.into_iter(), |_| false, &arrived);
+            assert_eq!(found.len(), usize::from(is_loss), "{all} {replaced} {value}");
         }
     }
 

@@ -428,7 +428,7 @@ mod tests {
 
     impl Folder {
         fn is_lost_in(self, next: Folder) -> bool {
-            let is_rewritten = self.version != next.version && self.files.min(next.files) >= 20;
+            let is_rewritten = self.version != next.version && self.files >= 20;
             is_rewritten
                 || 2 * next.files < self.files
                 || 2 * next.files * next.file_bytes < self.files * self.file_bytes

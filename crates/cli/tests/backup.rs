@@ -100,6 +100,23 @@ fn few_backups_are_protected_for_each_folder() {
 }
 
 #[test]
+fn backup_before_encryption_under_new_names_is_protected() {
+    let (user, node) = (User::new("locked"), Fake::start());
+    let night = |suffix: &str, contents: u8| {
+        node.state.data.lock().unwrap().clear();
+        for photo in 0..20 {
+            node.insert(format!("photos/{photo}.{suffix}").as_bytes(), &[photo, contents]);
+        }
+        run(&user, &node, &["-q", "backup", "--keep", "1"], 0).1
+    };
+    night("JPG", 0);
+    assert_eq!(night("jpg", 0), "", "a rename is no loss");
+    let said = night("jpg.locked", 1);
+    assert!(said.contains("photos/ had lost 20 of 20 files"), "{said}");
+    assert_eq!(listed(&user, "number"), json!([2, 3]));
+}
+
+#[test]
 fn list_shows_the_versions_of_a_key() {
     let (user, node) = (User::new("versions"), Fake::start());
     let large = vec![7; 100_000];

@@ -239,8 +239,10 @@ fn why_protected(losses: &[FolderLoss]) -> String {
         if loss.has_shrunk() {
             let (before, after) = (size(loss.bytes), size(loss.next_bytes));
             format!("{folder} shrank from {files} ({before}) to {} ({after})", loss.next_files)
-        } else {
+        } else if loss.is_rewritten() {
             format!("{folder} had other contents in {} of {files}", loss.changed)
+        } else {
+            format!("{folder} had lost {} of {files}", loss.lost_files())
         }
     };
     let mut each: Vec<String> = losses.iter().take(NAMED_MAX).map(describe).collect();
