@@ -178,10 +178,7 @@ impl Connection {
             }
             Command::Dele(path) => {
                 let is_deleted = modify::delete(session, self.user()?, self.resolve(&path)?).await?;
-                Reply::new(
-                    250,
-                    if is_deleted { "Deleted" } else { "OK; the older file with these bytes stays" },
-                )
+                Reply::new(250, if is_deleted { "Deleted" } else { "OK; the stored file stays" })
             }
             Command::Rnfr(path) => {
                 // If this fails, RNTO must not rename the file of an earlier RNFR.

@@ -4,9 +4,11 @@
 //!
 //! The role `add` reaches only the files that its session has sent (`own`). If one of them was there before, it stays:
 //! renaming copies it, and deleting only forgets it. Both succeed, because a camera repeats them until they do.
+//! Deleting also only forgets a picture or a video whose name the session had cleared with DELE before it sent the file.
 
 use std::sync::Arc;
 
+use rules::media::Kind;
 use store::{Access, Condition, Error, Handle, Key, Meta, Metadata, Object, visible};
 
 use crate::{
@@ -95,11 +97,14 @@ async fn remove_source(store: &Handle, source: &Object) -> store::Result<()> {
     }
 }
 
-/// Returns false if the file stays, because it is older than the session's upload of the same bytes.
+/// Returns false if the file stays, and the session has only forgotten it.
 pub async fn delete(session: Arc<Session>, user: User, target: Path) -> Result<bool, FtpError> {
-    let store = session.admit(&user).await?;
     let name = target.file().ok_or_else(FtpError::no_such_file)?;
+    // This comes before anything that can fail, because a camera sends its picture whatever the reply is.
+    session.own.lock().unwrap().note_delete(&name);
+    let store = session.admit(&user).await?;
     let deleted = match required_file(&session, &store, &name)? {
+        Some(sent) if is_previous_picture(&session, &sent) => Ok(false),
         Some(sent) => delete_if_own(store, &sent).await,
         None => store.delete(name.clone(), Condition::Always).await.map(|_| true),
     };
@@ -107,6 +112,12 @@ pub async fn delete(session: Arc<Session>, user: User, target: Path) -> Result<b
         session.forget(&name);
     }
     deleted.map_err(no_bucket_as_no_file)
+}
+
+/// Whether a DELE of this file only clears its name for the next picture or video.
+fn is_previous_picture(session: &Session, sent: &SentFile) -> bool {
+    let is_media = sent.size > 0 && Kind::of(&String::from_utf8_lossy(sent.name.as_bytes()), None).is_some();
+    is_media && session.own.lock().unwrap().follows_delete(&sent.name)
 }
 
 /// Returns whether the file was deleted.

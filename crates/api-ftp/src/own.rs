@@ -6,6 +6,9 @@
 //!
 //! A session may change the files that it created, for a limited time and as long as nobody else has written to
 //! them. That gives nothing away: whoever holds the access key has sent these bytes on this connection.
+//!
+//! Some cameras send DELE before each picture, to clear a fixed name. They do not mean to delete the previous picture,
+//! so the session also remembers which files arrived after a DELE of their name.
 
 use std::time::Duration;
 
@@ -16,6 +19,7 @@ pub const OWN_FOR_MS: u64 = 600_000;
 /// Beyond these numbers, the oldest one is forgotten.
 const FILES_MAX: usize = 256;
 const FOLDERS_MAX: usize = 64;
+const CLEARED_NAMES_MAX: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentFile {
@@ -39,9 +43,18 @@ impl SentFile {
     }
 }
 
+#[derive(Debug)]
+struct Remembered {
+    file: SentFile,
+    until: Instant,
+    follows_delete: bool,
+}
+
 #[derive(Debug, Default)]
 pub struct Own {
-    files: Vec<(SentFile, Instant)>,
+    files: Vec<Remembered>,
+    /// The names for which the client has sent DELE, whatever the reply was.
+    cleared_names: Vec<Key>,
     /// Each ends with a slash.
     folders: Vec<Vec<u8>>,
 }
@@ -49,11 +62,23 @@ pub struct Own {
 impl Own {
     pub fn note(&mut self, file: SentFile, now: Instant) {
         self.forget(&file.name);
-        push(&mut self.files, (file, now + Duration::from_millis(OWN_FOR_MS)), FILES_MAX);
+        let until = now + Duration::from_millis(OWN_FOR_MS);
+        let follows_delete = self.cleared_names.contains(&file.name);
+        push(&mut self.files, Remembered { file, until, follows_delete }, FILES_MAX);
+    }
+
+    pub fn note_delete(&mut self, name: &Key) {
+        self.cleared_names.retain(|known| known != name);
+        push(&mut self.cleared_names, name.clone(), CLEARED_NAMES_MAX);
+    }
+
+    /// Whether the client had sent DELE for this name before it sent the file that has the name now.
+    pub fn follows_delete(&self, name: &Key) -> bool {
+        self.files.iter().any(|known| known.file.name == *name && known.follows_delete)
     }
 
     pub fn forget(&mut self, name: &Key) {
-        self.files.retain(|(file, _)| file.name != *name);
+        self.files.retain(|known| known.file.name != *name);
     }
 
     pub fn find(&self, name: &Key, now: Instant) -> Option<&SentFile> {
@@ -61,7 +86,7 @@ impl Own {
     }
 
     pub fn files(&self, now: Instant) -> impl Iterator<Item = &SentFile> {
-        self.files.iter().filter(move |(_, until)| now < *until).map(|(file, _)| file)
+        self.files.iter().filter(move |known| now < known.until).map(|known| &known.file)
     }
 
     pub fn make_folder(&mut self, folder: Vec<u8>) {
@@ -131,8 +156,10 @@ mod tests {
         for number in 0..1_000 {
             own.note(file(&format!("cams/{number}"), number), now);
             own.make_folder(format!("cams/{number}/").into());
+            own.note_delete(&key(&format!("cams/{number}")));
         }
         assert_eq!((own.files(now).count(), own.folders().count()), (FILES_MAX, FOLDERS_MAX));
+        assert_eq!(own.cleared_names.len(), CLEARED_NAMES_MAX);
         assert!(own.find(&key("cams/999"), now).is_some() && own.has_folder(b"cams/999/"));
     }
 

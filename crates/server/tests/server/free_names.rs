@@ -196,3 +196,30 @@ async fn next_video_replaces_none_whatever_its_name() {
     ftp.stor("cams/a.tmp", "....ftyp second", "226").await;
     assert_eq!(cluster.read(1, "cams/a.tmp").await.unwrap(), b"....ftyp first");
 }
+
+#[tokio::test]
+async fn delete_before_each_picture_loses_none() {
+    let cluster = start().await;
+    let mut ftp = Ftp::log_in(&cluster).await;
+    let delete = format!("DELE /{NAME}");
+    ftp.command(&delete, "550").await;
+    ftp.stor(NAME, "first", "226").await;
+    ftp.command(&delete, "250").await;
+    ftp.command(&format!("SIZE /{NAME}"), "550").await;
+    ftp.stor(NAME, "second", "226").await;
+
+    let mut ftp = Ftp::log_in(&cluster).await;
+    for (picture, code) in [("third", "550"), ("fourth", "250")] {
+        ftp.stor("cams/tmp", picture, "226").await;
+        ftp.command(&delete, code).await;
+        ftp.command("RNFR /cams/tmp", "350").await;
+        ftp.command(&format!("RNTO /{NAME}"), "250").await;
+    }
+
+    // A test picture is still deleted, and so is any other file, even after an earlier DELE.
+    for name in ["cams/test.jpg", "cams/test.txt", "cams/test.txt"] {
+        ftp.stor(name, "test", "226").await;
+        ftp.command(&format!("DELE /{name}"), "250").await;
+    }
+    assert_stored(&cluster, &["first", "second", "third", "fourth"]).await;
+}
