@@ -150,6 +150,11 @@ fn backup_old(facts: &Facts, last_ms: Option<u64>, open: Option<&Alert>) -> Aler
 
 fn mirror_broken(MirrorFacts { name, proof, .. }: &MirrorFacts) -> AlertCheck {
     AlertCheck::when(proof.is_incomplete || !proof.stray_boards.is_empty(), || {
+        if proof.stray_boards.is_empty() && proof.is_uncertain {
+            return format!(
+                "the copy of the mirror {name} may lack files; `sudo rusty-kv mirror check {name} --send` sends them"
+            );
+        }
         if proof.stray_boards.is_empty() {
             return format!("the copy of the mirror {name} has missing or damaged files");
         }

@@ -72,11 +72,14 @@ impl Audit<'_> {
         }
         let has_matched = proof.has_matched || has_files(self.client, &self.settings.prefix).await?;
         let is_outdated = self.lacks_newest_file(&stored).await?;
+        // The marker may have expired, but a new disk looks the same, and would never get the older files.
+        let has_lost_marker =
+            identity == Identity::Unknown && proof.copy_id != 0 && self.remote.access() != Access::Blind;
         record::update(self.client, &stored, None, |proof| {
             (proof.copy_id, proof.marked_ms) = marked;
             proof.is_uncertain |= identity != Identity::Same || self.remote.access() != Access::Read;
+            proof.is_incomplete |= is_outdated || has_lost_marker && proof.has_matched;
             proof.has_matched |= has_matched;
-            proof.is_incomplete |= is_outdated;
         })
         .await
     }

@@ -66,7 +66,7 @@ pub fn verified_ms(proof: &MirrorProof) -> Option<u64> {
     (proof.read_back_ms > 0 && !is_in_doubt).then_some(proof.read_back_ms)
 }
 
-/// Whether a copy that could be read is in a doubt that raises no alert, and that only `mirror check` ends.
+/// Whether a copy that could be read is in a doubt that only `mirror check` ends.
 pub fn needs_comparison(proof: &MirrorProof) -> bool {
     proof.is_uncertain && proof.read_back_ms > 0
 }

@@ -193,7 +193,7 @@ async fn verified_mirror_has_every_picture_whatever_goes_wrong() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn damage_and_loss_are_reported_but_expiry_is_not() {
+async fn damage_and_loss_raise_an_alert_until_the_copy_is_filled() {
     let Some(mut home) = Home::new("mirror-damage", 1).await else { return skip(NO_RCLONE) };
     let remote = home.place("real");
     fs::create_dir_all(&remote).unwrap();
@@ -235,6 +235,12 @@ async fn damage_and_loss_are_reported_but_expiry_is_not() {
     assert_eq!(files_below(&remote).len(), 1, "only a marker is written");
     let warnings = String::from_utf8(home.cluster.command(&["mirror", "list"]).stderr).unwrap();
     assert!(warnings.contains("mirror check away"), "a new disk looks the same: {warnings}");
+    home.assert_alert("mirror-broken", true).await;
+    let alerts = e2e::output_text(&home.cluster.command(&["alerts"]));
+    assert!(alerts.contains("may lack files"), "{alerts}");
+    home.cli.run_ok(&["mirror", "check", "away", "--send"]);
+    assert!(remote.join("old.jpg").exists());
+    home.assert_alert("mirror-broken", false).await;
 
     home.inflict(Fault::Emptied).await;
     assert_prints(&home.mirror(to, &[]), REFUSAL).await;
