@@ -11,6 +11,7 @@ pub mod media;
 pub mod mtime;
 pub mod name_time;
 pub mod names;
+pub mod options;
 pub mod trash;
 pub mod video;
 

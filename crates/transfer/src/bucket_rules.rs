@@ -5,6 +5,7 @@
 
 use client::{Client, Error, Kind, Reason};
 use proto::v1::{self, BucketRules, WhenFull};
+use rules::options::Retention;
 
 /// An object, as far as rules look at it.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +37,14 @@ pub async fn buckets(client: &Client) -> Result<Vec<v1::Bucket>, Error> {
 /// Whether the rules can delete anything.
 pub fn can_delete(rules: &BucketRules) -> bool {
     rules.keep_s > 0 || rules.max_bytes > 0 && rules.when_full() == WhenFull::DeleteOldest
+}
+
+pub fn retention_of(rules: BucketRules) -> Retention {
+    Retention {
+        keep_s: rules.keep_s,
+        max_bytes: rules.max_bytes,
+        deletes_oldest: rules.when_full() == WhenFull::DeleteOldest,
+    }
 }
 
 pub fn deletes_oldest(bucket: &v1::Bucket) -> bool {

@@ -7,6 +7,8 @@ use time::{UtcDateTime, macros::format_description};
 
 use super::escape::escape;
 
+pub use rules::options::span;
+
 /// Left-aligned columns, as wide as they need to be.
 pub fn table<const N: usize>(head: [&str; N], rows: Vec<[String; N]>) -> String {
     columns(&std::iter::once(head.map(String::from)).chain(rows).map(Vec::from).collect::<Vec<_>>())
@@ -81,21 +83,6 @@ pub fn precise_size(bytes: u64) -> String {
     format!("{size:.1} TiB")
 }
 
-/// A size as it is given on the command line, without rounding: `20GiB`, `500MB`, `1001B`.
-pub fn exact_size(bytes: u64) -> String {
-    let units = [
-        (1 << 30, "GiB"),
-        (1_000_000_000, "GB"),
-        (1 << 20, "MiB"),
-        (1_000_000, "MB"),
-        (1 << 10, "KiB"),
-        (1_000, "kB"),
-    ];
-    let (length, unit) =
-        units.into_iter().find(|(length, _)| bytes.is_multiple_of(*length)).unwrap_or((1, "B"));
-    format!("{}{unit}", bytes / length)
-}
-
 /// How fast bytes moved: `12.3 MB/s`.
 pub fn rate(bytes: u64, time: Duration) -> String {
     format!("{:.1} MB/s", bytes as f64 / 1e6 / time.as_secs_f64().max(0.001))
@@ -108,13 +95,6 @@ pub fn age(ms: u64) -> String {
         120_000..7_200_000 => format!("{} min", ms / 60_000),
         _ => format!("{} h", ms / 3_600_000),
     }
-}
-
-/// A time as it is given on the command line: `30d`, `12h`, `90s`.
-pub fn span(seconds: u64) -> String {
-    let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
-    let unit = units.into_iter().find(|(length, _)| seconds.is_multiple_of(*length) && seconds > 0);
-    unit.map_or_else(|| format!("{seconds}s"), |(length, unit)| format!("{}{unit}", seconds / length))
 }
 
 /// Formats milliseconds since 1970 as RFC 3339 in UTC: `2026-12-20T09:38:12Z`. Saturates at the year 9999.

@@ -1,11 +1,13 @@
 //! Says what a restore cannot bring back: purged files, purged versions, and the rules of a deleted bucket.
 
-use proto::v1::{BucketRules, BucketTrash, PurgedFiles, WhenFull};
+use proto::v1::{BucketRules, BucketTrash, PurgedFiles};
+use rules::options::lost_rules_advice;
+use transfer::bucket_rules::retention_of;
 
 use crate::terminal::{
     escape::escape,
     quote::quote,
-    text::{clean, counted, exact_size, span, timestamp},
+    text::{clean, counted, timestamp},
 };
 
 /// Keys with a gap that the warning names.
@@ -66,27 +68,7 @@ impl Gaps {
 /// Says that a bucket is created again without rules, and how to set them. `last_rules` is `None` if they are unknown.
 pub fn created_warning(bucket: &str, last_rules: Option<BucketRules>, is_dry_run: bool) -> String {
     let name = quote(&clean(bucket));
-    let advice = match last_rules.map(rule_options) {
-        Some(options) if options.is_empty() => "it had none when it was deleted".into(),
-        Some(options) => format!("to set those that it had: rusty-kv bucket set {name} {options}"),
-        None => format!(
-            "if it had any, set them again, such as for a camera: rusty-kv bucket set {name} --when-full delete-oldest"
-        ),
-    };
+    let advice = lost_rules_advice(&name, last_rules.map(retention_of));
     let verb = if is_dry_run { "would be" } else { "was" };
     format!("rusty-kv: warning: the bucket {name} {verb} created again, with no rules\n  {advice}")
-}
-
-fn rule_options(rules: BucketRules) -> String {
-    let mut options = Vec::new();
-    if rules.keep_s > 0 {
-        options.push(format!("--keep {}", span(rules.keep_s)));
-    }
-    if rules.max_bytes > 0 {
-        options.push(format!("--max {}", exact_size(rules.max_bytes)));
-    }
-    if rules.when_full() == WhenFull::DeleteOldest {
-        options.push("--when-full delete-oldest".into());
-    }
-    options.join(" ")
 }

@@ -1,0 +1,59 @@
+//! Values as the command line takes them, for messages that name a command. Nothing is rounded.
+
+/// The retention rules of a bucket. A limit of 0 is none.
+#[derive(Clone, Copy, Debug)]
+pub struct Retention {
+    pub keep_s: u64,
+    pub max_bytes: u64,
+    pub deletes_oldest: bool,
+}
+
+impl Retention {
+    /// The options of `bucket set`; empty if there are no rules.
+    pub fn options(self) -> String {
+        let mut options = Vec::new();
+        if self.keep_s > 0 {
+            options.push(format!("--keep {}", span(self.keep_s)));
+        }
+        if self.max_bytes > 0 {
+            options.push(format!("--max {}", exact_size(self.max_bytes)));
+        }
+        if self.deletes_oldest {
+            options.push("--when-full delete-oldest".into());
+        }
+        options.join(" ")
+    }
+}
+
+/// How a deleted bucket gets its rules back. `last_rules` is `None` if they are unknown.
+pub fn lost_rules_advice(name: &str, last_rules: Option<Retention>) -> String {
+    match last_rules.map(Retention::options) {
+        Some(options) if options.is_empty() => "it had none when it was deleted".into(),
+        Some(options) => format!("to set those that it had: rusty-kv bucket set {name} {options}"),
+        None => format!(
+            "if it had any, set them again, such as for a camera: rusty-kv bucket set {name} --when-full delete-oldest"
+        ),
+    }
+}
+
+/// A size as it is given on the command line, without rounding: `20GiB`, `500MB`, `1001B`.
+fn exact_size(bytes: u64) -> String {
+    let units = [
+        (1 << 30, "GiB"),
+        (1_000_000_000, "GB"),
+        (1 << 20, "MiB"),
+        (1_000_000, "MB"),
+        (1 << 10, "KiB"),
+        (1_000, "kB"),
+    ];
+    let (length, unit) =
+        units.into_iter().find(|(length, _)| bytes.is_multiple_of(*length)).unwrap_or((1, "B"));
+    format!("{}{unit}", bytes / length)
+}
+
+/// A time as it is given on the command line: `30d`, `12h`, `90s`.
+pub fn span(seconds: u64) -> String {
+    let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
+    let unit = units.into_iter().find(|(length, _)| seconds.is_multiple_of(*length) && seconds > 0);
+    unit.map_or_else(|| format!("{seconds}s"), |(length, unit)| format!("{}{unit}", seconds / length))
+}
