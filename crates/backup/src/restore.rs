@@ -2,6 +2,7 @@
 //!
 //! - Buckets come first, with their rules. So the age of what they get counts from now.
 //!   A rule that would delete files that are there is not set.
+//!   An empty bucket that never had rules gets them too, because an interrupted restore leaves such a bucket.
 //! - Small values follow in the order of their keys, and then blobs, the oldest first. Buckets that delete their
 //!   oldest files get all of them by age, and none that would evict newer ones (`order`).
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
@@ -10,11 +11,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
-use proto::v1::{BackupRecord, RestoreKeysRequest, RestoreResult, restore_value_request::Header};
+use proto::v1::{
+    BackupRecord, Bucket, BucketRules, RestoreKeysRequest, RestoreResult, restore_value_request::Header,
+};
+use rules::TRASH_DEFAULT_S;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::{
-    manifest::Manifest,
+    manifest::{self, Manifest},
     order::{Order, ROUNDS},
     progress::{Outcome, Outcomes, Progress},
     record::{content_hash, hash_of, records_of},
@@ -22,7 +26,7 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 use transfer::{
-    bucket_rules::loss_by,
+    bucket_rules::{loss_by, retention_of},
     escape::escape,
     failure::is_fatal,
     present::{Present, has_hash},
@@ -81,6 +85,12 @@ impl Restorer<'_> {
         let present = slow::with_notice(self.client.list_buckets(), wait).await?;
         for bucket in self.manifest.buckets.iter().filter(|bucket| bucket.overlaps(self.prefix)) {
             let known = present.iter().find(|known| known.name == bucket.name);
+            if let Some(known) = known
+                && self.is_blank(known).await?
+            {
+                self.finish_bucket(known, bucket).await?;
+                continue;
+            }
             let (had, wanted) = (known.map(|known| known.rules.unwrap_or_default()), bucket.rules());
             if had.is_none() && self.dry_run {
                 self.progress.message(&format!("would create the bucket {}", bucket.name));
@@ -118,6 +128,39 @@ impl Restorer<'_> {
                     }
                 },
             }
+        }
+        Ok(())
+    }
+
+    /// Whether the bucket is empty and never had rules. One whose rules were removed still reports its usage.
+    async fn is_blank(&self, bucket: &Bucket) -> Result<bool, Error> {
+        if bucket.usage.is_some() || bucket.rules.unwrap_or_default() != BucketRules::default() {
+            return Ok(false);
+        }
+        let mut listing = self.client.list(format!("{}/", bucket.name).as_bytes(), b"", Some(1));
+        Ok(listing.next_page().await?.is_none_or(|page| page.is_empty()))
+    }
+
+    /// The user may have made this bucket instead, so the rules are announced first, and its trash is never shortened.
+    async fn finish_bucket(&self, blank: &Bucket, saved: &manifest::Bucket) -> Result<(), Error> {
+        let name = &saved.name;
+        let has_rules = saved.rules() != BucketRules::default();
+        if has_rules {
+            let verb = if self.dry_run { "would get" } else { "gets" };
+            self.progress.warn(&format!(
+                "the bucket {name} is empty and has no rules, so it {verb} those of the backup: {}\n  they apply to \
+                 restored and later files; `rusty-kv bucket set {name}` changes them",
+                retention_of(saved.rules()).options()
+            ));
+        }
+        if self.dry_run {
+            return Ok(());
+        }
+        if blank.trash_s == TRASH_DEFAULT_S && saved.trash_s > blank.trash_s {
+            self.client.set_trash(name, saved.trash_s, true).await?;
+        }
+        if has_rules {
+            self.client.set_bucket(name, saved.rules()).await?;
         }
         Ok(())
     }

@@ -412,3 +412,33 @@ async fn a_large_protected_loss_raises_an_alert_until_it_is_released() {
     let too_long = proto::v1::ReportProtectedRequest { directory: "d".repeat(4_097), backups: Vec::new() };
     assert_eq!(client.report_protected(too_long).await.unwrap_err().reason, client::Reason::Malformed);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn a_repeated_restore_gives_a_blank_bucket_its_rules() {
+    const DAY_S: u64 = 86_400;
+    let old = Cluster::new("ruled", 1, Discovery::Alone).formed().await;
+    let new = Cluster::new("blank", 1, Discovery::Alone).formed().await;
+    for name in ["blank", "cleared", "filled"] {
+        old.bucket(name).await;
+        old.cli(&["bucket", "set", name, "--keep", "90d", "--trash", "30d"], 0);
+        // This is what an interrupted restore leaves.
+        new.bucket(name).await;
+    }
+    old.cli(&["set", "blank/a", "picture"], 0);
+    let dir = old.path().join("usb").to_str().unwrap().to_owned();
+    old.cli(&["backup", &dir], 0);
+    new.cli(&["bucket", "set", "cleared", "--keep", "1d"], 0);
+    new.cli(&["bucket", "set", "cleared", "--keep", "forever"], 0);
+    new.cli(&["set", "filled/a", "picture"], 0);
+
+    for (flag, verb) in [("--dry-run", "would get"), ("--quiet", "gets")] {
+        let printed = new.cli(&["restore", &dir, flag], 0);
+        assert!(printed.contains(&format!("{verb} those of the backup: --keep 90d")), "{printed}");
+    }
+    let buckets = new.client(Duration::from_secs(30)).await.list_buckets().await.unwrap();
+    let days = buckets
+        .iter()
+        .map(|bucket| (bucket.rules.unwrap_or_default().keep_s / DAY_S, bucket.trash_s / DAY_S));
+    assert_eq!(days.collect::<Vec<_>>(), [(90, 30), (0, 7), (0, 7)]);
+}
