@@ -1,9 +1,14 @@
 //! The page's calls for the trashes. Ids are sent as text, because JavaScript's numbers have only 53 bits.
 
+use std::collections::HashMap;
+
 use hyper::Response;
+use rules::options::{Retention, lost_rules_advice};
 use s3s::Body;
 use serde::Serialize;
-use store::{Access, Handle, RestorePosition, Restored, Trash, Trashed, dates, folders::Kind};
+use store::{
+    Access, Handle, RestorePosition, Restored, Trash, Trashed, View, WhenFull, dates, folders::Kind,
+};
 
 use super::{
     changes::{self, NewKey},
@@ -34,6 +39,8 @@ struct ShownEntry {
     deleted_ms: Option<u64>,
     by: String,
     may_restore: bool,
+    /// If its bucket is deleted.
+    rules_warning: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -67,7 +74,9 @@ pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     let bucket = Some(params.text("bucket")?).filter(|name| !name.is_empty());
     let before = if params.text("before")?.is_empty() { u64::MAX } else { params.number("before")? };
     let page = store.view(move |view| view.recently_trashed(bucket.as_deref(), before, ENTRIES_MAX)).await?;
+    let warnings = store.view(rules_warnings).await?;
     let show = |(bucket, entry): (String, Trashed)| ShownEntry {
+        rules_warning: warnings.get(&bucket).cloned(),
         bucket,
         id: entry.id.to_string(),
         key: String::from_utf8_lossy(&entry.key).into_owned(),
@@ -79,6 +88,25 @@ pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     };
     let entries: Vec<_> = page.entries.into_iter().map(show).collect();
     Ok(json(&TrashPage { entries, next: page.next.map(|id| id.to_string()) }))
+}
+
+/// For each deleted bucket. The page shows it from the start, because even a restore that fails may create the bucket.
+fn rules_warnings(view: View<'_>) -> store::Result<HashMap<String, String>> {
+    let mut warnings = HashMap::new();
+    for Trash { name, last_rules, .. } in view.trashes()? {
+        if store::visible(view.bucket(&name))?.is_some() {
+            continue;
+        }
+        let last_rules = last_rules.map(|rules| Retention {
+            keep_s: rules.keep_s.unwrap_or(0),
+            max_bytes: rules.max_bytes.unwrap_or(0),
+            deletes_oldest: rules.when_full == WhenFull::DeleteOldest,
+        });
+        let advice = lost_rules_advice(&name, last_rules);
+        let warning = format!("A restore creates the bucket {name} again, with no rules; {advice}");
+        warnings.insert(name, warning);
+    }
+    Ok(warnings)
 }
 
 /// Deletes a file for a viewer who was promised a trash, and returns the id of its entry.

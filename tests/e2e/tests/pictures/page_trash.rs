@@ -186,3 +186,31 @@ async fn pictures_are_seen_and_come_back_together() {
     session.ends().await;
     cluster.assert_no_panics();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn rules_of_a_deleted_bucket_are_named() {
+    const COMMAND: &str = "rusty-kv bucket set cams --keep 30d --when-full delete-oldest";
+    let cluster = Cluster::new("pictures-trash-rules", 1, Discovery::Alone).serving_http().formed().await;
+    let key = cluster.access_key("phone", &[]).await;
+    cluster.bucket("cams").await;
+    cluster.cli(&["bucket", "set", "cams", "--keep", "30d", "--when-full", "delete-oldest"], 0);
+    for name in ["cams/yard/a.txt", "cams/door/a.txt"] {
+        cluster.cli(&["set", name, name], 0);
+        cluster.cli(&["rm", name], 0);
+    }
+    cluster.cli(&["bucket", "delete", "cams"], 0);
+    let Some(mut session) = PageSession::begin(&cluster, PHONE, 0, &key).await else {
+        return skip(NO_BROWSER);
+    };
+    session.logs_in_by_key().await;
+    session.browser.click("nav a", "Trash").await;
+    session.browser.has(".trash .warning", COMMAND).await;
+    session.browser.click(".folder button", "Restore folder").await;
+    session.browser.click("dialog button", "Restore").await;
+    session.browser.has("dialog", "Restored 1 file.").await;
+    session.browser.has("dialog", COMMAND).await;
+    let left = session.browser.run(GET, &[json!("/-/trash")]).await;
+    assert_eq!(left["entries"][0].get("rules_warning"), Some(&json!(null)), "the bucket exists again");
+    session.ends().await;
+}

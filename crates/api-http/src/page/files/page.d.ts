@@ -36,6 +36,8 @@ interface TrashEntry {
   deleted_ms: number | null;
   by: string;
   may_restore: boolean;
+  /** A board with an older version sends none. */
+  rules_warning?: string | null;
 }
 
 interface Alert {

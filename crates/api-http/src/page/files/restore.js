@@ -59,8 +59,9 @@ export function selectionBar(list, restorers) {
 }
 
 // Offers this folder and those above it. Resolves to whether a restore was started, once its dialog is closed.
-/** @param {string} folder */
-export async function restoreFolder(folder) {
+// `warning` is shown with the result, and may be empty.
+/** @param {string} folder @param {string} warning */
+export async function restoreFolder(folder, warning) {
   const choice = el('select');
   for (let above = folder; above.length > 1; above = parent(above)) choice.append(el('option', { value: above }, above));
   const note = 'Each file in it and in its folders gets back what it lost last, also if the list does not show it yet. Nothing is replaced.';
@@ -69,7 +70,7 @@ export async function restoreFolder(folder) {
 
   const status = el('p', { role: 'status' }, 'Restoring…');
   const close = dismiss('Stop');
-  const closed = showDialog('Restore a folder', [status], [close]);
+  const closed = showDialog('Restore a folder', [status, el('p', { class: 'warning' }, warning)], [close]);
   status.textContent = await restoreAll(choice.value, status);
   close.textContent = 'Close';
   emit('restored');

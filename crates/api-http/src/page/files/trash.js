@@ -24,9 +24,9 @@ export function trash(view, bucket) {
   let before;
   let lastFolder = '';
 
-  /** @param {string} folder */
-  async function offerFolder(folder) {
-    if (!(await restoreFolder(folder))) return;
+  /** @param {string} folder @param {string} warning */
+  async function offerFolder(folder, warning) {
+    if (!(await restoreFolder(folder, warning))) return;
     trash(view, bucket);
     find(HTMLElement, 'h1', view.root).focus();
   }
@@ -36,9 +36,11 @@ export function trash(view, bucket) {
   function add(entry) {
     const folder = parent(entry.key);
     if (folder !== lastFolder) {
-      const button = el('button', { type: 'button', onclick: () => offerFolder(folder) }, 'Restore folder');
+      const warning = (entry.may_restore && entry.rules_warning) || '';
+      const button = el('button', { type: 'button', onclick: () => offerFolder(folder, warning) }, 'Restore folder');
       list.append(
         el('div', { class: 'folder' }, el('h2', {}, name(folder.slice(0, -1))), entry.may_restore && button),
+        el('p', { class: 'warning' }, warning),
         el('ul', { role: 'list', 'aria-label': folder }),
       );
     }
