@@ -80,7 +80,7 @@ fn a_write_that_is_lost_with_the_only_node_is_unknown() {
     node.wait_until_it_hangs();
     node.kill();
     let (_, stderr) = expect(child.wait_with_output().unwrap(), 4);
-    assert!(stderr.contains("outcome is unknown") && stderr.contains("read the key"), "{stderr}");
+    assert!(stderr.contains("outcome is unknown") && stderr.contains("even after a read"), "{stderr}");
 }
 
 #[test]

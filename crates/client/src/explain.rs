@@ -68,7 +68,7 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
 
 /// The error of a request that was sent to `peer` and may have been executed.
 pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
-    let (what, read_first) = match request_kind {
+    let (what, advice) = match request_kind {
         RequestKind::Data => ("write", next_step(Kind::Unknown, fault.reason)),
         RequestKind::Operation => {
             ("request", "look at `rusty-kv member list`; asking for the same once more does no harm")
@@ -76,8 +76,8 @@ pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &S
     };
     let sent = format!("{peer}: the {what} was sent, but its outcome is unknown: {}", fault.message);
     let (message, next) = match trouble(&ClusterView::of(survey)) {
-        Some(trouble) => (format!("{sent}; {}", trouble.message), format!("{read_first}; {}", trouble.next)),
-        None => (sent, read_first.to_string()),
+        Some(trouble) => (format!("{sent}; {}", trouble.message), format!("{advice}; {}", trouble.next)),
+        None => (sent, advice.to_string()),
     };
     Error::new(Kind::Unknown, message, next).because(fault.reason)
 }
@@ -190,7 +190,8 @@ fn all_foreign(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
 /// What to do about a refusal.
 pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
     if kind == Kind::Unknown {
-        return "it may take effect now, later or never: read the key before writing again";
+        return "it may take effect now, later or never, even after a read: repeat it only if it has a condition, \
+                or may be applied twice";
     }
     match reason {
         Reason::NoRoom => {
@@ -326,7 +327,11 @@ mod tests {
             error.message,
             format!("pi1:50051: the write was sent, but its outcome is unknown: no answer in time; {found}")
         );
-        assert!(error.next.contains("read the key") && error.next.contains("check power"), "{}", error.next);
+        assert!(
+            error.next.contains("even after a read") && error.next.contains("check power"),
+            "{}",
+            error.next
+        );
     }
 
     #[test]

@@ -87,10 +87,7 @@ async fn propose(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> 
         Ok(Ok(Reply::Unknown)) => Err(fate_unknown()),
         Ok(Ok(Reply::NotExecuted(failure))) => Err(refused(node, failure)),
         Ok(Ok(_)) => unreachable!("a write is not answered as anything else"),
-        Ok(Err(_)) => Err(unknown(
-            Reason::Stopping,
-            "the node stopped while the write was in flight; read the key to see what became of it",
-        )),
+        Ok(Err(_)) => Err(unknown(Reason::Stopping, "the node stopped while the write was in flight")),
         Err(_) => Err(unconfirmed_write()),
     }
 }
@@ -98,15 +95,14 @@ async fn propose(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> 
 /// The outcome of a write is unknown: a later write of the session was applied first, or a snapshot replaced
 /// the entries that would show it.
 pub fn fate_unknown() -> Error {
-    unknown(Reason::LeaderChanged, "what became of the write is not known here any more; read the key")
+    unknown(Reason::LeaderChanged, "what became of the write is not known here any more")
 }
 
 /// The deadline of a write passed.
 pub fn unconfirmed_write() -> Error {
     unknown(
         Reason::TimedOut,
-        "the write was not confirmed in time: fewer than a quorum of nodes answer the leader; read the key \
-         later",
+        "the write was not confirmed in time: fewer than a quorum of nodes answer the leader",
     )
 }
 

@@ -132,7 +132,7 @@ async fn propose(node: &Arc<Node>, command: &Command, acks: Option<BlobAcks>) ->
         biased;
         outcome = attempt => outcome,
         // The entry may be committed. If so, a retry with the same stamp gets its outcome from the new leader.
-        () = replaced => Err(unknown(Reason::LeaderChanged, "the leader changed; read the key")),
+        () = replaced => Err(unknown(Reason::LeaderChanged, "the leader changed")),
     }
 }
 
@@ -162,13 +162,11 @@ async fn ask(
                 Ok(Err(status)) => Error::from_peer(&status),
                 _ => None,
             };
-            return Err(error.unwrap_or_else(|| {
-                unknown(Reason::LeaderChanged, "the leader did not answer; read the key")
-            }));
+            return Err(error.unwrap_or_else(|| unknown(Reason::LeaderChanged, "the leader did not answer")));
         }
     };
     Outcome::decode(&answer.outcome)
-        .map_err(|_| unknown(Reason::Malformed, "the leader's answer is not understood; read the key"))
+        .map_err(|_| unknown(Reason::Malformed, "the leader's answer is not understood"))
 }
 
 async fn connect(node: &Arc<Node>, leader: NodeId) -> Result<RaftClient<Channel>, Error> {
