@@ -4,7 +4,7 @@ use node::{media, retention::Limit};
 use proto::v1::{Outcome, Reason};
 use replica::{
     Actor, Condition, Key, Operation, Value, WallTime, levels,
-    state::{self, BucketChange, BucketRules, PurgeCause, Transfer, Trash, TrashEntry},
+    state::{self, Bucket, BucketChange, BucketRules, PurgeCause, Transfer, Trash, TrashEntry},
 };
 use rules::TRASH_DEFAULT_S;
 use tokio::task::JoinSet;
@@ -20,6 +20,10 @@ use crate::{
 
 /// A restore chooses another name if it loses a race for one, up to this many times.
 const ATTEMPTS_MAX: usize = 4;
+/// While the leader is still counting a bucket, a restore reads up to this many pages of its keys to learn its size.
+const SIZE_PAGES_MAX: usize = 16;
+const SIZE_PAGE_KEYS: usize = 1_000;
+const SIZE_PAGE_BYTES: usize = 1 << 20;
 
 /// An entry as a principal sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +60,8 @@ impl Restored {
 }
 
 const GONE: Restored = Restored::Failed("it is no longer in the trash");
+const UNCOUNTED: Restored =
+    Restored::Failed("it may not fit, and the bucket is still being counted; try again in a minute");
 
 impl View<'_> {
     /// The trashes that the principal may know of. Their sizes and losses are hidden unless it may read all of the bucket.
@@ -158,6 +164,28 @@ impl View<'_> {
             found => found.map(|record| Ok((entry, record.value)))?,
         })
     }
+
+    /// Whether apply could accept so many bytes although they exceed the bucket's limit. Just after a bucket's first
+    /// rules, it does not know the size of the older files, and `delete-oldest` would then evict them.
+    fn may_overfill_unnoticed(self, bucket: &Bucket, added_bytes: u64) -> Result<bool> {
+        let Some(max_bytes) = bucket.rules.max_bytes.filter(|_| bucket.is_being_listed) else {
+            return Ok(false);
+        };
+        let prefix = format!("{}/", bucket.name);
+        let mut after = Vec::new();
+        let mut bytes = 0;
+        for _ in 0..SIZE_PAGES_MAX {
+            let mut page =
+                state::list(self.state, prefix.as_bytes(), &after, SIZE_PAGE_KEYS, SIZE_PAGE_BYTES)?;
+            bytes += page.iter().map(|(_, meta)| meta.size).sum::<u64>();
+            let Some((last, _)) = page.pop() else {
+                let has_uncounted = bytes > bucket.usage.unwrap_or_default().bytes;
+                return Ok(has_uncounted && bytes + added_bytes > max_bytes);
+            };
+            after = last;
+        }
+        Ok(true)
+    }
 }
 
 impl Handle {
@@ -214,6 +242,11 @@ impl Handle {
             self.barrier().await?;
         }
         let bytes: u64 = entries.iter().flatten().map(|(_, value)| value.size()).sum();
+        if let Some(known) = known.clone()
+            && self.view(move |view| view.may_overfill_unnoticed(&known, bytes)).await?
+        {
+            return Ok(entries.into_iter().map(|entry| entry.err().unwrap_or(UNCOUNTED)).collect());
+        }
         let may_overfill = known.is_some_and(|known| {
             known.rules.max_bytes.is_some_and(|max| known.usage.unwrap_or_default().bytes + bytes > max)
         });
@@ -317,6 +350,33 @@ mod tests {
     use node::error::{not_executed, rejected};
 
     use super::*;
+    use crate::fixture::Fixture;
+
+    /// With so many older values of 5 bytes.
+    fn with_first_limit(values: usize, max_bytes: u64) -> Fixture {
+        let fixture = Fixture::named((0..values).map(|number| format!("cams/{number}")));
+        let rules = BucketRules { max_bytes: Some(max_bytes), ..BucketRules::default() };
+        let change = BucketChange::SetRules { name: "cams".into(), rules, now: WallTime::default() };
+        fixture.apply([Operation::Bucket(change)]);
+        fixture
+    }
+
+    fn is_put_off(fixture: &Fixture, bytes: u64) -> bool {
+        let view = fixture.view();
+        view.may_overfill_unnoticed(&view.bucket("cams").unwrap(), bytes).unwrap()
+    }
+
+    #[test]
+    fn restore_is_put_off_only_while_apply_could_miss_the_limit() {
+        let fixture = with_first_limit(2, 15);
+        assert!(!is_put_off(&fixture, 5));
+        assert!(is_put_off(&fixture, 6));
+        fixture.apply([Operation::Bucket(BucketChange::ListOlder { name: "cams".into() })]);
+        assert!(!is_put_off(&fixture, 6), "apply refuses it now");
+
+        let too_large_to_read = with_first_limit(SIZE_PAGES_MAX * SIZE_PAGE_KEYS, u64::MAX);
+        assert!(is_put_off(&too_large_to_read, 1));
+    }
 
     #[test]
     fn refusal_for_space_does_not_hide_what_was_restored() {

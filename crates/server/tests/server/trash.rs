@@ -1,6 +1,8 @@
 //! The trash on a running cluster: who may do what, and what a stolen key cannot get around.
 
-use store::{AccessRole, Condition, Error, Handle, Restored, Trashed, fixture::access_key};
+use store::{
+    AccessRole, BucketRules, Condition, Error, Handle, Restored, Trashed, WhenFull, fixture::access_key,
+};
 
 use crate::cluster::{Cluster, key, retry, wait_for};
 
@@ -90,4 +92,16 @@ async fn leader_purges_a_trash_that_is_turned_off() {
     retry(async || cluster.admin(at).set_trash("photos", 0, false).await).await.unwrap();
     let is_gone = async || cluster.admin(at).view(|view| view.trashes()).await.ok().filter(Vec::is_empty);
     wait_for("the trash is gone", is_gone).await;
+}
+
+#[tokio::test]
+async fn restore_respects_a_limit_that_was_just_set() {
+    let (cluster, at) = cluster_with(&["photos/a", "photos/b"]).await;
+    cluster.write(at, "photos/a", b"other").await.unwrap();
+    let entry = entries(|| cluster.admin(at)).await.unwrap().remove(0);
+    let rules =
+        BucketRules { keep_s: None, max_bytes: Some(entry.size * 3 / 2), when_full: WhenFull::DeleteOldest };
+    retry(async || cluster.admin(at).set_rules("photos", rules).await).await.unwrap();
+    let restored = restore(|| cluster.admin(at), &entry).await.unwrap();
+    assert!(matches!(restored, Restored::Failed(_)), "{restored:?}");
 }
