@@ -79,7 +79,7 @@ fn no_bucket(name: &str) -> S3Error {
 }
 
 fn outcome_unknown() -> S3Error {
-    s3_error!(InternalError, "the request may or may not have taken effect; check before you retry")
+    s3_error!(InternalError, "the request may or may not have taken effect, and may still do so")
 }
 
 /// An error with a code that `s3s` does not know.

@@ -19,7 +19,7 @@ const MEANINGS: [(&str, &str); 11] = [
     ("MalformedXML", "the body is not the XML that this call needs"),
     ("MissingRequestBodyError", "this call needs a body"),
     ("MaxMessageLengthExceeded", "the body is too long for this call"),
-    ("InternalError", "the request may or may not have taken effect; check before you retry"),
+    ("InternalError", "the request may or may not have taken effect, and may still do so"),
 ];
 /// Clients disagree about what a signature of version 2 covers, so the secret may be right.
 const VERSION_2_MISMATCH: &str =
