@@ -19,6 +19,8 @@ pub struct Refill {
     is_counted: bool,
     /// Blobs that became durable since nothing was missing.
     fetched: u64,
+    /// The sum of both when the missing blobs were last counted.
+    total: u64,
     /// Earlier values of `fetched`, oldest first.
     samples: VecDeque<(Instant, u64)>,
 }
@@ -33,6 +35,7 @@ impl Refill {
             *self = Refill::default();
         }
         self.missing = missing;
+        self.total = self.fetched + missing;
         self.is_counted = is_counted;
     }
 
@@ -48,7 +51,7 @@ impl Refill {
     pub fn to_wire(&self, now: Instant) -> Option<wire::Refill> {
         (self.missing > 0 && self.fetched > 0).then(|| wire::Refill {
             fetched: self.fetched,
-            total: self.fetched + self.missing,
+            total: self.total.max(self.fetched),
             left_s: self.left_s(now),
         })
     }
@@ -96,5 +99,14 @@ mod tests {
             refill.note_missing(0, true);
             assert_eq!(refill.to_wire(now), None);
         }
+    }
+
+    #[test]
+    fn a_fetched_blob_is_not_counted_twice() {
+        let now = Instant::now();
+        let mut refill = Refill::default();
+        refill.note_missing(10, true);
+        refill.note_fetched(3, now);
+        assert_eq!(refill.to_wire(now).unwrap().total, 10);
     }
 }

@@ -297,7 +297,12 @@ impl<'a> Work<'a> {
             return self.report(node_id, &label, result, &changed.next, &text);
         }
         if !changed.next.is_empty() {
-            self.console.message(&format!("{label}: {}", changed.next));
+            let next = match goal {
+                // The node names the old member by its id.
+                Goal::Replaced { old, .. } => changed.next.replace(&format!("{old:016x}"), &self.label(old)),
+                _ => changed.next,
+            };
+            self.console.message(&format!("{label}: {next}"));
         }
         self.wait_for(node_id, goal, &state, if done { "unchanged" } else { "done" }, None).await
     }
