@@ -96,73 +96,14 @@ impl TestArgs {
 
 #[derive(Args, Debug, PartialEq)]
 pub struct BenchArgs {
-    /// Measure what an idle cluster does
-    #[arg(value_parser = ["idle"])]
-    mode: Option<String>,
-    /// Compare with another store
-    #[arg(long, value_name = "STORE")]
+    #[command(flatten)]
+    pub options: bench_options::Options,
+    /// Fetch another store, and compare with it
+    #[arg(long, value_name = "STORE", group = bench_options::COMPARISON)]
     pub beside: Option<Peer>,
-    /// Compare with another build of rusty-kvd
-    #[arg(long, value_name = "PROGRAM")]
-    beside_build: Option<String>,
-    /// Compare with Garage, with and without fsync; needs `--only pictures`
-    #[arg(long, value_name = "PROGRAM")]
-    beside_garage: Option<String>,
-    /// Give each node a model of an SD card; needs root, and `--only pictures` or `--only catch-up`
-    #[arg(long)]
-    pub cards: bool,
-    /// Compare a closed cluster with an open one
-    #[arg(long)]
-    tls: bool,
-    /// Duration of each measurement
-    #[arg(long, value_name = "N")]
-    seconds: Option<u64>,
-    /// Numbers of concurrent clients
-    #[arg(long, value_name = "N,N...")]
-    clients: Option<String>,
-    /// Parts to run: writes, reads, each, uploads, http, files, pictures, thumbnails, failover, size, capped
-    #[arg(long, value_name = "PART,PART...")]
-    only: Option<String>,
-    /// Number of failovers to measure
-    #[arg(long, value_name = "N")]
-    failovers: Option<u64>,
-    /// Run `capped`, `size`, or its parts growth, million, catch-up and bulk, with this share of the data
-    #[arg(long, value_name = "N")]
-    percent: Option<u64>,
-    /// Keep the blobs of `--only million` in this directory, and reuse them
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<String>,
-    /// Use one gRPC call for each request
-    #[arg(long)]
-    unary: bool,
     /// Build with link-time optimization, as for the boards
     #[arg(long)]
     pub shipped: bool,
-}
-
-impl BenchArgs {
-    /// The arguments that the `bench` program of `tests/e2e` interprets.
-    pub fn forwarded(&self) -> Vec<String> {
-        let switches = [
-            ("idle", self.mode.is_some()),
-            ("--tls", self.tls),
-            ("--cards", self.cards),
-            ("--unary", self.unary),
-        ];
-        let options = [
-            ("--beside-build", self.beside_build.clone()),
-            ("--beside-garage", self.beside_garage.clone()),
-            ("--seconds", self.seconds.map(|n| n.to_string())),
-            ("--clients", self.clients.clone()),
-            ("--only", self.only.clone()),
-            ("--failovers", self.failovers.map(|n| n.to_string())),
-            ("--percent", self.percent.map(|n| n.to_string())),
-            ("--data-dir", self.data_dir.clone()),
-        ];
-        let switches = switches.into_iter().filter(|(_, set)| *set).map(|(name, _)| name.to_owned());
-        let options = options.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
-        switches.chain(options.flatten()).collect()
-    }
 }
 
 /// A store to compare with in the benchmark.
@@ -367,17 +308,6 @@ mod tests {
     }
 
     #[test]
-    fn bench_forwards_its_options() {
-        let Ok(Command::Bench(args)) = parse("bench --tls --shipped --seconds 3 --only writes") else {
-            panic!()
-        };
-        assert!(args.shipped && args.beside.is_none());
-        assert_eq!(args.forwarded(), ["--tls", "--seconds", "3", "--only", "writes"]);
-        let Ok(Command::Bench(args)) = parse("bench --seconds 3 idle") else { panic!() };
-        assert_eq!(args.forwarded(), ["idle", "--seconds", "3"]);
-    }
-
-    #[test]
     fn errors_name_the_bad_argument() {
         for (line, named) in [
             ("test nonsense", "'nonsense'"),
@@ -389,6 +319,7 @@ mod tests {
             ("demo now", "'now'"),
             ("cross armhf", "'armhf'"),
             ("bench --beside redis", "'redis'"),
+            ("bench --beside etcd --tls", "'--tls'"),
             ("bench --seconds soon", "'soon'"),
             ("bench --seconds", "--seconds"),
             ("bench --fast yes", "'--fast'"),

@@ -1,6 +1,8 @@
 //! `cargo xtask bench`: builds optimized programs, fetches the store to compare with, and starts the `bench`
 //! program of `tests/e2e`.
 
+use std::env;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -19,8 +21,9 @@ const NATS: Unpacked =
     Unpacked { dir: "nats", packages: &["nats-server/trixie"], program: "usr/sbin/nats-server" };
 
 pub fn run(args: &BenchArgs) -> Result<(), String> {
+    args.options.check()?;
     packages::install_missing(packages::BUILD)?;
-    if args.cards {
+    if args.options.cards {
         packages::install_missing(packages::CARDS)?;
     }
     let programs = ["server", "client", "bench"];
@@ -31,13 +34,26 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
         Profile::Release.dir()
     };
     let mut bench = Command::new(dir.join("bench"));
-    bench.args(args.forwarded());
     match args.beside {
         Some(Peer::Etcd) => drop(bench.arg("--beside-etcd").arg(ETCD.fetch()?)),
         Some(Peer::Nats) => drop(bench.arg("--beside-nats").arg(fetch_nats()?)),
         None => {}
     }
-    shell::run(&mut bench)
+    // The first two words are `xtask bench`.
+    shell::run(bench.args(forwarded(env::args_os().skip(2))))
+}
+
+/// Leaves out the options that only xtask knows.
+fn forwarded(mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    let mut kept = Vec::new();
+    while let Some(word) = words.next() {
+        if word == "--beside" {
+            let _store = words.next();
+        } else if word != "--shipped" && !word.to_string_lossy().starts_with("--beside=") {
+            kept.push(word);
+        }
+    }
+    kept
 }
 
 fn fetch_nats() -> Result<PathBuf, String> {
@@ -45,4 +61,17 @@ fn fetch_nats() -> Result<PathBuf, String> {
         return Ok(NATS.program());
     }
     NATS.fetch_with(Some(&apt::config_for("debian-13", &["trixie"])?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_options_are_not_forwarded() {
+        let of = |line: &str| forwarded(line.split(' ').map(OsString::from));
+        assert_eq!(of("--beside etcd --seconds 3"), ["--seconds", "3"]);
+        assert_eq!(of("--unary --beside=nats"), ["--unary"]);
+        assert_eq!(of("--shipped idle --beside-build old"), ["idle", "--beside-build", "old"]);
+    }
 }

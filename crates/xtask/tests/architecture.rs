@@ -20,7 +20,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("replica", "raft storage"),
     // Not for `replica`: these rules may change with a release, and what apply writes must not.
     ("rules", ""),
-    ("proto", ""),
+    ("proto", "rules"),
     ("discovery", ""),
     ("trust", ""),
     ("dial", "trust"),
@@ -42,13 +42,14 @@ const LAYERS: &[(&str, &str)] = &[
         "atomic-file raft storage storage-rocks replica rules discovery trust config thumbnails node store alerts api-grpc api-http api-ftp",
     ),
     ("programs", "rusty-kv rusty-kvd"),
-    ("xtask", ""),
+    ("bench-options", ""),
+    ("xtask", "bench-options"),
     ("linearizability", ""),
     ("space-model", ""),
     ("samples", "storage replica"),
     ("sim", "raft storage replica linearizability samples"),
     ("fuzz", "raft storage replica proto discovery trust client config node store api-http api-ftp"),
-    ("e2e", "rules thumbnails proto discovery trust dial client linearizability"),
+    ("e2e", "rules thumbnails proto discovery trust dial client linearizability bench-options"),
 ];
 
 /// Third-party crates, by the prefix of their names, with the only crates that may use them. Asynchronous IO
@@ -69,8 +70,9 @@ const CLOSED: &[(&str, &str)] = &[
     ("space-model", ""),
     // A third-party checker, with which the tests compare ours.
     ("linearizability", "stateright"),
-    // It is compiled before clang and protoc are installed.
+    // These are compiled before clang and protoc are installed.
     ("xtask", "clap serde_json tempfile proc-macro2 png"),
+    ("bench-options", "clap"),
 ];
 
 /// The members of the workspace, as `cargo metadata` describes them.
@@ -153,6 +155,33 @@ fn planted_faults_are_opt_in() {
                 dependency["name"]
             );
         }
+    }
+}
+
+/// The packages are built from their own crates alone, so they lack the fixtures. A build of the whole workspace must
+/// have them, because `cargo test` would otherwise compile the crates again with other features.
+#[test]
+fn fixtures_are_in_workspace_builds_but_not_shipped() {
+    let mut enabled = Vec::new();
+    for package in PACKAGES.iter() {
+        let name = text(&package["name"]);
+        for (feature, enables) in package["features"].as_object().unwrap() {
+            assert!(
+                feature == "testing" || !enables.to_string().contains("testing"),
+                "{name}: {feature} enables them"
+            );
+        }
+        for dependency in list(&package["dependencies"]) {
+            if dependency["kind"] != "dev" && dependency["features"].to_string().contains("testing") {
+                let used = text(&dependency["name"]);
+                assert!(["sim", "fuzz"].contains(&name), "{name} would ship the fixtures of {used}");
+                enabled.push(used);
+            }
+        }
+    }
+    for package in PACKAGES.iter().filter(|package| package["features"].get("testing").is_some()) {
+        let name = text(&package["name"]);
+        assert!(enabled.contains(&name), "only tests enable {name}/testing, so it is compiled twice");
     }
 }
 

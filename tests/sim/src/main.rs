@@ -5,10 +5,12 @@
 mod stage;
 
 use std::{
+    ops::Range,
     process::ExitCode,
     time::{Duration, Instant},
 };
 
+use clap::{CommandFactory, Parser, error::ErrorKind};
 use sim::{
     cards::Scenario,
     run::{Faults, Plan},
@@ -17,91 +19,139 @@ use sim::{
     summary::Summary,
 };
 
-const USAGE: &str = "usage: sim run [--seed FIRST] [--seeds N]          run seeds
-       sim soak --minutes N [--seed FIRST]        run seeds until the time is up
-       sim cards                                  what slow cards cost, as a table
-       sim cards --seed FIRST [--seeds N]         run scenarios with slow cards
-       sim replay SEED [--faults BITS] [--events N] [--bug NAME]
-       sim mutants [--seeds N] [--bug NAME]       plant each bug, see it found    (feature `planted`)
-       sim stage                                  all that the stage demands      (feature `planted`)";
+#[cfg(feature = "planted")]
+use stage::plant;
 
-const SOAK_FIRST_SEED: u64 = 1_000_000;
-const EXIT_USAGE: u8 = 2;
+#[cfg(not(feature = "planted"))]
+const NOT_PLANTED: &str = "this build plants no bugs: build it with --features planted";
+
+/// The deterministic simulator of rusty-kv
+#[derive(Parser)]
+enum Command {
+    /// Run a range of seeds
+    Run {
+        /// The first seed
+        #[arg(long, default_value_t = 0)]
+        seed: u64,
+        /// How many seeds to run
+        #[arg(long, value_name = "N", default_value_t = 500)]
+        seeds: u64,
+    },
+    /// Run seeds until the time is up
+    Soak {
+        /// How long to run
+        #[arg(long, value_name = "N", default_value_t = 10)]
+        minutes: u64,
+        /// The first seed
+        #[arg(long, default_value_t = 1_000_000)]
+        seed: u64,
+    },
+    /// Print what slow cards cost, as a table
+    Cards {
+        /// Run scenarios with slow cards instead, from this seed on
+        #[arg(long)]
+        seed: Option<u64>,
+        /// How many scenarios to run
+        #[arg(long, value_name = "N", default_value_t = 1)]
+        seeds: u64,
+        /// Plant this bug (feature `planted`)
+        #[arg(long, value_name = "NAME", requires = "seed")]
+        bug: Option<String>,
+    },
+    /// Run one seed, and print its plan and its report
+    Replay {
+        seed: u64,
+        /// The classes of faults [default: the seed's own]
+        #[arg(long, value_name = "BITS")]
+        faults: Option<u32>,
+        /// The limit of events; 0 keeps the seed's own
+        #[arg(long, value_name = "N", default_value_t = 0)]
+        events: u64,
+        /// Plant this bug (feature `planted`)
+        #[arg(long, value_name = "NAME")]
+        bug: Option<String>,
+    },
+    /// Plant each bug, and check that it is found (feature `planted`)
+    Mutants {
+        /// The most seeds to try for each bug [default: as in the stage]
+        #[arg(long, value_name = "N")]
+        seeds: Option<u64>,
+        /// Plant only this bug
+        #[arg(long, value_name = "NAME")]
+        bug: Option<String>,
+    },
+    /// Run everything that the test stage requires (feature `planted`)
+    Stage,
+}
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    match command(&words) {
+    match run(Command::parse()) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
-        Err(complaint) => {
-            eprintln!("sim: {complaint}\n{USAGE}");
-            ExitCode::from(EXIT_USAGE)
-        }
+        Err(message) => Command::command().error(ErrorKind::InvalidValue, message).exit(),
     }
 }
 
-fn command(words: &[String]) -> Result<bool, String> {
-    let number = |name: &str, default: u64| {
-        option(words, name)
-            .map_or(Ok(default), |word| word.parse().map_err(|_| format!("{name} takes a number")))
-    };
-    let verb = words.first().map(String::as_str).ok_or("say what to do")?;
-    match verb {
-        "run" => {
-            let first = number("--seed", 0)?;
-            let seeds = first..first.saturating_add(number("--seeds", 500)?);
-            let (summary, took) = run_seeds(seeds, None);
+/// Returns true if nothing failed. An error is a mistake in the arguments.
+fn run(command: Command) -> Result<bool, String> {
+    match command {
+        Command::Run { seed, seeds } => {
+            let (summary, took) = run_seeds(seed..seed.saturating_add(seeds), None);
             Ok(report(&summary, took))
         }
-        "soak" => {
-            let until = Instant::now() + Duration::from_secs(60 * number("--minutes", 10)?);
-            let first = number("--seed", SOAK_FIRST_SEED)?;
-            let (summary, took) = run_seeds(first..u64::MAX, Some(until));
+        Command::Soak { minutes, seed } => {
+            let until = Instant::now() + Duration::from_secs(60 * minutes);
+            let (summary, took) = run_seeds(seed..u64::MAX, Some(until));
             Ok(report(&summary, took))
         }
-        "cards" if option(words, "--seed").is_none() => {
+        Command::Cards { seed: None, .. } => {
             println!("{}", sim::cards::table());
             Ok(true)
         }
-        "cards" => {
-            let first = number("--seed", 0)?;
-            #[cfg(feature = "planted")]
-            stage::plant(option(words, "--bug"))?;
-            let played = first..first.saturating_add(number("--seeds", 1)?);
-            let failed = played.filter_map(|seed| {
-                Scenario::of_seed(seed).err().map(|what| println!("FAILED seed {seed}: {what}"))
-            });
-            Ok(failed.count() == 0)
+        Command::Cards { seed: Some(first), seeds, bug } => {
+            plant(bug.as_deref())?;
+            Ok(run_card_scenarios(first..first.saturating_add(seeds)))
         }
-        "replay" => replay(words, number("--faults", u64::MAX)?, number("--events", 0)?),
-        #[cfg(feature = "planted")]
-        "mutants" => {
-            Ok(stage::mutants(number("--seeds", stage::MUTANT_SEEDS)?, option(words, "--bug")).1 == 0)
+        Command::Replay { seed, faults, events, bug } => {
+            plant(bug.as_deref())?;
+            Ok(replay(seed, faults, events))
         }
         #[cfg(feature = "planted")]
-        "stage" => Ok(stage::run()),
+        Command::Mutants { seeds, bug } => {
+            let (_, missed) = stage::mutants(seeds.unwrap_or(stage::MUTANT_SEEDS), bug.as_deref());
+            Ok(missed == 0)
+        }
+        #[cfg(feature = "planted")]
+        Command::Stage => Ok(stage::run()),
         #[cfg(not(feature = "planted"))]
-        "mutants" | "stage" => Err("this build plants no bugs: --features planted".into()),
-        _ => Err(format!("unknown command '{verb}'")),
+        Command::Mutants { .. } | Command::Stage => Err(NOT_PLANTED.into()),
     }
 }
 
-fn option<'a>(words: &'a [String], name: &str) -> Option<&'a str> {
-    let at = words.iter().position(|word| word == name)?;
-    words.get(at + 1).map(String::as_str)
+#[cfg(not(feature = "planted"))]
+fn plant(bug: Option<&str>) -> Result<(), String> {
+    if bug.is_some() { Err(NOT_PLANTED.into()) } else { Ok(()) }
 }
 
-fn replay(words: &[String], faults: u64, events: u64) -> Result<bool, String> {
-    let seed = words.get(1).and_then(|word| word.parse().ok()).ok_or("replay takes a seed")?;
+fn run_card_scenarios(seeds: Range<u64>) -> bool {
+    let mut all_passed = true;
+    for seed in seeds {
+        if let Err(what) = Scenario::of_seed(seed) {
+            println!("FAILED seed {seed}: {what}");
+            all_passed = false;
+        }
+    }
+    all_passed
+}
+
+fn replay(seed: u64, faults: Option<u32>, events: u64) -> bool {
     let mut plan = Plan::of(seed);
-    if let Ok(bits) = u32::try_from(faults) {
+    if let Some(bits) = faults {
         plan.faults = Faults::of_bits(bits);
     }
     if events > 0 {
         plan.events_max = events;
     }
-    #[cfg(feature = "planted")]
-    stage::plant(option(words, "--bug"))?;
     println!("{plan:?}");
     let line = replay_line(&plan);
     let ended = runner::run(plan);
@@ -110,10 +160,10 @@ fn replay(words: &[String], faults: u64, events: u64) -> Result<bool, String> {
         Some(broken) => println!("FAILED {broken}\n{line}"),
         None => println!("ok"),
     }
-    Ok(ended.broken.is_none())
+    ended.broken.is_none()
 }
 
-fn run_seeds(seeds: std::ops::Range<u64>, until: Option<Instant>) -> (Summary, Duration) {
+fn run_seeds(seeds: Range<u64>, until: Option<Instant>) -> (Summary, Duration) {
     runner::catch_panics();
     let start = Instant::now();
     let mut summary = Summary::default();
