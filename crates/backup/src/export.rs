@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
 };
 
-use client::{Error, Folder, Kind, WallTime};
+use client::{Error, Folder, Kind, SavedValue, WallTime};
 use proto::v1::BackupRecord;
 use tokio::{fs::File, task::spawn_blocking};
 use transfer::{
@@ -119,7 +119,8 @@ impl<'a> Exporter<'a> {
         let written = record.written.map(|time| WallTime { ms: time.ms, is_certain: time.certain });
         let mut sink = self.folder.sink(&path, written).await?.with_mtime();
         let mut share = progress.begin(size_of(record));
-        let result = sink.write_saved(record, blob, &mut |moved, _| share.moved(moved)).await;
+        let value = SavedValue::new(record, blob);
+        let result = sink.write_saved(value, &mut |moved, _| share.moved(moved)).await;
         share.end();
         result.map(|()| Some(Outcome::Written(record)))
     }

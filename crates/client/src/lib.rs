@@ -63,7 +63,7 @@ pub use admin::{
     members::{Change, Changed, Compacted, Stage},
     objects::NewAccessKey,
 };
-pub use backup::{Snapshot, SnapshotError};
+pub use backup::{SavedValue, Snapshot, SnapshotError};
 pub use client::{Client, Deleted, Targets, Value, Written};
 pub use cluster_id::{ClusterId, matches_cluster};
 pub use deprecated::*;
@@ -75,7 +75,7 @@ pub use list::{Item, Listing};
 pub use locks::{Answer, Lock, LockHolder, LockQueue};
 pub use login::{
     admission,
-    export::ExportedLogin,
+    export::{ExportLoginRequest, ExportedLogin},
     file::{Login, Logins},
 };
 pub use meta::{Condition, Meta, WallTime};

@@ -19,6 +19,7 @@ use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::fault::Effect;
 
+pub use saved::SavedValue;
 pub use snapshot::{Snapshot, SnapshotError};
 
 impl Client {

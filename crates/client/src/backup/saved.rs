@@ -9,15 +9,28 @@ use crate::meta::mtime_from_wire;
 use crate::transfer::sink::Sink;
 use crate::{CHUNK_BYTES, Progress};
 
+/// A value in a backup, for [`Sink::write_saved`].
+pub struct SavedValue<'a, R> {
+    record: &'a BackupRecord,
+    blob: Option<R>,
+}
+
+impl<'a, R> SavedValue<'a, R> {
+    /// A small value is in `record` itself, and a large one is read from `blob`.
+    pub fn new(record: &'a BackupRecord, blob: Option<R>) -> Self {
+        SavedValue { record, blob }
+    }
+}
+
 impl Sink<'_> {
-    /// Writes the value of `record`: a small one from the record itself, and a large one from `blob`. Fails with
-    /// [`Kind::Verification`] if `blob` cannot be read or has other bytes. A file then stays as it was.
+    /// Writes a value of a backup. Fails with [`Kind::Verification`] if its blob cannot be read or has other
+    /// bytes. A file then stays as it was.
     pub async fn write_saved(
         &mut self,
-        record: &BackupRecord,
-        blob: Option<impl AsyncRead + Unpin>,
+        value: SavedValue<'_, impl AsyncRead + Unpin>,
         progress: Progress<'_>,
     ) -> Result<(), Error> {
+        let SavedValue { record, blob } = value;
         let header = record.headers.iter().find(|header| header.name == mtime::HEADER);
         self.set_mtime(header.and_then(|header| mtime::parse_ns(&header.value)).map(mtime_from_wire));
         if record.hash.is_empty() {

@@ -2,7 +2,7 @@
 //!
 //! Only their owner can read the files. They replace those of an earlier export, but no others.
 
-use std::path::{self, Path};
+use std::path::{self, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use super::file::{Login, replace};
@@ -11,6 +11,18 @@ use crate::home;
 
 /// It also marks a directory as that of an export, so it is written first.
 const SERVER_NAME_FILE: &str = "server-name";
+
+/// Where [`Login::export`] writes.
+#[derive(Clone, Debug)]
+pub struct ExportLoginRequest {
+    dir: PathBuf,
+}
+
+impl ExportLoginRequest {
+    pub fn new(dir: impl Into<PathBuf>) -> Self {
+        ExportLoginRequest { dir: dir.into() }
+    }
+}
 
 /// What a program must know about an exported login.
 #[derive(Clone, Debug)]
@@ -24,7 +36,8 @@ pub struct ExportedLogin {
 
 impl Login {
     /// Writes `ca.pem`, `cert.pem`, `key.pem` and `server-name` into a directory, which is created if it is missing.
-    pub fn export(&self, dir: &Path) -> Result<ExportedLogin, Error> {
+    pub fn export(&self, request: ExportLoginRequest) -> Result<ExportedLogin, Error> {
+        let ExportLoginRequest { dir } = &request;
         let credentials = &self.credentials;
         let expires = credentials.expires().map_err(|error| {
             Error::new(Kind::Verification, format!("the login is damaged: {error}"), "log in again")

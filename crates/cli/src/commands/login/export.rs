@@ -11,11 +11,11 @@ use crate::{
     settings::Settings,
     terminal::{console::Console, text::timestamp},
 };
-use client::{Error, Kind, Login, Logins};
+use client::{Error, ExportLoginRequest, Kind, Login, Logins};
 
 pub async fn run(dir: &Path, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let login = accepted_login(settings).await?;
-    let exported = login.export(dir)?;
+    let exported = login.export(ExportLoginRequest::new(dir))?;
     let server_name = exported.server_name;
     let expires_ms = exported.expires.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() * 1_000;
     if console.is_json() {
