@@ -44,6 +44,22 @@ fn links_and_anchors_resolve() {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
+/// Otherwise a build in Docker fails at its very end, when it packs the manual.
+#[test]
+fn docker_gets_every_packaged_file() {
+    let read = |name: &str| fs::read_to_string(docs().join("..").join(name)).unwrap();
+    let ignore_file = read(".dockerignore");
+    let included: Vec<&str> = ignore_file.lines().filter_map(|line| line.strip_prefix('!')).collect();
+    let manifests = read("crates/cli/Cargo.toml") + &read("crates/server/Cargo.toml");
+    let packaged: Vec<&str> =
+        manifests.split("[\"../../").skip(1).filter_map(|rest| rest.split('"').next()).collect();
+    assert!(packaged.contains(&"docs/*.md"), "the manual is in no package: {packaged:?}");
+    for file in packaged {
+        let is_included = included.iter().any(|path| Path::new(file).starts_with(path));
+        assert!(is_included, ".dockerignore leaves out {file}");
+    }
+}
+
 /// A page without its code blocks.
 fn prose(page: &Path) -> String {
     fs::read_to_string(page).unwrap().split("```").step_by(2).collect()

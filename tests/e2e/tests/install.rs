@@ -29,6 +29,8 @@ async fn archive_runs_the_example() {
     let archive = format!("{name}.tar.gz");
     let download = |file: &str| fs::copy(dist_dir().join(file), testbed.given().join(file)).expect(file);
     download(&archive);
+    let page = format!("{name}/share/doc/rusty-kv-cli/docs/recovery.md");
+    on_this_machine(&testbed.given(), &format!("tar --list --file {archive} {page}"));
     // Only a release is signed.
     if release_dir().is_some() {
         for file in ["rusty-kv.asc", "SHA256SUMS", "SHA256SUMS.asc"] {

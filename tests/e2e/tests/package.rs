@@ -4,6 +4,7 @@
 //! A new version consists of the same programs in packages with another version number.
 
 mod backup;
+mod manual;
 
 use std::fs;
 use std::path::{Path, PathBuf};
