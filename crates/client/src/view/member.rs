@@ -109,6 +109,12 @@ impl MemberView {
             1 => "1 file".to_owned(),
             missing => format!("{missing} files"),
         };
+        if status.room_low {
+            return Some(format!("{files}, but its disk is full"));
+        }
+        if status.blobs_lost.len() as u64 >= status.blobs_missing {
+            return Some(format!("{files}, of which no board has an intact copy"));
+        }
         let Some(refill) = status.refill else { return Some(files) };
         let percent = refill.fetched.saturating_mul(100) / refill.total.max(1);
         let left = match refill.left_s {

@@ -199,6 +199,25 @@ fn warnings_do_not_change_the_verdict() {
     }
 }
 
+#[test]
+fn a_refill_that_cannot_continue_names_the_cause_instead_of_a_time() {
+    for (room_low, lost, expected) in [
+        (false, 1, "2 files (50 % done, about 9 s left)"),
+        (true, 0, "2 files, but its disk is full"),
+        (false, 2, "2 files, of which no board has an intact copy"),
+    ] {
+        let status = StatusResponse {
+            blobs_missing: 2,
+            refill: Some(proto::v1::Refill { fetched: 2, total: 4, left_s: Some(9) }),
+            room_low,
+            blobs_lost: vec![Default::default(); lost],
+            ..node(1, 1, 1)
+        };
+        let view = ClusterView::of(&survey(vec![status]));
+        assert_eq!(view.members[0].files_to_fetch().unwrap(), expected);
+    }
+}
+
 /// Voters 1 to 3 become 3 to 5; node 3 leads.
 fn changing() -> Vec<StatusResponse> {
     let mut nodes: Vec<StatusResponse> = (1..=5).map(|n| node(n, 5, 3)).collect();

@@ -11,6 +11,8 @@ use tokio::time::Instant;
 const RATE_WINDOW: Duration = Duration::from_secs(120);
 /// The least time between two samples, and so before the first estimate.
 const SAMPLE_GAP: Duration = Duration::from_secs(2);
+/// After this long without a new blob, the earlier rate says nothing about the time left.
+const STALL: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub struct Refill {
@@ -47,9 +49,10 @@ impl Refill {
         }
     }
 
-    /// `None` before the first blob is fetched, because a blob whose upload is still arriving is missing too.
+    /// `None` before the first blob is fetched, because a blob whose upload is still arriving is missing too, and
+    /// while the total is not known.
     pub fn to_wire(&self, now: Instant) -> Option<wire::Refill> {
-        (self.missing > 0 && self.fetched > 0).then(|| wire::Refill {
+        (self.is_counted && self.missing > 0 && self.fetched > 0).then(|| wire::Refill {
             fetched: self.fetched,
             total: self.total.max(self.fetched),
             left_s: self.left_s(now),
@@ -60,7 +63,8 @@ impl Refill {
         let (since, before) = *self.samples.iter().find(|(at, _)| now <= *at + RATE_WINDOW)?;
         let elapsed = now - since;
         let fetched = self.fetched - before;
-        let is_known = self.is_counted && fetched > 0 && elapsed >= SAMPLE_GAP;
+        let is_stalled = now >= self.samples.back()?.0 + STALL;
+        let is_known = !is_stalled && fetched > 0 && elapsed >= SAMPLE_GAP;
         is_known.then(|| (elapsed.as_secs_f64() * self.missing as f64 / fetched as f64).ceil() as u64)
     }
 }
@@ -83,9 +87,9 @@ mod tests {
             assert_eq!(refill.left_s(now), Some(left_s));
         }
         assert_eq!(refill.samples.len() as u64, RATE_WINDOW.as_secs() / SAMPLE_GAP.as_secs() + 1);
-        assert_eq!(refill.left_s(now + RATE_WINDOW), None, "it has stalled");
+        assert_eq!(refill.left_s(now + STALL), None, "it has stalled");
         refill.note_missing(6_000, false);
-        assert_eq!(refill.left_s(now), None, "more may be missing");
+        assert_eq!(refill.to_wire(now), None, "more may be missing");
     }
 
     #[test]
