@@ -50,7 +50,6 @@ use transfer::bucket_rules;
 
 pub use commands::grammar::{command, completion_script};
 use commands::{Verb, doctor::Doctor, ends_itself, grammar, lock, run};
-use exit::Exit;
 use interrupt::interrupted;
 use local_node::socket;
 use settings::Settings;

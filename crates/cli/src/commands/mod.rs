@@ -145,7 +145,7 @@ pub enum Verb {
     Whoami,
     /// Create, show and revoke tokens, which admit boards and users to a cluster
     #[command(subcommand)]
-    Token(token::Token),
+    Token(token::TokenCommand),
     /// Show the cluster's own certificate authority, replace it with a new one, or export the one for https
     #[command(subcommand)]
     Ca(ca::Ca),

@@ -4,6 +4,7 @@ use proto::v1;
 use serde::Serialize;
 
 use crate::json_output::date;
+use client::Client;
 
 /// A camera that was just added. The URLs and the address are those of the node that answered, and are absent if
 /// it does not serve their protocol.

@@ -8,7 +8,7 @@ use super::cloud_init::CloudInit;
 use crate::args::{Bytes, bytes, parse_duration};
 
 #[derive(Subcommand)]
-pub enum Token {
+pub enum TokenCommand {
     /// Print a new token, and the command to use it with
     New(NewToken),
     /// List the tokens; their secrets cannot be shown again

@@ -9,7 +9,7 @@ use proto::v1::{self, Reason};
 use serde_json::json;
 use trust::Token;
 
-pub use self::args::Token;
+pub use self::args::TokenCommand;
 use self::args::{NewToken, RevokeToken, Role};
 use self::cloud_init::CloudInit;
 use crate::{
@@ -29,11 +29,11 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 
-pub async fn run(command: Token, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+pub async fn run(command: TokenCommand, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match command {
-        Token::New(args) => new(args, settings, console).await,
-        Token::Show => show(settings, console).await,
-        Token::Revoke(args) => revoke(args, settings, console).await,
+        TokenCommand::New(args) => new(args, settings, console).await,
+        TokenCommand::Show => show(settings, console).await,
+        TokenCommand::Revoke(args) => revoke(args, settings, console).await,
     }
 }
 
