@@ -36,7 +36,9 @@ Exit codes:
  124  the lock was lost (lock, elect)
  125  the command never ran (lock, elect)
 
-~/.config/rusty-kv/client.toml may set addr, cluster, timeout, output and quiet.";
+~/.config/rusty-kv/client.toml may set addr, cluster, timeout, output and quiet.
+The manual is in /usr/share/doc/rusty-kv-cli/docs; start with README.md.
+In the archive, it is in share/doc/rusty-kv-cli/docs.";
 
 #[derive(Parser)]
 #[command(
