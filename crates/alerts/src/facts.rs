@@ -92,7 +92,7 @@ pub struct CameraFacts {
 pub enum CameraClock {
     #[default]
     Plausible,
-    /// With the time under which its newest picture is listed.
+    /// With the date under which its newest picture is listed.
     Wrong(Date),
     /// Its pictures could not be read.
     Unknown,
