@@ -280,10 +280,10 @@ fn a_long_trash_is_printed_in_parts_whose_columns_only_grow() {
     card.set_entries(keys.iter().map(|key| entry(key, 1)));
     let shown = card.user.terminal(&card.node.addr, "trash list cams/", "", 0);
     let (heading, rows) = shown.split_once('\n').unwrap();
-    assert!(heading.starts_with("KEY        SIZE   DELETED"), "{heading}");
+    assert!(heading.starts_with("KEY        SIZE       DELETED"), "{heading}");
     assert_eq!(rows.lines().count(), keys.len());
     for (number, (row, key)) in rows.lines().zip(&keys).enumerate() {
         let width = if number < 999 { keys[0].len() } else { keys[1_500].len() };
-        assert!(row.starts_with(&format!("{key:width$}  100 B  ")), "{row}");
+        assert!(row.starts_with(&format!("{key:width$}  100 bytes  ")), "{row}");
     }
 }
