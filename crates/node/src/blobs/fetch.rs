@@ -93,7 +93,8 @@ pub(super) async fn open(
         node.blobs.sources.lock().unwrap().failed(peer, Instant::now());
     }
     let all = members.voters.iter().chain(&members.outgoing).all(|id| without.contains(id));
-    Err(if all { NotFound::Lost } else { NotFound::NotYet })
+    // A new node knows of no voters until it has received the entry that adds it.
+    Err(if all && !members.voters.is_empty() { NotFound::Lost } else { NotFound::NotYet })
 }
 
 /// Asks one peer, on an idle connection or else at each of its addresses.
@@ -243,6 +244,7 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
     });
     let mut writer = writer.await?.ok_or("it is being fetched already")?;
     if writer.len() < blob.size {
+        let asked_members = member.engine.status().membership.clone();
         let (mut stream, link) = match open(node, member, hash, |_| (writer.len(), 0)).await {
             Ok(opened) => opened,
             Err(why) => {
@@ -251,8 +253,10 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
                     return Ok(None);
                 }
                 // Other nodes remove a blob that no key refers to any more, and this node may not have
-                // applied that yet. So the blob counts as lost only if this state is current.
-                let is_current = why == NotFound::Lost && read_barrier(node).await.is_ok();
+                // applied that yet, nor know today's voters. So the blob counts as lost only if this state is current.
+                let is_current = why == NotFound::Lost
+                    && read_barrier(node).await.is_ok()
+                    && member.engine.status().membership == asked_members;
                 let state = node.state.get();
                 let wanted =
                     matches!(spawn_blocking(move || state::refers_to(&*state, &hash.0)).await, Ok(Ok(true)));

@@ -215,6 +215,30 @@ async fn leader_transfer_under_load() {
     load.verify(&cluster).await;
 }
 
+/// It applies the entries of the pictures before it receives the one that names the members.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_new_node_reports_no_loss_before_it_knows_the_voters() {
+    let mut cluster = Cluster::new("no-false-loss", 2, Discovery::Alone);
+    cluster.nodes[0].start();
+    cluster.settled().await;
+    let kv = cluster.kv(0);
+    for number in 0..8 {
+        kv.set(format!("pictures/{number}").as_bytes(), vec![number; 70_000]).await.unwrap();
+    }
+    // These values are in the log itself, so that its transfer takes many messages.
+    for number in 0..800_u32 {
+        kv.set(b"small", number.to_le_bytes().repeat(15_000)).await.unwrap();
+    }
+
+    cluster.nodes[1].start();
+    cluster.wait_pending(1).await;
+    cluster.cli(&["member", "add", &cluster.nodes[1].name], 0);
+    cluster.blobs_replicated(60).await;
+    assert_eq!(cluster.nodes[1].blobs().len(), 8);
+    assert_eq!(cluster.nodes[1].count_logged("no voter has this blob"), 0);
+}
+
 /// A removed node's id is never accepted again, but its name is.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
