@@ -370,7 +370,7 @@ impl<'a> Work<'a> {
 fn not_yet(label: &str, state: &str, how_far: &str, time: Duration) -> Error {
     let message =
         format!("timed out after {} s waiting until {label} {state}: {how_far}", time.as_secs_f32());
-    let next = "the change continues: `rusty-kv member list` shows its progress, and the same command waits \
+    let next = "the change continues: `rusty-kv status` shows its progress, and the same command waits \
          for it again";
     Error::new(Kind::NotExecuted, message, next)
 }
