@@ -113,7 +113,7 @@ pub const ALL: &[Stage] = &[
         about: "cameras: the web page in a browser, real pictures, cards that fill, many \
                 files, FTP, retention; writes 60 GB, and needs root for its disk images",
         packages: packages::PICTURES,
-        minutes: 23,
+        minutes: 45,
         steps: cameras,
     },
     Stage {
@@ -167,7 +167,7 @@ pub const ALL: &[Stage] = &[
         about: "the Ansible collection: lints, then blank boards in containers to a cluster, changes and \
                 upgrades under load; needs root and a container engine",
         packages: packages::ANSIBLE,
-        minutes: 25,
+        minutes: 70,
         steps: ansible,
     },
     Stage {
