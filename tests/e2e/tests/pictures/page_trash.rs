@@ -210,6 +210,7 @@ async fn rules_of_a_deleted_bucket_are_named() {
     session.browser.click("dialog button", "Restore").await;
     session.browser.has("dialog", "Restored 1 file.").await;
     session.browser.has("dialog", COMMAND).await;
+    session.browser.press(keys::ESCAPE).await;
     let left = session.browser.run(GET, &[json!("/-/trash")]).await;
     assert_eq!(left["entries"][0].get("rules_warning"), Some(&json!(null)), "the bucket exists again");
     session.ends().await;
