@@ -447,9 +447,17 @@ impl Store {
     }
 
     fn failed(&self, what: &str, error: io::Error) -> Error {
-        let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        let cause = error.kind();
         let error = Error::file(format!("cannot {what} the backup {}", self.dir.display()), error);
-        if is_full { error.because(Reason::NoRoom) } else { error }
+        match cause {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => error.because(Reason::NoRoom),
+            ErrorKind::PermissionDenied => {
+                let next = "some of its files may belong to another user, as after a backup with sudo; run the \
+                            command with sudo, or take the folder back with `sudo chown -R`";
+                Error { next: next.into(), ..error }
+            }
+            _ => error,
+        }
     }
 }
 
@@ -521,6 +529,14 @@ mod tests {
         let hash = blake3::hash(BLOB);
         store.write(&store.new_path(Kept::Blob, &hash), BLOB).unwrap();
         hash
+    }
+
+    #[test]
+    fn files_of_another_user_get_a_next_step() {
+        let folder = tempdir().unwrap();
+        let store = Store::open(folder.path(), Use::Write).unwrap();
+        assert!(store.failed("read", ErrorKind::PermissionDenied.into()).next.contains("sudo"));
+        assert_eq!(store.failed("read", ErrorKind::UnexpectedEof.into()).next, "");
     }
 
     #[test]
