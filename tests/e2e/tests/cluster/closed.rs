@@ -159,6 +159,11 @@ async fn tokens_and_logins_control_access() {
     }
     assert!(expect_exit(&boards.ask("camera", 0, &["set", "cam/1", "x"]), 5).contains("role write"));
 
+    // A login that cannot be saved says what became of the token.
+    std::os::unix::fs::symlink("missing/disk", boards.home("unmounted").join(".config")).unwrap();
+    let spare = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    assert!(expect_exit(&boards.ask("unmounted", 0, &["login", &spare]), 7).contains("one use of the token"));
+
     // A token for boards admits no user, and a token for users admits no board. A token that is used up or
     // revoked admits nobody.
     assert!(expect_exit(&boards.ask("anonymous", 0, &["login", &token]), 5).contains("for boards"));

@@ -50,7 +50,10 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
     })?;
     let earlier = logins.matching(None).unwrap_or_default();
     let replaced = earlier.iter().find(|earlier| earlier.cluster_id == login.cluster_id);
-    let path = logins.store(&login)?;
+    let path = logins.store(&login).map_err(|error| {
+        let next = "correct that, and log in again; this attempt has counted as one use of the token";
+        Error { next: next.into(), ..error }
+    })?;
     if console.is_json() {
         console.object(&json!({"result": "done", "cluster_name": login.cluster_name, "cluster_id": login.cluster_id.to_string(), "role": login.grant(), "path": path}))?;
     }
