@@ -81,7 +81,7 @@ fn parse_since(text: &str) -> Result<Since, String> {
     match OffsetDateTime::parse(text, &Rfc3339) {
         Ok(time) => Ok(Since::Time(u64::try_from(time.unix_timestamp_nanos() / 1_000_000).unwrap_or(0))),
         Err(_) if text.contains(['-', ':']) => {
-            Err("a time needs its date, seconds and zone, as in 2026-12-20T09:30:00Z or 2026-12-20T10:30:00+01:00".into())
+            Err("a time must exist, and have its date, seconds and zone, as in 2026-12-20T09:30:00Z or 2026-12-20T10:30:00+01:00".into())
         }
         Err(_) => parse_age(text).map(Since::Ago),
     }
@@ -97,5 +97,6 @@ mod tests {
         assert_eq!(ms("2h"), Ok(2_800_000));
         assert_eq!(ms("1970-01-01T01:00:01.5+01:00"), Ok(1_500));
         assert!(ms("2026-12-20").unwrap_err().contains("zone"));
+        assert!(ms("2026-02-29T00:00:00Z").unwrap_err().contains("must exist"));
     }
 }
