@@ -1,6 +1,6 @@
 //! The trashes of the buckets. An entry has the permissions of its key, and only an admin makes a trash keep less.
 
-use node::{media, retention::Limit};
+use node::{auth::LOCAL_ID_MAX, media, retention::Limit};
 use proto::v1::{Outcome, Reason};
 use replica::{
     Actor, Condition, Key, Operation, Value, WallTime, levels,
@@ -136,7 +136,8 @@ impl View<'_> {
     fn actor_name(self, actor: &Actor) -> Result<String> {
         let (kind, name, id) = match actor {
             Actor::Unknown => return Ok("unknown".into()),
-            Actor::Board => return Ok("root on a board".into()),
+            // Root reaches the leader with a short-lived login from its own board.
+            Actor::Board | Actor::Login(..=LOCAL_ID_MAX) => return Ok("root on a board".into()),
             Actor::Rule => return Ok("the bucket's rules".into()),
             Actor::Backup => return Ok("restore of a backup".into()),
             Actor::Login(id) => {
@@ -376,6 +377,14 @@ mod tests {
 
         let too_large_to_read = with_first_limit(SIZE_PAGES_MAX * SIZE_PAGE_KEYS, u64::MAX);
         assert!(is_put_off(&too_large_to_read, 1));
+    }
+
+    #[test]
+    fn a_login_from_the_local_socket_is_called_root() {
+        let fixture = Fixture::named(["cams/1".to_owned()]);
+        let name = |id| fixture.view().actor_name(&Actor::Login(id)).unwrap();
+        assert_eq!(name(LOCAL_ID_MAX), "root on a board");
+        assert!(name(LOCAL_ID_MAX + 1).starts_with("login"));
     }
 
     #[test]
