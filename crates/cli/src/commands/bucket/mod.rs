@@ -85,7 +85,7 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
     });
     if is_new && trash_s > 0 {
         console.message(&format!(
-            "what is deleted or replaced there stays in the trash for {}; `rusty-kv bucket set {name} --trash TIME|off` \
+            "what is deleted or replaced there stays in the trash for up to {}; `rusty-kv bucket set {name} --trash TIME|off` \
              changes that",
             span(trash_s)
         ));
