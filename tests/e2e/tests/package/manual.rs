@@ -19,7 +19,14 @@ fn packages_contain_the_manual() {
     let scratch = Scratch::new("manual");
     unpack_programs(scratch.path());
     let manual = scratch.path().join(MANUAL);
-    for file in ["README.md", "images/page.jpg", "examples/watch.py", "../ansible/README.md"] {
+    for file in [
+        "README.md",
+        "images/page.jpg",
+        "examples/watch.py",
+        "../ansible/README.md",
+        "../packaging/prometheus/rusty-kv.rules.yml",
+        "../proto/rustykv/v1/keys.proto",
+    ] {
         assert!(manual.join(file).is_file(), "no package has {file}");
     }
 
