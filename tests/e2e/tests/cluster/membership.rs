@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
+use client::Source;
 use e2e::{Cluster, Discovery, Load, Node, Plan, client, copy_dir, eventually, within};
 use proto::v1::StatusResponse;
 use rustix::process::Signal;
@@ -222,11 +223,13 @@ async fn a_new_node_reports_no_loss_before_it_knows_the_voters() {
     let mut cluster = Cluster::new("no-false-loss", 2, Discovery::Alone);
     cluster.nodes[0].start();
     cluster.settled().await;
-    let kv = cluster.kv(0);
+    let client = cluster.client(PLAN.timeout).await;
     for number in 0..8 {
-        kv.set(format!("pictures/{number}").as_bytes(), vec![number; 70_000]).await.unwrap();
+        let picture = Source::Bytes(vec![number; 70_000].into());
+        client.put(format!("pictures/{number}").as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
     }
     // These values are in the log itself, so that its transfer takes many messages.
+    let kv = cluster.kv(0);
     for number in 0..800_u32 {
         kv.set(b"small", number.to_le_bytes().repeat(15_000)).await.unwrap();
     }
