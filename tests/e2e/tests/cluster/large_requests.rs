@@ -9,7 +9,8 @@ use tokio::time::timeout;
 
 /// Their bytes are more than a leader leaves uncommitted, and they fill the queues of two connections.
 const TRANSACTIONS: usize = 32;
-const SYNC_MS: u64 = 500;
+/// A flush of the database takes about 40 syncs, and writes wait for it. That must stay below their timeout.
+const SYNC_MS: u64 = 150;
 const STALLED_BYTES: u32 = 1 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
