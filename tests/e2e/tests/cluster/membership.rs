@@ -7,7 +7,7 @@ use std::fs;
 use std::time::Duration;
 
 use client::Source;
-use e2e::{Cluster, Discovery, Load, Node, Plan, client, copy_dir, eventually, within};
+use e2e::{Cluster, Discovery, Load, Node, Plan, SlowSync, client, copy_dir, eventually, within};
 use proto::v1::StatusResponse;
 use rustix::process::Signal;
 
@@ -220,22 +220,26 @@ async fn leader_transfer_under_load() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn a_new_node_reports_no_loss_before_it_knows_the_voters() {
-    let mut cluster = Cluster::new("no-false-loss", 2, Discovery::Alone);
+    let mut cluster = Cluster::new("no-false-loss", 2, Discovery::Alone).with_slow_timing();
     cluster.nodes[0].start();
     cluster.settled().await;
     let client = cluster.client(PLAN.timeout).await;
+    let kv = cluster.kv(0);
     for number in 0..8 {
         let picture = Source::Bytes(vec![number; 70_000].into());
         client.put(format!("pictures/{number}").as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
-    }
-    // These values are in the log itself, so that its transfer takes many messages.
-    let kv = cluster.kv(0);
-    for number in 0..800_u32 {
-        kv.set(b"small", number.to_le_bytes().repeat(15_000)).await.unwrap();
+        // These values are in the log itself, so the new node learns of the pictures one by one.
+        for filler in 0..100 {
+            kv.set(b"small", vec![filler; 60_000]).await.unwrap();
+        }
     }
 
+    // The transfer has to outlast the two seconds for which a node waits before it fetches a blob.
+    let slow = SlowSync::new(cluster.path(), 250);
+    cluster.nodes[1].env.extend(slow.env());
     cluster.nodes[1].start();
     cluster.wait_pending(1).await;
+    slow.begin();
     cluster.cli(&["member", "add", &cluster.nodes[1].name], 0);
     cluster.blobs_replicated(60).await;
     assert_eq!(cluster.nodes[1].blobs().len(), 8);
