@@ -80,6 +80,10 @@ impl Owner<'_> {
     async fn mirrors_and_reads_back(&self, remote: &mut Remote<'_>, password: &str) {
         let board = self.board(remote, password);
         board.follow("create offsite crypt");
+        // The settings still work after they were copied, as to another board.
+        board.follow("-cf mirror.tar");
+        board.run("rm -r /etc/rusty-kv/mirror");
+        board.follow("-xf mirror.tar");
         let mirror = start_mirror(&board);
 
         remote.allow_reading();
