@@ -15,7 +15,7 @@ mod full_disks;
 mod origins;
 mod page;
 mod page_albums;
-mod page_cluster;
+mod page_boards;
 mod page_day;
 mod page_formats;
 mod page_https;
