@@ -453,7 +453,7 @@ impl Store {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => error.because(Reason::NoRoom),
             ErrorKind::PermissionDenied => {
                 let next = "some of its files may belong to another user, as after a backup with sudo; run the \
-                            command with sudo, or take the folder back with `sudo chown -R`";
+                            command with sudo, or take the folder back with `sudo chown -R $USER FOLDER`";
                 Error { next: next.into(), ..error }
             }
             _ => error,
