@@ -182,6 +182,8 @@ fn end_mirror(board: &Terminal, mirror: Running) {
 /// Repeats the page's command until it has fetched exactly these pictures.
 async fn fetch(computer: &Terminal<'_>, expected: &Pictures, mirror: &Running) {
     let copy = async || {
+        // An earlier attempt may have fetched the temporary file of an upload in progress.
+        computer.run("rm -rf pictures");
         let finished = computer.attempt("copy copy: pictures");
         let fetched = pictures::read(&computer.path("pictures"));
         if finished.status.success() && fetched == *expected {
