@@ -210,6 +210,11 @@ impl Bucket {
         keys.starts_with(prefix) || prefix.starts_with(&keys)
     }
 
+    /// Whether all its keys have this prefix.
+    pub fn is_within(&self, prefix: &[u8]) -> bool {
+        format!("{}/", self.name).as_bytes().starts_with(prefix)
+    }
+
     pub fn rules(&self) -> v1::BucketRules {
         let when_full = if self.deletes_oldest { WhenFull::DeleteOldest } else { WhenFull::Refuse };
         v1::BucketRules { keep_s: self.keep_s, max_bytes: self.max_bytes, when_full: when_full.into() }

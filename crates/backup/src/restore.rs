@@ -103,6 +103,13 @@ impl Restorer<'_> {
             }
             match had {
                 Some(had) if had == wanted => {}
+                // The rules also decide about the files that were not asked for.
+                Some(_) if !bucket.is_within(self.prefix) => {
+                    self.progress.message(&format!(
+                        "the bucket {} has different rules now, and keeps them, because only a part of it is restored",
+                        bucket.name
+                    ));
+                }
                 Some(_) if !self.overwrite => {
                     self.progress.warn(&format!(
                         "the bucket {} has different rules now; --overwrite replaces them",

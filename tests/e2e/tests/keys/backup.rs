@@ -442,3 +442,23 @@ async fn a_repeated_restore_gives_a_blank_bucket_its_rules() {
         .map(|bucket| (bucket.rules.unwrap_or_default().keep_s / DAY_S, bucket.trash_s / DAY_S));
     assert_eq!(days.collect::<Vec<_>>(), [(90, 30), (0, 7), (0, 7)]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn getting_a_file_back_keeps_the_rules_of_its_bucket() {
+    let cluster = Cluster::new("one-file", 1, Discovery::Alone).formed().await;
+    cluster.bucket("docs").await;
+    cluster.cli(&["set", "docs/tax", "saved"], 0);
+    let dir = cluster.path().join("usb").to_str().unwrap().to_owned();
+    cluster.cli(&["backup", &dir], 0);
+    cluster.cli(&["bucket", "set", "docs", "--keep", "90d", "--yes"], 0);
+
+    let client = cluster.client(Duration::from_secs(30)).await;
+    for (prefix, days) in [("docs/tax", 90), ("docs/", 0)] {
+        cluster.cli(&["set", "docs/tax", "spoilt"], 0);
+        cluster.cli(&["restore", &dir, "--prefix", prefix, "--overwrite"], 0);
+        assert_eq!(cluster.cli(&["get", "docs/tax"], 0), "saved");
+        let rules = client.list_buckets().await.unwrap()[0].rules.unwrap_or_default();
+        assert_eq!(rules.keep_s, days * 86_400, "{prefix}");
+    }
+}
