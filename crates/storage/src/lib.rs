@@ -36,6 +36,7 @@ mod durable;
 mod error;
 mod fallback;
 mod latch;
+#[cfg(any(test, feature = "testing"))]
 mod log_image;
 mod log_store;
 #[cfg(any(test, feature = "testing"))]
