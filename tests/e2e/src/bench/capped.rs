@@ -52,6 +52,9 @@ pub async fn capped(scale: Scale) {
         let retries = errors.iter().filter(|error| is_overloaded(error)).count();
         let failed = errors.len() - retries;
         println!("  connections: {connections:<4} {}, {retries} retries, {failed} failed", peak(&cluster));
+        if let Some(error) = errors.iter().find(|error| !is_overloaded(error)) {
+            println!("    the first failure: {error:?}");
+        }
     }
 
     let cluster = node(&node_cap).await;
