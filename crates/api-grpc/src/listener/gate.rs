@@ -35,8 +35,8 @@ use super::{
     Met, OpenStream,
     deadline::time_for,
     details::Form,
-    inflow::{Budget, Inflow, Rate},
-    turns::{SHARE_MAX_BYTES, Share, Turns, peek_prefix},
+    inflow::{Budget, Discarding, Inflow, Rate},
+    turns::{SHARE_MAX_BYTES, Share, Turns, discard, peek_prefix},
 };
 
 /// Streams of a connection without a certificate: one request for admission, and a few retries.
@@ -104,12 +104,14 @@ where
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         let (form, time) = (Form::read_by(request.headers()), time_for(request.headers()));
-        let (request, open_stream, share) = match self.pass(request) {
+        let path = request.uri().path();
+        let large = self.large_methods.iter().find(|(large, _)| *large == path);
+        let discarding = large.map(|_| Discarding::default());
+        let (request, open_stream, share) = match self.pass(request, discarding.clone()) {
             Ok(passed) => passed,
             Err(refusal) => return Box::pin(async move { Ok(form.give(refusal.into_http(), None)) }),
         };
-        let path = request.uri().path();
-        let Some(&(_, max_bytes)) = self.large_methods.iter().find(|(large, _)| *large == path) else {
+        let Some((&(_, max_bytes), discarding)) = large.zip(discarding) else {
             return Box::pin(respond(self.inner.call(request), time, form, open_stream));
         };
         // The service that was polled is the one that is ready.
@@ -121,7 +123,11 @@ where
             let (prefix, body) = peek_prefix(AxumBody::new(body).into_data_stream()).await;
             let _turn = match turns.wait(&share, &prefix, max_bytes as u32).await {
                 Ok(turn) => turn,
-                Err(refusal) => return Ok(refusal.into_http()),
+                Err(refusal) => {
+                    discarding.begin();
+                    discard(body, max_bytes).await;
+                    return Ok(refusal.into_http());
+                }
             };
             inner.call(http::Request::from_parts(head, Body::new(AxumBody::from_stream(body)))).await
         };
@@ -149,6 +155,7 @@ impl<S> Gated<S> {
     fn pass(
         &self,
         mut request: http::Request<Body>,
+        discarding: Option<Discarding>,
     ) -> Result<(http::Request<Body>, OpenStream, Share), Status> {
         let Met { caller, activity, traffic, share } =
             request.extensions_mut().remove::<Met>().expect("every connection of ours says whom it met");
@@ -174,7 +181,9 @@ impl<S> Gated<S> {
         let (incoming, held) = (self.incoming.clone(), open_stream.clone());
         let request = request.map(|body| {
             let bytes = AxumBody::new(body).into_data_stream();
-            Body::new(AxumBody::from_stream(Inflow::new(bytes, rate, incoming, held)))
+            let mut inflow = Inflow::new(bytes, rate, incoming, held);
+            inflow.discarding = discarding;
+            Body::new(AxumBody::from_stream(inflow))
         });
         Ok((request, open_stream, share))
     }

@@ -11,7 +11,7 @@ use std::{
     pin::Pin,
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     task::{Context, Poll, ready},
     time::Duration,
@@ -44,6 +44,10 @@ pub struct Budget {
     left: Arc<AtomicUsize>,
 }
 
+/// Lets the reader of a request say that it keeps none of the bytes, so that they take nothing from the budget.
+#[derive(Clone, Debug, Default)]
+pub struct Discarding(Arc<AtomicBool>);
+
 /// A request's bytes.
 pub struct Inflow<B> {
     bytes: B,
@@ -53,6 +57,7 @@ pub struct Inflow<B> {
     budget: Budget,
     /// Bytes taken from the budget.
     held: usize,
+    pub discarding: Option<Discarding>,
     _open_stream: OpenStream,
 }
 
@@ -93,15 +98,35 @@ impl Budget {
     }
 }
 
+impl Discarding {
+    pub fn begin(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    fn has_begun(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 impl<B> Inflow<B> {
     /// `rate`: `None` for a stream that may be silent for as long as its client likes.
     pub fn new(bytes: B, rate: Option<Rate>, budget: Budget, open_stream: OpenStream) -> Inflow<B> {
         let pace = rate.map(|rate| Pace { rate, bytes: 0, waited: Duration::ZERO, waiting_since: None });
         let timer = Box::pin(sleep_until(Instant::now()));
-        Inflow { bytes, framing: Framing::default(), pace, timer, budget, held: 0, _open_stream: open_stream }
+        Inflow {
+            bytes,
+            framing: Framing::default(),
+            pace,
+            timer,
+            budget,
+            held: 0,
+            discarding: None,
+            _open_stream: open_stream,
+        }
     }
 
     fn hold(&mut self, bytes: usize) -> bool {
+        let bytes = if self.discarding.as_ref().is_some_and(Discarding::has_begun) { 0 } else { bytes };
         let taken = bytes <= self.held || self.budget.take(bytes - self.held);
         if taken {
             self.budget.give_back(self.held.saturating_sub(bytes));
@@ -298,6 +323,19 @@ mod tests {
             tokio::time::sleep(rate.stretch).await;
             assert!(inflow.next().await.unwrap().is_ok());
         }
+    }
+
+    #[tokio::test]
+    async fn a_discarded_message_leaves_the_budget_to_others() {
+        let budget = Budget::of(100);
+        let (sent, mut inflow) = request(None, &budget);
+        let discarding = inflow.discarding.get_or_insert_default().clone();
+        for chunk in message(1_000).chunks(100).take(3) {
+            sent.send(Ok(chunk.to_vec().into())).await.unwrap();
+            assert!(inflow.next().await.unwrap().is_ok());
+            discarding.begin();
+        }
+        assert!(budget.take(100));
     }
 
     #[tokio::test]

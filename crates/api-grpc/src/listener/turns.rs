@@ -123,6 +123,17 @@ pub async fn peek_prefix<E>(
     (prefix, tokio_stream::iter(read).chain(body))
 }
 
+/// Reads a refused message to its end, or beyond `max_bytes`, and keeps nothing. Otherwise its frames would arrive for
+/// a stream that was reset. HTTP/2 counts those as errors, and many of them end the connection with all its requests.
+pub async fn discard<E>(mut body: impl Stream<Item = Result<Bytes, E>> + Unpin, max_bytes: usize) {
+    let mut read_bytes = 0;
+    while read_bytes <= PREFIX_BYTES + max_bytes
+        && let Some(Ok(chunk)) = body.next().await
+    {
+        read_bytes += chunk.len();
+    }
+}
+
 fn permits(bytes: u32) -> Arc<Semaphore> {
     Arc::new(Semaphore::new(bytes as usize))
 }
@@ -220,5 +231,12 @@ mod tests {
                 assert_eq!(body.collect::<Vec<_>>().await, sent);
             }
         }
+    }
+
+    #[tokio::test]
+    async fn only_one_message_is_discarded() {
+        let mut body = tokio_stream::iter(vec![Ok::<_, ()>(Bytes::from_static(&[0; 10])); 5]);
+        discard(&mut body, 20).await;
+        assert_eq!(body.collect::<Vec<_>>().await.len(), 2);
     }
 }

@@ -55,6 +55,18 @@ async fn stalled_transactions_block_neither_cameras_nor_peers() {
     cluster.assert_no_panics();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn many_refusals_do_not_end_the_connection() {
+    let cluster = Cluster::new("large-refused", 1, Discovery::Alone).with_slow_timing().formed().await;
+    let address = cluster.nodes[0].address();
+    let errors = within(300, "all are answered", large_transactions(&address, 250, 1)).await;
+    assert!(!errors.is_empty(), "the queue never filled");
+    // Refused requests must not use up the memory that uploads need either, which has another message.
+    let failure = errors.iter().find(|error| !error.message().contains("too many large requests"));
+    assert!(failure.is_none(), "{failure:?}");
+}
+
 /// A client that begins many transactions, and sends only their lengths.
 async fn stall(address: &str) -> Frames {
     let mut frames = Frames::open(address).await.unwrap();
