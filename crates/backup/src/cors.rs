@@ -1,4 +1,5 @@
-//! CORS rules in a backup, and their restore. Other rules that a bucket has by now stay, unless the user overwrites.
+//! CORS rules in a backup, and their restore. Other rules that a bucket has by now stay, unless the user overwrites
+//! all of the bucket.
 
 use proto::v1::{self, RestoreResult};
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,8 @@ use client::Error;
 pub struct Cors {
     pub bucket: String,
     pub rules: Vec<CorsRule>,
+    /// Only some of the bucket's files are restored.
+    pub is_partial: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,8 +36,11 @@ impl Record for Cors {
             expose_headers,
             max_age_s,
         };
-        let save =
-            |v1::BucketCors { bucket, rules }| Cors { bucket, rules: rules.into_iter().map(rule).collect() };
+        let save = |v1::BucketCors { bucket, rules }| Cors {
+            bucket,
+            rules: rules.into_iter().map(rule).collect(),
+            is_partial: false,
+        };
         snapshot.cors.iter().cloned().map(save).collect()
     }
 
@@ -52,13 +58,16 @@ impl Record for Cors {
             max_age_s,
         };
         let mut done = 0;
-        for Cors { bucket, rules } in &table.records {
+        for Cors { bucket, rules, is_partial } in &table.records {
             let cors =
                 v1::BucketCors { bucket: bucket.clone(), rules: rules.iter().cloned().map(rule).collect() };
-            let restored = target.client.restore_cors(cors, target.overwrite).await;
+            let restored = target.client.restore_cors(cors, target.overwrite && !is_partial).await;
             match target
                 .if_supported(restored, &format!("the bucket {bucket} does not get its CORS rules"))?
             {
+                Some(RestoreResult::Kept) if *is_partial => target.progress.message(&format!(
+                    "the bucket {bucket} has different CORS rules now, and keeps them, because only a part of it is restored"
+                )),
                 Some(RestoreResult::Kept) => target.progress.warn(&format!(
                     "the bucket {bucket} has different CORS rules now; --overwrite replaces them"
                 )),

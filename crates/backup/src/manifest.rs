@@ -200,14 +200,19 @@ impl Bucket {
     }
 
     /// `None` if it has no CORS rules.
-    pub fn cors(&self) -> Option<Cors> {
-        (!self.cors.is_empty()).then(|| Cors { bucket: self.name.clone(), rules: self.cors.clone() })
+    /// Its CORS rules, for a restore of the keys with this prefix.
+    pub fn cors(&self, prefix: &[u8]) -> Option<Cors> {
+        let is_partial = !self.is_within(prefix);
+        (self.overlaps(prefix) && !self.cors.is_empty()).then(|| Cors {
+            bucket: self.name.clone(),
+            rules: self.cors.clone(),
+            is_partial,
+        })
     }
 
     /// Whether it can have keys with this prefix.
     pub fn overlaps(&self, prefix: &[u8]) -> bool {
-        let keys = format!("{}/", self.name).into_bytes();
-        keys.starts_with(prefix) || prefix.starts_with(&keys)
+        self.is_within(prefix) || prefix.starts_with(format!("{}/", self.name).as_bytes())
     }
 
     /// Whether all its keys have this prefix.

@@ -8,7 +8,7 @@ use crate::{
     cors::Cors,
     history::{self, Older},
     logins::Login,
-    manifest::{Bucket, Manifest},
+    manifest::Manifest,
     receivers::Receiver,
     store::{Name, Store, Use},
     table::Table,
@@ -53,7 +53,7 @@ impl RestorePlan {
         let all = || std::iter::once(&manifest).chain(newer.iter().rev().map(|(_, newer)| newer));
         let mut cameras = Table::new(all().map(|backup| backup.cameras.clone()));
         cameras.records.retain(|camera| camera.prefix.as_bytes().starts_with(prefix));
-        let cors = manifest.buckets.iter().filter(|bucket| bucket.overlaps(prefix)).filter_map(Bucket::cors);
+        let cors = manifest.buckets.iter().filter_map(|bucket| bucket.cors(prefix));
         Ok(RestorePlan {
             number: name.number,
             unreadable,

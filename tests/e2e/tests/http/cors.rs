@@ -48,7 +48,9 @@ async fn rules_are_replicated_and_restored() {
 
     let dir = cluster.path().join("backup");
     let dir = dir.to_str().unwrap();
+    cluster.cli(&["set", "cams/1", "one"], 0);
     cluster.cli(&["backup", dir], 0);
+    cluster.cli(&["delete", "cams/1"], 0);
     cluster.cli(&["bucket", "delete", "cams"], 0);
     cluster.bucket("cams").await;
     assert!(!is_allowed(first, APP).await);
@@ -58,6 +60,8 @@ async fn rules_are_replicated_and_restored() {
     allow(first, "http://newer.home.arpa").await;
     cluster.cli(&["restore", dir], 0);
     assert!(!is_allowed(first, APP).await);
+    cluster.cli(&["restore", "--overwrite", "--prefix", "cams/1", dir], 0);
+    assert!(!is_allowed(first, APP).await, "one file does not bring the rules of all others");
     cluster.cli(&["restore", "--overwrite", dir], 0);
     assert!(is_allowed(first, APP).await);
     cluster.assert_no_panics();
