@@ -6,8 +6,10 @@
 //! - Of its metadata, a thumbnail keeps only the colour profile.
 //!
 //! JPEGs are decoded by libjpeg-turbo, which is written in C, and the other formats by decoders of image-rs, which may
-//! panic. So call [`thumbnail`] only in a sandbox, with limits on memory and time. [`exif`] uses none of them.
+//! panic. So call [`thumbnail`] only in a sandbox, with limits on memory and time. [`exif`] and [`has_all_blocks`] use
+//! none of them.
 
+mod blocks;
 mod canvas;
 mod encoder;
 pub mod exif;
@@ -19,6 +21,7 @@ mod size;
 
 use thiserror::Error;
 
+pub use blocks::has_all_blocks;
 pub use encoder::encode;
 pub use size::Size;
 

@@ -8,6 +8,8 @@ pub struct Segment<'a> {
     pub marker: u8,
     /// Shorter than declared if the file ends early. For a scan, only its header.
     pub body: &'a [u8],
+    /// The entropy-coded data of a scan; empty for other segments.
+    pub coded: &'a [u8],
     /// The offset after the segment; for a scan, after its entropy-coded data.
     pub end: usize,
 }
@@ -27,7 +29,7 @@ pub fn of(file: &[u8]) -> impl Iterator<Item = Segment<'_>> {
         let end = file.len().min(at + 2 + length);
         let body = &file[at + 4..end];
         at = if marker == SCAN { end + coded_bytes(&file[end..]) } else { end };
-        Some(Segment { marker, body, end: at })
+        Some(Segment { marker, body, coded: &file[end..at], end: at })
     })
 }
 

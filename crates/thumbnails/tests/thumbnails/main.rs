@@ -1,5 +1,6 @@
 //! Pictures in, thumbnails out.
 
+mod blocks;
 mod exif;
 mod hostile;
 mod painter;

@@ -1,0 +1,176 @@
+//! Whether a JPEG has all its pixels, with or without an end marker. Any bytes are accepted, in linear time.
+//!
+//! Decoders fill in what is missing, and need a sandbox. This only counts the Huffman-coded blocks (ITU T.81, annex F).
+//! It knows what cameras write: sequential files with one scan, which carry their tables.
+
+use std::collections::HashMap;
+
+use crate::segments::{self, SCAN};
+
+const BASELINE_FRAME: u8 = 0xC0;
+const EXTENDED_FRAME: u8 = 0xC1;
+const HUFFMAN_TABLES: u8 = 0xC4;
+const RESTART_INTERVAL: u8 = 0xDD;
+/// The high half of the id of a table for AC coefficients.
+const AC_CLASS: u8 = 0x10;
+const BLOCK_SIDE_PIXELS: usize = 8;
+/// Zeros are valid codes, so padding would complete any picture. Only so many of them count as data.
+const FINAL_ZEROS_MAX_BYTES: usize = 4;
+
+/// False if blocks are missing, and for a kind of JPEG whose blocks cannot be counted.
+pub fn has_all_blocks(file: &[u8]) -> bool {
+    skip_picture(file).is_some()
+}
+
+fn skip_picture(file: &[u8]) -> Option<()> {
+    let mut frame = None;
+    let mut tables = HashMap::new();
+    let mut interval = 0;
+    for segment in segments::of(file) {
+        match segment.marker {
+            BASELINE_FRAME | EXTENDED_FRAME => frame = Some(segment.body),
+            HUFFMAN_TABLES => read_tables(segment.body, &mut tables)?,
+            RESTART_INTERVAL => interval = u16::from_be_bytes(*segment.body.first_chunk()?).into(),
+            SCAN => return Layout::new(frame?, segment.body, &tables)?.skip_scan(segment.coded, interval),
+            _ => {}
+        }
+    }
+    None
+}
+
+#[derive(Clone, Copy)]
+struct Table<'a> {
+    /// How many codes have each length from 1 to 16 bits.
+    counts: &'a [u8; 16],
+    symbols: &'a [u8],
+}
+
+fn read_tables<'a>(mut body: &'a [u8], tables: &mut HashMap<u8, Table<'a>>) -> Option<()> {
+    while let Some((id, rest)) = body.split_first() {
+        let (counts, rest) = rest.split_first_chunk()?;
+        let (symbols, rest) = rest.split_at_checked(counts.iter().copied().map(usize::from).sum())?;
+        tables.insert(*id, Table { counts, symbols });
+        body = rest;
+    }
+    Some(())
+}
+
+/// A scan consists of minimum coded units, which all have the same blocks.
+struct Layout<'a> {
+    units: usize,
+    /// The DC and the AC table of each block of a unit.
+    blocks: Vec<(Table<'a>, Table<'a>)>,
+}
+
+impl<'a> Layout<'a> {
+    fn new(frame: &[u8], scan: &[u8], tables: &HashMap<u8, Table<'a>>) -> Option<Layout<'a>> {
+        let (&[_, height_high, height_low, width_high, width_low, count], components) =
+            frame.split_first_chunk()?;
+        if !(1..=4).contains(&count) || scan.first() != Some(&count) {
+            return None;
+        }
+        let mut blocks = Vec::new();
+        let (mut unit_columns, mut unit_rows) = (1, 1);
+        for component in 0..usize::from(count) {
+            // A single component is not interleaved, whatever its sampling factors are.
+            let sampling = if count == 1 { 0x11 } else { usize::from(*components.get(3 * component + 1)?) };
+            let (columns, rows) = (sampling >> 4, sampling & 0xF);
+            let selectors = scan.get(2 * component + 2)?;
+            let dc = *tables.get(&(selectors >> 4))?;
+            let ac = *tables.get(&(AC_CLASS | (selectors & 0xF)))?;
+            blocks.extend(std::iter::repeat_n((dc, ac), columns * rows));
+            unit_columns = unit_columns.max(columns);
+            unit_rows = unit_rows.max(rows);
+        }
+        let width = usize::from(u16::from_be_bytes([width_high, width_low]));
+        let height = usize::from(u16::from_be_bytes([height_high, height_low]));
+        let units =
+            width.div_ceil(BLOCK_SIDE_PIXELS * unit_columns) * height.div_ceil(BLOCK_SIDE_PIXELS * unit_rows);
+        (units > 0 && !blocks.is_empty()).then_some(Layout { units, blocks })
+    }
+
+    /// `interval`: the units between two restart markers, or 0 if there are none.
+    fn skip_scan(&self, coded: &[u8], interval: usize) -> Option<()> {
+        let zeros = coded.iter().rev().take_while(|byte| **byte == 0).count();
+        let padding = zeros.saturating_sub(FINAL_ZEROS_MAX_BYTES);
+        let mut bits = Bits { rest: &coded[..coded.len() - padding], byte: 0, unread: 0 };
+        for unit in 0..self.units {
+            if unit > 0 && unit.is_multiple_of(interval) {
+                bits.skip_restart_marker()?;
+            }
+            for (dc, ac) in &self.blocks {
+                bits.skip_block(*dc, *ac)?;
+            }
+        }
+        // More data means that the count went wrong, as with the rest of another picture in the camera's buffer.
+        bits.rest.iter().all(|byte| *byte == 0).then_some(())
+    }
+}
+
+/// Reads entropy-coded data. Each method returns `None` if the data ends or is invalid.
+struct Bits<'a> {
+    rest: &'a [u8],
+    byte: u8,
+    /// The bits that are left in `byte`.
+    unread: u8,
+}
+
+impl Bits<'_> {
+    fn bit(&mut self) -> Option<usize> {
+        if self.unread == 0 {
+            (self.byte, self.rest) = match self.rest {
+                [0xFF, 0, rest @ ..] => (0xFF, rest),
+                [] | [0xFF, ..] => return None,
+                [byte, rest @ ..] => (*byte, rest),
+            };
+            self.unread = 8;
+        }
+        self.unread -= 1;
+        Some(usize::from((self.byte >> self.unread) & 1))
+    }
+
+    fn skip(&mut self, bits: u8) -> Option<()> {
+        (0..bits).try_for_each(|_| self.bit().map(drop))
+    }
+
+    fn symbol(&mut self, table: Table<'_>) -> Option<u8> {
+        // Codes of one length are consecutive numbers, so `rank` counts from the first of them.
+        let mut rank = 0;
+        let mut shorter_codes = 0;
+        for count in table.counts.iter().copied().map(usize::from) {
+            rank = 2 * rank + self.bit()?;
+            if rank < count {
+                return table.symbols.get(shorter_codes + rank).copied();
+            }
+            rank -= count;
+            shorter_codes += count;
+        }
+        None
+    }
+
+    fn skip_block(&mut self, dc: Table<'_>, ac: Table<'_>) -> Option<()> {
+        const END_OF_BLOCK: u8 = 0;
+        let size = self.symbol(dc)?;
+        self.skip(size)?;
+        let mut coefficients = 1;
+        while coefficients < BLOCK_SIDE_PIXELS.pow(2) {
+            let symbol = self.symbol(ac)?;
+            if symbol == END_OF_BLOCK {
+                break;
+            }
+            let (zeros, size) = (symbol >> 4, symbol & 0xF);
+            self.skip(size)?;
+            coefficients += usize::from(zeros) + 1;
+        }
+        Some(())
+    }
+
+    /// [`segments`] has checked the marker's number.
+    fn skip_restart_marker(&mut self) -> Option<()> {
+        let fill = self.rest.iter().take_while(|byte| **byte == 0xFF).count();
+        let (marker, rest) = self.rest[fill..].split_first()?;
+        self.rest = rest;
+        self.unread = 0;
+        (fill > 0 && *marker != 0).then_some(())
+    }
+}
