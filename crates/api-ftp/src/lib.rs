@@ -32,6 +32,7 @@ mod paths;
 mod rejections;
 mod session;
 mod shape;
+mod unmarked;
 mod upload;
 
 use std::{future::pending, net::SocketAddr, sync::Arc};

@@ -5,11 +5,12 @@
 //! The role `add` reaches only the files that its session has sent (`own`). If one of them was there before, it stays:
 //! renaming copies it, and deleting only forgets it. Both succeed, because a camera repeats them until they do.
 //! Deleting also only forgets a picture or a video whose name the session had cleared with DELE before it sent the file.
+//! One that was deleted comes back from the trash if the session sends another file under its name.
 
 use std::sync::Arc;
 
 use rules::media::Kind;
-use store::{Access, Condition, Error, Handle, Key, Meta, Metadata, Object, visible};
+use store::{Access, Condition, Error, Handle, Key, Meta, Metadata, Object, Restored, visible};
 
 use crate::{
     error::FtpError,
@@ -32,7 +33,7 @@ pub async fn rename(
         return Ok(None);
     }
     let renamed = match sent {
-        Some(sent) => rename_sent(store, sent, to).await?,
+        Some(sent) => rename_sent(store.clone(), sent, to).await?,
         None => {
             let source = store.copy_source(&from, &to).await.map_err(no_bucket_as_no_file)?;
             let written = source.record.about.as_ref().map(|about| about.written).unwrap_or_default();
@@ -42,7 +43,8 @@ pub async fn rename(
     };
     let new_name = other_name(&renamed.name, renamed.key.as_bytes());
     session.forget(&from);
-    session.note_sent(renamed);
+    session.note_sent(renamed.clone());
+    restore_cleared(&session, &store, &renamed.name).await;
     Ok(new_name)
 }
 
@@ -105,7 +107,13 @@ pub async fn delete(session: Arc<Session>, user: User, target: Path) -> Result<b
     let store = session.admit(&user).await?;
     let deleted = match required_file(&session, &store, &name)? {
         Some(sent) if is_previous_picture(&session, &sent) => Ok(false),
-        Some(sent) => delete_if_own(store, &sent).await,
+        Some(sent) => {
+            // A delete that times out may be executed nevertheless.
+            if sent.is_own && is_media(&sent) {
+                session.own.lock().unwrap().note_deleted(sent.clone());
+            }
+            delete_if_own(store, &sent).await
+        }
         None => store.delete(name.clone(), Condition::Always).await.map(|_| true),
     };
     if !matches!(deleted, Err(Error::Node(_))) {
@@ -116,8 +124,25 @@ pub async fn delete(session: Arc<Session>, user: User, target: Path) -> Result<b
 
 /// Whether a DELE of this file only clears its name for the next picture or video.
 fn is_previous_picture(session: &Session, sent: &SentFile) -> bool {
-    let is_media = sent.size > 0 && Kind::of(&String::from_utf8_lossy(sent.name.as_bytes()), None).is_some();
-    is_media && session.own.lock().unwrap().follows_delete(&sent.name)
+    is_media(sent) && session.own.lock().unwrap().follows_delete(&sent.name)
+}
+
+fn is_media(sent: &SentFile) -> bool {
+    sent.size > 0 && Kind::of(&String::from_utf8_lossy(sent.name.as_bytes()), None).is_some()
+}
+
+/// Undoes the DELE of a picture once the next file has its name. Until then it looked like a camera's test.
+///
+/// The new file is stored already, so a failure is only logged.
+pub async fn restore_cleared(session: &Session, store: &Handle, name: &Key) {
+    let Some(deleted) = session.own.lock().unwrap().take_deleted(name) else { return };
+    let reason = match store.restore_own(&deleted.key, deleted.revision).await {
+        Ok(None | Some(Restored::At { .. })) => return,
+        Ok(Some(Restored::Failed(reason))) => reason.to_owned(),
+        Err(error) => error.to_string(),
+    };
+    let key = String::from_utf8_lossy(deleted.key.as_bytes());
+    log::warn!(key:%, reason:%; "a picture that an FTP camera deleted to reuse its name was not restored from the trash");
 }
 
 /// Returns whether the file was deleted.

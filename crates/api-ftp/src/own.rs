@@ -8,7 +8,7 @@
 //! them. That gives nothing away: whoever holds the access key has sent these bytes on this connection.
 //!
 //! Some cameras send DELE before each picture, to clear a fixed name. They do not mean to delete the previous picture,
-//! so the session also remembers which files arrived after a DELE of their name.
+//! so the session also remembers which files arrived after a DELE of their name, and which pictures it has deleted.
 
 use std::time::Duration;
 
@@ -55,6 +55,8 @@ pub struct Own {
     files: Vec<Remembered>,
     /// The names for which the client has sent DELE, whatever the reply was.
     cleared_names: Vec<Key>,
+    /// Deleted pictures and videos whose names have not been used again.
+    deleted: Vec<SentFile>,
     /// Each ends with a slash.
     folders: Vec<Vec<u8>>,
 }
@@ -70,6 +72,15 @@ impl Own {
     pub fn note_delete(&mut self, name: &Key) {
         self.cleared_names.retain(|known| known != name);
         push(&mut self.cleared_names, name.clone(), CLEARED_NAMES_MAX);
+    }
+
+    pub fn note_deleted(&mut self, file: SentFile) {
+        push(&mut self.deleted, file, CLEARED_NAMES_MAX);
+    }
+
+    pub fn take_deleted(&mut self, name: &Key) -> Option<SentFile> {
+        let position = self.deleted.iter().position(|file| file.name == *name)?;
+        Some(self.deleted.remove(position))
     }
 
     /// Whether the client had sent DELE for this name before it sent the file that has the name now.
@@ -156,10 +167,11 @@ mod tests {
         for number in 0..1_000 {
             own.note(file(&format!("cams/{number}"), number), now);
             own.make_folder(format!("cams/{number}/").into());
+            own.note_deleted(file(&format!("cams/{number}"), number));
             own.note_delete(&key(&format!("cams/{number}")));
         }
         assert_eq!((own.files(now).count(), own.folders().count()), (FILES_MAX, FOLDERS_MAX));
-        assert_eq!(own.cleared_names.len(), CLEARED_NAMES_MAX);
+        assert_eq!([own.cleared_names.len(), own.deleted.len()], [CLEARED_NAMES_MAX; 2]);
         assert!(own.find(&key("cams/999"), now).is_some() && own.has_folder(b"cams/999/"));
     }
 

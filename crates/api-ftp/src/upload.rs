@@ -20,11 +20,12 @@ use crate::{
     control::Control,
     error::FtpError,
     incoming::Incoming,
-    modify::delete_if_own,
+    modify::{delete_if_own, restore_cleared},
     own::{OWN_FOR_MS, SentFile},
     paths::{Path, other_name},
     session::{Session, User},
     shape::{Shape, begins_media},
+    unmarked::{UNMARKED_MAX_BYTES, has_all_pixels},
 };
 
 /// A client that gives up closes the data connection and sends ABOR, or is killed and closes both. The end of
@@ -165,20 +166,20 @@ impl Upload {
             sleep(Duration::from_millis(ABORT_GRACE_MS)).await;
         }
         control.check_not_aborted().await?;
-        if let Err(error) = shape.check(control.is_client_here()) {
-            if shape.is_truncated_picture() {
-                let is_kept = self.visible_bytes() == 0
-                    && upload.size() <= CONTINUED_MAX_BYTES
-                    && control.is_client_here();
-                let bytes = if is_kept { upload.finish(None).await.ok() } else { None };
-                let until = Instant::now() + Duration::from_millis(OWN_FOR_MS);
-                *unfinished =
-                    Some(Unfinished { key: self.key, first_bytes: shape.first_bytes, bytes, until });
+        let mut uploaded = match shape.check(control.is_client_here()) {
+            Ok(()) => {
+                self.check_size(upload.size())?;
+                upload.finish(None).await?
             }
-            return Err(error);
-        }
-        self.check_size(upload.size())?;
-        let mut uploaded = upload.finish(None).await?;
+            Err(error) if shape.is_truncated_picture() => {
+                let whole =
+                    self.finish_unmarked(upload, &shape, control.is_client_here(), unfinished).await?;
+                let whole = whole.ok_or(error)?;
+                self.check_size(whole.size())?;
+                whole
+            }
+            Err(error) => return Err(error),
+        };
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
         control.check_not_aborted().await?;
         let mut file = self.commit(&mut uploaded, &shape).await?;
@@ -192,8 +193,37 @@ impl Upload {
         }
         let new_name = other_name(&self.key, file.key.as_bytes());
         session.note_sent(file);
+        restore_cleared(session, &self.store, &self.key).await;
         unfinished.take_if(|last| last.key == self.key);
         Ok(new_name)
+    }
+
+    /// Returns a JPEG that lacks only its end marker. If it lacks more, it becomes the connection's `unfinished` one.
+    async fn finish_unmarked(
+        &self,
+        upload: store::Upload,
+        shape: &Shape,
+        is_client_here: bool,
+        unfinished: &mut Option<Unfinished>,
+    ) -> Result<Option<Uploaded>, FtpError> {
+        // This comes before anything that can fail, or else the next piece would become a file of its own.
+        let last = unfinished.insert(Unfinished {
+            key: self.key.clone(),
+            first_bytes: shape.first_bytes.clone(),
+            bytes: None,
+            until: Instant::now() + Duration::from_millis(OWN_FOR_MS),
+        });
+        let may_continue =
+            self.visible_bytes() == 0 && upload.size() <= CONTINUED_MAX_BYTES && is_client_here;
+        if !may_continue && upload.size() > UNMARKED_MAX_BYTES {
+            return Ok(None);
+        }
+        let uploaded = upload.finish(None).await?;
+        if has_all_pixels(&self.store, &uploaded).await? {
+            return Ok(Some(uploaded));
+        }
+        last.bytes = may_continue.then_some(uploaded);
+        Ok(None)
     }
 
     /// Stores the file under its name, or else under a free one.

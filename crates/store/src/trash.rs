@@ -271,6 +271,23 @@ impl Handle {
         combine(results.into_iter().map(|(_, result)| result).collect())
     }
 
+    /// Restores a value that the principal has stored and deleted itself, for which the caller vouches. It replaces
+    /// nothing, so the right to add suffices. `None` if no trash has that revision.
+    pub async fn restore_own(&self, key: &Key, revision: u64) -> Result<Option<Restored>> {
+        self.principal().check(Access::Add, key.as_bytes())?;
+        self.expire_barrier();
+        let key = key.clone();
+        let find = move |view: View<'_>| {
+            let Some(entry) = state::trashed_revision(view.state, key.as_bytes(), revision)? else {
+                return Ok(None);
+            };
+            let record = state::trashed_record(view.state, &entry)?;
+            Ok(Some((entry, record.value)))
+        };
+        let Some((entry, value)) = self.view(find).await? else { return Ok(None) };
+        self.restore_entry(entry, value, false).await.map(Some)
+    }
+
     async fn restore_entry(&self, entry: TrashEntry, value: Value, overwrite: bool) -> Result<Restored> {
         let own =
             Key::new(entry.key.clone()).map_err(|_| node::error::rejected(Reason::Malformed, "not a key"))?;

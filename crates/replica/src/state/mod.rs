@@ -126,7 +126,7 @@ pub use transactions::{
 pub use trash::{
     Departure, PurgeCause, Purged, TRASHES_MAX, Trash, TrashEntry, TrashList, TrashPosition, is_short_lived,
     live_copy, newest_trash_ids, next_trash_entry, oldest_trash_ids, trash, trash_entries, trash_entry,
-    trashed_record, trashes,
+    trashed_record, trashed_revision, trashes,
 };
 use trust::Ledger;
 pub use trust::{

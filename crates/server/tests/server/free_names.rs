@@ -100,11 +100,11 @@ impl Ftp {
         self.send("STOR", name, bytes, code).await
     }
 
-    async fn send(&mut self, verb: &str, name: &str, bytes: &str, code: &str) -> String {
+    async fn send(&mut self, verb: &str, name: &str, bytes: impl AsRef<[u8]>, code: &str) -> String {
         let port: u16 = self.command("EPSV", "229").await.split('|').nth(3).unwrap().parse().unwrap();
         let mut data = TcpStream::connect((self.1.ip(), port)).await.unwrap();
         self.command(&format!("{verb} /{name}"), "150").await;
-        data.write_all(bytes.as_bytes()).await.unwrap();
+        data.write_all(bytes.as_ref()).await.unwrap();
         data.shutdown().await.unwrap();
         exchange(&mut self.0, "", code).await
     }
@@ -222,4 +222,61 @@ async fn delete_before_each_picture_loses_none() {
         ftp.command(&format!("DELE /{name}"), "250").await;
     }
     assert_stored(&cluster, &["first", "second", "third", "fourth"]).await;
+}
+
+#[tokio::test]
+async fn delete_between_pictures_loses_none() {
+    let cluster = start().await;
+    retry(async || cluster.admin(0).set_trash("cams", 86_400, true).await).await.unwrap();
+    let large = "x".repeat(100 << 10);
+    let connections = [(NAME, ["first", "second"]), ("cams/tmp", [large.as_str(), "fourth"])];
+    for (first_name, pictures) in connections {
+        let mut ftp = Ftp::log_in(&cluster).await;
+        for picture in pictures {
+            ftp.stor(first_name, picture, "226").await;
+            ftp.command(&format!("RNFR /{first_name}"), "350").await;
+            ftp.command(&format!("RNTO /{NAME}"), "250").await;
+            ftp.command(&format!("DELE /{NAME}"), "250").await;
+        }
+    }
+    for picture in ["one test", "another test"] {
+        let mut ftp = Ftp::log_in(&cluster).await;
+        ftp.stor("cams/test.jpg", picture, "226").await;
+        ftp.command("DELE /cams/test.jpg", "250").await;
+    }
+    assert_stored(&cluster, &["first", "second", &large, "fourth"]).await;
+
+    // Of the entries that this name has in the trash, only the connection's own comes back.
+    let mut ftp = Ftp::log_in(&cluster).await;
+    ftp.stor("cams/test.jpg", "fifth", "226").await;
+    ftp.command("DELE /cams/test.jpg", "250").await;
+    ftp.stor("cams/test.jpg", "sixth", "226").await;
+    let beside = free_name("fifth").replace("02-30-00", "cams/test");
+    assert_eq!(cluster.read(1, &beside).await.unwrap(), b"fifth");
+    assert_eq!(cluster.read(1, "cams/test.jpg").await.unwrap(), b"sixth");
+}
+
+#[tokio::test]
+async fn jpeg_without_end_marker_is_stored_if_it_has_all_pixels() {
+    const UNMARKED_MAX_BYTES: usize = 16 << 20;
+    let cluster = start().await;
+    let mut ftp = Ftp::log_in(&cluster).await;
+    let file = thumbnails::encode(64, &[[200, 100, 50]; 64 * 64]);
+    let whole = file.len() - 2;
+    for (length, code) in
+        [(whole - 1, "426"), (whole, "226"), (UNMARKED_MAX_BYTES, "226"), (UNMARKED_MAX_BYTES + 1, "426")]
+    {
+        let name = format!("cams/{length}.jpg");
+        let mut sent = file[..whole].to_vec();
+        sent.resize(length, 0);
+        ftp.send("STOR", &name, &sent, code).await;
+        let head = retry(async || cluster.admin(1).existing(&key(&name)).await).await.unwrap();
+        assert_eq!(head.map(|head| head.hash()), (code == "226").then(|| blake3::hash(&sent).into()));
+    }
+
+    // The marker may be the last piece.
+    ftp.send("STOR", "cams/pieces.jpg", &file[..whole - 9], "426").await;
+    ftp.send("APPE", "cams/pieces.jpg", &file[whole - 9..whole], "226").await;
+    ftp.send("APPE", "cams/pieces.jpg", &file[whole..], "226").await;
+    assert_eq!(cluster.read(1, "cams/pieces.jpg").await.unwrap(), file);
 }
