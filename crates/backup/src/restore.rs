@@ -78,6 +78,11 @@ impl WantedBlob {
     }
 }
 
+fn shown_rules(rules: BucketRules) -> String {
+    let options = retention_of(rules).options();
+    if options.is_empty() { "none".into() } else { options }
+}
+
 impl Restorer<'_> {
     /// Creates the buckets that are missing.
     pub async fn buckets(&self, report: &mut dyn Outcomes) -> Result<(), Error> {
@@ -117,24 +122,36 @@ impl Restorer<'_> {
                     ));
                 }
                 _ => match loss_by(self.client, &present, &bucket.name, &wanted).await?.objects {
-                    0 if self.dry_run => {
-                        if had.is_some() {
-                            self.progress
-                                .message(&format!("would replace the rules of the bucket {}", bucket.name));
-                        }
-                    }
-                    0 => drop(self.client.set_bucket(&bucket.name, wanted).await?),
+                    0 => self.set_rules(bucket, had).await?,
                     files => {
                         report.add(Outcome::RulesSkipped);
                         self.progress.warn(&format!(
-                            "the bucket {0} does not get the rules of the backup, which would delete {1} \
+                            "the bucket {0} does not get the rules of the backup ({1}), which could delete {2} \
                              in it; `rusty-kv bucket set --help` shows how to set them yourself",
                             bucket.name,
+                            shown_rules(wanted),
                             counted(files, "file")
                         ));
                     }
                 },
             }
+        }
+        Ok(())
+    }
+
+    /// Names the rules that it replaces, because nothing else remembers them.
+    async fn set_rules(&self, saved: &manifest::Bucket, had: Option<BucketRules>) -> Result<(), Error> {
+        if let Some(had) = had {
+            let verb = if self.dry_run { "would replace" } else { "replacing" };
+            self.progress.warn(&format!(
+                "{verb} the rules of the bucket {} ({}) with those of the backup ({})",
+                saved.name,
+                shown_rules(had),
+                shown_rules(saved.rules())
+            ));
+        }
+        if !self.dry_run {
+            self.client.set_bucket(&saved.name, saved.rules()).await?;
         }
         Ok(())
     }

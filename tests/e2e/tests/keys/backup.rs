@@ -456,7 +456,12 @@ async fn getting_a_file_back_keeps_the_rules_of_its_bucket() {
     let client = cluster.client(Duration::from_secs(30)).await;
     for (prefix, days) in [("docs/tax", 90), ("docs/", 0)] {
         cluster.cli(&["set", "docs/tax", "spoilt"], 0);
-        cluster.cli(&["restore", &dir, "--prefix", prefix, "--overwrite"], 0);
+        let printed = cluster.cli(&["restore", &dir, "--prefix", prefix, "--overwrite"], 0);
+        assert_eq!(
+            printed.contains("replacing the rules of the bucket docs (--keep 90d)"),
+            days == 0,
+            "{printed}"
+        );
         assert_eq!(cluster.cli(&["get", "docs/tax"], 0), "saved");
         let rules = client.list_buckets().await.unwrap()[0].rules.unwrap_or_default();
         assert_eq!(rules.keep_s, days * 86_400, "{prefix}");

@@ -19,6 +19,8 @@ pub struct Restore {
     #[arg(long, value_name = "N")]
     pub number: Option<u64>,
     /// Replace keys whose values differ from the backup; by default they are kept and listed
+    ///
+    /// A bucket that is restored as a whole also gets the backup's retention and CORS rules.
     #[arg(long)]
     pub overwrite: bool,
     /// With --overwrite: do not ask first, even on a terminal
