@@ -14,7 +14,8 @@ const RESTART_INTERVAL: u8 = 0xDD;
 /// The high half of the id of a table for AC coefficients.
 const AC_CLASS: u8 = 0x10;
 const BLOCK_SIDE_PIXELS: usize = 8;
-/// Zeros are valid codes, so padding would complete any picture. Only so many of them count as data.
+/// Zeros are valid codes, so padding would complete any picture. Only so many of them count as data, unless the
+/// picture ends with the file's very last bit.
 const FINAL_ZEROS_MAX_BYTES: usize = 4;
 
 /// False if blocks are missing, and for a kind of JPEG whose blocks cannot be counted.
@@ -91,9 +92,7 @@ impl<'a> Layout<'a> {
 
     /// `interval`: the units between two restart markers, or 0 if there are none.
     fn skip_scan(&self, coded: &[u8], interval: usize) -> Option<()> {
-        let zeros = coded.iter().rev().take_while(|byte| **byte == 0).count();
-        let padding = zeros.saturating_sub(FINAL_ZEROS_MAX_BYTES);
-        let mut bits = Bits { rest: &coded[..coded.len() - padding], byte: 0, unread: 0 };
+        let mut bits = Bits { rest: coded, byte: 0, unread: 0 };
         for unit in 0..self.units {
             if unit > 0 && unit.is_multiple_of(interval) {
                 bits.skip_restart_marker()?;
@@ -102,8 +101,11 @@ impl<'a> Layout<'a> {
                 bits.skip_block(*dc, *ac)?;
             }
         }
-        // More data means that the count went wrong, as with the rest of another picture in the camera's buffer.
-        bits.rest.iter().all(|byte| *byte == 0).then_some(())
+        let zeros = coded.iter().rev().take_while(|byte| **byte == 0).count();
+        // More data than padding means that the count went wrong, as with the rest of another picture in the camera's buffer.
+        let zeros_read = zeros.checked_sub(bits.rest.len())?;
+        let ends_exactly = bits.rest.is_empty() && bits.unread == 0;
+        (ends_exactly || zeros_read <= FINAL_ZEROS_MAX_BYTES).then_some(())
     }
 }
 

@@ -53,6 +53,22 @@ fn padding_does_not_replace_missing_rows() {
     }
 }
 
+/// With optimized tables, a flat area is coded as zeros.
+#[test]
+fn a_picture_may_end_in_many_zeros() {
+    let mut encoder = mozjpeg::Compress::new(mozjpeg::ColorSpace::JCS_RGB);
+    encoder.set_fastest_defaults();
+    encoder.set_optimize_coding(true);
+    encoder.set_size(64, 64);
+    let mut encoder = encoder.start_compress(Vec::new()).unwrap();
+    encoder.write_scanlines(&[128; 64 * 64 * 3]).unwrap();
+    let file = encoder.finish().unwrap();
+    let file = file.strip_suffix(b"\xff\xd9").unwrap();
+    assert!(file.ends_with(&[0; 16]));
+    assert!(has_all_blocks(file));
+    assert!(!has_all_blocks(&file[..file.len() - 1]));
+}
+
 #[test]
 fn a_progressive_picture_is_never_known_to_be_whole() {
     let file = include_bytes!("samples/progressive.jpg");
