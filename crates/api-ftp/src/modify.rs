@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use rules::media::Kind;
-use store::{Access, Condition, Error, Handle, Key, Meta, Metadata, Object, Restored, visible};
+use store::{Access, Condition, Error, Handle, Key, Meta, Metadata, Object, visible};
 
 use crate::{
     error::FtpError,
@@ -32,8 +32,9 @@ pub async fn rename(
     if from == to {
         return Ok(None);
     }
+    restore_cleared(&session, &store, &to).await;
     let renamed = match sent {
-        Some(sent) => rename_sent(store.clone(), sent, to).await?,
+        Some(sent) => rename_sent(store, sent, to).await?,
         None => {
             let source = store.copy_source(&from, &to).await.map_err(no_bucket_as_no_file)?;
             let written = source.record.about.as_ref().map(|about| about.written).unwrap_or_default();
@@ -43,8 +44,7 @@ pub async fn rename(
     };
     let new_name = other_name(&renamed.name, renamed.key.as_bytes());
     session.forget(&from);
-    session.note_sent(renamed.clone());
-    restore_cleared(&session, &store, &renamed.name).await;
+    session.note_sent(renamed);
     Ok(new_name)
 }
 
@@ -131,18 +131,15 @@ fn is_media(sent: &SentFile) -> bool {
     sent.size > 0 && Kind::of(&String::from_utf8_lossy(sent.name.as_bytes()), None).is_some()
 }
 
-/// Undoes the DELE of a picture once the next file has its name. Until then it looked like a camera's test.
+/// Undoes the DELE of a picture when the next file of its name has arrived. Until then it looked like a camera's test.
 ///
-/// The new file is stored already, so a failure is only logged.
+/// Call this before storing that file, so that it is the newer one. A failure must not keep it out, and is only logged.
 pub async fn restore_cleared(session: &Session, store: &Handle, name: &Key) {
     let Some(deleted) = session.own.lock().unwrap().take_deleted(name) else { return };
-    let reason = match store.restore_own(&deleted.key, deleted.revision).await {
-        Ok(None | Some(Restored::At { .. })) => return,
-        Ok(Some(Restored::Failed(reason))) => reason.to_owned(),
-        Err(error) => error.to_string(),
-    };
-    let key = String::from_utf8_lossy(deleted.key.as_bytes());
-    log::warn!(key:%, reason:%; "a picture that an FTP camera deleted to reuse its name was not restored from the trash");
+    if let Err(error) = store.restore_own(&deleted.key, deleted.revision).await {
+        let key = String::from_utf8_lossy(deleted.key.as_bytes());
+        log::warn!(key:%, error:%; "a picture that an FTP camera deleted to reuse its name stays in the trash");
+    }
 }
 
 /// Returns whether the file was deleted.

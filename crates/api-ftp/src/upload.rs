@@ -180,6 +180,7 @@ impl Upload {
             }
             Err(error) => return Err(error),
         };
+        restore_cleared(session, &self.store, &self.key).await;
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
         control.check_not_aborted().await?;
         let mut file = self.commit(&mut uploaded, &shape).await?;
@@ -193,7 +194,6 @@ impl Upload {
         }
         let new_name = other_name(&self.key, file.key.as_bytes());
         session.note_sent(file);
-        restore_cleared(session, &self.store, &self.key).await;
         unfinished.take_if(|last| last.key == self.key);
         Ok(new_name)
     }

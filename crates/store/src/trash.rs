@@ -8,6 +8,7 @@ use replica::{
 };
 use rules::TRASH_DEFAULT_S;
 use tokio::task::JoinSet;
+use tokio_stream::StreamExt as _;
 
 use crate::{
     error::{Error, Result, stored},
@@ -60,6 +61,7 @@ impl Restored {
 }
 
 const GONE: Restored = Restored::Failed("it is no longer in the trash");
+const DOES_NOT_FIT: Restored = Restored::Failed("the bucket would be larger than its rules allow");
 const UNCOUNTED: Restored =
     Restored::Failed("it may not fit, and the bucket is still being counted; try again in a minute");
 
@@ -272,8 +274,8 @@ impl Handle {
     }
 
     /// Restores a value that the principal has stored and deleted itself, for which the caller vouches. It replaces
-    /// nothing, so the right to add suffices. `None` if no trash has that revision.
-    pub async fn restore_own(&self, key: &Key, revision: u64) -> Result<Option<Restored>> {
+    /// nothing, so the right to add suffices. Nothing happens if no trash has that revision.
+    pub async fn restore_own(&self, key: &Key, revision: u64) -> Result<()> {
         self.principal().check(Access::Add, key.as_bytes())?;
         self.expire_barrier();
         let key = key.clone();
@@ -282,10 +284,27 @@ impl Handle {
                 return Ok(None);
             };
             let record = state::trashed_record(view.state, &entry)?;
-            Ok(Some((entry, record.value)))
+            Ok(Some((entry, Object { key, record, rules: BucketRules::default() })))
         };
-        let Some((entry, value)) = self.view(find).await? else { return Ok(None) };
-        self.restore_entry(entry, value, false).await.map(Some)
+        let Some((entry, object)) = self.view(find).await? else { return Ok(()) };
+        match self.restore_entry(entry, object.record.value.clone(), false).await? {
+            // A restore never evicts, but this file has as much right to the space as any new one.
+            DOES_NOT_FIT => self.upload_again(&object).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn upload_again(&self, object: &Object) -> Result<()> {
+        let size = object.record.value.size();
+        let mut upload = self.upload(&object.key, Some(size)).await?;
+        let mut download = self.download(object, 0, size).await?;
+        while let Some(chunk) = download.next().await.transpose()? {
+            upload.write(chunk).await?;
+        }
+        let mut uploaded = upload.finish(None).await?;
+        let name = String::from_utf8_lossy(object.key.as_bytes());
+        self.add(&name, &mut uploaded, object.record.about.clone().unwrap_or_default()).await?;
+        Ok(())
     }
 
     async fn restore_entry(&self, entry: TrashEntry, value: Value, overwrite: bool) -> Result<Restored> {
@@ -318,9 +337,7 @@ impl Handle {
                 Ok(_) => return Ok(Restored::At { key, is_new: true }),
                 Err(Error::ConditionFalse(_)) => {}
                 Err(Error::SourceChanged) => return Ok(GONE),
-                Err(Error::BucketFull) => {
-                    return Ok(Restored::Failed("the bucket would be larger than its rules allow"));
-                }
+                Err(Error::BucketFull) => return Ok(DOES_NOT_FIT),
                 Err(error) => return Err(error),
             }
         }

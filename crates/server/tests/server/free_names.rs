@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use replica::state::{BucketRules, WhenFull};
 use store::{AccessKey, AccessRole, fixture::access_key};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader},
@@ -251,9 +252,34 @@ async fn delete_between_pictures_loses_none() {
     ftp.stor("cams/test.jpg", "fifth", "226").await;
     ftp.command("DELE /cams/test.jpg", "250").await;
     ftp.stor("cams/test.jpg", "sixth", "226").await;
-    let beside = free_name("fifth").replace("02-30-00", "cams/test");
-    assert_eq!(cluster.read(1, &beside).await.unwrap(), b"fifth");
-    assert_eq!(cluster.read(1, "cams/test.jpg").await.unwrap(), b"sixth");
+    let beside = free_name("sixth").replace("02-30-00", "cams/test");
+    assert_eq!(cluster.read(1, &beside).await.unwrap(), b"sixth");
+    assert_eq!(cluster.read(1, "cams/test.jpg").await.unwrap(), b"fifth");
+}
+
+#[tokio::test]
+async fn delete_between_pictures_loses_none_in_a_full_bucket() {
+    for size in [1_000, 100_000] {
+        let cluster = start().await;
+        let rules = BucketRules {
+            max_bytes: Some(size * 9 / 2),
+            when_full: WhenFull::DeleteOldest,
+            ..Default::default()
+        };
+        retry(async || cluster.admin(0).set_trash("cams", 86_400, true).await).await.unwrap();
+        retry(async || cluster.admin(0).set_rules("cams", rules).await).await.unwrap();
+        let picture = |letter: &str| letter.repeat(size as usize);
+        let mut ftp = Ftp::log_in(&cluster).await;
+        for older in ["a", "b", "c"] {
+            ftp.stor(&format!("cams/{older}.jpg"), &picture(older), "226").await;
+        }
+        ftp.stor("cams/now.jpg", &picture("1"), "226").await;
+        ftp.command("DELE /cams/now.jpg", "250").await;
+        // Another camera takes the space that became free.
+        ftp.stor("cams/d.jpg", &picture("d"), "226").await;
+        ftp.stor("cams/now.jpg", &picture("2"), "226").await;
+        assert_eq!(cluster.read(1, "cams/now.jpg").await.unwrap(), picture("1").as_bytes());
+    }
 }
 
 #[tokio::test]
