@@ -36,7 +36,7 @@ const LAYERS: &[(&str, &str)] = &[
     // The protocols are siblings: none uses another.
     ("api-grpc", "raft storage replica rules proto discovery trust dial config node store alerts"),
     ("api-http", "raft rules proto thumbnails node store alerts"),
-    ("api-ftp", "rules proto node store"),
+    ("api-ftp", "rules proto thumbnails node store"),
     (
         "rusty-kvd",
         "atomic-file raft storage storage-rocks replica rules discovery trust config thumbnails node store alerts api-grpc api-http api-ftp",
