@@ -181,7 +181,9 @@ async fn smaller_card_replaces_a_board_and_learns_the_peak() {
     let (board, peak) = (site.cluster.followers(leader)[0], site.peak(leader).unwrap());
     assert!(site.newest_pictures() * MIB >= peak * 7 / 8, "the new rule has evicted what nothing needed");
     site.replace(board).await;
-    assert!(site.newest_pictures() * MIB < peak * 7 / 8, "pictures have made space");
+    // If all pictures fit below its low mark, the card can become a voter before the leader evicts any.
+    let kept = async || site.newest_pictures() * MIB;
+    eventually(LIMIT_S, "pictures have made space", kept, |bytes| *bytes < peak * 7 / 8).await;
     // This one never sees the pictures at their peak.
     site.replace(board).await;
     let learned = async || site.peak(board);
