@@ -133,9 +133,12 @@ async fn snapshot_waits_for_free_space() {
     cluster.nodes[SMALL].logged("does not fit", 90).await;
     tokio::time::sleep(TRIES_END_TIME).await;
     assert!(cluster.nodes[SMALL].is_running());
-    assert_eq!(cluster.nodes[SMALL].count_logged("fetching a snapshot"), 1);
+    // The leader may first offer a small snapshot from just after the kill, which fits.
+    let installed = || cluster.nodes[SMALL].count_logged("a snapshot is installed");
+    let before = installed();
+    assert_eq!(cluster.nodes[SMALL].count_logged("fetching a snapshot"), before + 1);
     disk.free_up();
-    cluster.nodes[SMALL].logged("a snapshot is installed", 90).await;
+    eventually(90, "the large snapshot is installed", async || installed(), |now| *now > before).await;
     cluster.converged().await;
 }
 
