@@ -1,4 +1,4 @@
-//! Tells a JPEG from a camera that writes no end marker from one that was truncated.
+//! Checks whether a JPEG without an end marker is complete. Some cameras never write the marker.
 
 use store::{Handle, Uploaded};
 use tokio::{sync::Semaphore, task::spawn_blocking};

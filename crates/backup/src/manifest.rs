@@ -199,8 +199,8 @@ impl Bucket {
         }
     }
 
-    /// `None` if it has no CORS rules.
     /// Its CORS rules, for a restore of the keys with this prefix.
+    /// `None` if it has no such rules, or cannot have such keys.
     pub fn cors(&self, prefix: &[u8]) -> Option<Cors> {
         let is_partial = !self.is_within(prefix);
         (self.overlaps(prefix) && !self.cors.is_empty()).then(|| Cors {
