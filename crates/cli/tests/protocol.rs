@@ -350,6 +350,20 @@ fn a_download_of_an_image_that_no_board_has_says_for_which_boards_it_waits() {
 }
 
 #[test]
+fn a_timeout_does_not_replace_an_earlier_reason() {
+    // The write's last attempt may have been executed.
+    for (command, exit_code) in [(&["get", "k"][..], 3), (&["set", "k", "v"], 4)] {
+        let user = User::new("cut-short");
+        let node = Fake::start();
+        node.order([not_executed(Reason::Overloaded)]);
+        node.order((0..10).map(|_| Order::Hang));
+        let run = user.run(&[&["--addr", &node.addr, "--timeout", "6s"], command].concat());
+        let (_, said) = expect(run, exit_code);
+        assert!(said.contains("REASON_OVERLOADED"), "{said}");
+    }
+}
+
+#[test]
 fn wrong_bytes_never_get_the_name() {
     let (user, node) = (User::new("wrong"), Fake::start());
     node.insert(b"k", &big());

@@ -42,19 +42,18 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
         return recovered();
     }
     let seconds = format!("{:.1} s", elapsed.as_secs_f32());
-    if survey.answers.is_empty() {
+    let refusal = best_refusal(failures);
+    if survey.answers.is_empty() && !refusal.is_some_and(|refusal| refusal.is_response()) {
         return nobody(failures, &format!(" after {seconds}"));
     }
     let not_executed = |message: String, next: &str| Error::new(Kind::NotExecuted, message, next);
-    if let Some(trouble) = trouble(&view) {
+    // Only a member's report outweighs a specific reason. A blank node knows nothing about the cluster.
+    let is_explained = answering == 0 && refusal.is_some_and(|refusal| refusal.is_specific());
+    if !is_explained && let Some(trouble) = trouble(survey) {
         return tried_for(trouble, elapsed);
     }
-    let refusal = failures.iter().find_map(|(peer, failure)| match failure {
-        NodeError::Refused(reason, text) if *reason != Reason::NotLeader => Some((peer, *reason, text)),
-        _ => None,
-    });
     match refusal {
-        Some((peer, reason, text)) => not_executed(
+        Some(Refusal { peer, reason, text }) => not_executed(
             format!("gave up after {seconds}: {peer}: {text}"),
             next_step(Kind::NotExecuted, reason),
         )
@@ -66,6 +65,38 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
     }
 }
 
+/// Why an attempt at a connected node failed.
+#[derive(Clone, Copy)]
+pub(crate) struct Refusal<'a> {
+    pub peer: &'a Peer,
+    pub reason: Reason,
+    pub text: &'a str,
+}
+
+impl Refusal<'_> {
+    /// Whether it says more than that time ran out, or that the connection broke.
+    fn is_response(&self) -> bool {
+        !matches!(self.reason, Reason::TimedOut | Reason::Unspecified)
+    }
+
+    /// Whether it is about the request, and not a step on the way to a leader and a session.
+    pub fn is_specific(&self) -> bool {
+        self.is_response()
+            && !matches!(self.reason, Reason::NoLeader | Reason::Unformed | Reason::SessionExpired)
+    }
+}
+
+/// The most informative refusal. A redirect is none.
+pub(crate) fn best_refusal(failures: &BTreeMap<Peer, NodeError>) -> Option<Refusal<'_>> {
+    let refusals = failures.iter().filter_map(|(peer, failure)| match failure {
+        NodeError::Refused(reason, text) if *reason != Reason::NotLeader => {
+            Some(Refusal { peer, reason: *reason, text })
+        }
+        _ => None,
+    });
+    refusals.min_by_key(|refusal| (!refusal.is_specific(), !refusal.is_response()))
+}
+
 /// The error of a request that was sent to `peer` and may have been executed.
 pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
     let (what, advice) = match request_kind {
@@ -75,7 +106,7 @@ pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &S
         }
     };
     let sent = format!("{peer}: the {what} was sent, but its outcome is unknown: {}", fault.message);
-    let (message, next) = match trouble(&ClusterView::of(survey)) {
+    let (message, next) = match trouble(survey) {
         Some(trouble) => (format!("{sent}; {}", trouble.message), format!("{advice}; {}", trouble.next)),
         None => (sent, advice.to_string()),
     };
@@ -89,8 +120,15 @@ pub fn refusal(peer: &Peer, fault: &Fault) -> Error {
         .because(fault.reason)
 }
 
-/// What keeps a cluster from serving.
-fn trouble(view: &ClusterView) -> Option<Error> {
+/// What keeps a cluster from serving, if the nodes that answer have no leader. Silence alone proves nothing: this
+/// machine may be busy, or cut off from a working cluster.
+fn trouble(survey: &Survey) -> Option<Error> {
+    let view = ClusterView::of(survey);
+    let has_leader =
+        view.voters().filter_map(|voter| voter.status.as_ref()).any(|status| status.leader_id != 0);
+    if survey.answers.is_empty() || has_leader {
+        return None;
+    }
     let trouble =
         |found: String, next: &str, reason| Some(Error::new(Kind::NotExecuted, found, next).because(reason));
     let voters: Vec<_> = view.voters().collect();
@@ -112,11 +150,8 @@ fn trouble(view: &ClusterView) -> Option<Error> {
         let next = format!("check power and network of {}", silent.join(", "));
         return trouble(format!("{found}; a quorum needs {}", quorum(all)), &next, Reason::NoLeader);
     }
-    if view.leader_id.is_none() {
-        let next = "try again; `rusty-kv status` shows what the nodes wait for";
-        return trouble(format!("{found}, but no leader is elected"), next, Reason::NoLeader);
-    }
-    None
+    let next = "try again; `rusty-kv status` shows what the nodes wait for";
+    trouble(format!("{found}, but no leader is elected"), next, Reason::NoLeader)
 }
 
 /// The error of a request that only a leader can answer, if none was found in `elapsed`.
@@ -124,7 +159,7 @@ pub fn no_leader(survey: &Survey, elapsed: Duration) -> Error {
     if survey.answers.is_empty() {
         return no_answer(survey);
     }
-    let trouble = trouble(&ClusterView::of(survey)).unwrap_or_else(|| {
+    let trouble = trouble(survey).unwrap_or_else(|| {
         Error::new(Kind::NotExecuted, "the leader does not answer here", "name its address with --addr")
             .because(Reason::NoLeader)
     });
@@ -403,5 +438,26 @@ mod tests {
             None,
             "another one lets this user in"
         );
+    }
+
+    #[test]
+    fn silence_replaces_no_reason_and_proves_nothing() {
+        let learned = failures(&[
+            ("pi1", NodeError::Refused(Reason::TimedOut, "no answer in time".into())),
+            ("pi2", NodeError::Refused(Reason::NoLeader, "election".into())),
+            ("pi3", NodeError::Refused(Reason::BlobMissing, "no copy".into())),
+        ]);
+        let timeout = Fault::timed_out(crate::fault::Effect::Possible);
+        for answering in [&[][..], &[1], &[2], &[1, 2], &[1, 2, 3]] {
+            let answers = answering.iter().map(|id| answer(*id, 2)).collect();
+            let survey = Survey { answers, silent: vec![] };
+            let error = gave_up(&learned, &survey, TEN);
+            assert_eq!(error.message, "gave up after 10.0 s: pi3:50051: no copy", "{answering:?}");
+            assert_eq!(error.reason, Reason::BlobMissing);
+
+            let error = unknown(RequestKind::Data, &"pi1".parse().unwrap(), &timeout, &survey);
+            assert_eq!(error.kind, Kind::Unknown);
+            assert!(error.message.ends_with("unknown: no answer in time"), "{}", error.message);
+        }
     }
 }

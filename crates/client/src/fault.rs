@@ -92,6 +92,11 @@ impl Fault {
         Fault { reason: Reason::TimedOut, ..Fault::silent(effect, "no answer in time") }
     }
 
+    /// Whether the client stopped waiting. A node's own timeout is a response, and leaves the connection usable.
+    pub(crate) fn is_client_timeout(&self) -> bool {
+        self.reason == Reason::TimedOut && self.broken
+    }
+
     /// The node answered with something that this version cannot read.
     pub fn not_understood(what: &str) -> Fault {
         Fault {

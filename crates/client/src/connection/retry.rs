@@ -9,7 +9,7 @@
 //! still wait in some node's log.
 //!
 //! The last part of the time is reserved for finding out what is wrong with the cluster, because "timed out"
-//! does not help the user.
+//! does not help the user. For the same reason, a timeout does not replace what an earlier attempt has learned.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -58,7 +58,7 @@ pub struct Retry {
     request_kind: RequestKind,
     /// Whether the request carries a session.
     repeatable: bool,
-    /// The last attempt whose outcome is unknown.
+    /// An attempt whose outcome is unknown.
     in_doubt: Option<(Peer, Fault)>,
     /// Whether the cluster has already forgotten a session of this request.
     reopened: bool,
@@ -100,12 +100,13 @@ impl Retry {
         Retry { request_kind: RequestKind::Operation, ..Retry::new(pool, time) }
     }
 
-    /// Progress was made, so the time starts again.
+    /// Progress was made, so the time starts again, and earlier failures explain nothing.
     pub fn extend(&mut self, time: Duration) {
         self.started = Instant::now();
         self.deadline = self.started + time;
         self.retry_until = self.deadline - Duration::from_millis(DIAGNOSIS_MS).min(time / 4);
         self.backoff = Backoff::new();
+        self.failures.clear();
     }
 
     /// The deadline of all attempts.
@@ -139,7 +140,7 @@ impl Retry {
                 Ok(Ok(node)) if node.cluster().is_some() => return Ok(node),
                 Ok(Ok(node)) => self.skip(peer, unformed(&node)),
                 Ok(Err(failure)) => self.skip(peer, failure),
-                Err(_) => self.skip(peer, NodeError::Unreachable("no answer".into())),
+                Err(_) => self.skip_silent(peer, NodeError::Unreachable("no answer".into())),
             }
         }
     }
@@ -216,7 +217,9 @@ impl Retry {
             }
             Outcome::Rejected => return Err(self.final_error(explain::refusal(&node.peer, &fault)).await),
             Outcome::Unknown | Outcome::Unspecified => {
-                self.in_doubt = Some((node.peer.clone(), fault.clone()));
+                if self.in_doubt.is_none() || !fault.is_client_timeout() {
+                    self.in_doubt = Some((node.peer.clone(), fault.clone()));
+                }
                 // Another attempt would get the same unreadable answer.
                 if !self.repeatable || fault.reason == Reason::ProtocolVersion {
                     return Err(self.final_error(explain::refusal(&node.peer, &fault)).await);
@@ -235,7 +238,12 @@ impl Retry {
         if fault.expired.is_some() && !std::mem::replace(&mut self.reopened, true) {
             self.put_first(node.peer.clone());
         }
-        self.skip(node.peer.clone(), NodeError::Refused(fault.reason, fault.message));
+        let failure = NodeError::Refused(fault.reason, fault.message.clone());
+        if fault.is_client_timeout() {
+            self.skip_silent(node.peer.clone(), failure);
+        } else {
+            self.skip(node.peer.clone(), failure);
+        }
         if let Some(leader) = fault.leader.and_then(|address| address.parse::<Peer>().ok()) {
             self.pool.prefer(&leader);
             // An address that was already tried waits for the next round, because two nodes may each take the
@@ -250,7 +258,7 @@ impl Retry {
     /// The error of the request. If the outcome of an attempt is unknown, the error says only that.
     pub async fn final_error(&self, error: Error) -> Error {
         match &self.in_doubt {
-            Some((peer, fault)) => explain::unknown(self.request_kind, peer, fault, &self.diagnose().await),
+            Some((peer, fault)) => self.unknown(peer, fault, &self.diagnose().await),
             None => error,
         }
     }
@@ -275,6 +283,25 @@ impl Retry {
         self.failures.insert(peer, failure);
     }
 
+    /// For an attempt that timed out, perhaps only because the deadline cut it short.
+    fn skip_silent(&mut self, peer: Peer, failure: NodeError) {
+        // A node that has redirected may have become the leader since.
+        if matches!(self.failures.get(&peer), None | Some(NodeError::Refused(Reason::NotLeader, _))) {
+            self.skip(peer, failure);
+        }
+    }
+
+    fn unknown(&self, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
+        let mut error = explain::unknown(self.request_kind, peer, fault, survey);
+        if let Some(refusal) = explain::best_refusal(&self.failures)
+            && refusal.is_specific()
+            && refusal.text != fault.message
+        {
+            error.message += &format!("; {} refused another attempt: {}", refusal.peer, refusal.text);
+        }
+        error
+    }
+
     async fn end_round(&mut self) -> Result<(), Error> {
         if self.in_doubt.is_none()
             && let Some(error) = explain::permanent_failure(&self.failures)
@@ -292,7 +319,7 @@ impl Retry {
         self.pool.report_outage();
         let survey = self.diagnose().await;
         match &self.in_doubt {
-            Some((peer, fault)) => explain::unknown(self.request_kind, peer, fault, &survey),
+            Some((peer, fault)) => self.unknown(peer, fault, &survey),
             None => explain::gave_up(&self.failures, &survey, self.started.elapsed()),
         }
     }
