@@ -28,6 +28,8 @@ struct Description {
     http: Option<String>,
     /// The address for FTP.
     ftp: Option<String>,
+    /// The first and the last port for passive FTP.
+    ftp_passive_ports: (u16, u16),
     /// The address that the boards share.
     shared_address: Option<String>,
     /// Free space on the disk of the data directory; absent if that directory does not exist.
@@ -49,6 +51,7 @@ pub fn describe(config: &Config) -> ExitCode {
         metrics: config.network.metrics.map(|address| address.to_string()),
         http: config.network.http.map(|address| address.to_string()),
         ftp: config.network.ftp.map(|address| address.to_string()),
+        ftp_passive_ports: config.network.ftp_passive_ports.clone().into_inner(),
         shared_address: config.network.shared.address.map(|address| address.to_string()),
         free_bytes: space.map(|space| space.free_bytes),
         low_mark_bytes: space.map(|space| space.low_mark_bytes),

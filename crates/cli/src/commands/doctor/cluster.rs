@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use proto::v1::{AccessKey, AccessRole, Receiver, ReceiverFormat};
 use tokio::{
+    net::TcpStream,
     task::JoinSet,
     time::{Instant, timeout},
 };
@@ -20,6 +21,8 @@ use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::
 
 /// Longest wait for the clocks, the cameras, the mirrors, the receivers, the access keys and the first key.
 const ANSWER_MS: u64 = 2_000;
+/// Long enough for TCP to repeat a lost SYN twice.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const TRASH_LEVEL: u32 = 8;
 /// The first keys of a bucket, among which a picture is looked for.
 const SAMPLED_KEYS: u64 = 200;
@@ -52,6 +55,7 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
         unmatched_mirrors: Vec::new(),
         has_data: false,
         unsynchronized: Vec::new(),
+        filtered_ports: Vec::new(),
         alerts: None,
     };
     let Surveyed { survey, caveat, client } = match timeout(time, survey_all_or_local(&settings)).await {
@@ -101,8 +105,29 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
             timeout(time.min(left(deadline)), super::mirrors::unmatched_prefixes(client, &survey));
         cluster.unmatched_mirrors = unmatched.await.unwrap_or_default();
     };
-    let (alerts, ()) = tokio::join!(alerts, details);
-    Cluster { survey: Ok(survey), alerts, ..cluster }
+    let (alerts, filtered_ports, ()) = tokio::join!(alerts, filtered_ports(&survey, left(deadline)), details);
+    Cluster { survey: Ok(survey), alerts, filtered_ports, ..cluster }
+}
+
+/// A firewall on another board would otherwise show only when the shared address moves there.
+async fn filtered_ports(survey: &Survey, time: Duration) -> Vec<(String, u16)> {
+    if time < CONNECT_TIMEOUT {
+        return Vec::new();
+    }
+    let mut probes = JoinSet::new();
+    for (peer, status) in &survey.answers {
+        let ports = status.shared.iter().flat_map(|shared| [shared.http_port, shared.ftp_port]);
+        for port in ports.filter_map(|port| u16::try_from(port).ok()).filter(|port| *port != 0) {
+            let connect = TcpStream::connect((peer.host.clone(), port));
+            let name = status.name.clone();
+            probes.spawn(
+                async move { timeout(CONNECT_TIMEOUT, connect).await.is_err().then_some((name, port)) },
+            );
+        }
+    }
+    let mut filtered: Vec<_> = probes.join_all().await.into_iter().flatten().collect();
+    filtered.sort();
+    filtered
 }
 
 async fn receivers(client: &Client, survey: &Survey, time: Duration) -> Option<Vec<Receiver>> {

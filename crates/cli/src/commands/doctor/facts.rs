@@ -1,11 +1,13 @@
 //! What an examination has found, as plain data. The judgement knows nothing else.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use proto::v1::{ListAlertsResponse, StatusResponse};
 use serde::{Deserialize, Serialize};
 
+use super::ufw::{Rules, Subnet};
 use crate::alerts::Listed;
 use client::{Error, Survey, find::Seen};
 
@@ -64,6 +66,10 @@ pub struct Machine {
     pub failing_mirrors: Vec<String>,
     /// Whether its firewall `ufw` is on.
     pub has_firewall: bool,
+    /// Its rules, which only root may read.
+    pub firewall_rules: Option<Rules>,
+    /// The IPv4 networks of its cable and Wi-Fi interfaces.
+    pub subnets: Vec<Subnet>,
     /// Whether avahi-daemon lets no other program use mDNS.
     pub avahi_is_alone: bool,
     /// Whether the journal is on a disk and survives a restart; `None` if unknown, or if there is no journal.
@@ -159,6 +165,8 @@ pub struct Config {
     pub cluster_name: String,
     pub mdns: bool,
     pub mdns_when_closed: bool,
+    pub http: Option<SocketAddr>,
+    pub ftp_passive_ports: Option<(u16, u16)>,
     pub free_bytes: Option<u64>,
     pub low_mark_bytes: Option<u64>,
     pub data_in_memory: Option<bool>,
@@ -199,6 +207,8 @@ pub struct Cluster {
     pub has_data: bool,
     /// The nodes that do not call their clocks synchronized.
     pub unsynchronized: Vec<u64>,
+    /// The HTTP and FTP ports of answering nodes that drop connections from here, by the name of the node.
+    pub filtered_ports: Vec<(String, u16)>,
     /// `None` if no member of a cluster answers.
     pub alerts: Option<Listed>,
 }

@@ -25,8 +25,8 @@ pub struct MissingStep {
 #[derive(Serialize)]
 pub struct Check {
     /// `machine`, `clock`, `system`, `processor`, `page size`, `power`, `wi-fi`, `journal`, `configuration`,
-    /// `service`, `port`, `node`, `disk`, `free space`, `login`, `cluster`, `member`, `reach`, `multicast`,
-    /// `versions`, `backup`, `certificates` or `alerts`. `wi-fi`, `reach`, `free space` and `alerts` may be
+    /// `service`, `port`, `firewall`, `node`, `disk`, `free space`, `login`, `cluster`, `member`, `reach`, `multicast`,
+    /// `versions`, `backup`, `certificates` or `alerts`. `wi-fi`, `firewall`, `reach`, `free space` and `alerts` may be
     /// present more than once.
     pub name: &'static str,
     /// `ok`, `unknown` (it could not be examined), `attention` (it works, but not well, or not for long) or

@@ -9,6 +9,7 @@ use crate::commands::doctor::{
     facts::{Clock, Hidden, Machine, Wifi},
     program::answer,
     reconnect,
+    ufw::{Rules, Subnet},
 };
 
 const BOARD: &str = "/proc/device-tree/model";
@@ -16,6 +17,8 @@ const PROCESSOR: &str = "/proc/cpuinfo";
 const INTERFACES: &str = "/sys/class/net";
 const SYNCHRONISED: &str = "/run/systemd/timesync/synchronized";
 const FIREWALL: &str = "/etc/ufw/ufw.conf";
+const FIREWALL_DEFAULTS: &str = "/etc/default/ufw";
+const FIREWALL_RULES: &str = "/etc/ufw/user.rules";
 const AVAHI: &str = "/etc/avahi/avahi-daemon.conf";
 const JOURNAL: &str = "/var/log/journal";
 
@@ -37,6 +40,8 @@ pub fn look() -> Machine {
         reconnects: reconnect::look(),
         failing_mirrors: super::mirrors::failing_units(),
         has_firewall: read(FIREWALL).is_some_and(|text| is_set(&text, "ENABLED", "yes")),
+        firewall_rules: firewall_rules(),
+        subnets: subnets(),
         avahi_is_alone: read(AVAHI).is_some_and(|text| is_set(&text, "disallow-other-stacks", "yes")),
         journal_is_kept: answer("systemd-analyze", &["cat-config", "systemd/journald.conf"])
             .and_then(|settings| journal_is_kept(&settings, Path::new(JOURNAL).is_dir())),
@@ -45,6 +50,21 @@ pub fn look() -> Machine {
 
 fn read(path: impl AsRef<Path>) -> Option<String> {
     fs::read(path).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn firewall_rules() -> Option<Rules> {
+    Some(Rules::parse(&read(FIREWALL_DEFAULTS)?, &read(FIREWALL_RULES)?))
+}
+
+fn subnets() -> Vec<Subnet> {
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    let subnets = interfaces.into_iter().filter_map(|interface| {
+        let if_addrs::IfAddr::V4(address) = &interface.addr else { return None };
+        // The shared address has no network of its own.
+        let is_lan = discovery::Scope::Lan.admits(&interface.name, interface.ip()) && address.prefixlen < 32;
+        is_lan.then(|| Subnet::new(interface.name.clone(), address.ip, address.prefixlen))
+    });
+    subnets.collect()
 }
 
 fn clock() -> Clock {

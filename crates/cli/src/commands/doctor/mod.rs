@@ -21,6 +21,7 @@ mod node;
 mod program;
 mod reconnect;
 mod report;
+mod ufw;
 
 use std::{path::PathBuf, time::Duration};
 

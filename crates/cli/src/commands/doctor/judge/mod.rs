@@ -8,6 +8,7 @@
 mod alerts;
 mod cluster;
 mod declared;
+mod firewall;
 mod guide;
 mod machine;
 mod mirrors;
@@ -24,7 +25,7 @@ pub use guide::missing_steps;
 
 /// The findings in the order in which they are reported: first the machine, on which the rest depends.
 pub fn judge(facts: &Facts) -> Vec<Finding> {
-    let mut findings = [machine::judge(facts), node::judge(facts)].concat();
+    let mut findings = [machine::judge(facts), node::judge(facts), firewall::judge(facts)].concat();
     let of_cluster = [
         cluster::judge(facts),
         shared::judge(facts),

@@ -79,6 +79,7 @@ pub fn board(machine: Machine) -> Facts {
         without_trash: Vec::new(),
         unmatched_mirrors: Vec::new(),
         has_data: false,
+        filtered_ports: Vec::new(),
         unsynchronized: Vec::new(),
         alerts: Some(Ok(Some(Default::default()))),
     };

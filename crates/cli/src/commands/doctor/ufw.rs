@@ -1,0 +1,182 @@
+//! Reads ufw's IPv4 rules, and tells what they do to packets from a local network. Pure.
+//!
+//! Only rules for the whole network count: a port that is open to single hosts is closed to the next camera.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
+
+/// Where keepalived sends its advertisements.
+pub const VRRP_GROUP: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 18);
+
+/// The addresses that share a prefix.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Network {
+    first: Ipv4Addr,
+    prefix_bits: u8,
+}
+
+impl Network {
+    fn around(address: Ipv4Addr, prefix_bits: u8) -> Network {
+        let host_mask = u32::MAX.checked_shr(prefix_bits.into()).unwrap_or(0);
+        Network { first: Ipv4Addr::from_bits(address.to_bits() & !host_mask), prefix_bits }
+    }
+
+    fn parse(text: &str) -> Option<Network> {
+        let (address, prefix_bits) = text.split_once('/').unwrap_or((text, "32"));
+        Some(Network::around(address.parse().ok()?, prefix_bits.parse().ok()?))
+    }
+
+    pub fn contains(self, address: Ipv4Addr) -> bool {
+        Network::around(address, self.prefix_bits) == self
+    }
+
+    fn covers(self, other: Network) -> bool {
+        self.prefix_bits <= other.prefix_bits && self.contains(other.first)
+    }
+}
+
+impl fmt::Display for Network {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}/{}", self.first, self.prefix_bits)
+    }
+}
+
+/// A network that this machine is in.
+#[derive(Clone, Debug)]
+pub struct Subnet {
+    interface: String,
+    pub own: Ipv4Addr,
+    pub network: Network,
+}
+
+impl Subnet {
+    pub fn new(interface: String, own: Ipv4Addr, prefix_bits: u8) -> Subnet {
+        Subnet { interface, own, network: Network::around(own, prefix_bits) }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Packet {
+    Tcp { to: Ipv4Addr, port: u16 },
+    Vrrp,
+}
+
+/// Ordered by what it takes to let the packet in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    Allowed,
+    DeniedByDefault,
+    /// Also by `limit`, whose six connections in 30 s are too few.
+    DeniedByRule,
+}
+
+#[derive(Clone, Debug)]
+pub struct Rules {
+    allows_by_default: bool,
+    incoming: Vec<Rule>,
+}
+
+impl Rules {
+    /// Takes the texts of `/etc/default/ufw` and `/etc/ufw/user.rules`.
+    pub fn parse(defaults: &str, rules: &str) -> Rules {
+        let policy = defaults.lines().rev().find_map(|line| line.strip_prefix("DEFAULT_INPUT_POLICY="));
+        Rules {
+            allows_by_default: policy.is_some_and(|policy| policy.contains("ACCEPT")),
+            incoming: rules.lines().filter_map(Rule::parse).collect(),
+        }
+    }
+
+    pub fn verdict(&self, from: &Subnet, packet: Packet) -> Verdict {
+        match self.incoming.iter().find(|rule| rule.matches(from, packet)) {
+            Some(rule) if rule.allows => Verdict::Allowed,
+            Some(_) => Verdict::DeniedByRule,
+            None if self.allows_by_default => Verdict::Allowed,
+            None => Verdict::DeniedByDefault,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Rule {
+    allows: bool,
+    protocol: String,
+    /// Empty for any port.
+    ports: Vec<RangeInclusive<u16>>,
+    destination: Network,
+    source: Network,
+    interface: Option<String>,
+}
+
+impl Rule {
+    /// ufw stores a rule as `### tuple ### allow tcp 22 0.0.0.0/0 any 0.0.0.0/0 in`. `None` for other lines, and for
+    /// rules about forwarded or outgoing packets, or a source port.
+    fn parse(line: &str) -> Option<Rule> {
+        let tuple = line.strip_prefix("### tuple ### ")?.split(" comment=").next()?;
+        let fields: Vec<&str> = tuple.split_whitespace().collect();
+        let [action, protocol, ports, destination, "any", source, .., direction] = fields[..] else {
+            return None;
+        };
+        if action.starts_with("route:") {
+            return None;
+        }
+        Some(Rule {
+            allows: action.starts_with("allow"),
+            protocol: protocol.into(),
+            ports: ports.split(',').filter(|ports| *ports != "any").map(port_range).collect::<Option<_>>()?,
+            destination: Network::parse(destination)?,
+            source: Network::parse(source)?,
+            interface: direction.strip_prefix("in")?.strip_prefix('_').map(String::from),
+        })
+    }
+
+    fn matches(&self, from: &Subnet, packet: Packet) -> bool {
+        let (protocol, to, is_listed) = match packet {
+            Packet::Tcp { to, port } => ("tcp", to, self.ports.iter().any(|range| range.contains(&port))),
+            Packet::Vrrp => ("vrrp", VRRP_GROUP, false),
+        };
+        [protocol, "any"].contains(&self.protocol.as_str())
+            && (is_listed || self.ports.is_empty())
+            && self.destination.contains(to)
+            && self.source.covers(from.network)
+            && self.interface.as_ref().is_none_or(|name| *name == from.interface)
+    }
+}
+
+fn port_range(text: &str) -> Option<RangeInclusive<u16>> {
+    let (first, last) = text.split_once(':').unwrap_or((text, text));
+    Some(first.parse().ok()?..=last.parse().ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::*;
+    use super::*;
+
+    #[test]
+    fn first_rule_for_the_whole_network_decides() {
+        let subnet = Subnet::new("eth0".into(), Ipv4Addr::new(192, 168, 1, 11), 24);
+        let http = Packet::Tcp { to: subnet.own, port: 50080 };
+        for (tuples, expected) in [
+            ("allow tcp 22 * any * in", DeniedByDefault),
+            ("allow any 50080 * any * in comment=6869", Allowed),
+            ("allow_log tcp 22,50000:50080 * any 192.168.0.0/16 in_eth0", Allowed),
+            ("allow tcp 50080 * any * My%20App - in", Allowed),
+            ("allow any any * any 192.168.1.0/24 in", Allowed),
+            ("allow any any * any 192.168.1.0/25 in", DeniedByDefault),
+            ("allow any any 192.168.1.12 any * in", DeniedByDefault),
+            ("allow udp 50080 * any * in", DeniedByDefault),
+            ("allow any any * 53 * in", DeniedByDefault),
+            ("allow any any * any * in_wg0", DeniedByDefault),
+            ("allow any any * any * out", DeniedByDefault),
+            ("route:deny any any * any * in;allow any any * any * in", Allowed),
+            ("deny any any * any 192.168.1.66 in;allow any any * any * in", Allowed),
+            ("limit tcp 50080 * any * in;allow any any * any * in", DeniedByRule),
+        ] {
+            let text = format!(";{tuples}").replace(';', "\n### tuple ### ").replace('*', "0.0.0.0/0");
+            let rules = Rules::parse("DEFAULT_INPUT_POLICY=\"DROP\"", &text);
+            assert_eq!(rules.verdict(&subnet, http), expected, "{tuples}");
+        }
+        assert_eq!(Rules::parse("DEFAULT_INPUT_POLICY=\"ACCEPT\"", "").verdict(&subnet, http), Allowed);
+    }
+}
