@@ -21,6 +21,7 @@ build_ignore:
   - .ansible
   # These run only from a clone.
   - collections
+  - filter_plugins
   - rollout
   - rollout.yml
   - "*.tar.gz"

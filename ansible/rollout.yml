@@ -1,7 +1,7 @@
 ---
 # Turns blank boards into a cluster at one address. When repeated, it upgrades, adds boards, and replaces cards.
 #   ansible-playbook ansible/rollout.yml -u pi -i pi1.local,pi2.local,pi3.local -e packages=target/dist -e address=192.168.1.50
-# It runs from the clone: Ansible finds the roles and modules through the links in `collections` beside this file.
+# It runs from the clone: Ansible finds the roles and modules through `collections` beside this file.
 - name: Read the command line
   hosts: localhost
   gather_facts: false
@@ -9,25 +9,22 @@
     - name: Make an inventory of the arguments
       ansible.builtin.import_tasks: rollout/tasks/arguments.yml
 
-# A limit skips the play above, and the rollout would succeed without doing anything.
-- name: Refuse a limit
+- name: Check the boards, before anything changes
   hosts: all
-  gather_facts: false
-  tasks:
-    - name: Make sure that there is none
-      ansible.builtin.assert:
-        that: ansible_limit is not defined
-        quiet: true
-        fail_msg: The rollout takes no --limit. It changes only the boards that need it.
-
-- name: Plan the rollout
-  hosts: rusty_kv
   become: true
   any_errors_fatal: true
   max_fail_percentage: 0
   gather_facts: false
   tasks:
-    # Publishing already needs the right time.
+    # A limit skips the play above.
+    - name: Refuse a limit
+      ansible.builtin.fail:
+        msg: The rollout takes no --limit. It changes only the boards that need it.
+      when: ansible_limit is defined
+
+    - name: Check the login and sudo
+      ansible.builtin.import_tasks: rollout/tasks/access.yml
+
     - name: Make sure that a node can work here
       ansible.builtin.include_role:
         name: rusty_kv.cluster.board
@@ -36,11 +33,37 @@
     - name: Compare the boards with the cluster's members
       ansible.builtin.import_tasks: rollout/tasks/members.yml
 
-    - name: Choose the packages
+    - name: Check the address
+      ansible.builtin.import_tasks: rollout/tasks/check_address.yml
+
+    - name: Check the packages
       ansible.builtin.import_tasks: rollout/tasks/packages.yml
+
+    - name: Announce a different address
+      ansible.builtin.import_tasks: rollout/tasks/announce.yml
+
+    # The other plays take their hosts from these groups. A dry run cannot go on without the programs.
+    - name: Go on with these boards
+      ansible.builtin.add_host:
+        name: "{{ item }}"
+        groups: [rusty_kv, rusty_kv_repository]
+      loop: "{{ ansible_play_hosts }}"
+      changed_when: false
+      when: not ansible_check_mode or ansible_play_hosts | map('extract', hostvars, 'rollout_is_current') is all
+
+- name: Choose between builds of one version
+  hosts: rusty_kv
+  become: true
+  any_errors_fatal: true
+  max_fail_percentage: 0
+  gather_facts: false
+  tasks:
+    - name: Prefer the build that the boards have
+      ansible.builtin.import_tasks: rollout/tasks/builds.yml
 
 - name: Publish the packages on each board
   ansible.builtin.import_playbook: playbooks/publish.yml
+  when: groups['rusty_kv'] is defined
 
 - name: Let each board trust its own repository
   hosts: rusty_kv
@@ -73,10 +96,21 @@
   ansible.builtin.import_playbook: playbooks/replace_node.yml
   vars:
     node: "{{ groups['rollout_new_cards'] | default(['nobody']) | first }}"
-  when: groups['rollout_new_cards'] is defined
+  when: groups['rollout_new_cards'] is defined and groups['rusty_kv'] is defined
 
 - name: Set up the cluster
   ansible.builtin.import_playbook: playbooks/site.yml
+
+- name: End a dry run
+  hosts: localhost
+  gather_facts: false
+  tasks:
+    - name: Say where it stops
+      ansible.builtin.debug:
+        msg: >-
+          The login, sudo, the systems, the packages and the subnet are fine. --check stops here, because the next step copies the packages
+          to the boards. Repeat the command without --check.
+      when: ansible_check_mode and groups['rusty_kv'] is undefined
 
 - name: Finish the rollout
   hosts: rusty_kv
@@ -87,6 +121,8 @@
   tasks:
     - name: Give the cluster its address
       ansible.builtin.import_tasks: rollout/tasks/address.yml
+      when: not ansible_check_mode
 
     - name: Report the result
       ansible.builtin.import_tasks: rollout/tasks/report.yml
+      when: not ansible_check_mode

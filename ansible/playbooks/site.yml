@@ -15,12 +15,6 @@
         name: rusty_kv.cluster.node
         tasks_from: look
 
-    # Nothing depends on them yet, so they are set up in parallel.
-    - name: Set up those that belong to no cluster
-      ansible.builtin.include_role:
-        name: rusty_kv.cluster.node
-      when: node_seen.blank and node_seen.changes | length > 0
-
     # A stopped member blocks changes to the others, and two of three block the cluster. The next play handles one that fails to start.
     - name: Start members that were stopped
       ansible.builtin.systemd_service:
@@ -28,6 +22,14 @@
         state: started
       when: not node_seen.blank and not node_seen.running and node_seen.installed | length > 0
       failed_when: false
+
+    # Nothing depends on them now, so they are set up in parallel. After `apt remove` on all boards, none could become healthy alone.
+    - name: Set up those that belong to no cluster, or lack the package
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.node
+      when:
+        - node_seen.blank or not (node_seen.installed or node_seen.running)
+        - node_seen.changes | length > 0
 
 # Not any_errors_fatal: with it, Ansible would go on to the next board when one suddenly becomes unreachable. A batch that fails as a whole ends the run.
 - name: Change the members, one at a time, the leader last

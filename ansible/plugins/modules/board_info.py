@@ -32,9 +32,26 @@ EXAMPLES = r"""
 
 RETURN = r"""
 architecture:
-  description: The Debian architecture.
+  description: The Debian architecture; empty on a system without dpkg.
   returned: always
   type: str
+glibc:
+  description: The version of the GNU C library; empty on a system with another one.
+  returned: always
+  type: str
+systemd:
+  description: Whether systemd is installed.
+  returned: always
+  type: bool
+ufw:
+  description: Whether the firewall ufw is on.
+  returned: always
+  type: bool
+addresses:
+  description: Its IPv4 addresses with their prefix lengths, without loopback.
+  returned: always
+  type: list
+  elements: str
 time:
   description: Seconds since 1970, by its own clock.
   returned: always
@@ -62,6 +79,8 @@ cmdline:
 """
 
 import os
+import platform
+import re
 import time
 
 from ansible.module_utils.basic import AnsibleModule
@@ -75,12 +94,21 @@ def content(path):
         return ""
 
 
+def output(module: AnsibleModule, program: str, *arguments: str) -> str:
+    """Empty if the program is not installed."""
+    path = module.get_bin_path(program)
+    return str(module.run_command([path, *arguments], check_rc=True)[1]).strip() if path else ""
+
+
 def main():
     module = AnsibleModule(argument_spec={"own_files": {"type": "list", "elements": "path", "default": []}}, supports_check_mode=True)
-    _code, architecture, _err = module.run_command(["dpkg", "--print-architecture"], check_rc=True)
     module.exit_json(
         changed=False,
-        architecture=architecture.strip(),
+        architecture=output(module, "dpkg", "--print-architecture"),
+        glibc=platform.libc_ver()[1],
+        systemd=module.get_bin_path("systemctl") is not None,
+        ufw="ENABLED=yes" in content("/etc/ufw/ufw.conf").splitlines(),
+        addresses=re.findall(r"inet (\S+/\d+)", output(module, "ip", "-4", "address", "show", "up", "scope", "global")),
         time=int(time.time()),
         identity={
             "machine-id": content("/etc/machine-id"),

@@ -20,18 +20,17 @@
   ansible.builtin.assert:
     that:
       - packages | default('') | length > 0
-      - address | default('') is match('[0-9]+([.][0-9]+){3}$')
+      - address is undefined or address | string is match('[0-9]+([.][0-9]+){3}$')
       - ftp | default('off') | string is match('(off|[0-9]+)$')
     quiet: true
     fail_msg: >-
-      Give the directory of the packages, and a free address of the boards' network, as in `-e packages=target/dist -e address=192.168.1.50`.
+      Give the directory of the packages, and for a new cluster a free address of the boards' network, as in `-e packages=target/dist -e address=192.168.1.50`.
       FTP is optional, and takes a port or off: `-e ftp=50021`.
 
 # Each board is its own repository, so its apt depends on neither this computer nor another board.
 - name: List the boards
   ansible.builtin.add_host:
     name: "{{ item }}"
-    groups: [rusty_kv, rusty_kv_repository]
     ansible_python_interpreter: auto_silent
     ansible_pipelining: true
     ansible_ssh_timeout: 60

@@ -1,5 +1,5 @@
 ---
-# Changes nothing. Sets node_seen and node_allow_interruption, and the group rollout_new_cards.
+# Changes nothing. Sets node_seen, node_allow_interruption, rollout_is_new and rollout_old_address, and the group rollout_new_cards.
 - name: Read the settings of earlier runs
   ansible.builtin.slurp:
     src: /etc/rusty-kv/conf.d/50-ansible.toml
@@ -40,26 +40,6 @@
       | map(attribute='name') | reject('in', rollout_unidentified) }}"
     rollout_unlisted: "{{ rollout_missing | difference(rollout_nodes | map(attribute='hostname')) }}"
   block:
-    # Site looks for a cluster only by mDNS, which some networks drop.
-    - name: Look for a cluster at the address
-      ansible.builtin.wait_for:
-        host: "{{ address }}"
-        port: 50051
-        connect_timeout: 3
-        timeout: 3
-      register: rollout_probe
-      failed_when: false
-      check_mode: false
-      when: rollout_nodes | rejectattr('blank') | length == 0
-
-    - name: Refuse to create a second cluster there
-      ansible.builtin.assert:
-        that: rollout_probe.state | default('') != 'started'
-        quiet: true
-        fail_msg: >-
-          A node already answers at {{ address }}, and none of these boards belongs to a cluster. Nothing was changed.
-          To add a board or replace a card, name all boards after -i. A new cluster needs a free address.
-
     # The board would join as a learner, and site would wait in vain for a healthy cluster.
     - name: Refuse a further board while a voter is missing
       ansible.builtin.assert:
@@ -81,3 +61,9 @@
     - name: Allow restarts in a cluster that never has a board to spare
       ansible.builtin.set_fact:
         node_allow_interruption: "{{ (rollout_voters or rollout_nodes | rejectattr('blank') | list) | length < 3 }}"
+
+    # The address is empty if the cluster has none, or if no member runs.
+    - name: Note whether there is a cluster, and its address
+      ansible.builtin.set_fact:
+        rollout_is_new: "{{ rollout_nodes | rejectattr('blank') | length == 0 }}"
+        rollout_old_address: "{{ (rollout_answers[0].stdout | from_json).shared.address | default('') if rollout_answers else '' }}"

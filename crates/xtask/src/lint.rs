@@ -11,6 +11,9 @@ use crate::workspace::{self, Profile};
 
 /// Pinned, because each version enables more rules.
 const RUFF: &str = "ruff==0.16.9";
+const MYPY: &str = "mypy==1.18.2";
+/// The Python that has type annotations.
+const TYPED_PYTHON: [&str; 2] = ["ansible/collections", "ansible/filter_plugins"];
 const ACTIONLINT_VERSION: &str = "1.7.12";
 /// ESLint 9 is the last that runs on Debian 12's Node.js 18.
 const FROM_NPM: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "typescript@5.9.3"];
@@ -28,6 +31,8 @@ pub fn steps(_: Profile) -> Vec<Step> {
     shellcheck.args(["-c", SHELLCHECK]).current_dir(workspace::root());
     let mut ruff = Command::new(venv.join("bin/ruff"));
     ruff.args(["check", "--no-cache"]).current_dir(workspace::root());
+    let mut mypy = Command::new(venv.join("bin/mypy"));
+    mypy.args(["--strict", "--cache-dir=/dev/null"]).args(TYPED_PYTHON).current_dir(workspace::root());
     npm::fetch(NPM_DIR, &FROM_NPM);
     vec![
         Step { name: "doc", command: doc, kind: Kind::Check },
@@ -35,8 +40,9 @@ pub fn steps(_: Profile) -> Vec<Step> {
         actionlint(),
         page_check("eslint", &["--max-warnings", "0"]),
         page_check("tsc", &["--project", "jsconfig.json"]),
-        Step { name: "install", command: python::install(&venv, &[RUFF]), kind: Kind::Preparation },
+        Step { name: "install", command: python::install(&venv, &[RUFF, MYPY]), kind: Kind::Preparation },
         Step { name: "ruff", command: ruff, kind: Kind::Check },
+        Step { name: "mypy", command: mypy, kind: Kind::Check },
     ]
 }
 

@@ -49,7 +49,7 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "lint",
-        about: "rustdoc, ShellCheck, actionlint, Ruff, ESLint and tsc",
+        about: "rustdoc, ShellCheck, actionlint, Ruff, mypy, ESLint and tsc",
         packages: packages::LINT,
         minutes: 2,
         steps: lint::steps,

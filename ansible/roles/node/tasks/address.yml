@@ -9,12 +9,18 @@
         path: /usr/sbin/keepalived
       register: node_keepalived
 
+    - name: Prepare apt for keepalived
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.repo
+        tasks_from: refresh
+      vars:
+        repo_needed: [keepalived]
+      when: not node_keepalived.stat.exists
+
     - name: Install keepalived
       ansible.builtin.apt:
         name: keepalived
         install_recommends: false
-        # The package lists of a flashed card may be missing or outdated.
-        update_cache: true
         lock_timeout: 300
       when: not node_keepalived.stat.exists
 

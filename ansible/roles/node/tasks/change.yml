@@ -21,14 +21,19 @@
       environment: "{{ node_quietly }}"
       when: node_seen.wanted != node_seen.installed
 
+    - name: Prepare apt for the recommended packages
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.repo
+        tasks_from: refresh
+      vars:
+        repo_needed: [ca-certificates, keepalived]
+      when: node_seen.wanted != node_seen.installed
+
     # Separately, because a board may be unable to reach Debian's servers. The cluster alerts if it needs what is missing.
     - name: Install the recommended packages
       ansible.builtin.apt:
         name: [ca-certificates, keepalived]
         install_recommends: false
-        # The package lists of a flashed card may be missing or outdated.
-        update_cache: true
-        update_cache_retries: 1
         lock_timeout: 300
       environment: "{{ node_quietly }}"
       failed_when: false

@@ -5,6 +5,15 @@
     - node_members | length == 0
     - inventory_hostname == ansible_play_hosts | first
 
+- name: Find ports that could keep a board from joining
+  ansible.builtin.import_tasks: firewall.yml
+
+# Here, because a closed port can make any of the next tasks fail.
+- name: Show the closed ports
+  ansible.builtin.debug:
+    msg: "{{ node_firewall }}"
+  when: node_firewall | default([]) | length > 0
+
 - name: Join the other boards
   ansible.builtin.include_tasks: join.yml
   when: node_seen.blank

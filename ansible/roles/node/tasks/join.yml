@@ -38,7 +38,7 @@
 
 - name: Report why a board could not join
   ansible.builtin.fail:
-    msg: "{{ node_joined.stderr }}"
+    msg: "{{ [node_joined.stderr] + node_firewalls if node_firewalls else node_joined.stderr }}"
   when:
     - not ansible_check_mode
     - node_joined.rc != 0

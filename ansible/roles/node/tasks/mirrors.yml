@@ -34,11 +34,18 @@
         path: /usr/bin/rclone
       register: node_rclone
 
+    - name: Prepare apt for rclone
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.repo
+        tasks_from: refresh
+      vars:
+        repo_needed: [rclone]
+      when: not node_rclone.stat.exists
+
     - name: Install rclone
       ansible.builtin.apt:
         name: rclone
         install_recommends: false
-        update_cache: true
         lock_timeout: 300
       when: not node_rclone.stat.exists
 

@@ -24,3 +24,6 @@ node_witness: "{{ (node_members | reject('in', [inventory_hostname]) | map('extr
 
 # The timers of nightly backups, and their template if there is a package that has it.
 node_backup_timers: "{{ node_backup_found.files | map(attribute='path') | map('basename') }}"
+
+# What the firewalls of all boards close, as of their last inspection.
+node_firewalls: "{{ ansible_play_hosts_all | map('extract', hostvars) | selectattr('node_firewall', 'defined') | map(attribute='node_firewall') | flatten }}"

@@ -7,12 +7,15 @@
       There is no .deb in {{ repo_packages or 'nowhere' }} on this machine. A release directory has them, and `cargo xtask dist` builds them;
       give their directory with -e repo_packages=/ABSOLUTE/PATH
 
+- name: Prepare apt for the repository tools
+  ansible.builtin.import_tasks: refresh.yml
+  vars:
+    repo_needed: "{{ repo_tools }}"
+
 - name: Install the repository tools
   ansible.builtin.apt:
-    name: [apt-utils, gpg, gpg-agent, python3]
+    name: "{{ repo_tools }}"
     install_recommends: false
-    update_cache: true
-    cache_valid_time: 86400
     lock_timeout: 300
 
 - name: Create the directories for packages and keys

@@ -5,3 +5,4 @@ repo_dir: /var/lib/rusty-kv-repo
 repo_files: "{{ query('ansible.builtin.fileglob', repo_packages ~ '/*.deb') if repo_packages else [] }}"
 # A board that reads only its own repository needs no web server.
 repo_is_served: "{{ repo_url != 'file://' ~ repo_dir ~ '/public' }}"
+repo_tools: [apt-utils, gpg, gpg-agent, python3]

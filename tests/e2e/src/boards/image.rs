@@ -13,7 +13,7 @@ use crate::scratch::Scratch;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Debian {
     Bookworm,
-    /// Also has NetworkManager, as Raspberry Pi OS does, and dnsmasq. Neither runs until a test starts it.
+    /// Also has NetworkManager, as Raspberry Pi OS does, dnsmasq and ufw. None runs until a test starts it.
     Trixie,
     /// Reads `user-data` from `/boot/firmware`, as Raspberry Pi OS 13 does.
     TrixieWithCloudInit,
@@ -62,7 +62,7 @@ chroot . useradd --create-home --shell /bin/bash --groups sudo pi
 printf 'pi ALL=(ALL) NOPASSWD: ALL\n' >etc/sudoers.d/pi
 "#;
 
-const NETWORK_PACKAGES: &str = "network-manager,dnsmasq-base";
+const NETWORK_PACKAGES: &str = "network-manager,dnsmasq-base,ufw";
 
 /// The engine configures the interface, and owns /etc/resolv.conf and the host name.
 const NETWORK: &str = r#"

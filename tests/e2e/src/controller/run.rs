@@ -32,6 +32,18 @@ impl Run {
         changed
     }
 
+    /// The output from the last task on.
+    pub fn last_task(&self) -> &str {
+        self.text.rsplit("TASK [").next().unwrap_or_default()
+    }
+
+    /// The playbook must have failed before any change, and must end with these words.
+    #[track_caller]
+    pub fn assert_refusal(self, words: &[&str]) {
+        assert!(words.iter().all(|word| self.last_task().contains(word)), "{words:?}: {}", self.text);
+        assert_eq!(self.assert_failure(&[]).steps_that_changed(), [""; 0]);
+    }
+
     #[track_caller]
     pub fn assert_success(self) -> Run {
         assert!(self.succeeded, "{}", self.text);

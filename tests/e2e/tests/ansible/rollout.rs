@@ -12,9 +12,21 @@ use e2e::{Scratch, eventually, packages, skip};
 use serde_json::Value;
 
 const README: &str = include_str!("../../../../README.md");
+const MANUAL: &str = include_str!("../../../../ansible/README.md");
 const ANSIBLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../ansible");
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const BACKUP_TIMER: &str = "rusty-kv-backup@mnt-usb-home.timer";
+/// Removes a tool that the rollout needs, and offers it in a source beside a dead one.
+const OTHER_SOURCES: &str = r"
+install -D /usr/bin/apt-ftparchive /tmp/tool/usr/bin/apt-ftparchive
+mkdir /tmp/tool/DEBIAN /srv/mirror
+dpkg --status apt-utils | grep -v ^Status >/tmp/tool/DEBIAN/control
+cd /srv/mirror
+dpkg-deb --build /tmp/tool .
+apt-ftparchive packages . >Packages
+dpkg --remove apt-utils
+printf 'deb [trusted=yes] file:/srv/mirror ./\ndeb file:/nowhere stable main\n' >/etc/apt/sources.list.d/other.list
+";
 const LIMIT_S: u64 = 60;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -29,7 +41,15 @@ async fn readme_forms_a_cluster_and_replaces_a_card() {
     let address = free_address(&controller.boards[0]);
     let command = readme_command(&address);
     let clone = Checkout::new();
+    // The third board is in use: it has a firewall, and another program's apt source is dead.
+    controller.boards[2].exec(&["sh", "-ec", OTHER_SOURCES], 0);
+    controller.boards[2].shell("sudo ufw allow 22,50051/tcp && sudo ufw --force enable");
     let first = clone.run(&controller, &command).assert_success();
+    println!("{} tasks in {} lines", first.text.matches("TASK [").count(), first.text.lines().count());
+    assert!(!first.text.contains("WARNING") && !first.text.contains("skipping: ["), "{}", first.text);
+    controller.boards[2].exec(&["rm", "/etc/apt/sources.list.d/other.list"], 0);
+    open_the_firewall(&controller, &first);
+    assert!(run_printed(&first, "token new", &controller.boards[0]).contains("rusty-kv login "));
     assert_three_voters(&controller);
     assert!(json(&controller.boards[0], "cluster set")["ftp_port"].is_null());
     let camera = run_printed(&first, "camera add", &controller.boards[0]);
@@ -58,13 +78,84 @@ async fn readme_forms_a_cluster_and_replaces_a_card() {
     fs::remove_dir_all(controller.home().join(".ansible")).unwrap();
     let clone = Checkout::new();
     clone.rebuild(VERSION);
-    let replaced = clone.run(&controller, &command).assert_success();
+    let replaced = clone.run(&controller, manual_block("### Upgrading")).assert_success();
     assert!(replaced.text.contains("NOT installed"), "{}", replaced.text);
     controller.boards[0].shell("test ! -e /usr/share/rebuilt");
     assert_three_voters(&controller);
     assert_eq!(controller.processes()[1..], processes[1..]);
     assert_apt_works(&controller);
-    upload(&controller.boards[0], upload_url).await;
+    assert!(!replaced.text.contains("first camera"), "{}", replaced.text);
+    for other in &controller.boards[1..] {
+        other.exec(&["systemctl", "stop", "rusty-kv-address"], 0);
+    }
+    let held = async || controller.boards[0].exec(&["ip", "address", "show", "to", &address], 0);
+    eventually(LIMIT_S, "the new card holds the address", held, |held| !held.is_empty()).await;
+    upload(&controller.boards[1], upload_url).await;
+
+    undo_and_repeat(&controller, &clone);
+    upload(&controller.boards[1], upload_url).await;
+}
+
+/// The rollout and another board's `doctor` name pi3's closed port, and the printed command opens it.
+fn open_the_firewall(controller: &Controller<'_>, run: &Run) {
+    let doctor = |board: usize| controller.boards[board].shell("sudo rusty-kv --timeout 1m doctor || true");
+    let timeout = "pi3 answers, but connections from here to its port 50080 time out";
+    assert!(doctor(0).contains(timeout), "{}", doctor(0));
+    assert!(run.last_task().contains("On pi3.local, ufw keeps"), "{}", run.text);
+    let command = run.text.split('"').rfind(|line| line.starts_with("sudo ufw")).unwrap();
+    controller.boards[2].shell(command);
+    assert!(!doctor(0).contains(timeout));
+    assert!(doctor(2).contains("ufw lets"), "{}", doctor(2));
+}
+
+fn undo_and_repeat(controller: &Controller<'_>, clone: &Checkout) {
+    let pi1 = &controller.boards[0];
+    let password = "/etc/rusty-kv/mirror/rclone.conf";
+    pi1.write("/tmp/photo.png", &fs::read(super::PHOTO).unwrap());
+    pi1.shell(&format!(
+        "sudo rusty-kv upload photo /tmp/photo.png; sudo install -D /etc/hostname {password}"
+    ));
+    for board in &controller.boards {
+        board.shell(manual_block("### Undoing"));
+        board.shell("sudo apt-get update --error-on=any; ! pgrep 'rusty-kv|keepalived'");
+    }
+    clone.run(controller, manual_block("### Upgrading")).assert_success();
+    assert_three_voters(controller);
+    pi1.shell(&format!("sudo rusty-kv download photo - | cmp - /tmp/photo.png; sudo test -s {password}"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `ansible`"]
+async fn mistakes_are_refused_before_any_change() {
+    let testbed = match Testbed::set_up("rollout-checks", Debian::Trixie) {
+        Ok(testbed) => testbed,
+        Err(reason) => return skip(&reason),
+    };
+    let mut controller = Controller::new(&testbed);
+    controller.boards = controller.flash(&["pi1"]).await;
+    let board = &controller.boards[0];
+    let free = free_address(board);
+    let good = readme_command(&free).replace("pi2.local,pi3.local", "");
+    let clone = Checkout::new();
+    for (command, words) in [
+        (good.replace(',', ""), "needs a comma"),
+        (format!("{good} --limit pi1.local"), "takes no --limit"),
+        (good.replace("-u pi", "-u bob"), "ssh-copy-id bob@pi1.local"),
+        (good.replace(',', &format!(",{free}")), "does not answer"),
+        (good.replace("target/dist", "target"), "must have rusty-kv and rusty-kv-cli"),
+        (good.replace(&format!("-e address={free}"), ""), "no address is given"),
+        (good.replace(&free, "192.0.2.50"), "in the subnet of pi1.local"),
+        (good.replace(&free, &board.address()), "own address of pi1.local"),
+    ] {
+        clone.run(&controller, &command).assert_refusal(&[words]);
+    }
+    let truncated = Checkout::damaged(|package| package.truncate(package.len() / 2));
+    truncated.run(&controller, &good).assert_refusal(&["is incomplete or damaged"]);
+
+    let dry_run = clone.run(&controller, &format!("{good} --check")).assert_success();
+    assert!(dry_run.last_task().contains("--check stops here"), "{}", dry_run.text);
+    board.shell("test ! -e /var/lib/rusty-kv-repo; sudo rm /etc/sudoers.d/pi");
+    clone.run(&controller, &good).assert_refusal(&["asks for a password", "-K"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -77,28 +168,38 @@ async fn one_board_grows_to_three_with_a_new_version() {
     let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
     let boards = &controller.boards;
-    let three = readme_command(&free_address(&boards[0]));
+    let address = free_address(&boards[0]);
+    let three = readme_command(&address);
     let one = three.replace("pi2.local,pi3.local", "");
     let clone = Checkout::new();
-    clone.run(&controller, &one.replace(',', "")).assert_failure(&["needs a comma"]);
-    clone.run(&controller, &format!("{three} --limit pi1.local")).assert_failure(&["takes no --limit"]);
     // The good build of the same version must work afterwards.
-    Checkout::truncated().run(&controller, &one).assert_failure(&["is incomplete or damaged"]);
+    let damaged = Checkout::damaged(|package| package[500_000..600_000].fill(0));
+    damaged.run(&controller, &one).assert_failure(&["is incomplete or damaged"]);
     clone.run(&controller, &format!("{one} -e ftp=50021")).assert_success();
     boards[0].shell("sudo rusty-kv set motto unchanged");
-    clone.run(&controller, &one.replace("pi1", "pi2")).assert_failure(&["A node already answers at"]);
+    clone.run(&controller, &one.replace("pi1", "pi2")).assert_refusal(&["A node already answers at"]);
 
     clone.rebuild("99.0.0");
-    clone.run(&controller, &three).assert_success();
+    let grown = clone.run(&controller, &three.replace(".250", ".251")).assert_success();
+    let before_changes = grown.text.split("changed: [").next().unwrap();
+    assert!(
+        before_changes.contains("ADDRESS WILL CHANGE") && before_changes.contains("Pausing"),
+        "{}",
+        grown.text
+    );
+    assert!(!grown.text.contains("first camera"), "{}", grown.text);
+    assert_eq!(json(&boards[0], "cluster set")["shared_address"], address.replace(".250", ".251"));
+    run_printed(&grown, "cluster set", &boards[0]);
+    assert_eq!(json(&boards[0], "cluster set")["shared_address"], address);
     assert_eq!(controller.versions(), ["99.0.0"; 3]);
     assert_three_voters(&controller);
     assert_eq!(boards[2].shell("sudo rusty-kv get motto").trim(), "unchanged");
     assert_eq!(json(&boards[2], "cluster set")["ftp_port"], 50021);
     assert_apt_works(&controller);
 
-    Checkout::new().run(&controller, &one).assert_failure(&["these packages are older"]);
+    Checkout::new().run(&controller, &one).assert_refusal(&["these packages are older"]);
     boards[0].write("/etc/rusty-kv/conf.d/50-ansible.toml", b"# Written by Ansible\n");
-    clone.run(&controller, &one).assert_failure(&["was set up from an inventory"]);
+    clone.run(&controller, &one).assert_refusal(&["was set up from an inventory"]);
 }
 
 /// The parts of a clone that the rollout needs, after the README's build.
@@ -107,7 +208,10 @@ struct Checkout(Scratch);
 impl Checkout {
     fn new() -> Checkout {
         let clone = Checkout(Scratch::new("clone"));
-        assert!(Command::new("cp").args(["-a", ANSIBLE]).arg(clone.0.path()).status().unwrap().success());
+        // Without symbolic links, as Git for Windows makes it.
+        let script = r#"cp -a "$0" "$0.cfg" . && find . -type l -delete"#;
+        let copied = Command::new("sh").args(["-c", script, ANSIBLE]).current_dir(clone.0.path()).status();
+        assert!(copied.unwrap().success());
         fs::create_dir_all(clone.dist()).unwrap();
         for package in packages() {
             fs::copy(&package, clone.dist().join(package.file_name().unwrap())).unwrap();
@@ -115,12 +219,15 @@ impl Checkout {
         clone
     }
 
-    /// A clone whose build was interrupted while it wrote the packages.
-    fn truncated() -> Checkout {
+    fn damaged(damage: fn(&mut Vec<u8>)) -> Checkout {
         let clone = Checkout::new();
         for entry in fs::read_dir(clone.dist()).unwrap() {
-            let package = fs::File::options().write(true).open(entry.unwrap().path()).unwrap();
-            package.set_len(package.metadata().unwrap().len() / 2).unwrap();
+            let path = entry.unwrap().path();
+            if !path.to_string_lossy().contains("-dbgsym_") {
+                let mut package = fs::read(&path).unwrap();
+                damage(&mut package);
+                fs::write(path, package).unwrap();
+            }
         }
         clone
     }
@@ -148,6 +255,12 @@ impl Checkout {
 fn readme_command(address: &str) -> String {
     let line = README.lines().find(|line| line.starts_with("ansible-playbook "));
     line.expect("the README shows the rollout").replace("192.168.1.50", address)
+}
+
+/// The first commands below this heading.
+fn manual_block(heading: &str) -> &'static str {
+    let (_, section) = MANUAL.split_once(heading).unwrap();
+    section.split("```").nth(1).unwrap().strip_prefix("sh\n").unwrap()
 }
 
 /// The engine assigns addresses from the start of its range.
