@@ -44,6 +44,9 @@ pub enum Command {
     Dist {
         #[arg(long, value_enum, default_value_t = Arch::host())]
         arch: Arch,
+        /// The directory to write them to [default: target/dist]
+        #[arg(long, value_name = "DIR", conflicts_with = "for_tests")]
+        out: Option<PathBuf>,
         /// Pack the programs of this profile for the test stages, apart from the packages to ship
         #[arg(long, value_name = "PROFILE", conflicts_with = "arch", hide = true)]
         for_tests: Option<Profile>,
@@ -101,8 +104,8 @@ pub struct BenchArgs {
     /// Fetch another store, and compare with it
     #[arg(long, value_name = "STORE", group = bench_options::COMPARISON)]
     pub beside: Option<Peer>,
-    /// Build with link-time optimization, as for the boards
-    #[arg(long)]
+    /// Has no effect: benchmarks always use the profile of the packages
+    #[arg(long, hide = true)]
     pub shipped: bool,
 }
 
@@ -287,7 +290,7 @@ mod tests {
 
     #[test]
     fn dist_defaults_to_the_host() {
-        let dist = |arch, for_tests| Ok(Command::Dist { arch, for_tests });
+        let dist = |arch, for_tests| Ok(Command::Dist { arch, out: None, for_tests });
         assert_eq!(parse("dist"), dist(Arch::host(), None));
         assert_eq!(parse("dist --arch arm64"), dist(Arch::Arm64, None));
         assert_eq!(parse("dist --for-tests dev"), dist(Arch::host(), Some(Profile::Dev)));

@@ -11,7 +11,7 @@ use crate::args::{BenchArgs, Peer};
 use crate::packages;
 use crate::shell;
 use crate::unpacked::Unpacked;
-use crate::workspace::{self, Profile};
+use crate::workspace::Profile;
 
 /// The most common alternative to this store.
 const ETCD: Unpacked = Unpacked { dir: "etcd", packages: &["etcd-server"], program: "usr/bin/etcd" };
@@ -26,14 +26,8 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
     if args.options.cards {
         packages::install_missing(packages::CARDS)?;
     }
-    let programs = ["server", "client", "bench"];
-    let dir = if args.shipped {
-        workspace::build_as_shipped(&programs)?
-    } else {
-        Profile::Release.build(&programs)?;
-        Profile::Release.dir()
-    };
-    let mut bench = Command::new(dir.join("bench"));
+    Profile::Release.build(&["server", "client", "bench"])?;
+    let mut bench = Command::new(Profile::Release.dir().join("bench"));
     match args.beside {
         Some(Peer::Etcd) => drop(bench.arg("--beside-etcd").arg(ETCD.fetch()?)),
         Some(Peer::Nats) => drop(bench.arg("--beside-nats").arg(fetch_nats()?)),

@@ -1,35 +1,52 @@
-//! Runs `cross` and other commands in the image that Cross.toml names, which is made once on this machine from
-//! Debian 12's packages.
+//! Runs `cross` and other commands in the image that Cross.toml names, which is made once on this machine: from
+//! Debian 12's image, or from its packages if that cannot be pulled.
 //!
 //! - Debian's own Rust compiler is used. The machine's toolchains are not changed, because rustup is never
 //!   run; see `packaging/cross/shim`.
-//! - The containers have no network.
+//! - The containers have no network, and what they write belongs to the user, also with a rootless engine.
 //! - `.cargo/config.toml` selects `crates/xtask/compiler/cxx` for RocksDB. The `cc` crate recognizes clang in it
 //!   and passes `--target`. Its cache is in the target directory, which the container mounts writable.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::cargo_tools::CROSS;
 use crate::engine::Engine;
+use crate::packages;
 use crate::shell;
 use crate::workspace;
+
+/// The exit code of `make-image` if it has no base image.
+const NO_BASE_IMAGE: i32 = 3;
 
 pub struct Cross {
     engine: Engine,
     container: String,
+    user: User,
     program: PathBuf,
 }
 
+/// The ids that this machine's user has inside a container.
+struct User {
+    uid: String,
+    gid: String,
+}
+
 impl Cross {
-    /// Makes the image and installs `cross`, unless they exist.
-    pub fn prepare() -> Result<Cross, String> {
+    /// Makes the image and installs `cross`, unless they exist. Fails if containers cannot use `target_dir`.
+    pub fn prepare(target_dir: &Path) -> Result<Cross, String> {
         let container = format!("rusty-kv-cross-{}", std::process::id());
         let engine = Engine::find_or_start(&container)?;
-        shell::run(engine.attach(&mut Command::new(folder().join("make-image"))))?;
-        Ok(Cross { engine, container, program: CROSS.install()? })
+        make_image(&engine)?;
+        let user = find_user(&engine, &container, target_dir).map_err(|reason| {
+            format!(
+                "a container cannot use {}: {reason}\n\
+                 The programs were not built. This way mounts no folder: docker build --output dist .",
+                target_dir.display()
+            )
+        })?;
+        Ok(Cross { engine, container, user, program: CROSS.install()? })
     }
 
     /// A command that takes cargo's arguments.
@@ -38,20 +55,53 @@ impl Cross {
         cross.env("PATH", workspace::path_with(&folder().join("shim")));
         cross.env("CROSS_CUSTOM_TOOLCHAIN", "1").env("XARGO_HOME", CROSS.dir().join("xargo"));
         cross.env("CROSS_CONTAINER_OPTS", format!("--network none --name {}", self.container));
+        // Otherwise cross guesses the user from the engine's name.
+        cross.env("CROSS_ROOTLESS_CONTAINER_ENGINE", "0");
+        cross.env("CROSS_CONTAINER_UID", &self.user.uid).env("CROSS_CONTAINER_GID", &self.user.gid);
         self.engine.attach(&mut cross);
         cross
     }
 
-    /// Runs a shell script in `dir`, as the owner of that directory.
+    /// Runs a shell script in `dir`.
     pub fn run_script(&self, script: &str, dir: &Path) -> Result<(), String> {
-        let owner = fs::metadata(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-        let mut docker = Command::new("docker");
-        docker.args(["run", "--rm", "--network", "none", "--userns", "host", "--name", &self.container]);
-        docker.arg("--user").arg(format!("{}:{}", owner.uid(), owner.gid()));
-        docker.arg("--volume").arg(format!("{}:/mnt:z", dir.display()));
-        docker.args(["--workdir", "/mnt", image(), "sh", "-c", script]);
-        shell::run(self.engine.attach(&mut docker))
+        let mut docker = docker_run(&self.engine, &self.container, dir);
+        docker.arg("--user").arg(format!("{}:{}", self.user.uid, self.user.gid));
+        shell::run(docker.args([image(), "sh", "-c", script]))
     }
+}
+
+fn make_image(engine: &Engine) -> Result<(), String> {
+    let status = engine.attach(&mut Command::new(folder().join("make-image"))).status();
+    match status.map_err(|error| format!("make-image did not start: {error}"))?.code() {
+        Some(0) => Ok(()),
+        Some(NO_BASE_IMAGE) => {
+            println!("No base image can be pulled, so the image is made of Debian's packages.");
+            packages::install_missing(packages::IMAGES)?;
+            shell::run(engine.attach(Command::new(folder().join("bootstrap-image")).arg(image())))
+        }
+        _ => Err(format!("the image {} was not made; fix the error above, and try again", image())),
+    }
+}
+
+/// Asks a container who owns a new file of ours. Rootless Docker and Podman map the user to root, and would map the
+/// user's own ids to a stranger, who cannot write there. An engine on another machine does not find the file.
+fn find_user(engine: &Engine, container: &str, dir: &Path) -> Result<User, String> {
+    let file = fs::create_dir_all(dir).and_then(|()| tempfile::NamedTempFile::new_in(dir));
+    let file = file.map_err(|error| error.to_string())?;
+    let mut stat = docker_run(engine, container, dir);
+    stat.args([image(), "stat", "--format=%u:%g"]).args(file.path().file_name());
+    let owner = shell::output(&mut stat)?;
+    let (uid, gid) = owner.trim().split_once(':').ok_or_else(|| format!("stat printed {owner:?}"))?;
+    Ok(User { uid: uid.into(), gid: gid.into() })
+}
+
+/// Works in `dir`, with the user namespace that `cross` chooses too.
+fn docker_run(engine: &Engine, container: &str, dir: &Path) -> Command {
+    let mut docker = Command::new("docker");
+    docker.args(["run", "--rm", "--network", "none", "--userns", "host", "--name", container]);
+    docker.arg("--volume").arg(format!("{}:/mnt:z", dir.display())).args(["--workdir", "/mnt"]);
+    engine.attach(&mut docker);
+    docker
 }
 
 pub fn image() -> &'static str {

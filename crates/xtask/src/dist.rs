@@ -20,20 +20,25 @@ use crate::workspace::{self, Profile};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-pub fn run(arch: Arch) -> Result<(), String> {
+pub fn run(arch: Arch, out: Option<PathBuf>) -> Result<(), String> {
     if consts::OS != "linux" || !matches!(consts::ARCH, "x86_64" | "aarch64") {
         return Err("this needs 64-bit Linux; elsewhere, run `docker build --output dist .`".into());
     }
     let build = Build::new(arch)?;
     announce(&build);
-    build_into(&build, &dir())?;
-    print_next_step(arch);
+    let out = std::path::absolute(out.unwrap_or_else(dir)).map_err(|error| format!("--out: {error}"))?;
+    build_into(&build, &out)?;
+    print_next_step(arch, &out);
     Ok(())
 }
 
-fn print_next_step(arch: Arch) {
-    let dir = dir();
-    let dir = dir.strip_prefix(workspace::root()).unwrap_or(&dir).display();
+/// Relative to the clone, so that a path that Docker's build prints is also right outside of it.
+fn shown(path: &Path) -> std::path::Display<'_> {
+    path.strip_prefix(workspace::root()).unwrap_or(path).display()
+}
+
+fn print_next_step(arch: Arch, dir: &Path) {
+    let dir = shown(dir);
     println!(
         "\nNext, set up the boards, with your user, their names and a free address (ansible/README.md):"
     );
@@ -41,6 +46,7 @@ fn print_next_step(arch: Arch) {
         "  ansible-playbook ansible/rollout.yml -u pi -i pi1.local,pi2.local,pi3.local -e packages={dir} \
          -e address=192.168.1.50"
     );
+    println!("To upgrade a cluster, leave the address out.");
     println!("Or copy two packages to each board, and run there (docs/guide.md):");
     println!("  sudo apt install ./{}", installed_packages(arch).join(" ./"));
 }
@@ -52,9 +58,7 @@ fn announce(build: &Build) {
             "The first build takes about {FIRST_BUILD_MINUTES} minutes on two cores of a PC, and hours on a Pi."
         );
     } else {
-        println!(
-            "Only what has changed is compiled. Optimizing a changed program takes ten minutes or more."
-        );
+        println!("Only what has changed is compiled.");
     }
     let mut missing = build.missing_tools();
     missing.extend(CARGO_DEB.missing());
@@ -129,7 +133,7 @@ fn pack(arch: Arch, target_dir: &Path, options: &[&str], dist: &Path) -> Result<
     shell::run(Command::new(workspace::root().join("packaging/complete-symbols")).arg(dist))?;
     for package in packages_in(dist)?.iter().filter(|path| is_of(path, arch)) {
         let size = fs::metadata(package).map_or(0, |meta| meta.len());
-        println!("{:>7.1} MiB  {}", size as f64 / f64::from(1 << 20), package.display());
+        println!("{:>7.1} MiB  {}", size as f64 / f64::from(1 << 20), shown(package));
     }
     Ok(())
 }
@@ -177,6 +181,8 @@ pub fn packages_in(dir: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(found)
 }
 
+/// Other programs' packages in the same directory are not ours to replace.
 fn is_of(package: &Path, arch: Arch) -> bool {
-    package.to_string_lossy().ends_with(&format!("_{}.deb", arch.name()))
+    let name = package.file_name().unwrap_or_default().to_string_lossy();
+    name.starts_with("rusty-kv") && name.ends_with(&format!("_{}.deb", arch.name()))
 }

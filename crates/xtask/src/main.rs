@@ -65,7 +65,7 @@ fn main() -> ExitCode {
         Command::Deny => deny::run(),
         Command::PushImages(args) => push_images::run(&args),
         Command::Cross => shipped::cross_build(),
-        Command::Dist { arch, for_tests: None } => dist::run(arch),
+        Command::Dist { arch, out, for_tests: None } => dist::run(arch, out),
         Command::Dist { for_tests: Some(profile), .. } => dist::for_tests(profile),
         Command::Image(args) => image::run(args),
         Command::Repo(args) => repo::run(&args),

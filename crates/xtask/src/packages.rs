@@ -237,7 +237,7 @@ pub const REPOSITORY: &[Package] = &[
 pub const REGISTRY: &[Package] =
     &[Package { name: "skopeo", why: "copies images to a registry", present: || has_tool("skopeo") }];
 
-/// Needed to build programs for the boards in a container.
+/// Needed to make the image with the compilers, if no base image can be pulled.
 pub const IMAGES: &[Package] = &[
     MMDEBSTRAP,
     DEBIAN_KEYRING,
@@ -344,7 +344,11 @@ pub fn update_lists() -> Result<(), String> {
         }
         thread::sleep(UPDATE_AGAIN_AFTER);
     }
-    apt_get(&["update"])
+    // Another program's source may be dead. The next command fails if it needs what is missing.
+    if apt_get(&["update"]).is_err() {
+        println!("going on with the package lists that apt has");
+    }
+    Ok(())
 }
 
 fn apt_get(args: &[&str]) -> Result<(), String> {

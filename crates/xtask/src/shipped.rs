@@ -1,7 +1,7 @@
 //! Builds the programs that are shipped, with their manuals.
 //!
 //! Whichever compilers a machine uses, cargo gets the same arguments. So RocksDB and the workspace
-//! are compiled once, and are optimized as in a release.
+//! are compiled once, with the plain release profile.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -57,7 +57,6 @@ impl Build {
         if arch.is_foreign() {
             return Build::for_debian_12(arch);
         }
-        jobs::check_memory()?;
         Ok(Build { arch, compilers: Compilers::Native })
     }
 
@@ -68,21 +67,21 @@ impl Build {
                 "this needs an amd64 machine; `cargo xtask dist` builds the arm64 packages here".into()
             );
         }
-        jobs::check_memory()?;
         if Engine::is_available() {
             return Ok(Build { arch, compilers: Compilers::Container });
         }
         if is_debian_12() {
             return Ok(Build { arch, compilers: Compilers::Debian12 });
         }
-        Err("this needs Debian 12, or Docker; `docker version` must work without sudo".into())
+        Err("this needs Debian 12, or a `docker version` that works without sudo; for Podman, install podman-docker. \
+             Nothing was built.\nThis works without either: sudo docker build --output dist ."
+            .into())
     }
 
     /// The Debian packages that this machine needs.
     pub fn packages(&self) -> &'static [Package] {
         match self.compilers {
-            Compilers::Container => packages::IMAGES,
-            Compilers::Debian12 => &[],
+            Compilers::Container | Compilers::Debian12 => &[],
             Compilers::Native => packages::BUILD,
         }
     }
@@ -91,7 +90,10 @@ impl Build {
     pub fn missing_tools(&self) -> Vec<String> {
         match self.compilers {
             Compilers::Container => {
-                let image = format!("the Docker image {} (2.5 GB), unless it exists", cross::image());
+                let image = format!(
+                    "the Docker image {} (2.5 GB), unless it exists; without a registry, also mmdebstrap",
+                    cross::image()
+                );
                 [image].into_iter().chain(CROSS.missing()).collect()
             }
             Compilers::Debian12 if !has_debian_compilers() => {
@@ -117,7 +119,7 @@ impl Build {
         self.target_dir().join(self.arch.triple()).join("release")
     }
 
-    /// Installs whatever needs root, so that sudo asks for a password only at the start.
+    /// Installs what needs root before the long build, after which nobody may be there to answer sudo.
     pub fn install_packages(&self) -> Result<(), String> {
         if self.compilers == Compilers::Debian12 && !has_debian_compilers() {
             packages::as_root(&[&cross::folder().join("install").to_string_lossy()])?;
@@ -130,31 +132,26 @@ impl Build {
         shell::run(workspace::cargo().args(["fetch", "--locked"]))?;
         match self.compilers {
             Compilers::Container => {
-                let cross = Cross::prepare()?;
-                self.compile(|| cross.cargo())?;
+                let cross = Cross::prepare(&self.target_dir())?;
+                self.compile(cross.cargo())?;
                 cross.run_script(&manuals::script(self.arch), &self.programs_dir())
             }
             Compilers::Debian12 => {
-                self.compile(debian_cargo)?;
+                self.compile(debian_cargo())?;
                 manuals::write(self.arch, &self.programs_dir())
             }
             Compilers::Native => {
-                self.compile(native_cargo)?;
+                self.compile(native_cargo())?;
                 manuals::write(self.arch, &self.programs_dir())
             }
         }
     }
 
-    /// The programs are linked in a step of their own, because fewer of those jobs fit into the memory.
-    fn compile(&self, new_cargo: impl Fn() -> Command) -> Result<(), String> {
-        for (targets, jobs) in [("--lib", jobs::for_compiling()), ("--bins", jobs::for_linking())] {
-            let mut cargo = new_cargo();
-            cargo.args(["build", "--release", "--locked", "--target", self.arch.triple()]);
-            cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
-            cargo.args(workspace::AS_SHIPPED).args([targets, "--jobs", &jobs]);
-            shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))?;
-        }
-        Ok(())
+    fn compile(&self, mut cargo: Command) -> Result<(), String> {
+        cargo.args(["build", "--release", "--locked", "--target", self.arch.triple()]);
+        cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
+        cargo.arg("--jobs").arg(jobs::for_compiling());
+        shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))
     }
 }
 

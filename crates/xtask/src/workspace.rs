@@ -10,11 +10,6 @@ use clap::ValueEnum;
 
 use crate::shell;
 
-/// Arguments for cargo that turn on link-time optimization, as for the boards. It makes builds much slower, and
-/// cuts latency by up to a fifth.
-pub const AS_SHIPPED: [&str; 4] =
-    ["--config", "profile.release.lto=true", "--config", "profile.release.codegen-units=1"];
-
 /// Overrides where `crates/xtask/compiler/cxx` caches RocksDB.
 pub const ROCKSDB_CACHE_VARIABLE: &str = "RUSTY_KV_ROCKSDB_CACHE";
 /// Time to compile RocksDB on two cores.
@@ -102,17 +97,6 @@ pub fn cargo_like(program: impl AsRef<OsStr>) -> Command {
     }
     command.current_dir(root());
     command
-}
-
-/// Builds the programs with link-time optimization, and returns the directory that contains them.
-pub fn build_as_shipped(programs: &[&str]) -> Result<PathBuf, String> {
-    // A separate target directory keeps them from replacing the ordinary release build.
-    let dir = target_dir().join("shipped");
-    println!("The first build takes about 25 minutes on two cores.");
-    let mut build = Profile::Release.cargo("build");
-    build.env("CARGO_TARGET_DIR", &dir).env(ROCKSDB_CACHE_VARIABLE, rocksdb_cache());
-    shell::run(build.args(AS_SHIPPED).args(bin_args(programs)))?;
-    Ok(dir.join("release"))
 }
 
 fn bin_args<'a>(programs: &[&'a str]) -> impl Iterator<Item = &'a str> {
