@@ -354,7 +354,7 @@ fn a_timeout_does_not_replace_an_earlier_reason() {
     // The write's last attempt may have been executed.
     for (command, exit_code) in [(&["get", "k"][..], 3), (&["set", "k", "v"], 4)] {
         let user = User::new("cut-short");
-        let node = Fake::start();
+        let node = leader();
         node.order([not_executed(Reason::Overloaded)]);
         node.order((0..10).map(|_| Order::Hang));
         let run = user.run(&[&["--addr", &node.addr, "--timeout", "6s"], command].concat());

@@ -1,6 +1,6 @@
 //! The texts of errors: what was tried, what was found, what to do. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use discovery::Peer;
@@ -124,8 +124,10 @@ pub fn refusal(peer: &Peer, fault: &Fault) -> Error {
 /// machine may be busy, or cut off from a working cluster.
 fn trouble(survey: &Survey) -> Option<Error> {
     let view = ClusterView::of(survey);
-    let has_leader =
-        view.voters().filter_map(|voter| voter.status.as_ref()).any(|status| status.leader_id != 0);
+    // A leader that is only silent here is one that all answering voters name.
+    let statuses = view.voters().filter_map(|voter| voter.status.as_ref());
+    let named: BTreeSet<u64> = statuses.map(|status| status.leader_id).collect();
+    let has_leader = view.leader_id.is_some() || named.len() == 1 && !named.contains(&0);
     if survey.answers.is_empty() || has_leader {
         return None;
     }
