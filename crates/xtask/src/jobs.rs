@@ -5,8 +5,8 @@ use std::env;
 use std::fs;
 use std::thread;
 
-/// What the largest crate needs. A unit of RocksDB needs less than half of it.
-const COMPILE_BYTES: u64 = 2560 << 20;
+/// What the largest crate needs. A unit of RocksDB needs less.
+const COMPILE_BYTES: u64 = 1536 << 20;
 /// A container's memory limit, in version 2 and version 1 of control groups.
 const LIMIT_FILES: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
 
