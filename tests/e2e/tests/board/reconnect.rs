@@ -26,6 +26,10 @@ async fn network_manager_keeps_trying() {
     board.booted().await;
     install(board);
     board.shell("sudo ip address flush dev eth0; sudo systemctl start NetworkManager");
+    let sync_log = async || board.exec(&["journalctl", "--unit", "rusty-kv-sync-network"], 0);
+    let log =
+        eventually(LIMIT_S, "the package alone syncs", sync_log, |log| log.contains("successfully")).await;
+    assert!(!log.contains("sync:"), "{log}");
 
     board.shell("sudo systemctl start rusty-kv-reconnect");
     let settings = async || board.shell("sudo NetworkManager --print-config");
