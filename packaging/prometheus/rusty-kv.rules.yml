@@ -82,6 +82,55 @@ groups:
           description: >-
             Make a backup, then turn the overlay file system off in `sudo raspi-config` on that board, or put its data on a disk.
 
+      - alert: RustyKvCardCloned
+        expr: max by (subject) (rusty_kv_alert{alert="card-cloned"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Two boards run copies of the card of {{ $labels.subject }}"
+          description: >-
+            Choose one of the two boards, save its pictures, move its data aside, and join it as a new board. "A copied card"
+            in members.md has the commands.
+
+      - alert: RustyKvSnapshotNoSpace
+        expr: max by (subject) (rusty_kv_alert{alert="snapshot-no-space"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subject }} has no space for the snapshot that it needs"
+          description: >-
+            Delete other programs' files there, but nothing in its data directory, and restart its node. If that is not enough,
+            replace its card with a blank one. Keep the old card until `rusty-kv status` is healthy.
+
+      - alert: RustyKvSnapshotTooSlow
+        expr: max by (subject) (rusty_kv_alert{alert="snapshot-too-slow"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.subject }} fills up before it has sent a snapshot"
+          description: >-
+            Connect the boards by cable, pause the cameras, or free space on that disk. The transfer is repeated by itself.
+
+      - alert: RustyKvDiskCrowded
+        expr: max by (subject) (rusty_kv_alert{alert="disk-crowded"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Other files take so much of the disk of {{ $labels.subject }} that nothing is evicted for it"
+          description: >-
+            Move other programs' files off that disk, or give the board a larger one. Otherwise it fills up, and the cameras
+            then stop whenever another board is off.
+
+      - alert: RustyKvHistoryShortened
+        expr: max by (subject) (rusty_kv_alert{alert="history-shortened"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The small disk of {{ $labels.subject }} has shortened the history"
+          description: >-
+            For a longer history, give that board a larger disk. Otherwise nothing needs to be done, and the alert ends after a
+            day.
+
       - alert: RustyKvMemberSilent
         expr: max by (subject) (rusty_kv_alert{alert="board-down"})
         for: 2m

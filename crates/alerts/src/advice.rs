@@ -70,6 +70,27 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
             "Make a backup, then turn the overlay file system off in `sudo raspi-config` on that board, or put its \
              data on a disk. If you want this, set storage.allow_memory."
         }
+        Condition::CardCloned => {
+            "Choose one of the two boards, save its pictures, move its data aside, and join it as a new board. \
+             \"A copied card\" in members.md has the commands."
+        }
+        Condition::SnapshotNoSpace => {
+            "Delete other programs' files there, but nothing in its data directory, and restart its node. If that \
+             is not enough, replace its card with a blank one. Keep the old card until `rusty-kv status` is \
+             healthy."
+        }
+        Condition::SnapshotTooSlow => {
+            "Connect the boards by cable, pause the cameras, or free space on that disk. The transfer is repeated \
+             by itself."
+        }
+        Condition::DiskCrowded => {
+            "Move other programs' files off that disk, or give the board a larger one. Otherwise it fills up, and \
+             the cameras then stop whenever another board is off."
+        }
+        Condition::HistoryShortened => {
+            "For a longer history, give that board a larger disk. Otherwise nothing needs to be done, and the \
+             alert ends after a day."
+        }
         Condition::BoardDown => &format!(
             "Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, \
              or was wiped: `rusty-kv member replace {old} NEW`."

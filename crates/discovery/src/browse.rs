@@ -3,7 +3,7 @@
 //! Invariants:
 //! - An event is reported when something changed. Repeated announcements of the same record and addresses are
 //!   silent.
-//! - The own node is never reported.
+//! - The own node is reported only on request.
 //! - The table of known nodes is bounded. Nodes beyond the bound are dropped, which is logged once.
 //! - A browse whose channel closed (the reader slept through 1,000 events) is opened again, with growing
 //!   pauses. The nodes present are then compared with those already reported. A departure in between may go
@@ -56,6 +56,7 @@ pub struct Browser {
     reopen_at: Instant,
     reopen_pause: Duration,
     known: Known,
+    includes_own_id: bool,
 }
 
 impl Browser {
@@ -68,11 +69,18 @@ impl Browser {
             reopen_at: Instant::now(),
             reopen_pause: Duration::from_millis(REOPEN_FIRST_MS),
             known: Known::default(),
+            includes_own_id: false,
         };
         // The query is sent before the first `next`, so that a node that browses and then announces misses no
         // answer.
         let _retried_by_next = browser.open();
         browser
+    }
+
+    /// Also reports every announcement of the own id, repeated or not. It may come from a copy of this node.
+    pub fn including_own_id(mut self) -> Browser {
+        self.includes_own_id = true;
+        self
     }
 
     /// The next change; None once the engine has ended. Cancel safe.
@@ -126,10 +134,11 @@ impl Browser {
             ServiceEvent::ServiceResolved(service) => {
                 self.reopen_pause = Duration::from_millis(REOPEN_FIRST_MS);
                 let instance = instance_of(&service.fullname);
+                let reading = Sighting::read(&self.shared.scope, instance, &service);
                 if self.shared.own_id().is_some_and(|own| instance == instance_name(own)) {
-                    return None;
+                    return reading.ok().filter(|_| self.includes_own_id).map(Event::Seen);
                 }
-                self.known.heard(instance, Sighting::read(&self.shared.scope, instance, &service))
+                self.known.heard(instance, reading)
             }
             ServiceEvent::ServiceRemoved(_, fullname) => self.known.left(instance_of(&fullname)),
             _ => None,

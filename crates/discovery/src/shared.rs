@@ -21,7 +21,7 @@ pub(crate) struct Announced {
 }
 
 impl Shared {
-    /// The id of the node announced here, which browsing must not report.
+    /// The id of the node announced here.
     pub fn own_id(&self) -> Option<u64> {
         self.announced.lock().unwrap().as_ref().map(|announced| announced.node_id)
     }

@@ -248,6 +248,11 @@ impl Node {
         cluster_name != self.config.cluster_name.as_str() || ids.is_some_and(|(ours, theirs)| ours != theirs)
     }
 
+    /// Whether this is another process with this node's id.
+    pub(crate) fn is_cloned_by(&self, other: &Identity) -> bool {
+        other.id == self.id && other.boot != self.boot
+    }
+
     /// The addresses that the node listens on now.
     pub fn listen(&self) -> Listen {
         match self.tls.current() {

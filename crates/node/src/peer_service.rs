@@ -158,6 +158,10 @@ impl raft_server::Raft for RaftService {
         if let Some(caller) = request.into_inner().me {
             let caller = crate::convert::identity_from_wire(caller).map_err(malformed)?;
             self.speaks_for(&proven, caller.id)?;
+            // It may have heard this node's announcement, while this node has missed its own.
+            if let Some(remote) = remote.filter(|_| self.node.is_cloned_by(&caller)) {
+                self.node.book.clones.suspect(SocketAddr::new(remote.ip(), caller.port).into());
+            }
             if caller.id != self.node.id
                 && !self.node.is_apart_from(&caller.cluster_name, caller.cluster_id)
                 && let Some(address) = self.note_caller(remote, caller.port.into())

@@ -143,6 +143,9 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         camera_refusals: node.uploads().refusals.to_wire(Instant::now()),
         allowance_bytes: node.disk.allowance.left_bytes(),
         unreported_outage_ms: node.alerts.unreported_outage().map(|time| time.as_millis() as u64),
+        untold_receivers: node.alerts.untold_receivers(Instant::now()),
+        cloned_card: node.book.clones.proven(Instant::now()),
+        space: Some(node.disk.findings_to_wire()),
         custom_certificate: node.custom_certificate.status(),
         health: Some(wire::BoardHealth {
             under_voltage: node.hardware.under_voltage(Instant::now()),

@@ -16,6 +16,7 @@
 use std::{
     collections::BTreeMap,
     fs, io,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     sync::{
         Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak,
@@ -25,7 +26,7 @@ use std::{
 
 use raft::LogId;
 use storage::{
-    Error, Fallback, Pair, Rest, Scan, SpaceReport, StateHome, StateStore, Write,
+    Error, Fallback, FrozenSize, Pair, Rest, Scan, SpaceReport, StateHome, StateStore, Write,
     engine::{self, STATE_PREFIX, is_state, missing_generation, state_path},
 };
 
@@ -346,6 +347,26 @@ impl StateStore for Open {
 
     fn has_reclaimable_space(&self, space: &SpaceReport) -> bool {
         self.state().has_reclaimable_space(space)
+    }
+
+    /// A checkpoint consists of hard links. A file is exclusive once all of its links are in checkpoints.
+    fn frozen_size(&self) -> FrozenSize {
+        let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
+        let checkpoints = entries(&self.home.dir)
+            .filter(|entry| entry.file_name().to_string_lossy().contains(CHECKPOINT_INFIX));
+        let mut links_by_inode: BTreeMap<u64, u64> = BTreeMap::new();
+        let mut size = FrozenSize::default();
+        for file in checkpoints.flat_map(|dir| entries(&dir.path())).filter_map(|file| file.metadata().ok()) {
+            let links = links_by_inode.entry(file.ino()).or_default();
+            *links += 1;
+            if *links == 1 {
+                size.total_bytes += file.len();
+            }
+            if *links == file.nlink() {
+                size.exclusive_bytes += file.len();
+            }
+        }
+        size
     }
 
     fn reclaimable_bytes(&self, space: &SpaceReport) -> u64 {

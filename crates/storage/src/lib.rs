@@ -71,7 +71,7 @@ pub use mem::{MemLog, MemState};
 pub use mem_home::MemHome;
 pub use reserve::Reserve;
 pub use segment_log::SegmentLog;
-pub use space::{SpaceMonitor, SpaceReport, SpaceState};
+pub use space::{FLOOR_DIVISOR, FrozenSize, SpaceMonitor, SpaceReport, SpaceState};
 pub use state_home::StateHome;
 pub use state_store::{Pair, Rest, Scan, StateStore, Write};
 pub use suspicion::{Suspicion, suspicion};

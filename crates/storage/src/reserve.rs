@@ -32,7 +32,12 @@ impl Reserve {
     /// The reserve at `path`, sized for the disk there. Creates nothing yet.
     pub fn new(path: &Path) -> Result<Reserve, Error> {
         let (_, disk_bytes) = space::disk_of(path.parent().unwrap_or(path))?;
-        Ok(Reserve { path: path.into(), bytes: RESERVE_BYTES.min(disk_bytes / RESERVE_MAX_DISK_SHARE) })
+        Ok(Reserve { path: path.into(), bytes: Reserve::bytes_for(disk_bytes) })
+    }
+
+    /// Its size on a disk of this size.
+    pub fn bytes_for(disk_bytes: u64) -> u64 {
+        RESERVE_BYTES.min(disk_bytes / RESERVE_MAX_DISK_SHARE)
     }
 
     /// How many bytes it sets aside.

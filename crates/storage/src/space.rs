@@ -37,12 +37,22 @@ pub enum SpaceState {
     Floor,
 }
 
+/// What the frozen copies of a state take on the disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FrozenSize {
+    /// Including the files that they share with the state.
+    pub total_bytes: u64,
+    /// What dropping them would free.
+    pub exclusive_bytes: u64,
+}
+
 /// The low mark is the larger of `LOW_MARK_BYTES` and `LOW_MARK_PERCENT` of the disk, but at most
 /// `LOW_MARK_MAX_PERCENT` of it, which matters on small disks.
 const LOW_MARK_BYTES: u64 = 512 << 20;
 const LOW_MARK_PERCENT: u64 = 5;
 const LOW_MARK_MAX_PERCENT: u64 = 25;
-const FLOOR_DIVISOR: u64 = 4;
+/// The floor is 1/n of the low mark.
+pub const FLOOR_DIVISOR: u64 = 4;
 
 impl SpaceMonitor {
     /// `low_override` replaces the low mark that is derived from the disk's size.

@@ -104,6 +104,11 @@ pub trait StateStore: Send + Sync + 'static {
         false
     }
 
+    /// What the copies from [`freeze`](StateStore::freeze) take on the disk. Cheap while there is none.
+    fn frozen_size(&self) -> crate::FrozenSize {
+        crate::FrozenSize::default()
+    }
+
     /// An estimate of what [`reclaim_space`](StateStore::reclaim_space) frees, if it is running or worth running. Cheap,
     /// as it is called every second.
     fn reclaimable_bytes(&self, _space: &SpaceReport) -> u64 {

@@ -32,6 +32,11 @@ tests:
       - {series: 'rusty_kv_alert{instance="pi1",alert="member-suspect",subject="pi2",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="disk-full",subject="pi2",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="data-in-memory",subject="pi2",severity="critical"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="card-cloned",subject="pi2",severity="critical"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="snapshot-no-space",subject="pi2",severity="warning"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="snapshot-too-slow",subject="pi2",severity="warning"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="disk-crowded",subject="pi2",severity="warning"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="history-shortened",subject="pi2",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="board-down",subject="pi2",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="disk-damaged",subject="pi2",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="disk-nearly-full",subject="pi2",severity="warning"}', values: "1x60"}
@@ -78,6 +83,11 @@ tests:
           - {labels: '{alertname="RustyKvDiskLow"}', value: 1}
           - {labels: '{alertname="RustyKvDiskFull"}', value: 1}
           - {labels: '{alertname="RustyKvDataInMemory"}', value: 1}
+          - {labels: '{alertname="RustyKvCardCloned"}', value: 1}
+          - {labels: '{alertname="RustyKvSnapshotNoSpace"}', value: 1}
+          - {labels: '{alertname="RustyKvSnapshotTooSlow"}', value: 1}
+          - {labels: '{alertname="RustyKvDiskCrowded"}', value: 1}
+          - {labels: '{alertname="RustyKvHistoryShortened"}', value: 1}
           - {labels: '{alertname="RustyKvSyncSlow"}', value: 1}
           - {labels: '{alertname="RustyKvLeaderUnstable"}', value: 1}
           - {labels: '{alertname="RustyKvBlobsMissing"}', value: 1}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto::v1::{Member, Role, StatusResponse};
+use proto::v1::{Member, Role, SpaceFindings, StatusResponse};
 use raft::NodeId;
 use rules::health::{
     Condition, is_hung,
@@ -11,6 +11,7 @@ use rules::health::{
         SILENT, SLOW_SYNC_US, SPACE_HYSTERESIS_DIVISOR,
     },
 };
+use storage::FLOOR_DIVISOR;
 
 use super::verdicts::{AlertCheck, Subject, Verdicts};
 use crate::facts::{Facts, is_plausible};
@@ -134,7 +135,12 @@ struct Checked<'a> {
 
 type Check = fn(&Checked<'_>) -> AlertCheck;
 
-const CHECKS: [(Condition, Check); 8] = [
+const CHECKS: [(Condition, Check); 13] = [
+    (Condition::CardCloned, card_cloned),
+    (Condition::SnapshotNoSpace, snapshot_no_space),
+    (Condition::SnapshotTooSlow, snapshot_too_slow),
+    (Condition::DiskCrowded, disk_crowded),
+    (Condition::HistoryShortened, history_shortened),
     (Condition::DiskFull, disk_full),
     (Condition::DataInMemory, data_in_memory),
     (Condition::DiskNearlyFull, disk_nearly_full),
@@ -146,10 +152,70 @@ const CHECKS: [(Condition, Check); 8] = [
 ];
 
 impl Checked<'_> {
+    /// Whether any board has such a finding. The leader makes them, and may have changed since.
+    fn is_found(&self, holds: impl Fn(&SpaceFindings) -> bool) -> bool {
+        self.facts.statuses.values().filter_map(|status| status.space.as_ref()).any(holds)
+    }
+
     fn has_less_than(&self, bytes: u64) -> bool {
         let margin = if self.is_open { bytes / SPACE_HYSTERESIS_DIVISOR } else { 0 };
         self.status.free_bytes < bytes.saturating_add(margin)
     }
+}
+
+fn card_cloned(board: &Checked<'_>) -> AlertCheck {
+    let Some(clone) = &board.status.cloned_card else { return AlertCheck::Clear };
+    AlertCheck::holds(format!(
+        "the boards at {} and {} run copies of one card, so what one stores may be missing on the other",
+        clone.own_address, clone.other_address
+    ))
+}
+
+fn snapshot_no_space(board: &Checked<'_>) -> AlertCheck {
+    let Checked { facts, name, status, is_open } = *board;
+    let has_failed = status.space.as_ref().is_some_and(|space| space.snapshot_does_not_fit);
+    let needs_snapshot = views(facts, NodeId(status.node_id)).any(|(_, member)| member.snapshot_under_way);
+    // Below the floor, a node does not even try. Another attempt does not end the alert.
+    let is_below_floor = status.free_bytes < status.low_mark_bytes / FLOOR_DIVISOR;
+    AlertCheck::when(has_failed || needs_snapshot && (is_below_floor || is_open), || {
+        let found = format!("{name} cannot catch up, because it has no space for a snapshot");
+        if status.applied_index == 0 {
+            return found;
+        }
+        format!(
+            "{found}; it still holds the files that were deleted while it was away, which only that snapshot releases"
+        )
+    })
+}
+
+fn snapshot_too_slow(board: &Checked<'_>) -> AlertCheck {
+    AlertCheck::when(board.status.space.as_ref().is_some_and(|space| space.transfer_does_not_fit), || {
+        format!(
+            "a board cannot catch up, because new files fill the disk of {} before it has sent a snapshot",
+            board.name
+        )
+    })
+}
+
+fn disk_crowded(board: &Checked<'_>) -> AlertCheck {
+    if board.is_open && board.facts.own().leader_id == 0 {
+        return AlertCheck::Unknown;
+    }
+    AlertCheck::when(board.is_found(|space| space.crowded_voters.contains(&board.status.node_id)), || {
+        format!(
+            "other files take over a quarter of the disk of {}, so no pictures are evicted for it",
+            board.name
+        )
+    })
+}
+
+fn history_shortened(board: &Checked<'_>) -> AlertCheck {
+    AlertCheck::when(board.is_found(|space| space.shortened_by == board.status.node_id), || {
+        format!(
+            "the disk of {} is too small for what the cluster has held, so the oldest pictures are evicted",
+            board.name
+        )
+    })
 }
 
 fn disk_full(board: &Checked<'_>) -> AlertCheck {

@@ -184,7 +184,18 @@ fn mirror_is_behind_while_it_is_stuck_or_stopped() {
 #[test]
 fn status_thresholds() {
     type Change = fn(&mut StatusResponse);
-    let cases: [(Change, &[&str]); 13] = [
+    let cases: [(Change, &[&str]); 18] = [
+        (|status| status.cloned_card = Some(Default::default()), &["card-cloned pi2"]),
+        (|status| status.space.get_or_insert_default().crowded_voters = vec![3], &["disk-crowded pi3"]),
+        (|status| status.space.get_or_insert_default().shortened_by = 3, &["history-shortened pi3"]),
+        (
+            |status| status.space.get_or_insert_default().snapshot_does_not_fit = true,
+            &["snapshot-no-space pi2"],
+        ),
+        (
+            |status| status.space.get_or_insert_default().transfer_does_not_fit = true,
+            &["snapshot-too-slow pi2"],
+        ),
         (|status| status.free_bytes = 2 * GIB, &[]),
         (|status| status.free_bytes = 2 * GIB - 1, &["disk-nearly-full pi2"]),
         (|status| (status.free_bytes, status.room_low) = (GIB - 1, true), &["disk-full pi2"]),

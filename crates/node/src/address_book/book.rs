@@ -22,7 +22,7 @@ use config::Shared;
 use raft::NodeId;
 use tokio::sync::watch;
 
-use super::{Address, Streams};
+use super::{Address, Clones, Streams};
 use crate::convert::Identity;
 
 /// Addresses kept, including those at which a node has answered.
@@ -31,6 +31,8 @@ const CANDIDATES_MAX: usize = 256;
 /// a member later.
 const APART_PAUSE_FIRST_MS: u64 = 1_000;
 const APART_PAUSE_LONGEST_MS: u64 = 60_000;
+/// During a search, an address at which this node or a reachable member answered last is probed this often.
+const UNLIKELY_PERIOD: Duration = Duration::from_secs(5);
 /// Callers remembered for display. Beyond this number, the least recently seen is evicted.
 const CALLERS_MAX: usize = 32;
 
@@ -52,6 +54,7 @@ pub struct Book {
     pages: Mutex<Pages>,
     /// Nodes to which this node's stream is up.
     pub streams: Arc<Streams>,
+    pub(crate) clones: Clones,
     /// Counts changes, so that other tasks can wait for one.
     changes: watch::Sender<u64>,
 }
@@ -85,7 +88,14 @@ struct Candidate {
 
 impl Book {
     pub fn new(me: NodeId, shared: Shared) -> Book {
-        Book { me, shared, pages: Mutex::default(), streams: Arc::default(), changes: watch::Sender::new(0) }
+        Book {
+            me,
+            shared,
+            pages: Mutex::default(),
+            streams: Arc::default(),
+            clones: Clones::default(),
+            changes: watch::Sender::new(0),
+        }
     }
 
     pub fn note_moving(&self, shared: Shared) {
@@ -201,17 +211,19 @@ impl Book {
         self.streams.level_of(id).is_some()
     }
 
-    /// The addresses to probe for their identity: those that have not responded for `max_age` and that `wanted`
-    /// accepts.
-    pub fn to_ask(&self, max_age: Duration, wanted: impl Fn(Option<&Identity>) -> bool) -> Vec<Address> {
+    /// The addresses to probe for their identity: those that were not asked for `max_age`. If `is_likely` rejects an
+    /// address's last answer, it waits for `UNLIKELY_PERIOD` instead, because DHCP may have reassigned it since.
+    pub fn to_ask(&self, max_age: Duration, is_likely: impl Fn(Option<&Identity>) -> bool) -> Vec<Address> {
         let mut pages = self.pages.lock().unwrap();
         let now = Instant::now();
         let mut due = Vec::new();
         for (address, known) in &mut pages.candidates {
             let answer = known.answer.as_ref();
+            let max_age =
+                if is_likely(answer.map(|(identity, _)| identity)) { max_age } else { UNLIKELY_PERIOD };
             let rested = known.asked.is_none_or(|asked| now - asked >= max_age.max(known.pause))
                 && answer.is_none_or(|(_, at)| now - *at >= max_age);
-            if rested && wanted(answer.map(|(identity, _)| identity)) {
+            if rested {
                 known.asked = Some(now);
                 due.push(address.clone());
             }
@@ -424,5 +436,17 @@ mod tests {
             Some("pi2-renamed"),
             "what it answers counts for more than what it called itself"
         );
+    }
+
+    #[test]
+    fn an_unlikely_address_is_probed_again_after_a_while() {
+        let book = Book::new(NodeId(1), Shared::default());
+        let address = Address::from("pi2:50051".to_owned());
+        book.suggest(address.clone(), Origin::Heard);
+        book.silent(&address);
+        assert_eq!(book.to_ask(Duration::ZERO, |_| false), []);
+        book.pages.lock().unwrap().candidates.get_mut(&address).unwrap().asked =
+            Some(Instant::now() - UNLIKELY_PERIOD);
+        assert_eq!(book.to_ask(Duration::ZERO, |_| false), [address]);
     }
 }

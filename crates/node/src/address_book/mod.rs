@@ -2,10 +2,12 @@
 
 mod address;
 mod book;
+mod clones;
 mod memory;
 mod streams;
 
 pub use address::Address;
 pub use book::{Book, Origin};
+pub(crate) use clones::Clones;
 pub use memory::Memory;
 pub use streams::Streams;

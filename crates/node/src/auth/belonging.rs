@@ -4,6 +4,9 @@
 //! The board still belongs if the leader that it follows answers it. Otherwise the other boards may have
 //! removed it, or have continued as a new cluster after the loss of a majority, or too few of them are
 //! running. Each case has its own remedy, which only an operator can apply.
+//!
+//! A token names only the authority, which a copied card and a recovered cluster have too. So the boards in sight are
+//! asked as well.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,7 +14,12 @@ use proto::{
     details,
     v1::{self as wire, Reason},
 };
-use tokio::time::{Instant, sleep, timeout};
+use replica::state;
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+use trust::Token;
 
 use crate::{
     Error, Member, Node,
@@ -19,6 +27,7 @@ use crate::{
     convert::Identity,
     error::{not_executed, rejected},
     peers::{Dialed, dial},
+    requests::read_state,
 };
 
 /// Long enough for an election, even among boards that have just started.
@@ -26,9 +35,55 @@ const LED_WITHIN_MS: u64 = 10_000;
 const ROUND_PAUSE_MS: u64 = 500;
 const QUESTION_TIMEOUT_MS: u64 = 1_500;
 
-/// Returns `Ok` if the board still belongs; otherwise the error says why not, and what to do. `known`:
-/// addresses where members may be, in addition to those that this node has found.
-pub async fn belongs(node: &Arc<Node>, member: &Member, known: &[String]) -> Result<(), Error> {
+/// Returns `Ok` if the board still belongs; otherwise the error says why not, and what to do. `given` and
+/// `heard`: addresses from the operator and from mDNS.
+pub async fn belongs(
+    node: &Arc<Node>,
+    member: &Member,
+    token: &Token,
+    given: &[String],
+    heard: Vec<String>,
+) -> Result<(), Error> {
+    let clone = node.book.clones.proven(Instant::now().into_std()).map(|clone| clone.other_address);
+    let mut other_cluster = None;
+    for (address, answer) in identify_all(node, given.iter().cloned().chain(heard).chain(clone)).await {
+        match answer {
+            Ok(other) if other.cluster_id.is_some_and(|id| id != member.cluster_id) => {
+                other_cluster = Some(address)
+            }
+            Err(Reason::Removed) => other_cluster = Some(address),
+            Ok(other) if node.is_cloned_by(&other) => return Err(cloned(node, &address)),
+            _ => {}
+        }
+    }
+    check_leader(node, member, given).await?;
+    // Alone, an unknown token proves nothing: a script may repeat its `join` after the token has expired.
+    let id = token.id;
+    match other_cluster {
+        Some(address) if read_state(node, move |state| state::token(state, id)).await?.is_none() => {
+            Err(split(node, member, &address))
+        }
+        _ => Ok(()),
+    }
+}
+
+async fn identify_all(
+    node: &Arc<Node>,
+    addresses: impl Iterator<Item = String>,
+) -> Vec<(Address, Result<Identity, Reason>)> {
+    let mut probes = JoinSet::new();
+    for address in addresses.map(Address::from) {
+        let node = node.clone();
+        probes.spawn(async move {
+            let answer = timeout(Duration::from_millis(QUESTION_TIMEOUT_MS), identify(&node, &address)).await;
+            (address, answer.unwrap_or(Err(Reason::TimedOut)))
+        });
+    }
+    probes.join_all().await
+}
+
+/// `known`: addresses where members may be, in addition to those that this node has found.
+async fn check_leader(node: &Arc<Node>, member: &Member, known: &[String]) -> Result<(), Error> {
     let deadline = Instant::now() + Duration::from_millis(LED_WITHIN_MS);
     let mut answered = false;
     loop {
@@ -69,6 +124,25 @@ async fn identify(node: &Node, address: &Address) -> Result<Identity, Reason> {
     let answer = answer.map_err(|status| details::read(status.details()).unwrap_or_default().reason())?;
     let other = answer.into_inner().me.ok_or(Reason::Malformed)?;
     crate::convert::identity_from_wire(other).map_err(|_| Reason::Malformed)
+}
+
+fn cloned(node: &Node, address: &Address) -> Error {
+    let message = format!(
+        "this board and the one at {address} run copies of one card, so they have one id and share no data. Choose one \
+         of them, and save its pictures (\"A copied card\" in members.md). Then {}",
+        node.how_to_rejoin()
+    );
+    rejected(Reason::OtherCluster, message)
+}
+
+fn split(node: &Node, member: &Member, address: &Address) -> Error {
+    let message = format!(
+        "this board's {} does not know that token, and `cluster recover` has separated it from the cluster at \
+         {address}. To move this board there, save what only its cluster has with `rusty-kv backup DIR`. Then {}",
+        name(node, member),
+        node.how_to_rejoin()
+    );
+    rejected(Reason::OtherCluster, message)
 }
 
 /// A recovery removes all nodes that were absent, so this message covers removal and recovery.

@@ -70,7 +70,11 @@ pub async fn join(
         }
         let member = node.member();
         match member {
-            Some(member) => belongs(node, member, &asked.addresses).await?,
+            Some(member) => {
+                let mut heard = search(node, true).await;
+                heard.truncate(CANDIDATES_MAX);
+                belongs(node, member, &token, &asked.addresses, heard).await?
+            }
             None => come_in(node, secured.credentials.formed_id).await?,
         }
         return Ok(done(node, secured.credentials.formed_id, member.is_none()));

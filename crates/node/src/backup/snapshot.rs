@@ -31,6 +31,7 @@ use crate::{
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, member, read_barrier, read_state},
+    retention::needs_frozen_space,
     stream::{ResponseStream, Unread, response_stream},
 };
 
@@ -48,7 +49,9 @@ async fn until_in_the_way(disk: &Disk, snapshots: &BackupSnapshots, id: u64) -> 
         let is_short = space.free_bytes < SHORT_MARKS.saturating_mul(space.low_mark_bytes);
         // Deleted small values remain in the state's tables. After a compaction, only the snapshot still holds them.
         let has_old_tables = disk.compacted() > snapshot.revision;
-        if is_short && (has_old_tables || snapshot.is_in_the_way.load(Ordering::Relaxed)) {
+        if is_short && (has_old_tables || snapshot.is_in_the_way.load(Ordering::Relaxed))
+            || needs_frozen_space(disk)
+        {
             return true;
         }
     }

@@ -5,6 +5,7 @@ pub mod allowance;
 mod compaction;
 mod forecast;
 mod headroom;
+pub mod transfers;
 mod usage;
 
 use std::{
@@ -15,21 +16,31 @@ use std::{
     time::Duration,
 };
 
-use proto::v1::DiskUsage;
-use raft::Index;
-use storage::{SpaceReport, SpaceState};
+use proto::v1::{DiskUsage, SpaceFindings};
+use raft::{Index, NodeId};
+use rules::health::thresholds::SHORTENED_HOLD;
+use storage::{FrozenSize, SpaceReport, SpaceState};
 use tokio::{
     sync::watch,
     time::{Instant, timeout},
 };
 
-use self::{allowance::Allowance, forecast::Forecast, headroom::Headroom};
+use self::{allowance::Allowance, forecast::Forecast, headroom::Headroom, transfers::Transfers};
 
 pub use compaction::compact_tables;
 pub use usage::keep_usage_measured;
 
 /// How long new data waits for space. Shorter than the time after which the outcome of a write is unknown.
 pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What the tasks that manage the space have found, for the status. `SpaceFindings` describes the fields.
+#[derive(Debug, Default)]
+pub struct Findings {
+    pub crowded_voters: Vec<NodeId>,
+    pub shortened_by: Option<(NodeId, Instant)>,
+    pub transfer_does_not_fit: bool,
+    pub unfinished_upload_bytes: u64,
+}
 
 pub struct Disk {
     pub space: watch::Sender<SpaceReport>,
@@ -47,6 +58,9 @@ pub struct Disk {
     pub allowance: Arc<Allowance>,
     /// [`Disk::capacity_bytes`] is needed, although the disk may not be short of space.
     pub is_capacity_wanted: AtomicBool,
+    pub transfers: Transfers,
+    pub findings: Mutex<Findings>,
+    frozen: Mutex<FrozenSize>,
     log_bytes: AtomicU64,
     waits_ms: AtomicU64,
     compacted: AtomicU64,
@@ -69,6 +83,9 @@ impl Disk {
             headroom: Headroom::default(),
             allowance: Arc::default(),
             is_capacity_wanted: AtomicBool::new(false),
+            transfers: Transfers::default(),
+            findings: Mutex::default(),
+            frozen: Mutex::default(),
             log_bytes: AtomicU64::new(0),
             waits_ms: AtomicU64::new(0),
             compacted: AtomicU64::new(0),
@@ -145,6 +162,27 @@ impl Disk {
     pub fn set_usage(&self, usage: Option<DiskUsage>) {
         let spare = self.space.borrow().spare_bytes();
         *self.usage.lock().unwrap() = usage.map(|usage| (usage, spare));
+    }
+
+    /// The frozen copies of the state at the time of the current reading.
+    pub fn frozen(&self) -> FrozenSize {
+        *self.frozen.lock().unwrap()
+    }
+
+    pub fn set_frozen(&self, size: FrozenSize) {
+        *self.frozen.lock().unwrap() = size;
+    }
+
+    pub fn findings_to_wire(&self) -> SpaceFindings {
+        let findings = self.findings.lock().unwrap();
+        let shortened_by = findings.shortened_by.filter(|(_, at)| at.elapsed() < SHORTENED_HOLD);
+        SpaceFindings {
+            crowded_voters: findings.crowded_voters.iter().map(|id| id.0).collect(),
+            shortened_by: shortened_by.map_or(0, |(id, _)| id.0),
+            snapshot_does_not_fit: self.is_short_for_snapshot.load(Ordering::Relaxed),
+            transfer_does_not_fit: findings.transfer_does_not_fit,
+            unfinished_upload_bytes: findings.unfinished_upload_bytes,
+        }
     }
 
     /// The size of the log.

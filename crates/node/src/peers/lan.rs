@@ -11,7 +11,10 @@ use std::{
 use config::Listen;
 use discovery::{Discovery, Event, PROTOCOL_VERSION, Record, Scope, Sighting, State};
 
-use super::shared_name::{self, moving_address};
+use super::{
+    clones,
+    shared_name::{self, moving_address},
+};
 use crate::{
     Node,
     address_book::{Address, Origin},
@@ -105,7 +108,7 @@ async fn take_part(
     discovery: &Discovery,
     listen: SocketAddr,
 ) -> Result<(), discovery::Error> {
-    let mut browser = discovery.browse();
+    let mut browser = discovery.browse().including_own_id();
     let mut announced = record(node);
     discovery.announce(&announced, listen)?;
     let mut poll = tokio::time::interval(Duration::from_millis(STATE_POLL_MS));
@@ -115,6 +118,9 @@ async fn take_part(
             event = browser.next() => match event {
                 // Nodes of other clusters are ignored.
                 Some(Event::Seen(Sighting { record, .. })) if node.is_apart_from(record.cluster_name.as_str(), record.cluster_id) => {}
+                Some(Event::Seen(sighting)) if sighting.record.node_id == node.id.0 => {
+                    clones::note_announcement(node, sighting.addresses);
+                }
                 Some(Event::Seen(sighting)) => {
                     for address in sighting.addresses {
                         node.book.suggest(Address::from(address), Origin::Heard);

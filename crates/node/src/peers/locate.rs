@@ -1,11 +1,11 @@
 //! Finds other nodes by probing addresses for their identity.
 //!
 //! A node that belongs to no cluster probes every address repeatedly, because this is how promises to form a
-//! cluster spread. A member probes only addresses that may lead to a member that has been silent for a while, or
-//! that it cannot reach: messages from a member with a new address still arrive here, but the responses would
-//! never get back. A member with no leader probes every address, because its membership may be stale or missing.
-//! So while all members are in contact, none of them probes. Addresses of other clusters are rarely probed again;
-//! see the address book.
+//! cluster spread. A member searches while it has no leader, or while another member is silent or cannot be reached:
+//! messages from a member with a new address still arrive here, but the responses would never get back.
+//!
+//! A search probes every known address within a bounded time, whoever answered there last. The last answer only decides
+//! how often; see the address book. While all members are in contact, none of them searches.
 
 use std::{sync::Arc, time::Duration};
 
@@ -60,8 +60,7 @@ pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option
     let called_from = callers.filter(|(_, caller)| caller.id == id).map(|(address, _)| address);
     let candidates = named.into_iter().chain(called_from).chain(node.book.addresses_of(id));
     for address in candidates.take(ADDRESSES_MAX) {
-        let met = timeout(Duration::from_millis(QUESTION_TIMEOUT_MS), meet(node, &address)).await;
-        if let Ok(Met::Node(identity)) = met {
+        if let Some(identity) = probe(node, &address).await {
             node.book.answered(&address, identity.clone());
             if identity.id == id {
                 return Some(identity);
@@ -69,6 +68,14 @@ pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option
         }
     }
     None
+}
+
+/// The node of this cluster that answers at an address now.
+pub(super) async fn probe(node: &Node, address: &Address) -> Option<Identity> {
+    match timeout(Duration::from_millis(QUESTION_TIMEOUT_MS), meet(node, address)).await {
+        Ok(Met::Node(identity)) => Some(identity),
+        _ => None,
+    }
 }
 
 /// The result of probing an address.
@@ -141,8 +148,7 @@ fn due_when_formed(node: &Node) -> Vec<Address> {
     if lost.is_empty() {
         return Vec::new();
     }
-    // An address of a member that is in contact need not be asked again; any other may belong to a missing
-    // member by now.
+    // An address of a member that is in contact is unlikely to lead to a missing one.
     let well = |id| status.membership.contains(id) && !lost.contains(&id);
     node.book.to_ask(Duration::from_millis(FORMED_TIMEOUT_MS), |identity| {
         identity.is_none_or(|identity| identity.id != node.id && !well(identity.id))

@@ -1,6 +1,7 @@
 //! The other nodes: their identities, their addresses, and the streams to them.
 
 mod backlog;
+mod clones;
 mod dial;
 mod http_addresses;
 pub mod lan;
@@ -12,6 +13,7 @@ mod shared_name;
 mod socket;
 mod statuses;
 
+pub use clones::watch_for_clones;
 pub use dial::{
     DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known, dial_link, dial_services,
 };

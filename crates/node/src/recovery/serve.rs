@@ -48,6 +48,9 @@ pub async fn serve_state(
             "the other boards that are up are not a majority without this one",
         ));
     }
+    if *node.disk.transfers.paused.borrow() {
+        return Err(not_executed(Reason::Busy, "the leader first makes space for the transfer"));
+    }
     let lasts = Duration::from_secs(if asks_only { RESERVED_S } else { GIVING_MAX_S });
     let turn = turns.take(to, Instant::now(), lasts).ok_or_else(|| {
         not_executed(Reason::Busy, "another board is receiving the state; this one is next")
@@ -82,7 +85,7 @@ pub async fn serve_state(
     }
     log::info!(to:% = to, mark:% = mark; "sending the state to a board with a damaged database");
     let (pages, read) = mpsc::channel(PAGES_QUEUED);
-    tokio::spawn(snapshots::give(copy, Vec::new(), pages));
+    tokio::spawn(snapshots::give(node.disk.clone(), copy, Vec::new(), pages));
     let (parts, stream) = response_stream();
     let first = offer(mark);
     tokio::spawn(async move {

@@ -9,6 +9,7 @@ use std::{
 use dial::Channel;
 use proto::v1::{self as wire, raft_client::RaftClient};
 use raft::{Membership, NodeId};
+use storage::Reserve;
 use tokio::{
     task::JoinSet,
     time::{Instant, timeout},
@@ -36,11 +37,15 @@ pub fn space_report(node: &Node) -> Report {
     // Read these first, so that the space reading includes what they no longer count.
     let reclaimed_index = node.disk.reclaimed();
     let uncollected_bytes = node.disk.uncollected_bytes();
+    let frozen_bytes = node.disk.frozen().exclusive_bytes;
     let space = *node.disk.space.borrow();
     Report {
-        spare_bytes: space.spare_bytes(),
+        // Evicting for what a frozen copy holds would only give it more to hold.
+        spare_bytes: space.spare_bytes().saturating_add_unsigned(frozen_bytes),
         // With its cache, the cameras' board could look like one that other files have filled, and be ignored.
-        used_bytes: space.used_bytes.saturating_sub(node.thumbnails().bytes()),
+        used_bytes: space.used_bytes.saturating_sub(node.thumbnails().bytes() + frozen_bytes),
+        disk_bytes: space.free_bytes + space.used_bytes,
+        lacks_snapshot: node.disk.is_short_for_snapshot.load(Ordering::Relaxed),
         reclaimed_index,
         uncollected_bytes,
         overshoot_bytes: node.disk.overshoot_bytes.load(Ordering::Relaxed),
@@ -65,25 +70,34 @@ fn disk(report: &Report) -> Disk {
     Disk {
         spare_bytes: report.spare_bytes,
         used_bytes: report.used_bytes,
+        total_bytes: report.disk_bytes,
         reclaimed: report.reclaimed_index,
         uncollected_bytes: report.uncollected_bytes,
         is_newcomer: false,
     }
 }
 
-/// A newcomer's free space says nothing while it lacks values. Its disk will be like the leader's, but for its size.
-fn newcomer_disk(report: &Report, leader: &Report) -> Option<Disk> {
-    let larger_by = report.capacity_bytes?.saturating_sub(leader.capacity_bytes?);
+/// A member's free space says nothing while it lacks values. With all of them, its disk will be like the leader's, but
+/// for its capacity. `None` until both have measured that.
+fn projected_disk(report: &Report, leader: &Report) -> Option<Disk> {
+    let larger_by = capacity_for_data(report)?.saturating_sub(capacity_for_data(leader)?);
+    let spare_bytes = leader.spare_bytes.saturating_add(larger_by);
     Some(Disk {
-        spare_bytes: leader.spare_bytes.saturating_add(larger_by),
-        is_newcomer: true,
+        spare_bytes,
+        used_bytes: report.used_bytes.saturating_add_signed(report.spare_bytes.saturating_sub(spare_bytes)),
+        total_bytes: report.disk_bytes,
         ..disk(leader)
     })
 }
 
+/// The reserve file counts as part of the store, but is smaller on a small disk.
+fn capacity_for_data(report: &Report) -> Option<i64> {
+    Some(report.capacity_bytes?.saturating_sub_unsigned(Reserve::bytes_for(disk(report).size_bytes())))
+}
+
 impl Members {
     /// For the leader: the disks of the voters and the newcomers.
-    pub async fn disks(&mut self, node: &Arc<Node>, member: &Member) -> Vec<Disk> {
+    pub async fn disks(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, Disk> {
         let status = member.engine.status();
         let membership = &status.membership;
         let counts =
@@ -91,9 +105,30 @@ impl Members {
         self.ask(node, member, membership.members().filter(counts).collect()).await;
         let own = space_report(node);
         let others = self.reports.iter().filter_map(|(id, (_, report))| {
-            if membership.is_voter(*id) { Some(disk(report)) } else { newcomer_disk(report, &own) }
+            let projected = projected_disk(report, &own);
+            if membership.is_voter(*id) {
+                Some((*id, projected.filter(|_| report.lacks_snapshot).unwrap_or(disk(report))))
+            } else {
+                Some((*id, Disk { is_newcomer: true, ..projected? }))
+            }
         });
-        others.chain([disk(&own)]).collect()
+        let reserve_bytes = node.disk.transfers.reserve_bytes.load(Ordering::Relaxed);
+        let own_disk =
+            Disk { spare_bytes: own.spare_bytes.saturating_sub_unsigned(reserve_bytes), ..disk(&own) };
+        others.chain([(node.id, own_disk)]).collect()
+    }
+
+    /// A member's disk as it will be with all values.
+    pub fn projected(&self, node: &Node, id: NodeId) -> Option<Disk> {
+        let own = space_report(node);
+        if id == node.id { Some(disk(&own)) } else { projected_disk(&self.reports.get(&id)?.1, &own) }
+    }
+
+    /// Whether a member's disk cannot be judged without the leader's capacity.
+    pub fn needs_projection(&self, peak_bytes: u64) -> bool {
+        self.reports
+            .values()
+            .any(|(_, report)| report.lacks_snapshot || disk(report).size_bytes() < peak_bytes)
     }
 
     /// The report of the member that protects the most; `None` if none has answered.

@@ -36,12 +36,15 @@ mod seen;
 mod space;
 mod timekeeper;
 mod trash;
+mod unfinished;
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
+use raft::NodeId;
 use replica::{Actor, Command, Input, Operation, levels};
 use tokio::{
     task::spawn_blocking,
@@ -56,7 +59,8 @@ use self::{
     peak::Peak,
     rate::{Inflow, Totals},
     seen::Seen,
-    space::{Load, Making, Need, working_bytes},
+    space::{Disk, Load, Making, Need, working_bytes},
+    unfinished::UnfinishedUploads,
 };
 use crate::{
     Error, Member, Node,
@@ -65,12 +69,20 @@ use crate::{
 
 pub use limit::Limit;
 pub use members::{disk_of, space_report};
+pub(crate) use space::margin;
 pub use timekeeper::{date, keep_expiry_time};
 
 /// How much more of this disk the cache of thumbnails may take now.
 pub fn cache_growth_bytes(node: &Node) -> u64 {
     let space = *node.disk.space.borrow();
     space::cache_growth_bytes(space.spare_bytes(), space.low_mark_bytes, node.disk.allowance.left_bytes())
+}
+
+/// Whether the frozen copies of the state have to go. Eviction counts on their space.
+pub(crate) fn needs_frozen_space(disk: &crate::disk::Disk) -> bool {
+    let space = *disk.space.borrow();
+    disk.is_reclaiming.load(Ordering::Relaxed)
+        && space::needs_frozen_space(space.spare_bytes(), disk.frozen().exclusive_bytes, space.low_mark_bytes)
 }
 
 /// Intervals between checks: until rules are supported, normally, and while disks are nearly full.
@@ -114,6 +126,7 @@ pub async fn keep_buckets(node: Arc<Node>) {
 struct Keeper {
     seen: Seen,
     account: Account,
+    unfinished: UnfinishedUploads,
     peak: Peak,
     inflow: Inflow,
     members: Members,
@@ -160,7 +173,16 @@ impl Keeper {
         let is_joining = is_newcomer(membership, node.id);
         let has_newcomer =
             is_reserving && leads && membership.members().any(|id| is_newcomer(membership, id));
-        node.disk.is_capacity_wanted.store(is_joining || has_newcomer, Ordering::Relaxed);
+        let is_outgrown = disk_of(node).size_bytes() < self.peak.bytes();
+        let is_projected =
+            is_joining || is_outgrown || node.disk.is_short_for_snapshot.load(Ordering::Relaxed);
+        let projects =
+            has_newcomer || is_reserving && leads && self.members.needs_projection(self.peak.bytes());
+        node.disk.is_capacity_wanted.store(is_projected || projects, Ordering::Relaxed);
+        if !(leads && is_reserving) {
+            node.disk.findings.lock().unwrap().crowded_voters.clear();
+            self.peak.set_cap(None);
+        }
         let is_near = if leads {
             let can_free = is_reserving || self.seen.held.total_bytes() > 0;
             let need = if can_free { self.need(node, member).await } else { Need::default() };
@@ -193,11 +215,13 @@ impl Keeper {
     async fn read(&mut self, node: &Node) -> Result<(), Error> {
         let inventory = node.blobs.inventory.clone();
         let mut account = std::mem::take(&mut self.account);
-        (self.seen, self.account) = read_state(node, move |state| {
+        let unfinished = std::mem::take(&mut self.unfinished);
+        (self.seen, self.account, self.unfinished) = read_state(node, move |state| {
             let seen = Seen::read(state, &mut account, &inventory.touched)?;
-            Ok((seen, account))
+            Ok((seen, account, unfinished.updated(state)?))
         })
         .await?;
+        node.disk.findings.lock().unwrap().unfinished_upload_bytes = self.unfinished.bytes();
         let nominal_bytes = Held::nominal(&self.seen.buckets, &self.seen.trashes).total_bytes();
         let shared_bytes = nominal_bytes.cast_signed() - self.seen.held.total_bytes().cast_signed();
         node.disk.shared_bytes.store(shared_bytes, Ordering::Relaxed);
@@ -275,10 +299,42 @@ impl Keeper {
             }
             self.update_peak(node).await;
         }
+        if self.seen.buckets.iter().any(gives_way) {
+            self.review_voters(node, member, disks.clone()).await;
+        }
+        let disks = Vec::from_iter(disks.into_values());
         let (load, collect) = (self.load(node, member), member.engine.status().collect.unwrap_or(0));
         let need = self.leading.making.need(&disks, load, collect, Instant::now());
         node.disk.allowance.measured(need.allowance_bytes, began.into_std());
         need
+    }
+
+    /// Finds the voters that other files crowd, and caps the peak for those that the buckets have outgrown.
+    async fn review_voters(&mut self, node: &Node, member: &Member, mut voters: BTreeMap<NodeId, Disk>) {
+        voters.retain(|_, disk| !disk.is_newcomer);
+        let load = self.load(node, member);
+        let all = Vec::from_iter(voters.values().copied());
+        let mut crowded = Vec::new();
+        let mut outgrown = Vec::new();
+        for (id, disk) in voters {
+            if space::is_crowded(&disk, &all, load) {
+                crowded.push(id);
+            } else if disk.size_bytes() < self.peak.bytes()
+                && self
+                    .members
+                    .projected(node, id)
+                    .is_some_and(|disk| space::fits_at_half_its_size(&disk, load))
+            {
+                outgrown.push((disk.size_bytes(), id));
+            }
+        }
+        node.disk.findings.lock().unwrap().crowded_voters = crowded;
+        let smallest = outgrown.into_iter().min();
+        self.peak.set_cap(smallest.map(|(bytes, _)| bytes));
+        if let Some((_, id)) = smallest {
+            node.disk.findings.lock().unwrap().shortened_by = Some((id, Instant::now()));
+            self.update_peak(node).await;
+        }
     }
 
     /// Users who are refused delete something, and should not wait long for the space.

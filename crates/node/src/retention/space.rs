@@ -6,8 +6,7 @@
 //! Invariants:
 //! - deleted bytes count as free space at once, whoever has deleted them, until each member has reported them
 //!   reclaimed. So nothing more is deleted because a disk is slow, or because deleting does not help;
-//! - a board that holds much more than the others is ignored: something else fills its disk, and no amount of
-//!   eviction would fix that;
+//! - a board is ignored if it holds more than the others by over a quarter of its disk: something else fills that;
 //! - at least half of what these buckets could hold is kept, however fast data arrives;
 //! - eviction stops once they are down to their protected bytes (`peak`), whatever fills the disks. The last file
 //!   goes whole, and the space that it frees below that limit stays reserved for them;
@@ -47,7 +46,7 @@ const PORTION_MIN_DIVISOR: u64 = 16;
 const PORTION_MAX_DIVISOR: u64 = 8;
 /// A collection follows at once when it would free 1/n of the low mark. Smaller amounts wait for the next one.
 const COLLECTED_MIN_DIVISOR: u64 = 4;
-/// How much more than the others a board may hold, as a fraction of what these buckets hold.
+/// How much more than the others a board may hold, as a fraction of its disk.
 const EXTRA_USE_DIVISOR: u64 = 4;
 /// A board that takes longer is hung, which says nothing about the next cycle.
 const CYCLE_MAX: Duration = Duration::from_secs(120);
@@ -60,6 +59,8 @@ pub struct Disk {
     /// Free space above the low mark; negative below it.
     pub spare_bytes: i64,
     pub used_bytes: u64,
+    /// The size of its file system; 0 if an older node does not report it.
+    pub total_bytes: u64,
     /// The space of everything deleted up to this entry has been reclaimed there.
     pub reclaimed: Index,
     /// What its next collection and compaction will free.
@@ -141,6 +142,11 @@ impl Load {
 }
 
 impl Disk {
+    /// Without a reported size, this lacks the low mark.
+    pub fn size_bytes(&self) -> u64 {
+        self.total_bytes.max(self.used_bytes.saturating_add_signed(self.spare_bytes))
+    }
+
     /// Less than a portion does not count, or else a full disk would be collected every second.
     fn collectable_bytes(&self, load: Load) -> u64 {
         let is_worth_it = self.uncollected_bytes >= load.low_mark_bytes / PORTION_MIN_DIVISOR;
@@ -160,6 +166,14 @@ pub fn cache_growth_bytes(spare_bytes: i64, low_mark_bytes: u64, allowance_bytes
         allowance_bytes.unwrap_or(spare_bytes.saturating_sub_unsigned(working_bytes(low_mark_bytes)));
     let free = spare_bytes.saturating_sub_unsigned(margin(low_mark_bytes) / 2) / 2;
     u64::try_from(allowed.min(free)).unwrap_or(0)
+}
+
+/// Whether writes are about to be refused, and freeing `frozen_bytes` would prevent that.
+pub fn needs_frozen_space(spare_bytes: i64, frozen_bytes: u64, low_mark_bytes: u64) -> bool {
+    let is_urgent = spare_bytes < (margin(low_mark_bytes) / URGENT_MARGIN_DIVISOR).cast_signed();
+    is_urgent
+        && frozen_bytes >= low_mark_bytes / PORTION_MIN_DIVISOR
+        && spare_bytes.saturating_add_unsigned(frozen_bytes) > 0
 }
 
 pub fn margin(low_mark_bytes: u64) -> u64 {
@@ -296,8 +310,21 @@ fn counted(disks: &[Disk], load: Load) -> Vec<Disk> {
     used.sort_unstable();
     // With two disks, it is unclear which one is the outlier.
     let usual = if used.len() > 2 { used[load.quorum.max(used.len().div_ceil(2)) - 1] } else { u64::MAX };
-    let most = usual.saturating_add(load.held.total_bytes() / EXTRA_USE_DIVISOR);
-    disks.iter().filter(|disk| disk.used_bytes <= most).copied().collect()
+    let counts =
+        |disk: &&Disk| disk.used_bytes.saturating_sub(usual) <= disk.size_bytes() / EXTRA_USE_DIVISOR;
+    disks.iter().filter(counts).copied().collect()
+}
+
+/// Whether a voter's disk will be full before any that counts. Other files on a disk with plenty of space do no harm.
+pub fn is_crowded(disk: &Disk, voters: &[Disk], load: Load) -> bool {
+    voters.len() >= load.quorum
+        && counted(voters, load).iter().all(|other| disk.spare_bytes < other.spare_bytes)
+}
+
+/// Whether a disk, as it will be with all values, has space once the buckets are down to half of its size.
+pub fn fits_at_half_its_size(disk: &Disk, load: Load) -> bool {
+    let deletable_bytes = load.held.deletable_bytes(disk.size_bytes() / 2);
+    !load.is_estimate && disk.spare_bytes.saturating_add_unsigned(deletable_bytes) > 0
 }
 
 #[cfg(test)]
@@ -552,5 +579,34 @@ mod tests {
         assert!(collects(200 * MB, 900 * MB, 3));
         assert!(collects(100 * MB, 100 * MB, 3));
         assert!(!collects(100 * MB, 100 * MB, 8), "one is on its way");
+    }
+
+    #[test]
+    fn a_board_counts_up_to_a_quarter_of_its_disk_in_other_files() {
+        let load = Load { quorum: 2, ..idle(10_000 * MB) };
+        for (extra_mb, spare_mb, evicts, crowded) in
+            [(8_000, 1, true, false), (8_001, 1, false, true), (8_001, 9_000, false, false)]
+        {
+            let shared = Disk { total_bytes: 32_000 * MB, ..disk(spare_mb, 14_000 + extra_mb) };
+            let voters = [disk(8_000, 14_000), disk(8_000, 14_000), shared];
+            assert_eq!(first_need(&voters, load).bytes > 0, evicts);
+            assert_eq!(voters.map(|disk| is_crowded(&disk, &voters, load)), [false, false, crowded]);
+        }
+    }
+
+    #[test]
+    fn a_small_disk_lowers_the_limit_only_if_it_then_fits() {
+        let load = idle(100_000 * MB);
+        assert!(fits_at_half_its_size(&disk(-80_000, 110_000), load));
+        assert!(!fits_at_half_its_size(&disk(-90_000, 120_000), load), "an album takes most of it");
+    }
+
+    #[test]
+    fn a_frozen_copy_is_dropped_only_if_that_is_urgent_and_helps() {
+        let cases = [(199, 100), (200, 100), (199, 99), (-100, 100)];
+        assert_eq!(
+            cases.map(|(spare, frozen)| needs_frozen_space(spare, frozen, 1_600)),
+            [true, false, false, false]
+        );
     }
 }

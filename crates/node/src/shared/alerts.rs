@@ -1,6 +1,7 @@
 //! What status and metrics show of the alerts. The crate `alerts` judges them, and publishes the result here.
 
 use std::{
+    collections::BTreeMap,
     sync::Mutex,
     time::{Duration, Instant},
 };
@@ -8,8 +9,13 @@ use std::{
 use raft::NodeId;
 use replica::state::MirrorStatus;
 
+/// The boards decide within this time of each other who tells of an outage that is over.
+const UNTOLD_LIFETIME: Duration = Duration::from_secs(60);
+
 #[derive(Debug, Default)]
 pub struct Alerts {
+    /// By receiver: when this node last held back a `no-quorum` because the quorum was back.
+    untold: Mutex<BTreeMap<u64, Instant>>,
     published: Mutex<Published>,
     outage: Mutex<Outage>,
     mirrors: Mutex<Vec<MirrorStatus>>,
@@ -52,6 +58,16 @@ impl Alerts {
 
     pub fn note_outage_reported(&self, now: Instant) {
         self.outage.lock().unwrap().reported = Some(now);
+    }
+
+    pub fn note_untold(&self, receiver: u64, now: Instant) {
+        self.untold.lock().unwrap().insert(receiver, now);
+    }
+
+    pub(crate) fn untold_receivers(&self, now: Instant) -> Vec<u64> {
+        let mut untold = self.untold.lock().unwrap();
+        untold.retain(|_, at| now - *at < UNTOLD_LIFETIME);
+        untold.keys().copied().collect()
     }
 
     /// The time since the last outage, unless this node has reported it.

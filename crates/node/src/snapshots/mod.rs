@@ -11,6 +11,7 @@
 
 mod aside;
 mod fetch;
+mod guard;
 mod receiver;
 mod serve;
 mod space_wait;
@@ -18,6 +19,7 @@ mod space_wait;
 pub use crate::convert::page::{Digest, crc_of};
 pub use aside::clear_aside_when_short;
 pub use fetch::Fetcher;
+pub use guard::guard_transfers;
 pub use receiver::{Shortage, SnapshotReceiver, Untaken};
 pub use serve::{give, give_offered};
 pub use space_wait::SpaceWait;

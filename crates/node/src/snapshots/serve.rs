@@ -1,14 +1,18 @@
 //! Sends a frozen copy of the state to a peer, page by page.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use proto::v1::{self as wire, Reason};
 use replica::Input;
 use storage::{Error, Pair, Scan, StateStore};
-use tokio::{sync::mpsc, task::spawn_blocking};
+use tokio::{runtime::Handle, sync::mpsc, task::spawn_blocking};
 
 use super::{Digest, crc_of};
-use crate::{Node, error::not_executed};
+use crate::{
+    Node,
+    disk::{Disk, transfers::Transfers},
+    error::not_executed,
+};
 
 const PAGE_ITEMS: usize = 1_024;
 const PAGE_BYTES: usize = 256 << 10;
@@ -16,9 +20,10 @@ const PAGE_BYTES: usize = 256 << 10;
 type Pages = mpsc::Sender<Result<wire::PullSnapshotResponse, crate::Error>>;
 
 /// Sends everything after the key `after`, then the hash of the whole copy. Returns why the copy could not be read.
-pub async fn give(copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) -> Option<Error> {
+/// The pages end early if the disk needs the space that the copy holds.
+pub async fn give(disk: Arc<Disk>, copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) -> Option<Error> {
     let work = move || {
-        let error = read(&*copy, after, &pages).err()?;
+        let error = read(&disk.transfers, &*copy, after, &pages).err()?;
         log::warn!(error:%; "a snapshot cannot be read");
         let _ = pages.blocking_send(Err(not_executed(Reason::Unreadable, error.to_string())));
         Some(error)
@@ -29,20 +34,26 @@ pub async fn give(copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) -> Op
 /// The same for the copy that this node offers. If a value in it is damaged and has been deleted since, no peer will
 /// ever supply it. The offer is then withdrawn, because a newer copy does without that value.
 pub async fn give_offered(node: Arc<Node>, copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) {
-    let Some(Error::DamagedValue { key, .. }) = give(copy, after, pages).await else { return };
+    let Some(Error::DamagedValue { key, .. }) = give(node.disk.clone(), copy, after, pages).await else {
+        return;
+    };
     let state = node.state.get();
     if let (Ok(Ok(_)), Some(member)) = (spawn_blocking(move || state.get_local(&key)).await, node.member()) {
         member.engine.inbox().complete([Input::CheckpointUnreadable]);
     }
 }
 
-fn read(copy: &dyn StateStore, after: Vec<u8>, pages: &Pages) -> Result<(), Error> {
+fn read(transfers: &Transfers, copy: &dyn StateStore, after: Vec<u8>, pages: &Pages) -> Result<(), Error> {
     let mut digest = Digest::default();
     let mut start = Vec::new();
+    let mut read_bytes = 0;
+    let mut paused = transfers.paused.subscribe();
     loop {
         let scan = Scan { start, end: None, max_items: PAGE_ITEMS, max_bytes: PAGE_BYTES };
         let mut pairs = copy.scan(&scan)?;
         digest.update(&pairs);
+        read_bytes += pairs.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
+        transfers.note_progress(read_bytes);
         let last = pairs.last().map(|(key, _)| key.clone());
         // Pairs that the receiver already has are read only for the hash.
         pairs.retain(|(key, _)| after.is_empty() || *key > after);
@@ -52,10 +63,20 @@ fn read(copy: &dyn StateStore, after: Vec<u8>, pages: &Pages) -> Result<(), Erro
         });
         // Empty pages are sent as well: the receiver then knows that the transfer is alive, and a receiver that
         // is gone is noticed here.
-        if pages.blocking_send(Ok(page(pairs, end))).is_err() {
+        let is_sent = Handle::current().block_on(async {
+            tokio::select! {
+                biased;
+                _ = paused.wait_for(|paused| *paused) => false,
+                sent = pages.send(Ok(page(pairs, end))) => sent.is_ok(),
+            }
+        });
+        if !is_sent {
             return Ok(());
         }
-        let Some(last) = last else { return Ok(()) };
+        let Some(last) = last else {
+            transfers.completed.fetch_add(1, Ordering::Relaxed);
+            return Ok(());
+        };
         start = [&last[..], &[0]].concat();
     }
 }

@@ -19,14 +19,14 @@ use crate::{
     locks::{Locks, keep_locks},
     membership::{features::keep_level, replacement::replace_failed_voters},
     objects::expire_uploads,
-    peers::Link,
+    peers::{Link, watch_for_clones},
     picture_index::build_picture_index,
     recovery::watch_for_damage,
     repair::{PeerFallback, keep_repaired, watch_for_lost_files},
     retention::{keep_buckets, keep_expiry_time},
     scrub::{BlobChecker, Rounds},
     settings::follow_settings,
-    snapshots::{Fetcher, clear_aside_when_short},
+    snapshots::{Fetcher, clear_aside_when_short, guard_transfers},
     supervision::maintenance,
     uses::record_uses,
 };
@@ -134,6 +134,8 @@ fn run(
     tokio::spawn(link(node.clone(), cluster_id, new_peers));
     tokio::spawn(Fetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
     tokio::spawn(clear_aside_when_short(node.clone(), cluster_id));
+    tokio::spawn(guard_transfers(node.clone()));
+    tokio::spawn(watch_for_clones(node.clone()));
     tokio::spawn(keep_complete(node.clone()));
     tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));
     tokio::spawn(replace_failed_voters(node.clone()));

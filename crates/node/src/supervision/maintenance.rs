@@ -34,16 +34,18 @@ pub async fn watch_disk(
             disk.2.check()?;
             state.check()?;
             let uncollected_bytes = uncollected_bytes(&owner, &*state);
+            let frozen = state.frozen_size();
             let mut report = disk.0.read()?;
             if owner.thumbnails().trim(&report) {
                 report = disk.0.read()?;
             }
             keep_reserve(&disk.1, &report);
             let reclaimed = if state.has_reclaimable_space(&report) { swept.min(compacted) } else { swept };
-            Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes))
+            Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes, frozen))
         });
         match looked.await {
-            Ok(Ok((report, reclaimed, uncollected_bytes))) => {
+            Ok(Ok((report, reclaimed, uncollected_bytes, frozen))) => {
+                node.disk.set_frozen(frozen);
                 node.disk.note_space(report, node.thumbnails().bytes(), reclaimed, Instant::now());
                 node.disk.set_uncollected_bytes(uncollected_bytes);
                 node.disk.set_log_bytes(shared.2.size_bytes());

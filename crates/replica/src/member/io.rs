@@ -78,6 +78,8 @@ pub enum Input {
     Checkpointed(LogId),
     /// The frozen copy cannot be read to its end. A newer one is made for the peers that need it.
     CheckpointUnreadable,
+    /// Whether the disk needs the space that a frozen copy holds. Meanwhile, peers wait for their snapshot.
+    CheckpointsPaused(bool),
     /// A fetched snapshot is verified, and durable under its generation.
     Staged(Snapshot),
     /// The state of the staged generation is active.

@@ -86,6 +86,7 @@ pub struct Replica {
     /// Set while a frozen copy of the state exists: the tick at which a peer last needed it.
     checkpoint: Option<u64>,
     release_checkpoint: bool,
+    checkpoints_paused: bool,
     generation: u64,
     installing: Option<Installing>,
     hashes: Hashes,
@@ -166,6 +167,7 @@ impl Replica {
             checkpointing: false,
             checkpoint: None,
             release_checkpoint: false,
+            checkpoints_paused: false,
             generation: image.generation,
             installing: None,
             hashes: Hashes::default(),
@@ -198,6 +200,7 @@ impl Replica {
                 self.applying = false;
             }
             Input::ApplyPostponed => self.applying = false,
+            Input::CheckpointsPaused(paused) => self.checkpoints_paused = paused,
             Input::CheckpointUnreadable if self.checkpointing => {}
             Input::CheckpointUnreadable => self.drop_checkpoint(),
             Input::Flushed(flushed) => self.cut_log(flushed),
@@ -263,7 +266,10 @@ impl Replica {
         let wanted = if self.compacting.is_empty() { due } else { Some(self.applied) };
         let flush = wanted.filter(|_| !self.flushing && self.installing.is_none());
         self.flushing |= flush.is_some();
-        let checkpoint = output.need_snapshot && !self.checkpointing && self.installing.is_none();
+        let checkpoint = output.need_snapshot
+            && !self.checkpointing
+            && !self.checkpoints_paused
+            && self.installing.is_none();
         self.checkpointing |= checkpoint;
         for read in output.reads {
             match read.result {

@@ -36,7 +36,9 @@ impl Replica {
     /// use.
     pub(super) fn let_checkpoint_go(&mut self) {
         let Some(used) = self.checkpoint else { return };
-        if self.node.offer_in_use().is_some() {
+        if self.checkpoints_paused && !self.checkpointing {
+            self.drop_checkpoint();
+        } else if self.node.offer_in_use().is_some() {
             self.checkpoint = Some(self.ticks);
         } else if !self.node.is_leader() || self.ticks - used > CHECKPOINT_IDLE_TICKS {
             self.drop_checkpoint();

@@ -72,6 +72,7 @@ conditions! {
         pub const SPACE_HYSTERESIS_DIVISOR: u64 = 16;
     }
     DataInMemory("data-in-memory", Critical, Board, KeepsServing) {}
+    CardCloned("card-cloned", Critical, Board, KeepsServing) {}
     BoardDown("board-down", Warning, Board, DisablesVoter) {
         /// A member that is silent for this long is down.
         pub const SILENT: Duration = Duration::from_secs(5);
@@ -111,6 +112,13 @@ conditions! {
         /// It also is when buckets without `delete-oldest` may grow by less than 1/n of the low mark, until that has
         /// doubled.
         pub const ALLOWANCE_MIN_DIVISOR: u64 = 2;
+    }
+    SnapshotNoSpace("snapshot-no-space", Warning, Board, KeepsServing) {}
+    SnapshotTooSlow("snapshot-too-slow", Warning, Board, KeepsServing) {}
+    DiskCrowded("disk-crowded", Warning, Board, KeepsServing) {}
+    HistoryShortened("history-shortened", Warning, Board, KeepsServing) {
+        /// The owner gets this long to learn of it.
+        pub const SHORTENED_HOLD: Duration = Duration::from_secs(DAY_S);
     }
     DiskSlow("disk-slow", Warning, Board, DisablesVoter) {
         /// A disk is slow above this 99th percentile, and remains so down to half of it.

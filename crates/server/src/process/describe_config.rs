@@ -36,6 +36,8 @@ struct Description {
     free_bytes: Option<u64>,
     /// Free space below which the node takes no new data.
     low_mark_bytes: Option<u64>,
+    /// How many more files that disk can have; absent if it has no such limit.
+    free_inodes: Option<u64>,
     /// Present if the data directory is in memory, and the configuration does not allow that.
     data_in_memory: Option<bool>,
 }
@@ -55,6 +57,10 @@ pub fn describe(config: &Config) -> ExitCode {
         shared_address: config.network.shared.address.map(|address| address.to_string()),
         free_bytes: space.map(|space| space.free_bytes),
         low_mark_bytes: space.map(|space| space.low_mark_bytes),
+        free_inodes: rustix::fs::statvfs(&config.data_dir)
+            .ok()
+            .filter(|disk| disk.f_files > 0)
+            .map(|disk| disk.f_favail),
         data_in_memory: (config.storage.in_memory != InMemory::Allowed
             && storage::is_in_memory(&config.data_dir))
         .then_some(true),

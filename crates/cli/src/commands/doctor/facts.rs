@@ -169,6 +169,7 @@ pub struct Config {
     pub ftp_passive_ports: Option<(u16, u16)>,
     pub free_bytes: Option<u64>,
     pub low_mark_bytes: Option<u64>,
+    pub free_inodes: Option<u64>,
     pub data_in_memory: Option<bool>,
 }
 

@@ -25,7 +25,7 @@ pub struct MissingStep {
 #[derive(Serialize)]
 pub struct Check {
     /// `machine`, `clock`, `system`, `processor`, `page size`, `power`, `wi-fi`, `journal`, `configuration`,
-    /// `service`, `port`, `firewall`, `node`, `disk`, `free space`, `login`, `cluster`, `member`, `reach`, `multicast`,
+    /// `service`, `port`, `firewall`, `node`, `disk`, `free space`, `inodes`, `uploads`, `login`, `cluster`, `member`, `reach`, `multicast`,
     /// `versions`, `backup`, `certificates` or `alerts`. `wi-fi`, `firewall`, `reach`, `free space` and `alerts` may be
     /// present more than once.
     pub name: &'static str,

@@ -139,7 +139,7 @@ impl World {
             used_bytes,
             reclaimed: self.reclaimed,
             uncollected_bytes: self.garbage_bytes,
-            is_newcomer: false,
+            ..Disk::default()
         }
     }
 

@@ -52,7 +52,8 @@ fn check_of(condition: Condition) -> &'static str {
         BackupOld | BackupProtected => "backup",
         NoQuorum | UploadsFailing | DataLost | StatesDiffer | MemberSuspect | MemberBehind | DiskDamaged
         | CameraRefused | CameraSilent | CameraClockWrong | RetentionShort | TrashPurged | MirrorBehind
-        | MirrorBroken | CertificateInvalid | CertificateExpiring => CHECK,
+        | MirrorBroken | CertificateInvalid | CertificateExpiring | CardCloned | SnapshotNoSpace
+        | SnapshotTooSlow | DiskCrowded | HistoryShortened => CHECK,
     }
 }
 

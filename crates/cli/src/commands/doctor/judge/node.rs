@@ -17,15 +17,28 @@ use crate::{
 
 const LOG: &str = "journalctl -xeu rusty-kv";
 const ABSENT: &str = "The cluster keeps working without this board, as long as a majority is up.";
+/// A node needs a few hundred inodes for its folders and its database, and one for each large value.
+const FREE_INODES_MIN: u64 = 1_000;
+/// Unfinished uploads are named from 1/n of the low mark on.
+const UNFINISHED_DIVISOR: u64 = 4;
 
 pub fn judge(facts: &Facts) -> Vec<Finding> {
     let Some(node) = &facts.node else { return Vec::new() };
     let service = node.service.as_ref().map(service);
     let disk = disk(node, facts.cluster.listed().is_some());
-    [configuration(node), service, port(node), status_reply(node), disk, free_space(node)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        configuration(node),
+        service,
+        port(node),
+        status_reply(node),
+        disk,
+        free_space(node),
+        inodes(node),
+        unfinished_uploads(node),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 fn runs(node: &LocalNode) -> bool {
@@ -246,6 +259,31 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
     Some(Finding::attention(CHECK, found, advice, next))
 }
 
+fn inodes(node: &LocalNode) -> Option<Finding> {
+    let config = node.config.as_ref()?.as_ref().ok()?;
+    let free = config.free_inodes.filter(|free| *free < FREE_INODES_MIN)?;
+    Some(Finding::attention(
+        "inodes",
+        format!("the disk of {} has {free} free inodes", config.data_dir.display()),
+        "Without inodes the node cannot create files, however much space is free, and nothing is evicted for that. \
+         The command shows the folders with the most files; for another disk, name its mount point.",
+        "sudo du -x --inodes --max-depth=3 / | sort -n | tail -n 20",
+    ))
+}
+
+/// They may still be running, so this is only a note.
+fn unfinished_uploads(node: &LocalNode) -> Option<Finding> {
+    let status = node.status_reply.as_ref()?.as_ref().ok()?;
+    let bytes = status.space.as_ref()?.unfinished_upload_bytes;
+    (bytes > status.low_mark_bytes / UNFINISHED_DIVISOR).then(|| Finding {
+        advice:
+            "They are deleted after a week. An S3 client can list them, and abort those that were abandoned."
+                .into(),
+        next: "aws s3api list-multipart-uploads --bucket BUCKET, then abort-multipart-upload".into(),
+        ..Finding::ok("uploads", format!("unfinished S3 uploads take {}", size(bytes)))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -446,5 +484,20 @@ mod tests {
         assert!(finding.detail.ends_with(
             "other files take 220 MiB and the store 3 MiB; large other files: /var/log/runaway.log (200 MiB)"
         ));
+    }
+
+    #[test]
+    fn few_inodes_and_large_unfinished_uploads_are_named() {
+        for beyond in [0, 1] {
+            let findings = found(|node| {
+                node.config.as_mut().unwrap().as_mut().unwrap().free_inodes = Some(FREE_INODES_MIN - beyond);
+                let status = node.status_reply.as_mut().unwrap().as_mut().unwrap();
+                let bytes = status.low_mark_bytes / UNFINISHED_DIVISOR + beyond;
+                status.space.get_or_insert_default().unfinished_upload_bytes = bytes;
+            });
+            for check in ["inodes", "uploads"] {
+                assert_eq!(findings.iter().any(|finding| finding.check == check), beyond == 1, "{check}");
+            }
+        }
     }
 }

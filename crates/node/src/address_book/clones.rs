@@ -1,0 +1,83 @@
+//! Addresses at which a copy of this node's card may be running.
+//!
+//! Anybody can announce this node's id, so an address is only a suspect until a probe has found another process with
+//! that id there. A proof expires unless it is repeated.
+
+use std::{
+    collections::BTreeMap,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
+
+use proto::v1::ClonedCard;
+use tokio::sync::Notify;
+
+use super::Address;
+
+/// Further suspects are ignored until one is dropped.
+const SUSPECTS_MAX: usize = 8;
+/// A suspect is dropped after this many failed probes.
+const PROBES: u32 = 3;
+/// The same for one that was proven. It announces nothing when a router between the two boards comes back.
+const PROBES_AFTER_PROOF: u32 = 200;
+const PROOF_LIFETIME: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Default)]
+pub struct Clones {
+    /// With the number of probes that are left.
+    suspects: Mutex<BTreeMap<Address, u32>>,
+    proof: Mutex<Option<(ClonedCard, Instant)>>,
+    pub suspected: Notify,
+}
+
+impl Clones {
+    pub fn suspect(&self, address: Address) {
+        let mut suspects = self.suspects.lock().unwrap();
+        if suspects.len() < SUSPECTS_MAX {
+            suspects.entry(address).or_insert(PROBES);
+            self.suspected.notify_one();
+        }
+    }
+
+    /// The addresses for one round of probes.
+    pub fn next_round(&self) -> Vec<Address> {
+        let mut suspects = self.suspects.lock().unwrap();
+        suspects.retain(|_, left| *left > 0);
+        suspects.values_mut().for_each(|left| *left -= 1);
+        suspects.keys().cloned().collect()
+    }
+
+    pub fn confirm(&self, address: &Address, clone: ClonedCard, now: Instant) {
+        if let Some(left) = self.suspects.lock().unwrap().get_mut(address) {
+            *left = PROBES_AFTER_PROOF;
+        }
+        *self.proof.lock().unwrap() = Some((clone, now));
+    }
+
+    pub fn proven(&self, now: Instant) -> Option<ClonedCard> {
+        let (clone, at) = self.proof.lock().unwrap().clone()?;
+        (now - at < PROOF_LIFETIME).then_some(clone)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn suspects_probes_and_proofs_are_bounded() {
+        let clones = Clones::default();
+        let address = |port: usize| Address::from(format!("pi:{port}"));
+        (0..=SUSPECTS_MAX).for_each(|port| clones.suspect(address(port)));
+        let now = Instant::now();
+        assert_eq!(clones.proven(now), None);
+
+        clones.confirm(&address(0), ClonedCard::default(), now);
+        for round in 0..PROBES_AFTER_PROOF {
+            assert_eq!(clones.next_round().len(), if round < PROBES { SUSPECTS_MAX } else { 1 });
+        }
+        assert_eq!(clones.next_round(), []);
+        assert!(clones.proven(now).is_some());
+        assert_eq!(clones.proven(now + PROOF_LIFETIME), None);
+    }
+}

@@ -1,0 +1,68 @@
+//! Detects a running copy of this node's card. It only reports: which board keeps its data is the owner's choice.
+//!
+//! The proof is a response with this node's id and another boot nonce. A moved card and a restarted node leave nobody
+//! to respond, and a second interface leads back to this process.
+
+use std::{
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use proto::v1::ClonedCard;
+use tokio::{net::UdpSocket, time::sleep};
+
+use super::locate::probe;
+use crate::{Node, address_book::Address};
+
+/// The pause between two rounds of probes, however many announcements arrive.
+const ROUND_PAUSE: Duration = Duration::from_secs(5);
+
+/// Notes the addresses that were announced with this node's id, except for its own.
+pub(super) fn note_announcement(node: &Node, addresses: Vec<SocketAddr>) {
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    for address in addresses {
+        let is_local = interfaces.iter().any(|interface| interface.ip() == address.ip());
+        if !is_local || address.port() != node.config.port {
+            node.book.clones.suspect(address.into());
+        }
+    }
+}
+
+/// Runs as long as the node, and sleeps while there is no suspect.
+pub async fn watch_for_clones(node: Arc<Node>) {
+    let clones = &node.book.clones;
+    loop {
+        let suspects = clones.next_round();
+        if suspects.is_empty() {
+            tokio::select! {
+                () = clones.suspected.notified() => continue,
+                () = node.stopped() => return,
+            }
+        }
+        for address in suspects {
+            if !probe(&node, &address).await.is_some_and(|other| node.is_cloned_by(&other)) {
+                continue;
+            }
+            if clones.proven(Instant::now()).is_none() {
+                log::warn!(address:%; "a copy of this board's card is running; see `rusty-kv alerts`");
+            }
+            let own_address = own_address_towards(&address, node.config.port).await.unwrap_or_default();
+            clones.confirm(
+                &address,
+                ClonedCard { own_address, other_address: address.to_string() },
+                Instant::now(),
+            );
+            break;
+        }
+        sleep(ROUND_PAUSE).await;
+    }
+}
+
+/// Connecting a UDP socket sends nothing, and lets the kernel choose the source address.
+async fn own_address_towards(other: &Address, port: u16) -> Option<String> {
+    let other = tokio::net::lookup_host(other.to_string()).await.ok()?.next()?;
+    let socket = UdpSocket::bind(if other.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await.ok()?;
+    socket.connect(other).await.ok()?;
+    Some(SocketAddr::new(socket.local_addr().ok()?.ip(), port).to_string())
+}
