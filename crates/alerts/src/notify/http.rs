@@ -235,6 +235,12 @@ pub async fn send(url: &str, payload: Option<Payload>) -> Result<(), Failure> {
     Err(Failure::Status(ErrorResponse::new(status, &head.headers, &body, &target.secrets(), now)))
 }
 
+/// Whether the receiver's host accepts a connection. Nothing is sent.
+pub async fn is_reachable(url: &str) -> bool {
+    let connect = async { Target::parse(url)?.connect().await };
+    matches!(timeout_at(Instant::now() + TIMEOUT, connect).await, Ok(Ok(_)))
+}
+
 async fn read_start(mut body: Incoming, deadline: Instant) -> Vec<u8> {
     let mut bytes = Vec::new();
     while bytes.len() < BODY_MAX_BYTES

@@ -26,6 +26,12 @@ pub fn resolved_text(alert: &str, subject: &str, ended_ms: u64) -> String {
     format!("{over}. Nothing needs to be done.{ended}")
 }
 
+pub fn past_outage_text(board: &str, resolved: &str) -> String {
+    format!(
+        "{board} had no quorum and could not send messages, as during a restart of the router. Now {resolved}"
+    )
+}
+
 pub fn reminder_text(message: &str) -> String {
     format!("Still not resolved: {message}")
 }

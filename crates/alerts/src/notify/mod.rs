@@ -12,6 +12,7 @@ mod http;
 mod ledger;
 mod message;
 mod orphans;
+mod past_outage;
 mod plan;
 #[cfg(test)]
 mod properties;

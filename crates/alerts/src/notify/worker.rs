@@ -3,16 +3,17 @@
 
 use std::{sync::Arc, time::Duration};
 
-use node::{Error, Node, clock};
+use node::{Error, Node, clock, peers::StatusPoller};
 use raft::{NodeId, Term};
 use replica::state::{Announced, DeliveryFailure, Progress, Receiver, ReceiverFormat};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
-    http::send,
+    http::{is_reachable, send},
     ledger::{Ledger, Local, Replicated},
     message::{is_for_people, orphan_text, payload},
     orphans::{Orphans, Situation},
+    past_outage::{self, Connectivity},
     plan::{Finding, Observation, Planner, enqueue, is_announced},
     reminders::Reminders,
     retry::Attempts,
@@ -24,6 +25,8 @@ const HEARTBEAT_PERIOD: Duration = Duration::from_secs(60);
 const HEARTBEAT_FAILURE_PERIOD: Duration = Duration::from_secs(600);
 /// A leader that cannot record notifications for this long sends the most important ones without the log.
 const LOG_STUCK: Duration = Duration::from_secs(5);
+/// A connection that takes this long may have waited for the network to come back.
+const CONNECT_SLOW: Duration = Duration::from_secs(1);
 const SUBJECT_MAX_BYTES: usize = 255;
 const MESSAGE_MAX_BYTES: usize = 1 << 10;
 
@@ -60,6 +63,7 @@ pub async fn work(
         planner: Planner::default(),
         reminders: Reminders::default(),
         attempts: Attempts::default(),
+        connectivity: Connectivity::default(),
     };
     let (mut own, mut shared, mut heartbeat, mut last_term) = (new(), new(), Heartbeat::default(), None);
     let (mut orphans, mut failing_since) = (Orphans::default(), None::<Instant>);
@@ -107,6 +111,7 @@ struct Queue {
     planner: Planner,
     reminders: Reminders,
     attempts: Attempts,
+    connectivity: Connectivity,
 }
 
 impl Queue {
@@ -183,15 +188,56 @@ impl Queue {
                     self.reminders.plan(&mut progress, after, &now);
                 }
             }
+            self.summarize_past_outage(receiver.id, &mut progress, round).await;
             if progress != receiver.progress {
                 store(ledger, &receiver, progress).await?;
                 continue;
             }
             let Some(next) = self.attempts.due(&progress, self.started.elapsed()) else { return Ok(()) };
+            if past_outage::is_alarm(next) && !self.may_send_alarm(&settings.url, round).await {
+                return Ok(());
+            }
             let content = payload(settings, self.node.config().cluster_name.as_str(), next);
             let result = send(&settings.url, content).await;
             self.attempts.note(next.number, result, self.started.elapsed(), clock::now());
         }
+    }
+
+    async fn summarize_past_outage(&mut self, receiver: u64, progress: &mut Progress, round: &Round) {
+        let node = &self.node;
+        if !progress.outbox.iter().any(past_outage::is_alarm) {
+            self.connectivity = Connectivity::Assumed;
+            return;
+        }
+        if round.has_leader {
+            node.alerts().note_untold(receiver, round.at.into_std());
+        }
+        let (Some(end), Some(member)) = (past_outage::unsent_end(progress), node.member()) else { return };
+        let statuses = StatusPoller::default().poll(node, member).await;
+        let is_first =
+            !statuses.range(..node.id()).any(|(_, other)| other.untold_receivers.contains(&receiver));
+        past_outage::summarize(progress, end, is_first.then_some(node.config().node_name.as_str()));
+    }
+
+    /// Tries a connection first. A request would hang until the network is back, and then arrive at the worst time.
+    async fn may_send_alarm(&mut self, url: &str, round: &Round) -> bool {
+        if round.has_leader {
+            return false;
+        }
+        let began = Instant::now();
+        if let Connectivity::BackSince(_) = self.connectivity {
+            // A connection that keeps failing must not postpone the alarm for ever.
+            return self.connectivity.allows_alarm(self.started.elapsed());
+        }
+        if !is_reachable(url).await {
+            if self.connectivity != Connectivity::Lost {
+                log::warn!("cannot connect to a receiver to report the lost quorum; retrying");
+            }
+            self.connectivity = Connectivity::Lost;
+        } else if self.connectivity == Connectivity::Lost || began.elapsed() >= CONNECT_SLOW {
+            self.connectivity = Connectivity::BackSince(self.started.elapsed());
+        }
+        self.connectivity.allows_alarm(self.started.elapsed()) && !self.node.is_led()
     }
 }
 

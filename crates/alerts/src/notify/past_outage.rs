@@ -1,0 +1,87 @@
+//! Keeps a `no-quorum` that could not be sent from arriving after the outage. Pure: time is an argument.
+//!
+//! When the router restarts, each board loses both its quorum and the receiver. The receiver is back first, so the
+//! message waits until the boards have had time to find each other. If they do, one of them says what has happened.
+
+use std::time::Duration;
+
+use replica::state::{Notification, Progress};
+
+use super::message::past_outage_text;
+use crate::Condition;
+
+/// Enough for the other boards to get their addresses, and for an election.
+const REUNION: Duration = Duration::from_secs(45);
+
+pub fn is_alarm(notification: &Notification) -> bool {
+    notification.is_firing && notification.alert == Condition::NoQuorum.name()
+}
+
+/// The position of the end of an outage whose beginning is still in the outbox too.
+pub fn unsent_end(progress: &Progress) -> Option<usize> {
+    let outbox = &progress.outbox;
+    let alarm = outbox.iter().position(is_alarm)?;
+    (alarm..outbox.len()).find(|at| outbox[*at].alert == outbox[alarm].alert && !outbox[*at].is_firing)
+}
+
+/// Replaces that outage's notifications with one from `teller`, or with none if another board tells.
+pub fn summarize(progress: &mut Progress, end: usize, teller: Option<&str>) {
+    let number = progress.outbox[end].number;
+    match teller {
+        Some(board) => progress.outbox[end].message = past_outage_text(board, &progress.outbox[end].message),
+        None => drop(progress.outbox.remove(end)),
+    }
+    progress.outbox.retain(|other| other.number > number || !is_alarm(other));
+}
+
+/// Whether the receiver accepts connections, as far as an alarm has found out.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Connectivity {
+    #[default]
+    Assumed,
+    Lost,
+    BackSince(Duration),
+}
+
+impl Connectivity {
+    pub fn allows_alarm(self, now: Duration) -> bool {
+        match self {
+            Connectivity::Assumed => true,
+            Connectivity::Lost => false,
+            Connectivity::BackSince(since) => now >= since + REUNION,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::state::Announced;
+
+    use super::*;
+    use crate::notify::plan::enqueue;
+
+    #[test]
+    fn only_the_outage_that_is_over_is_summarized() {
+        for (teller, expected) in [(Some("pi1"), &[1, 3, 4, 5][..]), (None, &[1, 3, 5])] {
+            let mut progress = Progress::default();
+            let quorum = Condition::NoQuorum.name();
+            for (alert, is_firing) in
+                [(quorum, false), (quorum, true), ("disk-slow", true), (quorum, false), (quorum, true)]
+            {
+                let about = Announced { alert: alert.into(), subject: "home".into(), since_ms: 0, hold_s: 0 };
+                enqueue(&mut progress, &about, is_firing, String::new());
+            }
+            let end = unsent_end(&progress).unwrap();
+            summarize(&mut progress, end, teller);
+            assert_eq!(Vec::from_iter(progress.outbox.iter().map(|left| left.number)), expected);
+            assert_eq!(unsent_end(&progress), None);
+        }
+    }
+
+    #[test]
+    fn lasting_outage_is_reported_after_the_reunion_time() {
+        let back = Connectivity::BackSince(Duration::from_secs(1));
+        assert!(!back.allows_alarm(REUNION));
+        assert!(back.allows_alarm(REUNION + Duration::from_secs(1)));
+    }
+}
