@@ -38,6 +38,7 @@ RELEASES = [
     Release("0.2.0", "0b6cbaa", 660),
     Release("0.3.0", "7ea5de9", 720),
     Release("0.4.0", "2d19ac6", 780),
+    Release("0.5.0", "9015f8b", 780),
 ]
 NEW = "Unreleased"
 PROGRAMS_VARIABLE = "RUSTY_KV_TEST_RELEASED"

@@ -49,6 +49,13 @@ impl Board {
             .expect("an interface takes an address");
     }
 
+    pub fn disable_ipv6(&self) {
+        // A kernel without IPv6 lacks the file.
+        let _ = self
+            .network
+            .run(|| std::fs::write(format!("/proc/sys/net/ipv6/conf/{INTERFACE}/disable_ipv6"), "1"));
+    }
+
     /// At both ends of the cable.
     pub(super) fn set_mtu(&self, bridge: &Namespace, bytes: usize) -> io::Result<()> {
         let [.., number] = self.mac;

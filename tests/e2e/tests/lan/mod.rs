@@ -3,14 +3,17 @@
 
 mod addresses;
 mod avahi;
+mod clones;
 mod credentials;
 mod failover;
 mod first_steps;
 mod floods;
 mod formation;
+mod full_transfer;
 mod mdns_spoofing;
 mod membership;
 mod partitions;
+mod router;
 mod shared_name;
 mod slow_disks;
 mod slow_links;

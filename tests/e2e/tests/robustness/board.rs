@@ -1,6 +1,7 @@
 //! One board: its card, its node and its service for the shared address.
 
 use std::fs::{self, File};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use e2e::{Card, Namespace, Node};
@@ -88,6 +89,14 @@ impl Board {
     pub fn holds_address(&self) -> bool {
         let addresses = self.network.run(|| fs::read_to_string("/proc/thread-self/net/fib_trie"));
         addresses.unwrap().contains(&format!("-- {SHARED}\n"))
+    }
+
+    pub fn move_to(&mut self, address: Ipv4Addr) {
+        let old = std::mem::replace(&mut self.node.process.host, address.to_string());
+        let commands = format!(
+            "addr del {old}/24 dev eth0\naddr add {address}/24 brd + dev eth0\nneigh flush dev eth0\n"
+        );
+        self.network.ip(&commands).unwrap();
     }
 
     pub fn cut_power(&mut self) {

@@ -12,7 +12,7 @@ use super::board::{Board, State};
 use super::damage::Damage;
 use super::history::{FaultSpan, Recorder, Span, Time};
 use super::plan::{BOARDS, Fault, Partition, PlannedFault, Target};
-use super::site::LOW_MARK_BYTES;
+use super::site::{LOW_MARK_BYTES, leased_address};
 
 const FILLER: &str = "filler";
 /// A node with a damaged file outside its data that has not started for this long is gone for good.
@@ -107,7 +107,7 @@ impl<'a> Faults<'a> {
             |active: &Active| matches!(active.fault, Fault::DamageOtherFile | Fault::Replace { .. });
         let is_member = self.rejoining.is_none() && !self.active.iter().any(may_lose_identity);
         match fault {
-            Fault::Partition(_) => true,
+            Fault::Partition(_) | Fault::Lease(_) => true,
             Fault::PowerCut | Fault::Kill | Fault::Restart => board.state != State::Off,
             Fault::Replace { .. } => board.state != State::Off && is_member,
             Fault::DamageOtherFile => board.state == State::Working && is_member,
@@ -141,6 +141,7 @@ impl<'a> Faults<'a> {
             Fault::Kill => board.node.process.send_kill(),
             Fault::Restart => board.node.restart(),
             Fault::Partition(_) | Fault::Fill { .. } => {}
+            Fault::Lease(lease) => board.move_to(leased_address(lease)),
             Fault::Hang => {
                 board.card.freeze();
                 board.state = State::Hung;
@@ -177,6 +178,7 @@ impl<'a> Faults<'a> {
             // A power cut has ended these two.
             Fault::Hang | Fault::ReadOnly => {}
             Fault::Partition(_) => {}
+            Fault::Lease(_) => self.lan.client.network.ip("neigh flush dev eth0\n").unwrap(),
             Fault::Kill | Fault::Restart | Fault::DamageValues | Fault::DeleteBlobs | Fault::DamageData => {
                 return self.close(active);
             }
@@ -236,7 +238,7 @@ impl<'a> Faults<'a> {
         for &Active { fault, board, .. } in &self.active {
             let [next, last] = others(board);
             match fault {
-                Fault::Partition(Partition::Unplugged) => unplugged[board] = true,
+                Fault::Partition(Partition::Unplugged) | Fault::Lease(_) => unplugged[board] = true,
                 Fault::Partition(Partition::FromBoards) => {
                     cuts.extend([(board, next), (next, board), (board, last), (last, board)])
                 }

@@ -19,7 +19,7 @@ mod plan;
 mod random;
 mod run;
 mod site;
-mod space;
+pub mod space;
 mod status;
 mod timeline;
 mod unit;
@@ -32,7 +32,7 @@ use std::time::Duration;
 use e2e::{Cluster, installed, on_lan, skip};
 
 use history::Recorder;
-use plan::BOARDS;
+use plan::{BOARDS, Plan};
 use run::Run;
 
 /// Such as `7`, `1,4,9` or `1-10`.
@@ -81,6 +81,10 @@ fn for_each_seed(run: impl Fn(u64) + RefUnwindSafe) {
 fn run_seed(seed: u64, seconds: u64) {
     println!("{SEEDS_VARIABLE}={seed} {SECONDS_VARIABLE}={seconds} cargo xtask test robustness");
     on_lan(BOARDS as u8, async |lan| {
+        let plan = Plan::new(seed, Duration::from_secs(seconds));
+        if !plan.has_ipv6 {
+            lan.boards.iter().for_each(|board| board.disable_ipv6());
+        }
         let mut cluster = Cluster::on_lan(&format!("robustness-{seed}"), &lan.boards);
         let (site, mut boards) = match site::set_up(&mut cluster, &lan).await {
             Ok(ready) => ready,
@@ -88,7 +92,7 @@ fn run_seed(seed: u64, seconds: u64) {
         };
         let recorder = Recorder::start();
         let mut run = Run { site: &site, boards: &mut boards, recorder: &recorder };
-        let carry_out = AssertUnwindSafe(|| run.carry_out(seed, Duration::from_secs(seconds), &lan));
+        let carry_out = AssertUnwindSafe(|| run.carry_out(seed, &plan, &lan));
         let ended = tokio::task::block_in_place(|| catch_unwind(carry_out));
 
         let history = recorder.history();

@@ -11,6 +11,11 @@ use std::time::Duration;
 use super::random::Random;
 
 pub const BOARDS: usize = 3;
+/// The last bytes of the router's addresses. The boards begin with the first ones.
+pub const LEASE_POOL: [u8; 4] = [1, 2, 3, 4];
+/// Between the restarts of the router that end every run.
+const LEASE_PERIOD: Duration = Duration::from_secs(25);
+const ROUTER_RESTART: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Fault {
@@ -20,6 +25,8 @@ pub enum Fault {
     /// `systemctl restart`.
     Restart,
     Partition(Partition),
+    /// The router restarts, and gives the board this address of its pool.
+    Lease(u8),
     /// Every write to the card waits.
     Hang,
     /// The kernel makes the card read-only after an error. It ends with a reboot.
@@ -86,6 +93,9 @@ pub enum Operation {
 
 #[derive(Debug, PartialEq)]
 pub struct Plan {
+    /// When the last fault ends.
+    pub length: Duration,
+    pub has_ipv6: bool,
     /// In the order of their beginnings.
     pub faults: Vec<PlannedFault>,
     /// Each begins at its time, or when the one before it has ended.
@@ -120,8 +130,13 @@ const ALBUM_FILES_MODEST: usize = 25;
 impl Plan {
     pub fn new(seed: u64, length: Duration) -> Plan {
         let has_smaller_card = Random::new(seed, "cards").one_in(2);
+        let mut faults = faults(&mut Random::new(seed, "faults"), length, has_smaller_card);
+        faults.extend(leases(&mut Random::new(seed, "leases"), length));
+        faults.sort_by_key(|planned| planned.at);
         Plan {
-            faults: faults(&mut Random::new(seed, "faults"), length, has_smaller_card),
+            length: length + 2 * LEASE_PERIOD + ROUTER_RESTART,
+            has_ipv6: seed.is_multiple_of(2),
+            faults,
             operations: operations(&mut Random::new(seed, "operations"), length, has_smaller_card),
         }
     }
@@ -138,6 +153,7 @@ impl Fault {
                 Duration::ZERO
             }
             Fault::DamageOtherFile | Fault::Replace { .. } => random.seconds(5..=15),
+            Fault::Lease(_) => ROUTER_RESTART,
             Fault::PowerCut | Fault::Partition(_) => random.seconds(3..=45),
             // Longer than the gap that a camera may have, and than the watchdog's time.
             Fault::Hang | Fault::ReadOnly | Fault::Fill { .. } => random.seconds(25..=60),
@@ -168,8 +184,32 @@ fn faults(random: &mut Random, length: Duration, smaller: bool) -> Vec<PlannedFa
     }
     all.retain(|planned| planned.at < length);
     all.iter_mut().for_each(|planned| planned.length = planned.length.min(length - planned.at));
-    all.sort_by_key(|planned| planned.at);
     all
+}
+
+/// New leases hit all boards, which excuses the cameras for a minute. So they are rare among the other faults.
+fn leases(random: &mut Random, length: Duration) -> Vec<PlannedFault> {
+    let mut all = Vec::new();
+    let mut pool = LEASE_POOL;
+    let mut at = random.seconds(120..=240);
+    while at < length {
+        random.shuffle(&mut pool);
+        all.extend(router_restart(at, &pool, random.one_in(2)));
+        at += random.seconds(20..=240);
+    }
+    // At the end, each board gets another's address twice: in a power cut, and while it runs.
+    let step = random.within(1..=BOARDS - 1);
+    for (periods, cuts_power) in [(1, true), (2, false)] {
+        pool[..BOARDS].rotate_left(step);
+        all.extend(router_restart(length + periods * LEASE_PERIOD, &pool, cuts_power));
+    }
+    all
+}
+
+fn router_restart(at: Duration, pool: &[u8], cuts_power: bool) -> Vec<PlannedFault> {
+    let on = |board, fault| PlannedFault { at, length: ROUTER_RESTART, target: Target::Board(board), fault };
+    let power_cuts = (0..BOARDS).filter(|_| cuts_power).map(|board| on(board, Fault::PowerCut));
+    power_cuts.chain((0..BOARDS).map(|board| on(board, Fault::Lease(pool[board])))).collect()
 }
 
 /// The faults overlap or follow each other closely. The holder may change meanwhile, and then two boards are hit.
@@ -247,7 +287,9 @@ mod tests {
     #[test]
     fn ten_seeds_have_every_fault() {
         let planned: Vec<_> = (1..=10).flat_map(|seed| Plan::new(seed, LENGTH).faults).collect();
-        for fault in DECK.into_iter().chain([Fault::Replace { smaller: true }]) {
+        for fault in
+            DECK.into_iter().chain([Fault::Replace { smaller: true }]).chain(LEASE_POOL.map(Fault::Lease))
+        {
             assert!(planned.iter().any(|planned| planned.fault == fault), "{fault:?}");
         }
     }
@@ -255,8 +297,8 @@ mod tests {
     #[test]
     fn faults_end_in_time_and_only_one_board_is_worn() {
         for seed in 0..500 {
-            let faults = Plan::new(seed, LENGTH).faults;
-            assert!(faults.iter().all(|planned| planned.at + planned.length <= LENGTH), "seed {seed}");
+            let Plan { faults, length, .. } = Plan::new(seed, LENGTH);
+            assert!(faults.iter().all(|planned| planned.at + planned.length <= length), "seed {seed}");
             let mut worn: Vec<_> =
                 faults.iter().filter(|planned| planned.fault.needs_worn_board()).map(|p| p.target).collect();
             worn.dedup();

@@ -47,8 +47,8 @@ impl Drop for StopOnDrop<'_> {
 }
 
 impl Run<'_> {
-    pub fn carry_out(&mut self, seed: u64, length: Duration, lan: &Lan) {
-        let (site, recorder, plan) = (self.site, self.recorder, Plan::new(seed, length));
+    pub fn carry_out(&mut self, seed: u64, plan: &Plan, lan: &Lan) {
+        let Run { site, recorder, .. } = *self;
         let user = &User { site, recorder, runtime: Handle::current() };
         self.fill_cards(user);
         thread::scope(|scope| {
@@ -62,7 +62,7 @@ impl Run<'_> {
             scope.spawn(|| user.operate(seed, &plan.operations));
             scope.spawn(|| owner::run(site, recorder));
             scope.spawn(|| machine::watch(recorder));
-            self.endure(Faults::new(seed, &plan.faults, length, lan, recorder));
+            self.endure(Faults::new(seed, &plan.faults, plan.length, lan, recorder));
             self.serve_from_new_card();
             recorder.note("the cameras are switched off".into());
         });
@@ -72,8 +72,9 @@ impl Run<'_> {
             status = owner::status(site);
             unequal_states(&status).is_none()
         });
-        let voters = site.consoles.iter().filter(|console| status.has_voter(&console.name));
-        let hosts: Vec<&str> = voters.map(|console| console.host.as_str()).collect();
+        let voters = self.boards.iter().filter(|board| status.has_voter(board.name()));
+        let hosts: Vec<String> = voters.map(|board| board.node.process.host.clone()).collect();
+        let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
         recorder.history().final_status = status;
         thread::scope(|scope| {
             let reading = scope.spawn(|| user.read_everything(&hosts));
@@ -150,6 +151,7 @@ impl Run<'_> {
     fn tick(&mut self) {
         sleep(TICK);
         self.boards.iter_mut().for_each(|board| board.tick(self.recorder));
+        self.site.note_addresses(self.boards);
         self.site.record_notifications(self.recorder);
     }
 }

@@ -4,6 +4,7 @@
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::sync::Mutex;
 
 use e2e::cameras::FTP_PORT;
 use e2e::web::AccessKey;
@@ -33,7 +34,8 @@ pub struct Site {
     pub user_key: AccessKey,
     /// In the order of [`CAMERAS`].
     pub camera_keys: Vec<AccessKey>,
-    addresses: String,
+    /// Where the boards are now.
+    addresses: Mutex<String>,
     webhook: Webhook,
     heartbeat: Webhook,
 }
@@ -42,7 +44,8 @@ pub struct Site {
 pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> Result<(Site, Vec<Board>), String> {
     lan.use_large_frames();
     scale_storage_down(cluster);
-    let (home, addresses) = (cluster.path().to_owned(), cluster.addresses());
+    let home = cluster.path().to_owned();
+    let addresses = Mutex::new(cluster.addresses());
     let cards: Vec<_> =
         cluster.nodes.iter_mut().map(|node| Board::prepare(node, &home)).collect::<Result<_, _>>()?;
     cluster.close(BOARDS).await;
@@ -79,6 +82,11 @@ pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> Result<(Site, Vec<Board
     Ok((Site { home, consoles, user_key, camera_keys, addresses, webhook, heartbeat }, boards))
 }
 
+pub fn leased_address(lease: u8) -> Ipv4Addr {
+    let [a, b, c, _] = SHARED.octets();
+    Ipv4Addr::new(a, b, c, lease)
+}
+
 /// Follows the guide of the version under test. Version 0.4.0 has no `cluster set`.
 fn share_an_address(cluster: &mut Cluster) {
     let address = SHARED.to_string();
@@ -106,7 +114,13 @@ fn console(node: &Node, home: &Path) -> Node {
 impl Site {
     /// Runs the command line on the owner's computer, as administrator.
     pub fn command(&self, args: &[&str]) -> Output {
-        client(&self.home, &[&["--addr", &self.addresses], args].concat())
+        let addresses = self.addresses.lock().unwrap().clone();
+        client(&self.home, &[&["--addr", &addresses], args].concat())
+    }
+
+    pub fn note_addresses(&self, boards: &[Board]) {
+        let addresses: Vec<String> = boards.iter().map(|board| board.node.process.address()).collect();
+        *self.addresses.lock().unwrap() = addresses.join(",");
     }
 
     pub fn new_token(&self) -> Option<String> {

@@ -1,6 +1,6 @@
 //! A full card keeps the pictures that fit.
 //!
-//! A seed chooses operations (`plan`) for one real `board` without faults. A `run` gives each of them to an ideal store
+//! A seed chooses operations (`plan`) for three real `boards`. A `run` gives each of them to an ideal store
 //! too (`space_model`), and the `checks` compare what is left. It ends at the first violation, because the two stores
 //! differ from then on.
 //!
@@ -8,7 +8,7 @@
 //! the loss of half the card. So a day's uploads arrive in *time lapse*: the other files on the card make way for them,
 //! the node restarts and thus forgets the rate, and the other files grow back while it evicts.
 
-mod board;
+mod boards;
 mod checks;
 mod plan;
 mod run;
@@ -16,23 +16,30 @@ mod run;
 use e2e::{Namespace, skip};
 use tokio::runtime::Runtime;
 
-use board::Board;
+pub use boards::{Boards, FULL_FREE_BYTES};
 use plan::Plan;
 use run::Run;
 
 /// Panics if a check is violated, so that the log is kept.
 pub fn run_seed(seed: u64, rounds: usize) {
-    // In a network of its own, no other test takes the node's ports while it restarts.
-    match Namespace::new() {
-        Ok(network) => network.run(|| Runtime::new().unwrap().block_on(run_on_new_board(seed, rounds))),
-        Err(error) => skip(&format!("a network namespace cannot be made here: {error}")),
-    }
+    on_boards(&format!("space-{seed}"), async |boards| {
+        let plan = Plan::new(seed, rounds);
+        Run::new(boards, seed, plan.large_bytes).carry_out(&plan).await;
+    });
 }
 
-async fn run_on_new_board(seed: u64, rounds: usize) {
-    let board = match Board::start(&format!("space-{seed}")).await {
-        Ok(board) => board,
-        Err(reason) => return skip(&reason),
+/// In a network of their own, whose speed can be limited, and where no other test takes the ports during a restart.
+pub fn on_boards(name: &str, test: impl AsyncFnOnce(Boards) + Send) {
+    let network = match Namespace::new() {
+        Ok(network) => network,
+        Err(error) => return skip(&format!("a network namespace cannot be made here: {error}")),
     };
-    Run::new(board, seed).carry_out(&Plan::new(seed, rounds)).await;
+    network.run(|| {
+        Runtime::new().unwrap().block_on(async {
+            match Boards::start(name).await {
+                Ok(boards) => test(boards).await,
+                Err(reason) => skip(&reason),
+            }
+        })
+    });
 }

@@ -11,6 +11,8 @@ pub const VIDEO_BYTES: u64 = 16_000_000;
 pub const DAY_BYTES: u64 = 24_000_000;
 /// What the ideal store holds when the card is full.
 pub const CAPACITY_BYTES: u64 = 4 * DAY_BYTES;
+/// One in so many seeds has only pictures that are stored in the database.
+const SEEDS_PER_SMALL_ONLY: u64 = 4;
 const DAYS_PER_IMPORT: usize = 4;
 
 /// These have `delete-oldest`. All buckets have a trash.
@@ -26,13 +28,6 @@ pub enum Camera {
 
 impl Camera {
     pub const ALL: [Camera; 2] = [Camera::Small, Camera::Large];
-
-    pub fn picture_bytes(self) -> u64 {
-        match self {
-            Camera::Small => SMALL_BYTES,
-            Camera::Large => LARGE_BYTES,
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -75,11 +70,19 @@ pub enum Operation {
     },
     /// They take half of what may be evicted, and are deleted again.
     OtherFiles,
+    /// A board gets a blank card, which fills over a slow link while a camera uploads.
+    ReplaceBoard,
+    /// A board misses a day of this camera, and returns after the log was cut.
+    BoardAway(Camera),
+    /// A backup runs while a camera uploads.
+    Backup,
     /// Moves what was transferred to the album into a camera's folder, so that rounds can go on for ever.
     ReturnAlbum,
 }
 
 pub struct Plan {
+    /// The size of the large camera's pictures.
+    pub large_bytes: u64,
     /// They fill the card.
     pub first_days: Vec<Upload>,
     pub operations: Vec<Operation>,
@@ -91,7 +94,8 @@ impl Plan {
         let cameras = Camera::ALL.repeat(2);
         let mut first_days: Vec<_> = cameras.into_iter().map(|camera| day(camera, random)).collect();
         random.shuffle(&mut first_days);
-        Plan { first_days, operations: (0..rounds).flat_map(|_| round(random)).collect() }
+        let large_bytes = if seed.is_multiple_of(SEEDS_PER_SMALL_ONLY) { SMALL_BYTES } else { LARGE_BYTES };
+        Plan { large_bytes, first_days, operations: (0..rounds).flat_map(|_| round(random)).collect() }
     }
 }
 
@@ -117,6 +121,11 @@ fn round(random: &mut Random) -> Vec<Operation> {
         });
     }
     random.shuffle(&mut operations);
+    for change in
+        [Operation::ReplaceBoard, Operation::BoardAway(random.pick(&Camera::ALL)), Operation::Backup]
+    {
+        operations.insert(random.below(operations.len()), change);
+    }
     operations.push(Operation::ReturnAlbum);
     operations
 }
