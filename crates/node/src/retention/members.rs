@@ -44,7 +44,8 @@ pub fn space_report(node: &Node) -> Report {
         spare_bytes: space.spare_bytes().saturating_add_unsigned(frozen_bytes),
         // With its cache, the cameras' board could look like one that other files have filled, and be ignored.
         used_bytes: space.used_bytes.saturating_sub(node.thumbnails().bytes() + frozen_bytes),
-        disk_bytes: space.free_bytes + space.used_bytes,
+        // An overlay has the size of its layer in memory, which says nothing about the card.
+        disk_bytes: if node.hardware.data_in_memory() { 0 } else { space.free_bytes + space.used_bytes },
         lacks_snapshot: node.disk.is_short_for_snapshot.load(Ordering::Relaxed),
         reclaimed_index,
         uncollected_bytes,
@@ -128,7 +129,7 @@ impl Members {
     pub fn needs_projection(&self, peak_bytes: u64) -> bool {
         self.reports
             .values()
-            .any(|(_, report)| report.lacks_snapshot || disk(report).size_bytes() < peak_bytes)
+            .any(|(_, report)| report.lacks_snapshot || disk(report).is_smaller_than(peak_bytes))
     }
 
     /// The report of the member that protects the most; `None` if none has answered.

@@ -173,7 +173,7 @@ impl Keeper {
         let is_joining = is_newcomer(membership, node.id);
         let has_newcomer =
             is_reserving && leads && membership.members().any(|id| is_newcomer(membership, id));
-        let is_outgrown = disk_of(node).size_bytes() < self.peak.bytes();
+        let is_outgrown = disk_of(node).is_smaller_than(self.peak.bytes());
         let is_projected =
             is_joining || is_outgrown || node.disk.is_short_for_snapshot.load(Ordering::Relaxed);
         let projects =
@@ -319,7 +319,7 @@ impl Keeper {
         for (id, disk) in voters {
             if space::is_crowded(&disk, &all, load) {
                 crowded.push(id);
-            } else if disk.size_bytes() < self.peak.bytes()
+            } else if disk.is_smaller_than(self.peak.bytes())
                 && self
                     .members
                     .projected(node, id)

@@ -59,7 +59,7 @@ pub struct Disk {
     /// Free space above the low mark; negative below it.
     pub spare_bytes: i64,
     pub used_bytes: u64,
-    /// The size of its file system; 0 if an older node does not report it.
+    /// The size of its file system; 0 if the node is older, or has its data in memory.
     pub total_bytes: u64,
     /// The space of everything deleted up to this entry has been reclaimed there.
     pub reclaimed: Index,
@@ -142,6 +142,11 @@ impl Load {
 }
 
 impl Disk {
+    /// False unless its size is known.
+    pub fn is_smaller_than(&self, bytes: u64) -> bool {
+        (1..bytes).contains(&self.total_bytes)
+    }
+
     /// Without a reported size, this lacks the low mark.
     pub fn size_bytes(&self) -> u64 {
         self.total_bytes.max(self.used_bytes.saturating_add_signed(self.spare_bytes))
@@ -599,6 +604,8 @@ mod tests {
         let load = idle(100_000 * MB);
         assert!(fits_at_half_its_size(&disk(-80_000, 110_000), load));
         assert!(!fits_at_half_its_size(&disk(-90_000, 120_000), load), "an album takes most of it");
+        assert!(Disk { total_bytes: 30 * MB, ..disk(0, 20) }.is_smaller_than(100 * MB));
+        assert!(!disk(0, 20).is_smaller_than(100 * MB), "it may be an overlay");
     }
 
     #[test]

@@ -20,7 +20,7 @@ use crate::{
 
 /// Long enough for the engine to drop its copy, and for a new reading of the disk.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
-/// After this long, the next attempt begins with the space that there is.
+/// After this long, the alert is raised, and the next attempt begins with the space that there is.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// The alert ends if no peer asks for this long. One that repairs its state asks once a minute.
 const ABANDONED_AFTER: Duration = Duration::from_secs(120);
@@ -67,6 +67,7 @@ pub async fn guard_transfers(node: Arc<Node>) {
             }
             let wanted_bytes = if is_running { plan_next_attempt(&node, start) } else { 0 };
             pause(&node, member, wanted_bytes).await;
+            last_running = Instant::now();
         }
         start = Reading::of(&node);
         disk.transfers.read_bytes.store(0, Ordering::Relaxed);
@@ -110,7 +111,9 @@ async fn pause(node: &Node, member: &Member, wanted_bytes: u64) {
         let target_bytes = wanted_bytes + margin(space.low_mark_bytes) / 2;
         wanted_bytes == 0 || space.spare_bytes() >= target_bytes.cast_signed()
     });
-    let _ = timeout(PAUSE_MAX, has_space).await;
+    if timeout(PAUSE_MAX, has_space).await.is_err() {
+        disk.findings.lock().unwrap().transfer_does_not_fit = true;
+    }
 
     disk.transfers.reserve_bytes.store(0, Ordering::Relaxed);
     disk.transfers.paused.send_replace(false);
