@@ -17,6 +17,11 @@ pub fn is_alarm(notification: &Notification) -> bool {
     notification.is_firing && notification.alert == Condition::NoQuorum.name()
 }
 
+/// An alarm that is held back must not delay other alerts. Each alert's own notifications keep their order.
+pub fn let_others_pass(progress: &mut Progress) {
+    progress.outbox.sort_by_key(|notification| notification.alert == Condition::NoQuorum.name());
+}
+
 /// The position of the end of an outage whose beginning is still in the outbox too.
 pub fn unsent_end(progress: &Progress) -> Option<usize> {
     let outbox = &progress.outbox;
@@ -62,7 +67,7 @@ mod tests {
 
     #[test]
     fn only_the_outage_that_is_over_is_summarized() {
-        for (teller, expected) in [(Some("pi1"), &[1, 3, 4, 5][..]), (None, &[1, 3, 5])] {
+        for (teller, expected) in [(Some("pi1"), &[3, 1, 4, 5][..]), (None, &[3, 1, 5])] {
             let mut progress = Progress::default();
             let quorum = Condition::NoQuorum.name();
             for (alert, is_firing) in
@@ -71,6 +76,7 @@ mod tests {
                 let about = Announced { alert: alert.into(), subject: "home".into(), since_ms: 0, hold_s: 0 };
                 enqueue(&mut progress, &about, is_firing, String::new());
             }
+            let_others_pass(&mut progress);
             let end = unsent_end(&progress).unwrap();
             summarize(&mut progress, end, teller);
             assert_eq!(Vec::from_iter(progress.outbox.iter().map(|left| left.number)), expected);

@@ -211,6 +211,7 @@ impl Queue {
         }
         if round.has_leader {
             node.alerts().note_untold(receiver, round.at.into_std());
+            past_outage::let_others_pass(progress);
         }
         let (Some(end), Some(member)) = (past_outage::unsent_end(progress), node.member()) else { return };
         let statuses = StatusPoller::default().poll(node, member).await;
