@@ -285,8 +285,14 @@ impl Retry {
 
     /// For an attempt that timed out, perhaps only because the deadline cut it short.
     fn skip_silent(&mut self, peer: Peer, failure: NodeError) {
-        // A node that has redirected may have become the leader since.
-        if matches!(self.failures.get(&peer), None | Some(NodeError::Refused(Reason::NotLeader, _))) {
+        let is_outdated = match self.failures.get(&peer) {
+            // A node that has redirected may have become the leader since.
+            None | Some(NodeError::Refused(Reason::NotLeader, _)) => true,
+            // This attempt has at least connected.
+            Some(NodeError::Unreachable(_)) => matches!(failure, NodeError::Refused(..)),
+            Some(_) => false,
+        };
+        if is_outdated {
             self.skip(peer, failure);
         }
     }
