@@ -29,7 +29,7 @@ async fn network_manager_keeps_trying() {
     let sync_log = async || board.exec(&["journalctl", "--unit", "rusty-kv-sync-network"], 0);
     let log =
         eventually(LIMIT_S, "the package alone syncs", sync_log, |log| log.contains("successfully")).await;
-    assert!(!log.contains("sync:"), "{log}");
+    assert!(!log.contains("sync:") && !log.contains("Error"), "{log}");
 
     board.shell("sudo systemctl start rusty-kv-reconnect");
     let settings = async || board.shell("sudo NetworkManager --print-config");
