@@ -137,8 +137,10 @@ impl<'a> Controller<'a> {
     pub fn shell(&self, dir: &Path, line: &str) -> Run {
         let mut hosts = String::new();
         for board in &self.boards {
-            let addresses = board.address();
-            let own = addresses.split(' ').next().unwrap_or_default();
+            // Not the shared address, which has no subnet. A connection to that hangs when it moves.
+            let listed = board.exec(&["ip", "-4", "-brief", "address", "show", "eth0"], 0);
+            let mut addresses = listed.split_whitespace().filter_map(|word| word.split_once('/'));
+            let (own, _) = addresses.find(|(_, bits)| *bits != "32").expect("a board has an address");
             hosts += &format!("Host {}.local\n  HostName {own}\n", board.name);
         }
         let ssh_config = self.home().join("ssh_config");
