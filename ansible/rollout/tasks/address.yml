@@ -51,7 +51,10 @@
 
 - name: Report why they were not stored
   ansible.builtin.fail:
-    msg: "{{ rollout_set.stderr_lines[:1] + ['The boards are set up. Repeat the rollout, with another address or port if this one is taken.'] }}"
+    # The rollout has no --force.
+    msg: >-
+      {{ rollout_set.stderr_lines | first | regex_replace(',? or add --force', '') }}.
+      The boards are set up. Repeat the rollout, with another address or port if this one is taken.
   run_once: true
   when: rollout_set.rc | default(0) != 0
 

@@ -27,6 +27,11 @@
       Give the directory of the packages, and for a new cluster a free address of the boards' network, as in `-e packages=target/dist -e address=192.168.1.50`.
       FTP is optional, and takes a port or off: `-e ftp=50021`.
 
+- name: Refuse a missing directory
+  ansible.builtin.fail:
+    msg: There is no directory {{ packages }}. Check `-e packages`, or build the packages as docs/building.md describes.
+  when: packages | expanduser is not directory
+
 # Each board is its own repository, so its apt depends on neither this computer nor another board.
 - name: List the boards
   ansible.builtin.add_host:

@@ -6,7 +6,7 @@
   register: rollout_earlier
   failed_when: false
 
-- name: Refuse a board that an inventory manages
+- name: Make sure that no inventory manages the board
   ansible.builtin.assert:
     that: rollout_earlier.content is undefined or 'rollout.yml' in rollout_earlier.content | b64decode
     quiet: true
@@ -41,7 +41,7 @@
     rollout_unlisted: "{{ rollout_missing | difference(rollout_nodes | map(attribute='hostname')) }}"
   block:
     # The board would join as a learner, and site would wait in vain for a healthy cluster.
-    - name: Refuse a further board while a voter is missing
+    - name: Make sure that no voter is missing before a board is added
       ansible.builtin.assert:
         that: not node_seen.blank or rollout_unlisted | length == 0
         quiet: true

@@ -33,7 +33,7 @@
   failed_when: rollout_compared.rc not in [0, 1]
   check_mode: false
 
-- name: Refuse the packages of an outdated clone
+- name: Make sure that they are not older
   ansible.builtin.assert:
     that: rollout_compared.rc == 0
     quiet: true

@@ -142,6 +142,7 @@ async fn mistakes_are_refused_before_any_change() {
         (format!("{good} --limit pi1.local"), "takes no --limit"),
         (good.replace("-u pi", "-u bob"), "ssh-copy-id bob@pi1.local"),
         (good.replace(',', &format!(",{free}")), "does not answer"),
+        (good.replace("target/dist", "dist"), "There is no directory dist"),
         (good.replace("target/dist", "target"), "must have rusty-kv and rusty-kv-cli"),
         (good.replace(&format!("-e address={free}"), ""), "no address is given"),
         (good.replace(&free, "192.0.2.50"), "in the subnet of pi1.local"),

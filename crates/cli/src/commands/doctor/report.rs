@@ -2,6 +2,7 @@
 //! guide follow the summary, on stderr, because scripts read the lines of stdout as findings.
 
 use super::json::{Check, Examination, MissingStep};
+use super::judge::has_closed_ports;
 use crate::{
     commands::doctor::finding::{Finding, State, Step},
     terminal::{
@@ -33,6 +34,10 @@ pub fn write(findings: &[Finding], steps: &[Step], console: &Console) -> Result<
         shown.into_iter().map(|finding| entry(finding, console.is_for_humans(), console.colours())).collect();
     console.data(text.as_bytes())?;
     console.message(&sum(findings));
+    if !console.quiet && has_closed_ports(findings) {
+        console
+            .warn("a firewall closes ports that cameras or boards may need; see `firewall` among the checks");
+    }
     if !steps.is_empty() {
         let entry = |Step { name, detail, next }: &Step| format!("\n  {name}: {detail}\n    next: {next}");
         let entries: String = steps.iter().map(entry).collect();

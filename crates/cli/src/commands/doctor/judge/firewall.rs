@@ -26,6 +26,10 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
+pub fn has_closed_ports(findings: &[Finding]) -> bool {
+    findings.iter().any(|finding| finding.check == CHECK && !finding.advice.is_empty())
+}
+
 fn of_this_board(facts: &Facts) -> Option<Vec<Finding>> {
     let machine = facts.machine.as_ref().filter(|machine| machine.has_firewall)?;
     let node = facts.node.as_ref()?;
@@ -148,7 +152,7 @@ mod tests {
             "sudo ufw allow from 10.0.0.0/24 to any port 50080,21,50100:50199 proto tcp && \
              sudo ufw allow from 10.0.0.0/24 to 224.0.0.18"
         );
-        assert_eq!(finding("allow any any 0.0.0.0/0").next, "");
+        assert!(has_closed_ports(&[partly]) && !has_closed_ports(&[finding("allow any any 0.0.0.0/0")]));
         assert!(finding("deny tcp 21 0.0.0.0/0").next.starts_with("sudo ufw prepend allow"));
     }
 

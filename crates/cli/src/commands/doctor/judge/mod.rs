@@ -21,6 +21,7 @@ mod trash;
 
 use crate::commands::doctor::{facts::Facts, finding::Finding};
 use declared::Declared;
+pub use firewall::has_closed_ports;
 pub use guide::missing_steps;
 
 /// The findings in the order in which they are reported: first the machine, on which the rest depends.
