@@ -127,7 +127,16 @@ fn pack(arch: Arch, target_dir: &Path, options: &[&str], dist: &Path) -> Result<
     for package in PROGRAMS {
         let mut pack = Command::new(&cargo_deb);
         pack.current_dir(workspace::root()).env("CARGO_TARGET_DIR", target_dir);
-        pack.args(["--no-build", "--locked", "--dbgsym", "--compress-debug-symbols", "--package", package]);
+        // Without --quiet, it advises turning debug information on.
+        pack.args([
+            "--quiet",
+            "--no-build",
+            "--locked",
+            "--dbgsym",
+            "--compress-debug-symbols",
+            "--package",
+            package,
+        ]);
         shell::run(pack.arg("--output").arg(dist).args(options))?;
     }
     shell::run(Command::new(workspace::root().join("packaging/complete-symbols")).arg(dist))?;
