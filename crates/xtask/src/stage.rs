@@ -368,16 +368,15 @@ fn package(profile: Profile) -> Vec<Step> {
     vec![
         build(profile),
         pack(profile),
-        lintian(&dist::test_dir(profile), Arch::host(), profile),
+        lintian(&dist::test_dir(profile), Arch::host()),
         e2e_tests(profile, &["package::"]),
     ]
 }
 
 /// Treats Debian's warnings as errors.
-fn lintian(dir: &Path, arch: Arch, profile: Profile) -> Step {
-    // The dev profile has no debug information.
-    let except =
-        if profile == Profile::Dev { "--suppress-tags debug-file-with-no-debug-symbols" } else { "" };
+fn lintian(dir: &Path, arch: Arch) -> Step {
+    // The packages of symbols have only function names, because no profile has debug information.
+    let except = "--suppress-tags debug-file-with-no-debug-symbols";
     let script =
         format!("lintian --allow-root --info --fail-on error,warning {except} *_{}.deb", arch.name());
     Step { name: "lintian", command: among_packages(dir, &script), kind: Kind::Check }
@@ -529,7 +528,7 @@ fn arm64(profile: Profile) -> Vec<Step> {
         build(profile),
         dist,
         Step { name: "unpack", command: unpack, kind: Kind::Preparation },
-        lintian(&dist::dir(), Arch::Arm64, Profile::Release),
+        lintian(&dist::dir(), Arch::Arm64),
         e2e_tests(profile, &["arm64::"]),
     ]
 }
