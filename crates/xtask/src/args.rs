@@ -44,7 +44,7 @@ pub enum Command {
     Dist {
         #[arg(long, value_enum, default_value_t = Arch::host())]
         arch: Arch,
-        /// The directory to write them to [default: target/dist]
+        /// The directory to write them to; earlier packages of rusty-kv in it are replaced [default: target/dist]
         #[arg(long, value_name = "DIR", conflicts_with = "for_tests")]
         out: Option<PathBuf>,
         /// Pack the programs of this profile for the test stages, apart from the packages to ship

@@ -20,7 +20,7 @@ use crate::workspace;
 /// Each has the name of its crate.
 pub const PROGRAMS: [&str; 2] = ["rusty-kvd", "rusty-kv"];
 /// From an empty target directory to the packages, on two cores of a PC.
-pub const FIRST_BUILD_MINUTES: u64 = 40;
+pub const FIRST_BUILD_MINUTES: u64 = 45;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Compilers {

@@ -74,7 +74,7 @@ pub const ALL: &[Stage] = &[
         about: "cameras on three boards with full cards, under faults that a seed chooses, judged only by the \
                 outcome; needs root",
         packages: packages::ROBUSTNESS,
-        minutes: 6,
+        minutes: 9,
         steps: robustness,
     },
     Stage {
