@@ -20,6 +20,7 @@ use transfer::{
     escape::escape,
     mounts,
     names::{Target, target_of},
+    pinned::PinnedFolder,
 };
 
 use crate::{
@@ -36,6 +37,7 @@ pub struct Exporter<'a> {
     overwrite: bool,
     path: &'a Path,
     folder: Arc<Folder>,
+    pinned: PinnedFolder,
     /// The backup's directory relative to the folder, if it is in there.
     backup_inside: Option<PathBuf>,
 }
@@ -56,8 +58,9 @@ impl<'a> Exporter<'a> {
             return Err(Error::new(Kind::Usage, message, "name a folder outside of it"));
         }
         let folder = Arc::new(Folder::open(path).map_err(|error| cannot("open", path, error))?);
+        let pinned = PinnedFolder::open(path).map_err(|error| cannot("open", path, error))?;
         let backup_inside = backup.strip_prefix(resolved).ok().map(PathBuf::from);
-        Ok(Exporter { plan, prefix, overwrite, path, folder, backup_inside })
+        Ok(Exporter { plan, prefix, overwrite, path, folder, pinned, backup_inside })
     }
 
     pub async fn write(&self, progress: &dyn Progress, outcomes: &mut dyn Outcomes) -> Result<(), Error> {
@@ -80,7 +83,8 @@ impl<'a> Exporter<'a> {
         }
         let folder = self.folder.clone();
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
-        synced.map_err(|error| cannot("sync", self.path, error))
+        synced.map_err(|error| cannot("sync", self.path, error))?;
+        self.pinned.check()
     }
 
     /// Reports only the files that have other contents, and writes nothing.

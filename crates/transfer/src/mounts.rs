@@ -62,9 +62,22 @@ impl Table {
     }
 
     /// Only the mounts at and below this absolute path.
-    pub fn below(mut self, folder: &Path) -> Table {
-        self.0.retain(|point, _| point.starts_with(folder));
+    pub fn below(self, folder: &Path) -> Table {
+        self.filter(|point| point.starts_with(folder))
+    }
+
+    pub fn filter(mut self, is_wanted: impl Fn(&Path) -> bool) -> Table {
+        self.0.retain(|point, _| is_wanted(point));
         self
+    }
+
+    /// One of these mount points that no longer has the same disk.
+    pub fn first_unmounted(&self) -> Option<&PathBuf> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let now = Table::read();
+        self.points().find(|point| now.0.get(*point) != self.0.get(*point))
     }
 
     pub fn points(&self) -> impl Iterator<Item = &PathBuf> {

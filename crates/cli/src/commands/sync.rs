@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::sleep;
+use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
     args::{Bytes, bytes},
@@ -14,8 +14,9 @@ use crate::{
     exit::Exit,
     files::{
         conclude, count,
-        prune::{Evidence, History, Mirror},
+        prune::{Evidence, History, Inventory, Mirror},
         report::{Action, Report},
+        roots::Roots,
         send::Destination,
         walk::Walk,
         watch::Watch,
@@ -53,6 +54,7 @@ pub struct Sync {
     /// Keys stay where the folder looks like an unplugged disk: an empty folder that no earlier run saw as an
     /// ordinary one with files, a mount point without its disk, or a dangling link. They also stay if their files
     /// may have been renamed to files that were not uploaded. The command counts them and exits with 7.
+    /// If a file vanishes during the run, no key is deleted.
     #[arg(long)]
     pub delete: bool,
     /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk
@@ -91,6 +93,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             Some(Ok(())) | None => Ok(Exit::Done),
         };
     }
+    let roots = Roots::pin(&[folder.join("")], exclude);
     let client = with_transfer_timeout(connect(settings).await?);
     let bar = FilesBar::new(console);
     if bar.is_shown() {
@@ -105,6 +108,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         is_watching: false,
         is_dry_run: args.dry_run,
         unstored: args.delete.then_some(&history.unstored),
+        roots: Some(&roots),
         console,
         bar: &bar,
     };
@@ -122,15 +126,22 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     let evidence = if args.yes { Evidence::Confirmed } else { Evidence::None };
     let ended = unless_interrupted(async {
         history.survey(folder).await;
+        let mut inventory = None;
+        if args.delete {
+            let walk = Walk::within(folder, Vec::new(), exclude);
+            inventory = Some(spawn_blocking(|| Inventory::take(walk)).await.expect("a walk does not panic"));
+        }
         to.send(Walk::within(folder, Vec::new(), exclude), &mut report).await?;
         // An upload can take hours, in which folders are emptied and disks are mounted.
         history.survey(folder).await;
-        if args.delete { mirror.prune_all(evidence, &mut report).await } else { Ok(()) }
+        let Some(inventory) = inventory else { return Ok(()) };
+        mirror.prune_all(evidence, Some(&inventory), &mut report).await?;
+        roots.check()
     });
     let mut ended = ended.await?;
     bar.clear();
     let (action, changes) = (Action::stored(&prefix, args.dry_run), std::mem::take(&mut report.changes));
-    // Keys were held back. The command has not ended early, so repeating it would not help.
+    // Keys were held back, or the folder has gone. Only repeating the command would not help.
     let exit = if let Some(Err(refusal)) =
         ended.take_if(|ended| ended.as_ref().is_err_and(|error| error.kind == Kind::File))
     {

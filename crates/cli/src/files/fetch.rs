@@ -26,7 +26,10 @@ use crate::{
     },
 };
 use client::{Error, Folder, Item, Kind};
-use transfer::destination::{Existing, PathMapper, existing};
+use transfer::{
+    destination::{Existing, PathMapper, existing},
+    pinned::PinnedFolder,
+};
 
 /// Maximum number of files in flight. The small ones share one connection.
 const FILES_MAX: usize = 64;
@@ -48,6 +51,10 @@ pub struct Done {
 /// The outcome for a key.
 enum Got {
     Written,
+    /// Written over a file with other contents.
+    Replaced,
+    /// The file has other contents, and stays.
+    Kept,
     Unchanged,
     /// It is not there any more.
     Gone,
@@ -55,6 +62,7 @@ enum Got {
 
 /// What all files in flight share.
 struct Shared {
+    keeps_existing: bool,
     /// Permits for large files.
     large: Semaphore,
     /// Permits for files that are read to compare them.
@@ -68,6 +76,7 @@ pub struct Origin<'a> {
     pub source: &'a Source,
     pub prefix: &'a [u8],
     pub path: &'a Path,
+    pub keeps_existing: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -83,7 +92,9 @@ impl Origin<'_> {
     ) -> Result<(), Error> {
         let cannot = |what: &str, error| Error::file(format!("cannot {what} {}", self.path.display()), error);
         let folder = Arc::new(Folder::open(self.path).map_err(|error| cannot("open", error))?);
+        let pinned = PinnedFolder::open(self.path).map_err(|error| cannot("open", error))?;
         let shared = Arc::new(Shared {
+            keeps_existing: self.keeps_existing,
             large: Semaphore::new(LARGE_MAX),
             compared: Semaphore::new(COMPARED_MAX),
             notify: self.notify_once(),
@@ -118,13 +129,28 @@ impl Origin<'_> {
             self.settle(tasks, &folder, report).await?;
         }
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
-        synced.map_err(|error| cannot("sync", error))
+        synced.map_err(|error| cannot("sync", error))?;
+        pinned.check()
     }
 
     async fn settle(&self, tasks: &mut Tasks, folder: &Folder, report: &mut Report) -> Result<(), Error> {
         let Some(joined) = tasks.join_next().await else { return Ok(()) };
         let Done { item, path, result } = joined.expect("a download does not panic");
+        let path = self.path.join(path);
+        let shown = escape(path.as_os_str().as_encoded_bytes());
+        let replaced = matches!(result, Ok(Got::Replaced));
         let outcome = match result {
+            Ok(Got::Replaced) => {
+                report.done.add(item.meta.size);
+                report.replaced_files += 1;
+                self.bar.beside(|| self.console.message(&format!("replaced {shown}")));
+                "done"
+            }
+            Ok(Got::Kept) => {
+                report.keep();
+                self.bar.beside(|| self.console.message(&format!("{shown} has other contents, and is kept")));
+                "condition_false"
+            }
             Ok(Got::Written) => {
                 report.done.add(item.meta.size);
                 "done"
@@ -144,7 +170,8 @@ impl Origin<'_> {
                 return Ok(());
             }
         };
-        report.note_printed(self.console.json(&json_output::file(&item.key, &self.path.join(path), outcome)));
+        let line = json_output::File { replaced, ..json_output::file(&item.key, &path, outcome) };
+        report.note_printed(self.console.json(&line));
         Ok(())
     }
 
@@ -180,17 +207,19 @@ async fn get(
         let compared = spawn_blocking(move || existing(&looking, &own, size, known));
         compared.await.expect("reading a file does not panic")
     };
-    match comparison.await {
+    let outcome = match comparison.await {
         Ok(Existing::Same) => return Ok(Got::Unchanged),
-        Ok(Existing::Nothing | Existing::Different) => {}
+        Ok(Existing::Different) if shared.keeps_existing => return Ok(Got::Kept),
+        Ok(Existing::Different) => Got::Replaced,
+        Ok(Existing::Nothing) => Got::Written,
         Err(why) => {
             let message = format!("{} is not written: {why}", escape(&item.key));
             return Err(Error::new(Kind::File, message, ""));
         }
-    }
+    };
     let _permit = if is_large { Some(shared.large.acquire().await.expect("nobody closes it")) } else { None };
     let mut sink = folder.sink(path, item.written).await?.with_mtime();
     let mut progress = |moved, _| share.moved(moved);
     let found = source.download(&item.key, &mut sink, &mut progress, &*shared.notify).await?;
-    Ok(if found.is_some() { Got::Written } else { Got::Gone })
+    Ok(if found.is_some() { outcome } else { Got::Gone })
 }

@@ -1,6 +1,7 @@
 //! Many files at once, between folders of this machine and the cluster.
 //!
 //! - `walk`: which files there are here; `present`: which keys there are in the cluster;
+//! - `roots`: whether the folders are still there;
 //! - `names`: which file a key becomes, and which key a file;
 //! - `send`: uploads files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
 //! - `source`: whether keys are read from the cluster or from this board;
@@ -14,6 +15,7 @@ pub mod fetch;
 pub mod present;
 pub mod prune;
 pub mod report;
+pub mod roots;
 pub mod send;
 pub mod source;
 pub mod unstored;
@@ -69,6 +71,7 @@ pub fn conclude(
             report.ended_by(error, console)
         }
         Some(Ok(())) => {
+            report.warn_of_vanished(console);
             console.message(&report.summary(action));
             report.exit()
         }

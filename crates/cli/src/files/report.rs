@@ -8,6 +8,7 @@ use std::{
 use crate::{
     exit::Exit,
     files::eviction,
+    json_output,
     terminal::{
         console::Console,
         escape::escape,
@@ -35,6 +36,11 @@ pub struct Report {
     too_old_last: Vec<u8>,
     pub deleted: u64,
     pub failed: u64,
+    /// Local files with other contents that a download has replaced.
+    pub replaced_files: u64,
+    /// Files and folders that were deleted or renamed while the command ran.
+    pub vanished: u64,
+    vanished_first: Option<PathBuf>,
     pub changes: Undoable,
     skipped: u64,
     /// The first that was skipped, as an example.
@@ -93,6 +99,21 @@ impl Report {
     pub fn skip(&mut self, path: PathBuf) {
         self.skipped += 1;
         self.skipped_first.get_or_insert(path);
+    }
+
+    pub fn add_vanished(&mut self, key: &[u8], path: PathBuf, console: &Console) {
+        self.vanished += 1;
+        self.note_printed(console.json(&json_output::file(key, &path, "vanished")));
+        self.vanished_first.get_or_insert(path);
+    }
+
+    pub fn warn_of_vanished(&self, console: &Console) {
+        let Some(first) = &self.vanished_first else { return };
+        console.warn(&format!(
+            "rusty-kv: warning: files were deleted or renamed meanwhile, such as {}; run the command again to store \
+             renamed ones",
+            escape(first.as_os_str().as_encoded_bytes())
+        ));
     }
 
     pub fn keep(&mut self) {
@@ -156,7 +177,7 @@ impl Report {
     }
 
     pub fn is_empty(&self) -> bool {
-        let others = self.kept + self.too_old + self.deleted + self.failed + self.skipped;
+        let others = self.kept + self.too_old + self.deleted + self.failed + self.skipped + self.vanished;
         self.done.files + self.unchanged.files + others == 0
     }
 
@@ -173,6 +194,7 @@ impl Report {
                 text.push_str(&format!("; {count} {what}"));
             }
         };
+        add(self.replaced_files, "replaced");
         add(self.unchanged.files, "unchanged");
         add(self.kept, "kept with a different value");
         add(self.too_old, "too old for the bucket");
@@ -180,6 +202,7 @@ impl Report {
             self.deleted,
             if matches!(action, Action::WouldStore(_)) { "would be deleted" } else { "deleted" },
         );
+        add(self.vanished, "vanished");
         add(self.failed, "failed (see above)");
         if let Some(first) = &self.skipped_first {
             add(self.skipped, &format!("skipped (links or devices), such as {}", first.display()));

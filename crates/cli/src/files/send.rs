@@ -7,12 +7,13 @@
 //!   is started, and the files in flight are finished.
 //! - A bucket that deletes its oldest files gets them in the order of their age, and none that would evict newer
 //!   ones (`by_age`).
+//! - It fails if a source folder goes away. A single file that vanishes is counted.
 //! - Memory use is bounded, however many files there are.
 
 use std::collections::HashSet;
 use std::fs::symlink_metadata;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ use crate::{
         by_age::{ByAge, Candidate},
         present::{Present, has_bytes_of},
         report::{Report, is_fatal},
+        roots::Roots,
         unstored::Unstored,
         walk::{LocalFile, Visited},
     },
@@ -74,6 +76,8 @@ pub struct Destination<'a> {
     pub is_dry_run: bool,
     /// Records the files that are not stored, if keys will be deleted afterwards.
     pub unstored: Option<&'a Unstored>,
+    /// `None` for a watch, which passes over vanished files, and waits for a folder that is away.
+    pub roots: Option<&'a Roots>,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -152,7 +156,7 @@ impl Destination<'_> {
         if report.too_old > skipped_before {
             self.bar.beside(|| report.warn_of_old(self.console));
         }
-        stopped
+        stopped.and_then(|()| self.roots.map_or(Ok(()), Roots::check))
     }
 
     async fn start_all(
@@ -164,7 +168,7 @@ impl Destination<'_> {
         let mut present = Present::new(self.client.clone(), self.prefix);
         let mut by_age = None;
         while let Some(visited) = queue.recv().await {
-            let Some(file) = self.look_at(visited, report) else { continue };
+            let Some(file) = self.file_of(visited, report)? else { continue };
             let there = present.find(&self.key_of(&file)).await?;
             report.changes.replaced.listed_at(present.now());
             if self.is_only_new && there.is_some() {
@@ -243,9 +247,12 @@ impl Destination<'_> {
         [self.prefix, &file.name].concat().into()
     }
 
-    fn look_at(&self, visited: Visited, report: &mut Report) -> Option<LocalFile> {
+    fn file_of(&self, visited: Visited, report: &mut Report) -> Result<Option<LocalFile>, Error> {
         match visited {
-            Visited::File(file) => return Some(file),
+            Visited::File(file) => return Ok(Some(file)),
+            Visited::Vanished { name, path } => {
+                self.vanished(&[self.prefix, &name].concat(), path, report)?
+            }
             Visited::Skipped(path) => report.skip(path),
             Visited::Failed(path, error) => {
                 if let Some(unstored) = self.unstored {
@@ -254,7 +261,14 @@ impl Destination<'_> {
                 self.failed(&Error::file(format!("cannot read {}", path.display()), error), report);
             }
         }
-        None
+        Ok(None)
+    }
+
+    fn vanished(&self, key: &[u8], path: PathBuf, report: &mut Report) -> Result<(), Error> {
+        let Some(roots) = self.roots else { return Ok(()) };
+        report.add_vanished(key, path, self.console);
+        // A card with a loose contact may be back by the end of the run.
+        roots.check()
     }
 
     fn settle(&self, (key, file, result): Done, report: &mut Report) -> Result<(), Error> {
@@ -294,7 +308,7 @@ impl Destination<'_> {
                 report.skip_old(&key);
                 "too_old"
             }
-            Ok(Sent::Gone) => return Ok(()),
+            Ok(Sent::Gone) => return self.vanished(&key, file.path, report),
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) => {
                 let message = match error.kind {

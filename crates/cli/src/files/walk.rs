@@ -3,7 +3,7 @@
 //! Promises:
 //! - A link is followed only if it was named, not if it lies in a folder. So a walk ends, and stays in the
 //!   folders that were named.
-//! - What cannot be read is reported, and the rest is still found. What vanishes meanwhile is not reported.
+//! - What cannot be read or vanishes meanwhile is reported, and the rest is still found.
 //! - What is excluded is not looked at, so an excluded folder need not be readable.
 //! - Memory use grows with the names in the largest folder, not with the number of files.
 
@@ -34,6 +34,11 @@ pub enum Visited {
     /// A link, a device or a pipe.
     Skipped(PathBuf),
     Failed(PathBuf, io::Error),
+    /// A file or a folder that was listed, and is no longer there.
+    Vanished {
+        name: Vec<u8>,
+        path: PathBuf,
+    },
 }
 
 pub struct Walk {
@@ -178,13 +183,18 @@ impl Iterator for Walk {
             let path = step.path.unwrap_or_else(|| folder.path.join(&step.name));
             let found = match step.sort {
                 Sort::Other => return Some(Visited::Skipped(path)),
-                Sort::Folder => self.enter(&path, name).map(|()| None),
+                Sort::Folder => self.enter(&path, name.clone()).map(|()| None),
                 Sort::File => {
                     let meta = if step.is_named { metadata(&path) } else { symlink_metadata(&path) };
                     meta.and_then(|meta| match meta.is_file() {
                         true => {
                             let (size, modified) = (meta.len(), meta.modified()?);
-                            Ok(Some(Visited::File(LocalFile { name, path: path.clone(), size, modified })))
+                            Ok(Some(Visited::File(LocalFile {
+                                name: name.clone(),
+                                path: path.clone(),
+                                size,
+                                modified,
+                            })))
                         }
                         false => Ok(Some(Visited::Skipped(path.clone()))),
                     })
@@ -193,7 +203,9 @@ impl Iterator for Walk {
             match found {
                 Ok(None) => {}
                 Ok(visited) => return visited,
-                Err(error) if error.kind() == ErrorKind::NotFound && !step.is_named => {}
+                Err(error) if error.kind() == ErrorKind::NotFound && !step.is_named => {
+                    return Some(Visited::Vanished { name, path });
+                }
                 Err(error) => return Some(Visited::Failed(path, error)),
             }
         }
@@ -217,7 +229,7 @@ fn look_at(path: &Path) -> io::Result<Vec<Step>> {
 }
 
 /// The name that a file or a folder keeps; `None` if what is in the folder was meant.
-fn own_name(path: &Path) -> Option<&OsStr> {
+pub fn own_name(path: &Path) -> Option<&OsStr> {
     let text = path.as_os_str().as_bytes();
     let is_inside = text.ends_with(b"/") || text.ends_with(b"/.");
     path.file_name().filter(|_| !is_inside)
@@ -287,6 +299,7 @@ mod tests {
                 String::from_utf8(file.name).unwrap()
             }
             Visited::Skipped(path) => format!("skipped {}", path.file_name().unwrap().display()),
+            Visited::Vanished { name, .. } => format!("vanished {}", name.escape_ascii()),
             Visited::Failed(path, _) => format!("failed {}", path.file_name().unwrap().display()),
         })
         .collect()
@@ -335,5 +348,15 @@ mod tests {
     fn missing_paths_do_not_stop_the_walk() {
         let scratch = Scratch::with(&["a", "b"]);
         assert_eq!(scratch.names(&["a", "gone", "b", "b/"]), ["failed b", "failed gone", "a", "b"]);
+    }
+
+    #[test]
+    fn what_vanishes_is_reported() {
+        let scratch = Scratch::with(&["a", "b", "c/d", "e"]);
+        let mut walk = Walk::within(scratch.0.path(), Vec::new(), &Exclude::default());
+        walk.next();
+        std::fs::remove_file(scratch.0.path().join("b")).unwrap();
+        std::fs::remove_dir_all(scratch.0.path().join("c")).unwrap();
+        assert_eq!(names(walk), ["vanished b", "vanished c/", "e"]);
     }
 }

@@ -38,10 +38,10 @@ pub struct File {
     /// `file` or `file_b64`.
     #[serde(flatten)]
     pub file: Map<String, Value>,
-    /// `done`, `unchanged` (key and file had the same bytes) or `condition_false` (the key has other bytes,
-    /// and stays). An error is a line on stderr.
+    /// `done`, `unchanged` (key and file had the same bytes), `condition_false` (the destination has other bytes,
+    /// and stays), `too_old` or `vanished`. An error is a line on stderr.
     pub result: &'static str,
-    /// Different contents were under this key. Present only if true.
+    /// Different contents were at the destination. Present only if true.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub replaced: bool,
     /// Nothing was changed: `result` is what would happen. Present only if true.

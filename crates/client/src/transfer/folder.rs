@@ -28,6 +28,7 @@ use crate::CHUNK_BYTES;
 use crate::error::Error;
 use crate::meta::WallTime;
 use crate::random::random;
+use crate::transfer::file_name::explain;
 use crate::transfer::part::{Part, try_set_mtime};
 use crate::transfer::sink::Sink;
 
@@ -161,7 +162,7 @@ impl Folder {
             let opened = match open() {
                 Err(Errno::NOENT) if is_made => match mkdirat(&directory, name, Mode::from(PERMISSIONS)) {
                     Ok(()) | Err(Errno::EXIST) => open(),
-                    Err(error) => Err(error),
+                    Err(error) => return Err(explain(Path::new(name), error.into())),
                 },
                 opened => opened,
             };

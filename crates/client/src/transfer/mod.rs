@@ -2,6 +2,7 @@
 
 pub mod copy;
 pub mod download;
+mod file_name;
 pub mod folder;
 pub mod part;
 pub mod sink;

@@ -14,6 +14,7 @@ use rustix::fs::{FlockOperation, OFlags, flock};
 use rustix::io::Errno;
 
 use crate::random::random;
+use crate::transfer::file_name::explain;
 
 /// Most simultaneous downloads of one file whose leftover part files are found again.
 const SLOTS: u32 = 8;
@@ -39,7 +40,7 @@ impl Part {
             let path = path_of(destination, slot)?;
             remove_leftover(&path);
             if made.is_none() {
-                made = create(path, mode)?;
+                made = create(path, mode).map_err(|error| explain(destination, error))?;
             }
         }
         if made.is_none() {
@@ -65,7 +66,7 @@ impl Part {
 
     /// Gives it the name of the finished file. This fails for a file without a name.
     pub fn rename(&mut self, to: &Path) -> io::Result<()> {
-        rename(self.path.as_ref().ok_or(ErrorKind::NotFound)?, to)?;
+        rename(self.path.as_ref().ok_or(ErrorKind::NotFound)?, to).map_err(|error| explain(to, error))?;
         self.path = None;
         Ok(())
     }

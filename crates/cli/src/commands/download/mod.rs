@@ -48,6 +48,9 @@ pub struct Download {
     /// again.
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
+    /// Keep existing files instead of replacing them; exits with 1 if that leaves a value out
+    #[arg(short = 'n', long, visible_alias = "if-absent")]
+    pub no_clobber: bool,
     /// Read what this board has, without a quorum; it may lack the latest writes. Requires root on a board
     #[arg(long)]
     pub stale: bool,
@@ -68,7 +71,7 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
             return Err(Error::new(Kind::Usage, "name the folder to write to", next));
         };
         let source = Source::open(args.stale, settings, console).await?.with_transfer_timeout();
-        return many(&source, &args.key.0, folder, console).await;
+        return many(&source, &args.key.0, folder, args.no_clobber, console).await;
     }
     if args.file.is_none() {
         own_name(&args.key.0)?;
@@ -78,10 +81,16 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
         Some(client) => meant(client, args.key.0).await?,
         None => args.key.0,
     };
-    one(&source, &key, args.file, console).await
+    one(&source, &key, args.file, args.no_clobber, console).await
 }
 
-async fn one(source: &Source, key: &[u8], file: Option<PathBuf>, console: &Console) -> Result<Exit, Error> {
+async fn one(
+    source: &Source,
+    key: &[u8],
+    file: Option<PathBuf>,
+    keeps_existing: bool,
+    console: &Console,
+) -> Result<Exit, Error> {
     let asked = Asked { client: source.cluster(), key, file: file.as_deref(), console };
     if file.as_deref() == Some(Path::new("-")) {
         return match (source.cluster(), std::io::stdout().is_terminal()) {
@@ -101,6 +110,9 @@ async fn one(source: &Source, key: &[u8], file: Option<PathBuf>, console: &Conso
         Some(file) => file.clone(),
         None => own_name(key)?.into(),
     };
+    if keeps_existing && file.is_file() {
+        return Ok(console.no("condition_false", &format!("{} exists, and is kept", file.display())));
+    }
     // The file is opened before the value is asked for, so that an error with it is reported at once.
     let mut sink = match Sink::file(&file).await {
         Ok(sink) => sink.with_mtime(),
@@ -143,14 +155,20 @@ fn own_name(key: &[u8]) -> Result<&Path, Error> {
     }
 }
 
-async fn many(source: &Source, prefix: &[u8], folder: &Path, console: &Console) -> Result<Exit, Error> {
+async fn many(
+    source: &Source,
+    prefix: &[u8],
+    folder: &Path,
+    keeps_existing: bool,
+    console: &Console,
+) -> Result<Exit, Error> {
     let mut listing = source.list(prefix);
     let Some(first) = listing.next_page().await? else {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
     };
     // A key may end in a slash and be a value like any other.
     if first.len() == 1 && first[0].key == prefix && first[0].meta.size > 0 && !folder.is_dir() {
-        return one(source, prefix, Some(folder.into()), console).await;
+        return one(source, prefix, Some(folder.into()), keeps_existing, console).await;
     }
     if folder.exists() && !folder.is_dir() {
         let asked = Asked { client: source.cluster(), key: prefix, file: Some(folder), console };
@@ -165,7 +183,7 @@ async fn many(source: &Source, prefix: &[u8], folder: &Path, console: &Console) 
         tokio::spawn(count(client.clone(), prefix.to_vec(), bar.clone()));
     }
     let (mut tasks, mut report) = (Tasks::new(), Report::default());
-    let origin = Origin { source, prefix, path: folder, console, bar: &bar };
+    let origin = Origin { source, prefix, path: folder, keeps_existing, console, bar: &bar };
     let ended = unless_interrupted(origin.fetch(first, listing, &mut tasks, &mut report)).await?;
     // What is half written is removed.
     let _best_effort = timeout(Duration::from_millis(REMOVAL_MS), tasks.shutdown()).await;

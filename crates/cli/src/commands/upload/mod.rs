@@ -19,6 +19,7 @@ use crate::{
         conclude, count,
         present::{Present, has_bytes_of},
         report::{Action, Report},
+        roots::Roots,
         send::Destination,
         walk::{Visited, Walk},
         with_transfer_timeout,
@@ -171,6 +172,7 @@ async fn many(
     }
     let exclude = Exclude::new(&args.exclude);
     let walk = || Walk::through(paths, &exclude);
+    let roots = Roots::pin(paths, &exclude);
     let files = walk()?;
     let client = with_transfer_timeout(connect(settings).await?);
     let is_only_new = args.condition.if_absent;
@@ -193,6 +195,7 @@ async fn many(
         is_watching: false,
         is_dry_run: args.dry_run,
         unstored: None,
+        roots: Some(&roots),
         console,
         bar: &bar,
     };

@@ -6,9 +6,11 @@
 //! - Keys that were held back for an empty folder stay so while the command runs, even if files appear in it:
 //!   a camera goes on writing to the mount point.
 //! - A key stays if its file may have been renamed to one that was not uploaded ([`Unstored`]).
+//! - Except in a watch, no key is deleted once a file has vanished during the run ([`Inventory`]).
 //! - A key that was written after it was listed stays, and so does one that is excluded.
 
 mod decision;
+mod inventory;
 mod local;
 #[cfg(test)]
 mod properties;
@@ -35,6 +37,7 @@ use crate::{
 use client::{Client, Condition, Deleted, Error, Item, Kind, home};
 pub use decision::Evidence;
 use decision::{Doubt, PruneAction, decide};
+pub use inventory::Inventory;
 use local::Local;
 pub use local::has_files;
 
@@ -79,6 +82,15 @@ pub struct Held {
     successor: Option<PathBuf>,
 }
 
+/// One pass through the keys.
+#[derive(Clone, Copy)]
+struct Pass<'a> {
+    within: &'a [u8],
+    evidence: Evidence,
+    inventory: Option<&'a Inventory>,
+    may_delete: bool,
+}
+
 impl Mirror<'_> {
     /// Deletes the keys at and below `within`, a path in the folder, whose files are missing.
     pub async fn prune(
@@ -88,6 +100,13 @@ impl Mirror<'_> {
         held: &mut Held,
         report: &mut Report,
     ) -> Result<(), Error> {
+        self.run(Pass { within, evidence, inventory: None, may_delete: true }, held, report).await.map(drop)
+    }
+
+    /// Returns how many keys it would have deleted, and was not allowed to.
+    async fn run(&self, pass: Pass<'_>, held: &mut Held, report: &mut Report) -> Result<u64, Error> {
+        let Pass { within, evidence, inventory, may_delete } = pass;
+        let mut spared = 0;
         let start = [self.prefix, within].concat();
         let mut listing = self.client.list(&start, b"", None);
         let mut deleting = JoinSet::new();
@@ -103,8 +122,13 @@ impl Mirror<'_> {
                 (self.folder.to_path_buf(), self.prefix.len(), self.history.clone());
             let judged = spawn_blocking(move || history.judge(&folder, prefix, page, evidence)).await;
             for (item, verdict) in judged.expect("looking at files does not panic") {
+                let name = &item.key[self.prefix.len()..];
+                if verdict != PruneAction::Keep && inventory.is_some_and(|files| files.contains(name)) {
+                    report.add_vanished(&item.key, self.folder.join(OsStr::from_bytes(name)), self.console);
+                }
                 match verdict {
                     PruneAction::Keep => {}
+                    PruneAction::Delete if !may_delete || report.vanished > 0 => spared += 1,
                     PruneAction::Renamed(path) => {
                         held.renamed += 1;
                         held.successor.get_or_insert(path);
@@ -127,13 +151,31 @@ impl Mirror<'_> {
         while !deleting.is_empty() {
             self.settle(deleting.join_next().await, report)?;
         }
-        Ok(())
+        Ok(spared)
     }
 
     /// Prunes the whole folder. Fails if keys were held back.
-    pub async fn prune_all(&self, evidence: Evidence, report: &mut Report) -> Result<(), Error> {
+    pub async fn prune_all(
+        &self,
+        evidence: Evidence,
+        inventory: Option<&Inventory>,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        // What the upload has counted as vanished must not be counted again.
+        let inventory = inventory.filter(|_| report.vanished == 0);
+        let trial = Pass { within: b"", evidence, inventory, may_delete: false };
         let mut held = Held::default();
-        self.prune(b"", evidence, &mut held, report).await?;
+        let mut spared = self.run(trial, &mut held, report).await?;
+        if spared > 0 && report.vanished == 0 {
+            held = Held::default();
+            spared = self.run(Pass { may_delete: true, ..trial }, &mut held, report).await?;
+        }
+        if spared > 0 {
+            let keys = counted(spared, "key");
+            let warning =
+                format!("rusty-kv: warning: {keys} not deleted, because files vanished during this run");
+            self.bar.beside(|| self.console.warn(&warning));
+        }
         held.refusal(self.folder, self.prefix, self.exclude).map_or(Ok(()), Err)
     }
 

@@ -79,7 +79,11 @@ impl Watch<'_> {
         let first = identity(self.folder).await;
         // Most likely the disk is not mounted yet. A service manager starts the command again.
         if self.deletes && !has_files(self.folder) {
-            match self.mirror(&FilesBar::hidden()).prune_all(Evidence::None, &mut Report::default()).await {
+            match self
+                .mirror(&FilesBar::hidden())
+                .prune_all(Evidence::None, None, &mut Report::default())
+                .await
+            {
                 Err(refusal) if refusal.kind == Kind::File => return Err(refusal),
                 // The first scan meets other errors again, and knows which ones to wait for.
                 _ => {}
@@ -321,6 +325,7 @@ impl Watch<'_> {
             is_only_new: false,
             evicts_newer: false,
             is_watching: true,
+            roots: None,
             is_dry_run: false,
             unstored: self.deletes.then_some(&self.history.unstored),
             console: self.console,

@@ -1,0 +1,72 @@
+//! The folders that an upload reads. A file may vanish from them, but they must stay.
+
+use std::{
+    collections::BTreeSet,
+    os::unix::ffi::OsStrExt as _,
+    path::{Path, PathBuf},
+};
+
+use client::Error;
+use transfer::pinned::PinnedFolder;
+
+use super::walk::own_name;
+use crate::exclude::Exclude;
+
+/// Folders that are kept open. Further ones are checked only by their paths and their disks.
+const HANDLES_MAX: usize = 64;
+
+#[derive(Default)]
+pub struct Roots(Vec<PinnedFolder>);
+
+impl Roots {
+    /// Pins each named folder with the disks below it, and the folder of each named file. The walk reports those
+    /// that cannot be opened.
+    pub fn pin(named: &[PathBuf], exclude: &Exclude) -> Roots {
+        let mut roots = Roots::default();
+        let mut parents = BTreeSet::new();
+        for path in named {
+            let Ok(folder) = PinnedFolder::open(path) else {
+                parents.extend(path.parent().map(|parent| Path::new(".").join(parent)));
+                continue;
+            };
+            let name = Path::new(own_name(path).unwrap_or_default());
+            let is_used = |disk: &Path| !exclude.has(name.join(disk).join("").as_os_str().as_bytes());
+            roots.add(folder.with_disks_below(is_used));
+        }
+        for folder in parents.iter().flat_map(|parent| PinnedFolder::open(parent)) {
+            roots.add(folder);
+        }
+        roots
+    }
+
+    fn add(&mut self, folder: PinnedFolder) {
+        self.0.push(if self.0.len() < HANDLES_MAX { folder } else { folder.without_handle() });
+    }
+
+    pub fn check(&self) -> Result<(), Error> {
+        self.0.iter().try_for_each(PinnedFolder::check)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn the_folder_of_each_named_file_must_stay() {
+        let scratch = tempfile::tempdir().unwrap();
+        let folders = Vec::from_iter((0..=HANDLES_MAX).map(|number| scratch.path().join(number.to_string())));
+        folders.iter().for_each(|folder| fs::create_dir(folder).unwrap());
+        let files = Vec::from_iter(folders.iter().map(|folder| folder.join("a.jpg")));
+        let roots = Roots::pin(&files, &Exclude::default());
+        let away = scratch.path().join("away");
+        for folder in folders {
+            assert_eq!(roots.check(), Ok(()));
+            fs::rename(&folder, &away).unwrap();
+            assert!(roots.check().is_err());
+            fs::rename(&away, &folder).unwrap();
+        }
+    }
+}
