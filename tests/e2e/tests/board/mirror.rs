@@ -8,7 +8,8 @@ use e2e::{eventually, http_client, skip};
 use super::{LIMIT_S, form, install};
 
 const UNIT: &str = "rusty-kv-mirror@offsite";
-const SETTINGS: &[u8] = b"PREFIX=cams/   # all cameras\r\n\r\nTO=secret:\r\nOPTIONS=\"--bwlimit 10M\"\r\n";
+const SETTINGS: &[u8] =
+    b"\xef\xbb\xbfPREFIX=cams/   # all cameras\r\n\r\nTO=secret:\r\nOPTIONS=\"--bwlimit 10M\"\r\n";
 const RCLONE: &str = "rclone --config /etc/rusty-kv/mirror/rclone.conf";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

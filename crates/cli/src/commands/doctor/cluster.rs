@@ -53,6 +53,7 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
         failing_receivers: Vec::new(),
         without_trash: Vec::new(),
         unmatched_mirrors: Vec::new(),
+        uncopied_buckets: Vec::new(),
         has_data: false,
         unsynchronized: Vec::new(),
         filtered_ports: Vec::new(),
@@ -104,6 +105,11 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
         let unmatched =
             timeout(time.min(left(deadline)), super::mirrors::unmatched_prefixes(client, &survey));
         cluster.unmatched_mirrors = unmatched.await.unwrap_or_default();
+        if let Some(mirrors) = &mirrors {
+            let uncopied =
+                timeout(time.min(left(deadline)), super::mirrors::uncopied_buckets(client, mirrors));
+            cluster.uncopied_buckets = uncopied.await.unwrap_or_default();
+        }
     };
     let (alerts, filtered_ports, ()) = tokio::join!(alerts, filtered_ports(&survey, left(deadline)), details);
     Cluster { survey: Ok(survey), alerts, filtered_ports, ..cluster }

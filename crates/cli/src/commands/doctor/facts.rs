@@ -204,6 +204,8 @@ pub struct Cluster {
     pub without_trash: Vec<String>,
     /// A sentence for each mirror whose prefix has never matched a file.
     pub unmatched_mirrors: Vec<String>,
+    /// Those of the guide's buckets that have files and no mirror.
+    pub uncopied_buckets: Vec<&'static str>,
     /// Whether it has any key; also `false` if that is unknown.
     pub has_data: bool,
     /// The nodes that do not call their clocks synchronized.

@@ -2,9 +2,10 @@
 
 use crate::commands::{
     doctor::{finding::Finding, program::answer},
-    mirror::unmatched_prefix,
+    mirror::{ALBUM_PREFIXES, has_files, unmatched_prefix},
 };
 use client::{Client, Survey};
+use proto::v1::Mirror;
 
 const CHECK: &str = "mirror";
 const PROOFS_LEVEL: u32 = 9;
@@ -40,6 +41,19 @@ pub async fn unmatched_prefixes(client: &Client, survey: &Survey) -> Vec<String>
         }
     }
     found
+}
+
+/// The usual buckets that have files, and no mirror of even a part of them.
+pub async fn uncopied_buckets(client: &Client, mirrors: &[Mirror]) -> Vec<&'static str> {
+    let mut uncopied = Vec::new();
+    for prefix in ["cams/"].into_iter().chain(ALBUM_PREFIXES) {
+        let mut settings = mirrors.iter().flat_map(|mirror| &mirror.settings);
+        let is_copied = settings.any(|settings| settings.prefix.starts_with(prefix.as_bytes()));
+        if !is_copied && has_files(client, prefix.as_bytes()).await == Ok(true) {
+            uncopied.push(prefix);
+        }
+    }
+    uncopied
 }
 
 pub fn judge_prefix(sentence: &str) -> Finding {

@@ -43,6 +43,9 @@ pub enum MirrorCommand {
     /// Read all files back from the remote, and name those that are missing or damaged
     #[command(override_usage = "rusty-kv mirror check [OPTIONS] <NAME>")]
     Check(MirrorCheck),
+    /// Accept a new or emptied remote as the mirror's copy, without filling it; test the password first
+    #[command(override_usage = "rusty-kv mirror adopt [OPTIONS] <NAME>")]
+    Adopt(MirrorAdopt),
     /// Forget a mirror that is stopped, which ends its alert; its files stay at the remote
     #[command(override_usage = "rusty-kv mirror remove [OPTIONS] <NAME>")]
     Remove {
@@ -58,6 +61,18 @@ pub struct MirrorCheck {
     /// Send those files; a new or emptied remote becomes the mirror's copy
     #[arg(long)]
     pub send: bool,
+    /// The mirror's own --to, if `rusty-kv mirror list` does not show all of it
+    #[arg(long, value_name = "REMOTE:PATH")]
+    pub to: Option<String>,
+}
+
+#[derive(clap::Args)]
+pub struct MirrorAdopt {
+    /// As `rusty-kv mirror list` shows it
+    pub name: String,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub yes: bool,
     /// The mirror's own --to, if `rusty-kv mirror list` does not show all of it
     #[arg(long, value_name = "REMOTE:PATH")]
     pub to: Option<String>,

@@ -1,5 +1,5 @@
 //! The checks with which a mirror proves itself. A board that sees another copy than the position describes is recorded
-//! for the alert `mirror-broken`, and neither works nor saves a position.
+//! for the alert `mirror-broken`, and changes neither the marker nor the position.
 
 use std::{io, time::Duration};
 
@@ -48,13 +48,13 @@ impl Audit<'_> {
     }
 
     /// The check of a board that waits for the lock.
-    pub async fn check_as_spare(&self) -> Result<(), Error> {
+    pub async fn check_as_spare(&self) -> Result<Identity, Error> {
         self.remote.probe().await?;
         match record::fetch(self.client, &self.settings.name).await? {
-            Some(stored) if self.is_ours(&stored) => self.require_copy(&stored).await.map(drop),
+            Some(stored) if self.is_ours(&stored) => self.identify_and_record(&stored).await,
             // The boards disagree. This one may still take over, which starts its own copy from the beginning.
-            Some(stored) => self.note(&stored, Identity::Other).await,
-            None => Ok(()),
+            Some(stored) => self.note(&stored, Identity::Other).await.map(|()| Identity::Unknown),
+            None => Ok(Identity::Unknown),
         }
     }
 
@@ -65,20 +65,15 @@ impl Audit<'_> {
         let Some(proof) = &stored.proof else { return Ok(()) };
         let identity = self.require_copy(&stored).await?;
         let mut marked = (proof.copy_id, proof.marked_ms);
-        if self.remote.access() != Access::Blind
-            && (identity != Identity::Same || is_marker_due(proof, now_ms()))
-        {
-            marked = self.write_marker(if identity == Identity::Same { proof.copy_id } else { 0 }).await?;
+        if self.remote.access() != Access::Blind && (proof.copy_id == 0 || is_marker_due(proof, now_ms())) {
+            marked = self.write_marker(proof.copy_id).await?;
         }
         let has_matched = proof.has_matched || has_files(self.client, &self.settings.prefix).await?;
         let is_outdated = self.lacks_newest_file(&stored).await?;
-        // The marker may have expired, but a new disk looks the same, and would never get the older files.
-        let has_lost_marker =
-            identity == Identity::Unknown && proof.copy_id != 0 && self.remote.access() != Access::Blind;
         record::update(self.client, &stored, None, |proof| {
             (proof.copy_id, proof.marked_ms) = marked;
             proof.is_uncertain |= identity != Identity::Same || self.remote.access() != Access::Read;
-            proof.is_incomplete |= is_outdated || has_lost_marker && proof.has_matched;
+            proof.is_incomplete |= is_outdated;
             proof.has_matched |= has_matched;
         })
         .await
@@ -98,9 +93,21 @@ impl Audit<'_> {
 
     /// `receipts` has a name from each transfer since the last save. Finding them beside the marker shows that the
     /// remote was not exchanged in between, as by a disk that was unmounted for a moment.
-    pub async fn save(&self, position: MirrorPosition, receipts: Vec<String>) -> Result<(), Error> {
+    pub async fn save(
+        &self,
+        copy_id: u64,
+        position: MirrorPosition,
+        receipts: Vec<String>,
+    ) -> Result<(), Error> {
         sync_disks().await;
         let stored = self.stored().await?;
+        if record::copy_id(&stored) != copy_id {
+            return Err(Error::new(
+                Kind::NotExecuted,
+                "the mirror has a new copy, and continues at its position",
+                "",
+            ));
+        }
         let has_sent = !receipts.is_empty();
         let can_read = self.remote.access() == Access::Read;
         if has_sent && can_read {
@@ -155,7 +162,7 @@ impl Audit<'_> {
         if let Some(marker) = marker_name(proof) {
             return Ok(match self.remote.has_marker(&marker).await? {
                 Some(true) => Identity::Same,
-                Some(false) => judge_absence(proof, proof.marked_ms, now_ms()),
+                Some(false) => Identity::Other,
                 None => Identity::Unknown,
             });
         }
@@ -174,9 +181,14 @@ impl Audit<'_> {
 
     /// Records what this board sees, and fails if that is another copy.
     async fn require_copy(&self, stored: &Mirror) -> Result<Identity, Error> {
+        let identity = self.identify_and_record(stored).await?;
+        if identity == Identity::Other { Err(self.other_copy()) } else { Ok(identity) }
+    }
+
+    async fn identify_and_record(&self, stored: &Mirror) -> Result<Identity, Error> {
         let identity = self.identify(stored).await?;
         self.note(stored, identity).await?;
-        if identity == Identity::Other { Err(self.other_copy()) } else { Ok(identity) }
+        Ok(identity)
     }
 
     async fn note(&self, stored: &Mirror, identity: Identity) -> Result<(), Error> {
@@ -189,7 +201,9 @@ impl Audit<'_> {
             "this machine does not find the mirror's copy: the remote was emptied or exchanged, or the settings lead \
              elsewhere",
             format!(
-                "check the remote and its password; if both are right, fill it: {}",
+                "check the remote, and test the password. If both are right, accept the copy as it is with \
+                 `sudo rusty-kv mirror adopt {}`, or fill it: {}",
+                self.settings.name,
                 self.repair_command()
             ),
         )
@@ -221,11 +235,17 @@ impl Audit<'_> {
         Ok(found.len() == 1 && found.get(&marker).is_some_and(Result::is_ok))
     }
 
-    /// Looks for the newest file that counts as sent, but prefers a picture to a video that is little newer.
-    async fn find_recent_file(&self, stored: &Mirror) -> Result<Option<(WrittenFile, Found)>, Error> {
+    /// The files for which the regular checks look.
+    pub async fn sampled_files(&self, stored: &Mirror) -> Result<Vec<WrittenFile>, Error> {
         let files = self.newest_sent_files(stored).await?;
-        let rank = |file: &WrittenFile| (!is_recent_file(file, now_ms()), file.size > STAGED_MAX_BYTES);
-        let Some(file) = files.into_iter().min_by_key(rank) else { return Ok(None) };
+        let newest = files.iter().find(|file| is_recent_file(file, now_ms())).cloned();
+        let mut sampled = Vec::from_iter(newest.into_iter().chain(file_to_read_back(files)));
+        sampled.dedup();
+        Ok(sampled)
+    }
+
+    async fn find_recent_file(&self, stored: &Mirror) -> Result<Option<(WrittenFile, Found)>, Error> {
+        let Some(file) = file_to_read_back(self.newest_sent_files(stored).await?) else { return Ok(None) };
         let found = find(self.remote, &self.settings.prefix, std::slice::from_ref(&file)).await?.remove(0);
         Ok(Some((file, found)))
     }
@@ -246,6 +266,13 @@ impl Audit<'_> {
         }
         Ok(files)
     }
+}
+
+/// The newest file, but a picture rather than a video that is little newer.
+fn file_to_read_back(newest_first: Vec<WrittenFile>) -> Option<WrittenFile> {
+    newest_first
+        .into_iter()
+        .min_by_key(|file| (!is_recent_file(file, now_ms()), file.size > STAGED_MAX_BYTES))
 }
 
 pub async fn has_files(client: &Client, prefix: &[u8]) -> Result<bool, Error> {

@@ -131,7 +131,9 @@ impl<'a> Sender<'a> {
         let mut verdicts = vec![None; round.len()];
         if access == Access::Read {
             // A single new picture is the usual batch, and each further run of rclone costs requests.
-            if let [one @ Waiting { staged: Some(staged), .. }] = round {
+            if let [one @ Waiting { staged: Some(staged), .. }] = round
+                && self.remote.rclone.prefers_batches()
+            {
                 let run = self.remote.rclone.write_if_free(staged, &self.current_name(one)).await?;
                 if let Some(verdict) = run.verdict(&staged.file_name().unwrap_or_default().to_string_lossy())
                 {

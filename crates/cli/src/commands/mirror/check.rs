@@ -9,17 +9,20 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
+    adopt::{TEST_PASSWORD, needs_marker},
     args::MirrorCheck,
     audit::Audit,
     batch::{STAGED_MAX_BYTES, Sender},
     compare::{Found, find},
+    disk::LocalDisk,
     election::fingerprint_of,
     names::is_folder,
     position::covers,
     proof::{Identity, is_recent_file, now_ms},
-    rclone::Rclone,
+    rclone::{Rclone, with_retries},
     record,
     remote::{Access, Remote, sync_disks},
+    report::is_refused,
     worker::first_batch,
 };
 use crate::{
@@ -56,9 +59,9 @@ pub async fn run(args: &MirrorCheck, client: &Client, console: &Console) -> Resu
         return Ok(super::no_such_mirror(&args.name, console));
     };
     let settings = stored.settings.clone().unwrap_or_default();
-    let rclone = find_rclone(args, &settings, console).await?;
+    let rclone = find_rclone(args.to.as_ref(), &settings, console).await?;
     let remote = Remote::new(&rclone);
-    remote.probe().await?;
+    probe(&remote, console).await?;
     if remote.access() != Access::Read && !args.send {
         return Err(Error::new(
             Kind::NotExecuted,
@@ -72,7 +75,9 @@ pub async fn run(args: &MirrorCheck, client: &Client, console: &Console) -> Resu
         let error = audit.other_copy();
         return Ok(console.no("absent", &format!("{}; {}", error.message, error.next)));
     }
-    if identity != Identity::Same && args.send && stored.proof.is_some() && remote.access() != Access::Blind {
+    if args.send && needs_marker(audit, &stored, identity) {
+        rclone.check_disk(LocalDisk::check_without_marker).await?;
+        console.warn(TEST_PASSWORD);
         adopt(audit, &stored).await?;
         console.warn("the mirror's marker is not at this remote, which becomes the mirror's copy now");
     }
@@ -83,12 +88,25 @@ pub async fn run(args: &MirrorCheck, client: &Client, console: &Console) -> Resu
     check.conclude(&stored).await
 }
 
-async fn find_rclone(
-    args: &MirrorCheck,
+/// The boards' own mirrors may just have used up the logins that a firewall allows.
+pub async fn probe(remote: &Remote<'_>, console: &Console) -> Result<(), Error> {
+    let mut is_reported = false;
+    with_retries(async || {
+        remote.probe().await.inspect_err(|error| {
+            if is_refused(error) && !std::mem::replace(&mut is_reported, true) {
+                console.warn(&format!("rusty-kv: {}; trying again for two minutes", error.message));
+            }
+        })
+    })
+    .await
+}
+
+pub async fn find_rclone(
+    to: Option<&String>,
     settings: &MirrorSettings,
     console: &Console,
 ) -> Result<Rclone, Error> {
-    let to = args.to.as_ref().unwrap_or(&settings.remote);
+    let to = to.unwrap_or(&settings.remote);
     if fingerprint_of(&settings.prefix, to) != settings.fingerprint {
         return Err(Error::new(
             Kind::Usage,
@@ -97,7 +115,7 @@ async fn find_rclone(
         ));
     }
     let folder = Path::new(UNIT_SETTINGS);
-    let has_unit = folder.join(format!("{}.conf", args.name)).exists();
+    let has_unit = folder.join(format!("{}.conf", settings.name)).exists();
     let config = (has_unit && env::var_os("RCLONE_CONFIG").is_none()).then(|| folder.join("rclone.conf"));
     Rclone::find(to.clone(), None, config, console).await
 }
@@ -219,8 +237,7 @@ impl Check<'_> {
     async fn record(&self, before: &Mirror) -> Result<(), Error> {
         sync_disks().await;
         let stored = self.audit.stored().await?;
-        let copy_of = |stored: &Mirror| stored.proof.as_ref().map(|proof| proof.copy_id);
-        if copy_of(&stored) != copy_of(before) {
+        if record::copy_id(&stored) != record::copy_id(before) {
             return Err(Error::new(
                 Kind::NotExecuted,
                 "the mirror got a new marker meanwhile",

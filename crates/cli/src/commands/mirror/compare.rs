@@ -7,7 +7,7 @@ use proto::v1::WrittenFile;
 use super::{
     memory::in_memory,
     names::{NAMES_MAX, name_of_file},
-    rclone::{Content, LOOKUP_NAMES_MAX},
+    rclone::{Content, LOOKUP_NAMES_MAX, with_retries},
     remote::Remote,
 };
 use client::Error;
@@ -68,7 +68,7 @@ pub async fn compare(remote: &Remote<'_>, named: &[(String, &WrittenFile)]) -> R
         let count = fitting(unread.iter().map(|at| named[*at].1.size));
         let group: Vec<_> = unread.drain(..count).collect();
         let memory = in_memory()?;
-        if group.len() > 1 {
+        if group.len() > 1 && remote.rclone.prefers_batches() {
             let names: Vec<_> = group.iter().map(|at| names[*at].clone()).collect();
             remote.rclone.fetch(&names, memory.path()).await?;
         }
@@ -82,7 +82,7 @@ pub async fn compare(remote: &Remote<'_>, named: &[(String, &WrittenFile)]) -> R
 }
 
 async fn read(remote: &Remote<'_>, name: &str, file: &WrittenFile) -> Result<Found, Error> {
-    Ok(match remote.rclone.read(name).await? {
+    Ok(match with_retries(async || remote.rclone.read(name, file.size).await).await? {
         Content::Hash(hash) if hash == file.hash[..] => Found::Same,
         Content::Hash(_) | Content::Damaged => Found::Other,
         Content::Withheld => Found::SameSize,

@@ -17,6 +17,7 @@ pub struct Destination {
     pub local_folder: Option<PathBuf>,
     /// The name of a `crypt` remote whose key can be guessed.
     pub weak_remote: Option<String>,
+    pub is_sftp: bool,
 }
 
 impl Destination {
@@ -24,11 +25,15 @@ impl Destination {
         let mut destination = Destination::default();
         let mut to = to.to_owned();
         for _ in 0..WRAPPERS_MAX {
-            let Some((name, path)) = split_remote(&to) else {
+            let Some((remote, path)) = split_remote(&to) else {
                 destination.local_folder = Some(to.into());
                 break;
             };
-            let setting = |key: &str| Some(remotes.get(name)?.get(key)?.as_str());
+            let (name, parameters) = remote.split_once(',').unwrap_or((remote, ""));
+            let setting = |key: &str| {
+                parameter(parameters, key).or_else(|| Some(remotes.get(name)?.get(key)?.as_str()))
+            };
+            destination.is_sftp = name == ":sftp" || setting("type") == Some("sftp");
             if setting("type") == Some("crypt") && setting("password").is_some_and(is_weak) {
                 destination.weak_remote = Some(name.into());
             }
@@ -42,9 +47,36 @@ impl Destination {
     }
 }
 
-/// The name of the remote and the path in it; `None` for a local path.
+/// The name of the remote with its parameters, and the path in it; `None` for a local path.
 pub fn split_remote(to: &str) -> Option<(&str, &str)> {
-    to.split_once(':').filter(|(name, _)| !name.contains('/'))
+    let colon = unquoted(to, ':').find(|at| *at > 0)?;
+    let name = to[..colon].split(',').next()?;
+    (!name.contains('/')).then(|| (&to[..colon], &to[colon + 1..]))
+}
+
+/// A value from a connection string, such as `remote='away:photos',suffix=none`.
+fn parameter<'a>(parameters: &'a str, key: &str) -> Option<&'a str> {
+    let mut start = 0;
+    for end in unquoted(parameters, ',').chain([parameters.len()]) {
+        match parameters[start..end].split_once('=') {
+            Some((name, value)) if name == key => return Some(value.trim_matches(['\'', '"'])),
+            _ => start = end + 1,
+        }
+    }
+    None
+}
+
+/// The positions of a character outside of quotes.
+fn unquoted(text: &str, wanted: char) -> impl Iterator<Item = usize> {
+    let mut quote = None;
+    text.char_indices().filter_map(move |(at, letter)| {
+        if quote == Some(letter) {
+            quote = None;
+        } else if quote.is_none() && matches!(letter, '\'' | '"') {
+            quote = Some(letter);
+        }
+        (quote.is_none() && letter == wanted).then_some(at)
+    })
 }
 
 pub fn join(to: &str, path: &str) -> String {
@@ -78,5 +110,21 @@ mod tests {
         assert_eq!(destination("outer:cams", 32).local_folder, Some("/mnt/usb/cams".into()));
         assert_eq!(destination("circle:", 22), Destination::default());
         assert_eq!(destination("unknown:", 22), Destination::default());
+    }
+
+    #[test]
+    fn a_connection_string_leads_to_another_place() {
+        let remotes = serde_json::from_value(serde_json::json!({
+            "away": {"type": "sftp"},
+            "offsite": {"type": "crypt", "remote": "/mnt/cams"},
+            "photos": {"type": "alias", "remote": "offsite,remote='away:a,b/photos/':"},
+        }))
+        .unwrap();
+        assert_eq!(
+            Destination::of("photos:", &remotes),
+            Destination { is_sftp: true, ..Destination::default() }
+        );
+        assert!(Destination::of(":sftp,host=nas:cams", &remotes).is_sftp);
+        assert!(!Destination::of("offsite:", &remotes).is_sftp);
     }
 }

@@ -1,9 +1,10 @@
 //! Every board runs `mirror`, and the one that holds its lock works.
 //!
-//! Only a process that finds the copy asks for the lock, and it gives the lock back when it no longer does. No outage
-//! of the remote or the cluster ends a mirror that has started. It exits if another cluster has taken the place of its own.
+//! Processes that find the copy queue for the lock. A stray one takes it only if nobody is queuing, and offers it to the
+//! queue again and again. No outage of the remote or the cluster ends a mirror that has started. It exits if another
+//! cluster has taken the place of its own.
 
-use std::time::Duration;
+use std::{cell::RefCell, pin::Pin, time::Duration};
 
 use proto::v1::{MirrorSettings, Reason};
 use tokio::time::{Instant, sleep, timeout};
@@ -11,8 +12,13 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{
     args::Mirror,
     audit::{Audit, CHECK_PERIOD, board_name, has_files},
-    rclone::Rclone,
+    disk::LocalDisk,
+    is_album_prefix,
+    proof::Identity,
+    rclone::{Rclone, refused_pause},
+    record,
     remote::Remote,
+    report::is_refused,
     worker::Worker,
 };
 use crate::{
@@ -24,13 +30,16 @@ use crate::{
     settings::Settings,
     terminal::{console::Console, escape::escape},
 };
-use client::{Answer, Error, Kind, Lock};
+use client::{Answer, Error, Kind, Lock, LockQueue};
 
 /// Another board takes over after this time, and after an election if the leader was lost too.
 const LEASE: Duration = Duration::from_secs(20);
 const LOCK_WAIT: Duration = Duration::from_secs(50);
+/// How often a stray process looks for the marker, and for a board that finds it.
+const STRAY_PERIOD: Duration = Duration::from_secs(30);
+const BUCKET_POLL_PERIOD: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// After failing for so long, the pause is the longer one.
+/// After failing for so long, the pause grows by the longer one.
 const LONG_FAILURE: Duration = Duration::from_secs(600);
 const LONG_RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// The time that rclone gets to finish at a stop, because it may leave half a file.
@@ -44,104 +53,209 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
     let mirror = settings_of(as_folder(prefix), &to, args.name, args.alert_after);
     let rclone = Rclone::find(to, args.bwlimit, None, console).await?;
     let client = with_transfer_timeout(connect(settings).await?);
+    let remote = Remote::new(&rclone);
+    let audit = Audit { client: &client, remote: &remote, settings: &mirror };
+    let candidate = Candidate { audit, console, reported: RefCell::default() };
     // Before the remote is tried, so that a mirror that never works has an alert too.
-    client.start_mirror(mirror.clone()).await?;
+    candidate.register().await?;
     console.message(&format!(
         "the mirror {} copies {} to {}",
         mirror.name,
         escape(&mirror.prefix),
         mirror.remote
     ));
-    if !has_files(&client, &mirror.prefix).await? {
+    if !is_album_prefix(&mirror.prefix) && !has_files(&client, &mirror.prefix).await? {
         console.warn(&format!("rusty-kv: warning: no file is in {} yet", escape(&mirror.prefix)));
     }
-    let remote = Remote::new(&rclone);
-    let audit = Audit { client: &client, remote: &remote, settings: &mirror };
-    let stopped = interrupted();
-    tokio::pin!(stopped);
-    let (mut reported, mut failing_since, mut pause) = (String::new(), None, Duration::ZERO);
-    loop {
-        let elected = tokio::select! {
-            elected = async { sleep(pause).await; elect(audit).await } => elected,
-            stopped = &mut stopped => return stopped.map(|()| Exit::Done),
-        };
-        let elected = match elected {
-            Ok(lock) => tokio::select! {
-                stored = take_over(audit) => match stored {
-                    Ok(stored) => Ok((lock, Worker::new(audit, stored, console))),
-                    // Otherwise the next attempt would wait for the end of the lease.
-                    Err(error) => lock.release().await.and(Err(error)),
-                },
-                // Boards are stopped one after the other, so the next one is often just taking over.
-                stopped = &mut stopped => {
-                    let _expires_otherwise = lock.release().await;
-                    return stopped.map(|()| Exit::Done);
-                }
-            },
-            Err(error) => Err(error),
-        };
-        let error = match elected {
-            Err(error) if matches!(error.reason, Reason::Permission | Reason::OtherCluster) => {
-                return Err(error);
+    candidate.run().await.map(|()| Exit::Done)
+}
+
+/// Completes when the process is told to stop.
+type Stop = Pin<Box<dyn Future<Output = Result<(), Error>>>>;
+
+/// Why a process has given the lock back without an error.
+enum TurnEnd {
+    Stopped,
+    /// It was stray, and it or another one finds the marker now.
+    MarkerFound,
+}
+
+struct Candidate<'a> {
+    audit: Audit<'a>,
+    console: &'a Console,
+    /// The last error that was printed.
+    reported: RefCell<String>,
+}
+
+impl<'a> Candidate<'a> {
+    async fn run(&self) -> Result<(), Error> {
+        let mut stop: Stop = Box::pin(interrupted());
+        let mut failing_since = None;
+        let mut pause = Duration::ZERO;
+        loop {
+            let elected = tokio::select! {
+                elected = async { sleep(pause).await; self.elect().await } => elected,
+                stopped = &mut stop => return stopped,
+            };
+            let elected_at = Instant::now();
+            let ended = match elected {
+                Ok((lock, is_stray)) => Box::pin(self.take_turn(lock, is_stray, &mut stop)).await,
+                Err(error) => Err(error),
+            };
+            // A remote that passes the checks may still fail each transfer.
+            if elected_at.elapsed() > LONG_RETRY_PAUSE {
+                failing_since = None;
             }
-            Err(error) => error,
-            Ok((lock, worker)) => {
-                console.message("this process sends the files now");
-                reported.clear();
-                let elected_at = Instant::now();
-                let mut work = Box::pin(worker.run());
-                let failure = tokio::select! {
-                    ended = &mut work => ended.err(),
-                    () = lock.expiring() => Some(Error::new(Kind::NotExecuted, "the cluster has not renewed the lock", "")),
-                    _ = &mut stopped => {
-                        worker.stop();
-                        let _sent_again_otherwise = timeout(STOP_TIMEOUT, async { work.as_mut().await.and(worker.save().await) }).await;
-                        None
-                    }
-                };
-                // Suspended in the middle of a dial, it would block the connection that the release needs.
-                drop(work);
-                let _expires_otherwise = lock.release().await;
-                // A remote that passes the checks may still fail each transfer.
-                if elected_at.elapsed() > LONG_RETRY_PAUSE {
-                    failing_since = None;
+            pause = match ended {
+                Ok(TurnEnd::Stopped) => return Ok(()),
+                Ok(TurnEnd::MarkerFound) => Duration::ZERO,
+                Err(error) if matches!(error.reason, Reason::Permission | Reason::OtherCluster) => {
+                    return Err(error);
                 }
-                match failure {
-                    Some(error) => error,
-                    None => return Ok(Exit::Done),
+                Err(error) => {
+                    self.report(&error);
+                    retry_pause(&error, failing_since.get_or_insert_with(Instant::now).elapsed())
                 }
-            }
-        };
-        if error.message != reported {
-            console.fail(&error);
-            console.warn("  the mirror keeps trying");
-            reported = error.message;
+            };
         }
-        let is_long = failing_since.get_or_insert_with(Instant::now).elapsed() > LONG_FAILURE;
-        pause = if is_long { LONG_RETRY_PAUSE } else { RETRY_PAUSE };
+    }
+
+    fn report(&self, error: &Error) {
+        if self.reported.replace(error.message.clone()) != error.message {
+            self.console.fail(error);
+            self.console.warn("  the mirror keeps trying");
+        }
+    }
+
+    /// Returns false while a bucket is missing that the web page creates with its first file.
+    async fn register(&self) -> Result<bool, Error> {
+        let Audit { client, settings, .. } = self.audit;
+        if is_album_prefix(&settings.prefix) {
+            let buckets = client.list_buckets().await?;
+            if !buckets.iter().any(|bucket| settings.prefix == format!("{}/", bucket.name)) {
+                return Ok(false);
+            }
+        }
+        client.start_mirror(settings.clone()).await?;
+        Ok(true)
+    }
+
+    /// Returns the lock, and whether this process is stray.
+    async fn elect(&self) -> Result<(Box<Lock>, bool), Error> {
+        let Audit { client, settings, .. } = self.audit;
+        if is_album_prefix(&settings.prefix) && record::fetch(client, &settings.name).await?.is_none() {
+            self.register().await?;
+        }
+        let mut queue = self.queue()?;
+        loop {
+            if self.is_stray().await? {
+                self.report(&self.audit.other_copy());
+                if let Answer::Taken(lock) = queue.acquire(Duration::ZERO).await? {
+                    return Ok((lock, true));
+                }
+                sleep(STRAY_PERIOD).await;
+                continue;
+            }
+            let checked = Instant::now();
+            while checked.elapsed() < CHECK_PERIOD {
+                if let Answer::Taken(lock) = queue.acquire(LOCK_WAIT).await? {
+                    return Ok((lock, false));
+                }
+            }
+        }
+    }
+
+    fn queue(&self) -> Result<LockQueue, Error> {
+        self.audit.client.queue_for_lock(
+            &format!("mirror/{}", self.audit.settings.name),
+            &board_name(),
+            LEASE,
+        )
+    }
+
+    /// Fails if a stray process would write below a bare mount point.
+    async fn is_stray(&self) -> Result<bool, Error> {
+        if Box::pin(self.audit.check_as_spare()).await? != Identity::Other {
+            return Ok(false);
+        }
+        self.audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
+        Ok(true)
+    }
+
+    async fn take_turn(&self, lock: Box<Lock>, is_stray: bool, stop: &mut Stop) -> Result<TurnEnd, Error> {
+        let mut lock = Some(lock);
+        let ended = self.work(&mut lock, is_stray, stop).await;
+        if let Some(lock) = lock {
+            let _expires_otherwise = lock.release().await;
+        }
+        ended
+    }
+
+    async fn work(
+        &self,
+        lock: &mut Option<Box<Lock>>,
+        is_stray: bool,
+        stop: &mut Stop,
+    ) -> Result<TurnEnd, Error> {
+        let worker = tokio::select! {
+            worker = self.take_over(is_stray) => worker?,
+            error = expiry(lock.as_deref()) => return Err(error),
+            // Boards are stopped one after the other, so the next one is often just taking over.
+            stopped = &mut *stop => return stopped.map(|()| TurnEnd::Stopped),
+        };
+        if is_stray {
+            self.console.message("this process sends new files anyway, until a board finds the copy");
+        } else {
+            self.console.message("this process sends the files now");
+            self.reported.take();
+        }
+        let mut work = Box::pin(worker.run());
+        let end = tokio::select! {
+            ended = &mut work => return ended.map(|()| TurnEnd::Stopped),
+            held = self.hold(lock, is_stray) => held.map(|()| TurnEnd::MarkerFound)?,
+            _ = stop => TurnEnd::Stopped,
+        };
+        worker.stop();
+        let _sent_again_otherwise =
+            timeout(STOP_TIMEOUT, async { work.await.and(worker.save().await) }).await;
+        Ok(end)
+    }
+
+    async fn take_over(&self, is_stray: bool) -> Result<Worker<'a>, Error> {
+        while !self.register().await? {
+            sleep(BUCKET_POLL_PERIOD).await;
+        }
+        if !is_stray {
+            self.audit.check_as_worker().await?;
+        }
+        Ok(Worker::new(self.audit, self.audit.stored().await?, is_stray, self.console))
+    }
+
+    /// Keeps the lock. For a stray process, this returns once it or another one finds the marker.
+    async fn hold(&self, lock: &mut Option<Box<Lock>>, is_stray: bool) -> Result<(), Error> {
+        loop {
+            let is_still_stray = tokio::select! {
+                found = async { sleep(STRAY_PERIOD).await; self.is_stray().await }, if is_stray => found?,
+                error = expiry(lock.as_deref()) => return Err(error),
+            };
+            let Some(offered) = lock.take_if(|_| is_still_stray) else { return Ok(()) };
+            offered.release().await?;
+            let Answer::Taken(again) = self.queue()?.acquire(Duration::ZERO).await? else { return Ok(()) };
+            *lock = Some(again);
+        }
     }
 }
 
-async fn elect(audit: Audit<'_>) -> Result<Box<Lock>, Error> {
-    audit.check_as_spare().await?;
-    let mut checked = Instant::now();
-    let mut queue =
-        audit.client.queue_for_lock(&format!("mirror/{}", audit.settings.name), &board_name(), LEASE)?;
-    loop {
-        if let Answer::Taken(lock) = queue.acquire(LOCK_WAIT).await? {
-            return Ok(lock);
-        }
-        if checked.elapsed() >= CHECK_PERIOD {
-            audit.check_as_spare().await?;
-            checked = Instant::now();
-        }
+async fn expiry(lock: Option<&Lock>) -> Error {
+    if let Some(lock) = lock {
+        lock.expiring().await;
     }
+    Error::new(Kind::NotExecuted, "the cluster has not renewed the lock", "")
 }
 
-async fn take_over(audit: Audit<'_>) -> Result<proto::v1::Mirror, Error> {
-    audit.client.start_mirror(audit.settings.clone()).await?;
-    audit.check_as_worker().await?;
-    audit.stored().await
+fn retry_pause(error: &Error, failing_for: Duration) -> Duration {
+    let pause = if failing_for > LONG_FAILURE { LONG_RETRY_PAUSE } else { Duration::ZERO };
+    pause + if is_refused(error) { refused_pause() } else { RETRY_PAUSE }
 }
 
 pub fn fingerprint_of(prefix: &[u8], to: &str) -> u64 {
@@ -179,5 +293,13 @@ mod tests {
         assert_eq!(of(":s3,secret_access_key='a:b':bucket").remote, ":s3,...");
         assert_eq!(of("offsite:a,b").remote, "offsite:a,b");
         assert!(of("a:1").name.starts_with("cams-") && of("a:1").name != of("a:2").name);
+    }
+
+    #[test]
+    fn a_refused_connection_outwaits_the_firewall() {
+        let pause = |why| retry_pause(&super::super::report::remote_fails(why), Duration::ZERO).as_secs();
+        assert!(pause("dial tcp 192.0.2.1:22: connect: connection refused") > 30);
+        assert!(pause("couldn't connect SSH: ssh: handshake failed: EOF") > 30);
+        assert!(pause("status code: 500") < 30);
     }
 }

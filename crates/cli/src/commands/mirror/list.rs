@@ -70,7 +70,11 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
 /// A sentence that names the mirror's prefix, if that has never matched a file.
 pub async fn unmatched_prefix(client: &Client, mirror: &Mirror) -> Result<Option<String>, Error> {
     let (Some(settings), Some(proof)) = (&mirror.settings, &mirror.proof) else { return Ok(None) };
-    if proof.has_matched || mirror.missed > 0 || has_files(client, &settings.prefix).await? {
+    if super::is_album_prefix(&settings.prefix)
+        || proof.has_matched
+        || mirror.missed > 0
+        || has_files(client, &settings.prefix).await?
+    {
         return Ok(None);
     }
     let prefix = escape(&settings.prefix);

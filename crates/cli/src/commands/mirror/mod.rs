@@ -7,14 +7,18 @@
 //! - `remote`: lookups and markers; `compare` reads files back;
 //! - `rclone`: one run of rclone, with its `config` and its `report`; `stream` feeds it a file that is too large for
 //!   `memory`;
-//! - `check` and `list`: the commands of these names.
+//! - `sftp`: the same with one login, through a `daemon`; `disk`: whether a local destination is mounted;
+//! - `adopt`, `check` and `list`: the commands of these names.
 
+mod adopt;
 mod args;
 mod audit;
 mod batch;
 mod check;
 mod compare;
 mod config;
+mod daemon;
+mod disk;
 mod election;
 mod list;
 mod memory;
@@ -25,6 +29,7 @@ mod rclone;
 mod record;
 mod remote;
 mod report;
+mod sftp;
 mod stream;
 mod worker;
 
@@ -39,8 +44,17 @@ use crate::{
     settings::Settings,
     terminal::{console::Console, text::clean},
 };
+pub use audit::has_files;
 use client::Error;
 pub use list::unmatched_prefix;
+
+/// The web page creates these buckets with the first album, and with the first picture that is kept.
+pub const ALBUM_PREFIXES: [&str; 2] = ["photos/", "kept/"];
+
+/// A mirror of such a prefix waits silently for its bucket and its first file.
+fn is_album_prefix(prefix: &[u8]) -> bool {
+    ALBUM_PREFIXES.iter().any(|album| album.as_bytes() == prefix)
+}
 
 pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match &args.command {
@@ -48,6 +62,9 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
         Some(MirrorCommand::List) => list::run(&connect(settings).await?, console).await,
         Some(MirrorCommand::Check(args)) => {
             check::run(args, &with_transfer_timeout(connect(settings).await?), console).await
+        }
+        Some(MirrorCommand::Adopt(args)) => {
+            adopt::run(args, &with_transfer_timeout(connect(settings).await?), console).await
         }
         Some(MirrorCommand::Remove { name }) => {
             if !connect(settings).await?.remove_mirror(name).await? {

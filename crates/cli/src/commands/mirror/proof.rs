@@ -1,7 +1,7 @@
 //! What a marker proves, and when a mirror counts as verified. Pure.
 //!
-//! The worker writes a dated marker into its copy twice a day, and the cluster remembers the newest. A remote may expire
-//! files after a day, so only the absence of a younger marker proves that a board sees another copy.
+//! The worker writes a dated marker into its copy twice a day, and the cluster remembers the newest. A board that does
+//! not find it is *stray*: it may see another copy, so nothing that it sends counts as sent.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -34,7 +34,7 @@ pub fn marker_name(proof: &MirrorProof) -> Option<String> {
     (copy_id != 0).then(|| format!(".rusty-kv-mirror-markers/{date}-{marked_ms}-{copy_id:016x}"))
 }
 
-/// What it means that the remote lacks something that was written at `written_ms`.
+/// What it means that the remote lacks a file that was written at `written_ms`, if the copy has no marker yet.
 pub fn judge_absence(proof: &MirrorProof, written_ms: u64, now_ms: u64) -> Identity {
     // A loss that was noticed in time does not turn into an expiry by waiting.
     if is_recent(written_ms, now_ms) || !proof.stray_boards.is_empty() {

@@ -1,4 +1,5 @@
 //! Runs of rclone. None of them lists a folder at the remote, so their cost does not grow with the copy.
+//! For an SFTP server, [`Sftp`] takes the place of most runs.
 
 use std::{
     collections::HashMap,
@@ -6,6 +7,8 @@ use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
     process::{Output, Stdio},
+    sync::Arc,
+    time::Duration,
 };
 
 use serde::Deserialize;
@@ -14,17 +17,21 @@ use tokio::{io::AsyncReadExt as _, process::Command, task::spawn_blocking};
 
 use super::{
     config::{Destination, join, split_remote},
+    disk::LocalDisk,
     memory::{cannot_stage, in_memory},
-    report::{Run, is_damage, is_denied, is_withheld},
+    report::{Run, is_damage, is_denied, is_refused, is_withheld, remote_fails},
+    sftp::Sftp,
 };
-use crate::{
-    files::mounts,
-    terminal::{console::Console, text::clean},
-};
+use crate::terminal::{console::Console, text::clean};
 use client::{Error, Kind};
 
 /// In one run. If all lookups fail, rclone 1.60 hangs with more than twice as many names as it has checkers.
 pub const LOOKUP_NAMES_MAX: usize = 16;
+/// `ufw limit` counts the attempts of the last 30 seconds, also the refused ones.
+const REFUSED_PAUSE: Duration = Duration::from_secs(35);
+/// Otherwise all mirrors of a house would return at the same moment.
+const REFUSED_JITTER_MS: u64 = 30_000;
+const REFUSED_RETRIES: u32 = 2;
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// Only the debug log names a file that was there already. Preallocation would leave an empty file at each attempt on a
@@ -50,7 +57,8 @@ pub struct Rclone {
     bwlimit: Option<String>,
     /// `None` leaves the choice of the file to rclone.
     config: Option<PathBuf>,
-    local_folder: Option<PathBuf>,
+    disk: Option<Arc<LocalDisk>>,
+    sftp: Option<Sftp>,
 }
 
 #[derive(Clone, Copy)]
@@ -84,7 +92,7 @@ impl Rclone {
         config: Option<PathBuf>,
         console: &Console,
     ) -> Result<Rclone, Error> {
-        let rclone = Rclone { to, bwlimit, config, local_folder: None };
+        let rclone = Rclone { to, bwlimit, config, disk: None, sftp: None };
         rclone.check_program().await?;
         // A configuration that cannot be read fails the first transfer, with rclone's own message.
         let dump = output(rclone.command().args(["config", "dump"])).await?;
@@ -97,7 +105,20 @@ impl Rclone {
                 clean(name)
             ));
         }
-        Ok(Rclone { local_folder: destination.local_folder, ..rclone })
+        let disk = destination.local_folder.map(|folder| Arc::new(LocalDisk::new(folder)));
+        let sftp = destination.is_sftp.then(|| Sftp::new(rclone.root(), rclone.command()));
+        Ok(Rclone { disk, sftp, ..rclone })
+    }
+
+    /// Whether each request costs a run of rclone, so that it pays to combine them.
+    pub fn prefers_batches(&self) -> bool {
+        self.sftp.is_none()
+    }
+
+    /// Succeeds for a destination on another machine.
+    pub async fn check_disk(&self, check: fn(&LocalDisk) -> Result<(), Error>) -> Result<(), Error> {
+        let Some(disk) = self.disk.clone() else { return Ok(()) };
+        spawn_blocking(move || check(&disk)).await.expect("reading files does not panic")
     }
 
     async fn check_program(&self) -> Result<(), Error> {
@@ -133,6 +154,9 @@ impl Rclone {
 
     /// The sizes of those that exist, or why the lookup has failed. At most [`LOOKUP_NAMES_MAX`].
     pub async fn look_up(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
+        if let Some(sftp) = &self.sftp {
+            return Box::pin(sftp.look_up(names)).await;
+        }
         let mut command =
             self.remote_command("lsjson --recursive --files-only --no-modtime --no-mimetype").await?;
         let _list = select(&mut command, names)?;
@@ -153,7 +177,12 @@ impl Rclone {
         output(command.arg("--").arg(self.root()).arg(folder)).await.map(drop)
     }
 
-    pub async fn read(&self, name: &str) -> Result<Content, Error> {
+    pub async fn read(&self, name: &str, expected_bytes: u64) -> Result<Content, Error> {
+        if let Some(sftp) = &self.sftp
+            && let Some(hash) = Box::pin(sftp.hash(name, expected_bytes)).await?
+        {
+            return Ok(Content::Hash(hash));
+        }
         // rclone 1.60 reports a damaged last block like a broken connection, which rarely happens three times in a row.
         for _ in 0..3 {
             match self.read_once(name).await? {
@@ -181,6 +210,7 @@ impl Rclone {
         let (hash, output) = tokio::try_join!(hash, child.wait_with_output()).map_err(cannot_run)?;
         Ok(match Run::of(&output).error {
             None => Content::Hash(hash),
+            Some(why) if is_refused(&remote_fails(&why)) => return Err(remote_fails(&why)),
             Some(why) if is_damage(&why) => Content::Damaged,
             Some(why) if is_withheld(&why) => Content::Withheld,
             Some(why) => Content::Failed(why),
@@ -195,6 +225,9 @@ impl Rclone {
 
     /// Writes without any lookup.
     pub async fn write_unchecked(&self, source: Source<'_>) -> Result<Run, Error> {
+        if let Some(sftp) = &self.sftp {
+            return Box::pin(sftp.write(source)).await;
+        }
         self.copy("copy --no-check-dest --s3-no-head-object", source).await
     }
 
@@ -231,11 +264,7 @@ impl Rclone {
 
     /// Fails if the destination is on a disk that is not mounted, because rclone would create it on the card.
     async fn remote_command(&self, verb: &str) -> Result<Command, Error> {
-        if let Some(folder) = self.local_folder.clone() {
-            spawn_blocking(move || mounts::check_listed(&folder))
-                .await
-                .expect("reading files does not panic")?;
-        }
+        self.check_disk(LocalDisk::check).await?;
         if split_remote(&self.to).is_none() && !Path::new(&self.to).is_dir() {
             let message = format!("{} is no folder", clean(&self.to));
             return Err(Error::new(
@@ -248,6 +277,22 @@ impl Rclone {
         command.args(verb.split_whitespace()).args(OPTIONS.split_whitespace());
         Ok(command)
     }
+}
+
+/// How long to wait after a [refused](is_refused) connection.
+pub fn refused_pause() -> Duration {
+    REFUSED_PAUSE + Duration::from_millis(getrandom::u64().unwrap_or(0) % REFUSED_JITTER_MS)
+}
+
+/// Repeats a request that the remote has refused, for a command that would otherwise have to start again.
+pub async fn with_retries<T>(mut request: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
+    for _ in 0..REFUSED_RETRIES {
+        match request().await {
+            Err(error) if is_refused(&error) => tokio::time::sleep(refused_pause()).await,
+            result => return result,
+        }
+    }
+    request().await
 }
 
 /// Limits the command to these names. The returned folder has their list, and must outlive the run.

@@ -13,6 +13,11 @@ pub fn fingerprint(stored: &Mirror) -> u64 {
     stored.settings.as_ref().map_or(0, |settings| settings.fingerprint)
 }
 
+/// 0 before the first marker.
+pub fn copy_id(stored: &Mirror) -> u64 {
+    stored.proof.as_ref().map_or(0, |proof| proof.copy_id)
+}
+
 /// Records a finding about the copy that `judged` describes, and fails if the mirror has another copy by now. Below
 /// feature level 9, only the position is recorded.
 pub async fn update(

@@ -128,7 +128,7 @@ impl<'a> Remote<'a> {
     /// `None` if the credential cannot tell.
     pub async fn has_marker(&self, name: &str) -> Result<Option<bool>, Error> {
         match self.access() {
-            Access::Read => match self.rclone.read(name).await? {
+            Access::Read => match self.rclone.read(name, MARKER_TEXT.len() as u64).await? {
                 Content::Hash(hash) => Ok(Some(hash == blake3::hash(MARKER_TEXT.as_bytes()))),
                 Content::Damaged => Ok(Some(false)),
                 Content::Withheld => self.has_all(&[name.into()]).await.map(Some),

@@ -7,6 +7,8 @@ use serde::Deserialize;
 use crate::terminal::text::clean;
 use client::{Error, Kind};
 
+const REMOTE_FAILS: &str = "the remote fails";
+
 /// What became of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -39,6 +41,14 @@ struct Line {
 impl Run {
     pub fn of(output: &Output) -> Run {
         Run::parse(output.status.success(), &String::from_utf8_lossy(&output.stderr))
+    }
+
+    pub fn of_verdicts(verdicts: Vec<(String, Verdict)>) -> Run {
+        let error = verdicts.iter().find_map(|(_, verdict)| match verdict {
+            Verdict::Failed(why) => Some(why.clone()),
+            _ => None,
+        });
+        Run { error, named: verdicts.into_iter().collect() }
     }
 
     fn parse(is_success: bool, log: &str) -> Run {
@@ -108,7 +118,13 @@ impl Run {
 }
 
 pub fn remote_fails(why: &str) -> Error {
-    Error::new(Kind::NotExecuted, format!("the remote fails: {why}"), "")
+    Error::new(Kind::NotExecuted, format!("{REMOTE_FAILS}: {why}"), "")
+}
+
+/// Whether a firewall may have refused the connection, or may count it as a failed login.
+pub fn is_refused(error: &Error) -> bool {
+    error.message.starts_with(REMOTE_FAILS)
+        && mentions(&error.message, &["connection refused", "couldn't connect ssh"])
 }
 
 pub fn is_denied(why: &str) -> bool {

@@ -1,5 +1,7 @@
 //! Sends new files and the backlog at the same time, each the newest first, so that no backlog and no large file delays
 //! a new picture. A file that fails stays in the backlog, and holds up no other.
+//!
+//! A stray worker has not found the marker. It sends only new files, and keeps its position to itself.
 
 use std::{
     cell::{Cell, RefCell},
@@ -16,6 +18,9 @@ use super::{
     audit::{Audit, CHECK_PERIOD},
     batch::{STAGED_MAX_BYTES, Sender},
     position::{complete, newest_gap},
+    proof::{is_recent_file, now_ms},
+    record,
+    remote::sync_disks,
 };
 use crate::terminal::{console::Console, escape::escape, text::counted};
 use client::{Client, Error};
@@ -36,6 +41,8 @@ pub struct Worker<'a> {
     sender: Sender<'a>,
     console: &'a Console,
     settings: MirrorSettings,
+    copy_id: u64,
+    is_stray: bool,
     position: RefCell<MirrorPosition>,
     /// Files were written or sent since the position was saved.
     is_changed: Cell<bool>,
@@ -52,20 +59,28 @@ pub struct Worker<'a> {
 }
 
 impl<'a> Worker<'a> {
-    pub fn new(audit: Audit<'a>, stored: Mirror, console: &'a Console) -> Worker<'a> {
+    pub fn new(audit: Audit<'a>, stored: Mirror, is_stray: bool, console: &'a Console) -> Worker<'a> {
         if stored.missed > 0 {
             console.warn(&format!(
                 "the bucket's rules have deleted {} before they were sent",
                 counted(stored.missed, "file")
             ));
         }
+        let copy_id = record::copy_id(&stored);
+        let mut position = stored.position.unwrap_or_default();
+        if is_stray {
+            // They would fill a remote again that was emptied because it was full.
+            position.gaps.clear();
+        }
         Worker {
+            copy_id,
+            is_stray,
             client: audit.client,
             audit,
             sender: Sender::new(audit.client, audit.remote, &audit.settings.prefix),
             console,
             settings: stored.settings.unwrap_or_default(),
-            position: stored.position.unwrap_or_default().into(),
+            position: position.into(),
             is_changed: false.into(),
             cursor: u64::MAX.into(),
             failing_since: None.into(),
@@ -81,7 +96,7 @@ impl<'a> Worker<'a> {
         let work = async { tokio::try_join!(self.send_new(), self.send_backlog(), self.keep_saving()) };
         tokio::select! {
             ended = work => ended.map(drop),
-            never = self.keep_reading_back() => match never {},
+            never = self.keep_reading_back(), if !self.is_stray => match never {},
         }
     }
 
@@ -95,8 +110,12 @@ impl<'a> Worker<'a> {
         }
         let position = self.position.borrow().clone();
         let receipts = self.sender.take_receipts();
+        if self.is_stray {
+            sync_disks().await;
+            return Ok(());
+        }
         let has_sent = !receipts.is_empty();
-        self.audit.save(position, receipts).await?;
+        self.audit.save(self.copy_id, position, receipts).await?;
         self.has_saved.update(|has_saved| has_saved || has_sent);
         Ok(())
     }
@@ -104,7 +123,7 @@ impl<'a> Worker<'a> {
     async fn keep_saving(&self) -> Result<(), Error> {
         let mut checked = Instant::now();
         while self.pause(POLL_PERIOD).await {
-            if checked.elapsed() >= CHECK_PERIOD {
+            if !self.is_stray && checked.elapsed() >= CHECK_PERIOD {
                 self.audit.check_as_worker().await?;
                 checked = Instant::now();
             }
@@ -184,9 +203,10 @@ impl<'a> Worker<'a> {
             };
             pause = POLL_PERIOD;
             let page = self.client.list_written_files(&self.settings.prefix, gap).await?;
-            let Some((range, files)) = first_batch(page, STAGED_MAX_BYTES, |file| file.size) else {
+            let Some((range, mut files)) = first_batch(page, STAGED_MAX_BYTES, |file| file.size) else {
                 continue;
             };
+            files.retain(|file| !self.is_stray || is_recent_file(file, now_ms()));
             self.cursor.set(range.after);
             let left = self.send(&files).await?;
             complete(&mut self.position.borrow_mut(), range, &left);

@@ -30,6 +30,10 @@ pub fn missing_steps(facts: &Facts) -> Vec<Step> {
     let step = |is_missing: bool, name, detail: &str, next| {
         is_missing.then(|| Step { name, detail: detail.into(), next })
     };
+    let uncopied = match &cluster.uncopied_buckets[..] {
+        [] => String::new(),
+        buckets => format!(" of {}", buckets.join(" or ")),
+    };
     let steps = [
         boards(&view),
         step(
@@ -64,9 +68,11 @@ pub fn missing_steps(facts: &Facts) -> Vec<Step> {
             "sudo rusty-kv backup DIR",
         ),
         step(
-            cluster.has_mirrors == Some(false),
+            cluster.has_mirrors == Some(false) || !uncopied.is_empty(),
             "off-site copy",
-            "there is no mirror, and a burglar or a fire takes a backup disk along with the boards",
+            &format!(
+                "there is no mirror{uncopied}, and a burglar or a fire takes a backup disk along with the boards"
+            ),
             "set up a mirror (mirror.md in the manual)",
         ),
     ];
@@ -133,6 +139,8 @@ mod tests {
         assert_eq!(names(&facts)[3..], ["notification", "backup", "off-site copy"]);
         facts.cluster.has_mirrors = Some(true);
         assert_eq!(names(&facts)[3..], ["notification", "backup"]);
+        facts.cluster.uncopied_buckets = vec!["photos/", "kept/"];
+        assert!(missing_steps(&facts)[5].detail.contains("no mirror of photos/ or kept/"));
     }
 
     #[test]

@@ -78,6 +78,7 @@ pub fn board(machine: Machine) -> Facts {
         failing_receivers: Vec::new(),
         without_trash: Vec::new(),
         unmatched_mirrors: Vec::new(),
+        uncopied_buckets: Vec::new(),
         has_data: false,
         filtered_ports: Vec::new(),
         unsynchronized: Vec::new(),

@@ -1,0 +1,129 @@
+//! One `rclone rcd`, which keeps its connection to the remote between requests.
+//!
+//! It listens on loopback, accepts only a random password, and ends with this process, however that ends.
+
+use std::{fmt::Display, net::SocketAddr, process::Stdio, time::Duration};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use http::{Method, Request, Response, StatusCode, header};
+use http_body_util::{BodyExt as _, Full};
+use hyper::{body::Incoming, client::conn::http1};
+use hyper_util::rt::TokioIo;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader},
+    net::TcpStream,
+    process::{Child, ChildStderr, Command},
+    time::timeout,
+};
+
+use crate::terminal::text::clean;
+use client::{Error, Kind};
+
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const USER: &str = "mirror";
+/// Runs its arguments until its stdin is closed, and then ends its own process group.
+const SUPERVISOR: &str = r#""$@" & exec 2>&-; read -r _; kill 0"#;
+/// rclone's own retries would be further logins. A large file may take days.
+const OPTIONS: &str = "rcd --rc-addr=127.0.0.1:0 --rc-serve --rc-server-read-timeout=1000h --rc-server-write-timeout=1000h \
+                       --rc-job-expire-duration=1s --low-level-retries=1 --no-check-dest --stats=0 --log-level=NOTICE";
+
+pub struct Daemon {
+    address: SocketAddr,
+    authorization: String,
+    _supervisor: Child,
+}
+
+impl Daemon {
+    /// `rclone` has the common options and the environment.
+    pub async fn start(rclone: &std::process::Command) -> Result<Daemon, Error> {
+        let mut secret = [0; 16];
+        getrandom::fill(&mut secret).map_err(failed)?;
+        let password = hex::encode(secret);
+
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", SUPERVISOR, "sh"]).arg(rclone.get_program()).args(rclone.get_args());
+        command.args(OPTIONS.split_whitespace());
+        command.envs(rclone.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.env("RCLONE_RC_USER", USER).env("RCLONE_RC_PASS", &password);
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
+        let mut supervisor = command.spawn().map_err(failed)?;
+        let log = supervisor.stderr.take().expect("it is piped");
+        let address = timeout(START_TIMEOUT, announced_address(log)).await.map_err(failed)??;
+
+        // Without the password, every user of this machine could read the copy.
+        let mut daemon = Daemon { address, authorization: String::new(), _supervisor: supervisor };
+        if daemon.request(Method::POST, "/rc/noop", "{}".into()).await?.status() != StatusCode::UNAUTHORIZED {
+            return Err(failed("it ignores RCLONE_RC_PASS; install another version"));
+        }
+        daemon.authorization = format!("Basic {}", STANDARD.encode(format!("{USER}:{password}")));
+        Ok(daemon)
+    }
+
+    /// The inner error is rclone's message.
+    pub async fn call(&self, operation: &str, mut parameters: Value) -> Result<Result<Value, String>, Error> {
+        // Otherwise rclone keeps separate statistics for each call.
+        parameters["_group"] = USER.into();
+        let response = self.request(Method::POST, &format!("/{operation}"), parameters.to_string()).await?;
+        match body_of(response).await? {
+            Ok(body) => serde_json::from_slice(&collect(body).await?).map(Ok).map_err(failed),
+            Err(why) => Ok(Err(why)),
+        }
+    }
+
+    /// Starts to download a file.
+    pub async fn open(&self, root: &str, name: &str) -> Result<Result<Incoming, String>, Error> {
+        let path = format!("/{}", utf8_percent_encode(&format!("[{root}]/{name}"), NON_ALPHANUMERIC));
+        body_of(self.request(Method::GET, &path.replace("%2F", "/"), String::new()).await?).await
+    }
+
+    async fn request(&self, method: Method, path: &str, body: String) -> Result<Response<Incoming>, Error> {
+        let stream = TcpStream::connect(self.address).await.map_err(failed)?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
+        tokio::spawn(connection);
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header(header::HOST, self.address.to_string())
+            .header(header::AUTHORIZATION, &self.authorization)
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(Full::new(Bytes::from(body)));
+        sender.send_request(request.map_err(failed)?).await.map_err(failed)
+    }
+}
+
+/// Reads the log up to the line with the address, and discards the rest in the background.
+async fn announced_address(log: ChildStderr) -> Result<SocketAddr, Error> {
+    let mut lines = BufReader::new(log).lines();
+    let mut last_line = String::new();
+    while let Some(line) = lines.next_line().await.map_err(failed)? {
+        let address = line.split_once("http://").and_then(|(_, rest)| rest.split('/').next()?.parse().ok());
+        if let Some(address) = address {
+            tokio::spawn(
+                async move { tokio::io::copy(&mut lines.into_inner(), &mut tokio::io::sink()).await },
+            );
+            return Ok(address);
+        }
+        last_line = line;
+    }
+    Err(failed(clean(&last_line)))
+}
+
+async fn body_of(response: Response<Incoming>) -> Result<Result<Incoming, String>, Error> {
+    let status = response.status();
+    if status.is_success() {
+        return Ok(Ok(response.into_body()));
+    }
+    let details: Value = serde_json::from_slice(&collect(response.into_body()).await?).unwrap_or_default();
+    Ok(Err(clean(details["error"].as_str().unwrap_or(status.as_str()))))
+}
+
+async fn collect(body: Incoming) -> Result<Bytes, Error> {
+    Ok(body.collect().await.map_err(failed)?.to_bytes())
+}
+
+fn failed(why: impl Display) -> Error {
+    Error::new(Kind::File, format!("cannot use rclone rcd: {why}"), "")
+}

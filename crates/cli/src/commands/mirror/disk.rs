@@ -1,0 +1,51 @@
+//! A destination on this machine. rclone would create it on the card while its disk is not mounted.
+
+use std::{
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::PathBuf,
+    sync::atomic::{AtomicUsize, Ordering},
+};
+
+use crate::files::mounts;
+use client::{Error, Kind};
+
+pub struct LocalDisk {
+    folder: PathBuf,
+    /// The [depth](mounts::depth) of the deepest mount point on which the folder has been.
+    deepest_mount: AtomicUsize,
+}
+
+impl LocalDisk {
+    pub fn new(folder: PathBuf) -> LocalDisk {
+        LocalDisk { folder, deepest_mount: AtomicUsize::new(0) }
+    }
+
+    /// Fails if the disk is certainly missing: /etc/fstab lists it, or it was mounted earlier.
+    pub fn check(&self) -> Result<(), Error> {
+        mounts::check_listed(&self.folder)?;
+        let folder = mounts::resolve(&self.folder);
+        let depth =
+            folder.ancestors().find_map(|path| mounts::depth(path, fs::metadata(path).ok()?.dev()).ok());
+        let depth = depth.unwrap_or(0);
+        if depth < self.deepest_mount.fetch_max(depth, Ordering::Relaxed) {
+            return Err(self.unmounted("mount it"));
+        }
+        Ok(())
+    }
+
+    /// Where no marker vouches for the disk, this also fails if it is probably missing.
+    pub fn check_without_marker(&self) -> Result<(), Error> {
+        if mounts::Table::read().lacks_unlisted_disk(&mounts::resolve(&self.folder)) {
+            return Err(self.unmounted("mount it"));
+        }
+        if !self.folder.is_dir() {
+            return Err(self.unmounted("mount it; or create that folder, if the disk is new or was emptied"));
+        }
+        Ok(())
+    }
+
+    fn unmounted(&self, next: &str) -> Error {
+        Error::new(Kind::File, format!("the disk of {} seems not to be mounted", self.folder.display()), next)
+    }
+}
