@@ -296,6 +296,15 @@ groups:
           description: >-
             Restore what you need now: `rusty-kv trash list`. Then store less, or use larger disks.
 
+      - alert: RustyKvBackupDamaged
+        expr: max by (subject) (rusty_kv_alert{alert="backup-damaged"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A backup of {{ $labels.subject }} had damaged files"
+          description: >-
+            `rusty-kv alerts` names the directory. Check the disk and its cable, and replace it if this recurs.
+
       - alert: RustyKvBackupProtected
         expr: max by (subject) (rusty_kv_alert{alert="backup-protected"})
         for: 2m

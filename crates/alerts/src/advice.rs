@@ -53,13 +53,15 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
         }
         Condition::DataLost => {
             "`rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them. \
-             A lost version in a trash counts too: `rusty-kv trash empty KEY`."
+             A lost version in a trash counts too: `rusty-kv trash empty KEY` deletes all that \
+             `rusty-kv trash list KEY` shows, also intact versions."
         }
         Condition::StatesDiffer => {
             "Stop writing, keep every data directory as it is, and report this: it is a bug, or faulty memory."
         }
         Condition::MemberSuspect => &format!(
-            "Replace its card, unless you restored it from an image. The board returns as a new node, which \
+            "Replace its card, unless you restored it from an image, and keep the old one until the cluster is \
+             healthy. The board returns as a new node, which \
              `rusty-kv member list` shows: `rusty-kv member replace {old} NEW`."
         ),
         Condition::DiskFull | Condition::DiskNearlyFull => {
@@ -67,7 +69,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              shows what fills a full disk."
         }
         Condition::DataInMemory => {
-            "Make a backup, then turn the overlay file system off in `sudo raspi-config` on that board, or put its \
+            "The next reboot erases what that board has stored, so make a backup to a USB disk or another computer \
+             first. Then turn the overlay file system off in `sudo raspi-config`, or put its \
              data on a disk. If you want this, set storage.allow_memory."
         }
         Condition::CardCloned => {
@@ -96,7 +99,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              or was wiped: `rusty-kv member replace {old} NEW`."
         ),
         Condition::DiskDamaged => {
-            "The node fetches intact copies from the other boards. Replace its card before it damages more."
+            "The node fetches intact copies from the other boards. Make a backup, and replace its card before it \
+             damages more."
         }
         Condition::DiskSlow => {
             "Cards become slow before they fail, and when power is short. Check `sudo dmesg` on that board, \
@@ -107,23 +111,31 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
             "Check the camera's power and network, and the address and password that it uploads with."
         }
         Condition::RetentionShort => {
-            "Raise `--max` or lower `--keep` with `rusty-kv bucket set`, store less, or use larger disks."
+            "Raise `--max` with `rusty-kv bucket set`, store less, or use larger disks. Or lower `--keep`, which \
+             deletes the bucket's files above that age."
         }
         Condition::TrashPurged => {
-            "Restore what you need now: `rusty-kv trash list`. Then store less, or use larger disks. Emptying the \
-             trash, or setting it with `rusty-kv bucket set --trash`, ends this alert."
+            "Restore what you need now: `rusty-kv trash list`. Then store less, or use larger disks. Setting the \
+             same time again with `rusty-kv bucket set BUCKET --trash TIME` ends this alert, and deletes nothing."
         }
         Condition::BackupProtected => {
-            "If that was a mistake, `rusty-kv restore DIR --number N --overwrite --dry-run` shows what you can get \
-             back. `rusty-kv backup DIR --release N` ends this alert, and lets the backup expire."
+            "If that was a mistake, `rusty-kv restore DIR --number N --prefix FOLDER/` brings the deleted files back. \
+             With `--overwrite`, it also reverts every changed file in that folder; read `--dry-run` first. \
+             `rusty-kv backup DIR --release N` ends this alert, and lets that backup be deleted with the lost files."
+        }
+        Condition::BackupDamaged => {
+            "The next backup has fetched those again that the cluster still has. Check the disk and its cable, and \
+             replace it if this recurs. The alert ends with the first backup after a successful \
+             `rusty-kv backup --verify DIR`."
         }
         Condition::BackupOld => {
             "Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` \
              on the board with the disk."
         }
         Condition::MirrorBroken => {
-            "Check the remote, and compare /etc/rusty-kv/mirror on the boards. To fill a new or damaged copy, run \
-             `sudo rusty-kv mirror check NAME --send` on a board whose settings are right."
+            "Check the remote, and compare /etc/rusty-kv/mirror on the boards. Test the password. Then, on a board \
+             whose settings are right, `sudo rusty-kv mirror adopt NAME` accepts a copy that you have emptied, and \
+             `sudo rusty-kv mirror check NAME --send` sends all missing files again."
         }
         Condition::MirrorBehind => {
             "`journalctl -u 'rusty-kv-mirror@*'` on a board says why. If you no longer want this mirror: \

@@ -56,6 +56,7 @@ pub struct Data {
     pub purged: Vec<(String, replica::state::Purged)>,
     pub last_backup_ms: Option<u64>,
     pub protected_backups: Vec<replica::state::ProtectedBackup>,
+    pub backup_findings: Vec<replica::state::BackupFindings>,
     pub mirrors: Vec<MirrorFacts>,
 }
 

@@ -149,6 +149,7 @@ impl History {
             evictable_bytes: stored.evictable_bytes,
             purged: stored.purged.clone(),
             last_backup_ms: stored.last_backup_ms,
+            backup_findings: stored.backup_findings.clone(),
             protected_backups: stored.protected_backups.clone(),
         }
     }

@@ -26,6 +26,7 @@ pub struct Stored {
     pub purged: Vec<(String, Purged)>,
     pub last_backup_ms: Option<u64>,
     pub protected_backups: Vec<state::ProtectedBackup>,
+    pub backup_findings: Vec<state::BackupFindings>,
     pub mirrors: Vec<MirrorStatus>,
     pub expiry_time: u64,
 }
@@ -58,6 +59,7 @@ impl Stored {
                 .collect(),
             last_backup_ms: state::last_backup(state)?.map(|note| note.at.ms),
             protected_backups: state::protected_backups(state)?,
+            backup_findings: state::backup_findings(state)?,
             mirrors: state::mirrors(state)?,
             ..Stored::default()
         };

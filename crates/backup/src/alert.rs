@@ -1,6 +1,4 @@
-//! Tells the cluster of large protected losses, because nobody reads the output of a nightly backup.
-
-use std::path::Path;
+//! Tells the cluster of damage and of large protected losses, because nobody reads the output of a nightly backup.
 
 use client::Client;
 use proto::v1::{ProtectedBackup, ReportProtectedRequest};
@@ -10,26 +8,31 @@ use transfer::{mounts::resolve, text::clean};
 use crate::{
     progress::Progress,
     prune::{Blocked, Pruned},
+    store::Store,
 };
 
-/// Raises or ends the alert `backup-protected` for this directory. A failure is only a warning: every run reports again.
-pub async fn report(client: &Client, dir: &Path, pruned: &Pruned, progress: &dyn Progress) {
+/// Raises or ends the alerts `backup-protected` and `backup-damaged` for this directory. A failure is only a warning: every run reports again.
+pub async fn report(client: &Client, store: &Store, pruned: &Pruned, progress: &dyn Progress) {
     // Without the policy, an empty list does not mean that nothing is protected.
     if pruned.blocked == Some(Blocked::DamagedPolicy) {
         return;
     }
-    let backups: Vec<_> = pruned
-        .protected
-        .iter()
-        .filter(|protected| protected.lost_files >= PROTECTED_LOSS_MIN_FILES)
-        .map(|protected| ProtectedBackup {
-            number: protected.backup.name.number,
-            lost_files: protected.lost_files,
-        })
-        .collect();
-    let has_losses = !backups.is_empty();
-    let directory = clean(&resolve(dir).to_string_lossy());
-    match client.report_protected(ReportProtectedRequest { directory, backups }).await {
+    let mut request = ReportProtectedRequest {
+        directory: clean(&resolve(store.dir()).to_string_lossy()),
+        damaged_files: store.damaged_files(),
+        ..Default::default()
+    };
+    for protected in
+        pruned.protected.iter().filter(|protected| protected.lost_files >= PROTECTED_LOSS_MIN_FILES)
+    {
+        let number = protected.backup.name.number;
+        request.backups.push(ProtectedBackup { number, lost_files: protected.lost_files });
+        let losses = protected.losses.iter().filter(|loss| loss.lost_files() > 0);
+        let folders = losses.map(|loss| if loss.folder.is_empty() { "the top level" } else { &loss.folder });
+        request.folders.push(clean(&Vec::from_iter(folders).join(", ")));
+    }
+    let has_losses = !request.backups.is_empty();
+    match client.report_protected(request).await {
         Ok(false) if has_losses => {
             progress.warn("protected backups raise no alert until all nodes are upgraded")
         }

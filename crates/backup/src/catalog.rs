@@ -1,13 +1,16 @@
 //! What a backup directory has: its backups, and the retention policy that it remembers in `retention.json`.
 
-use std::{collections::HashSet, path::Path};
+use std::{
+    collections::{BTreeMap, HashSet},
+    path::Path,
+};
 
 use proto::v1::BackupRecord;
 
 use crate::{
-    loss::{FolderLoss, arrivals, losses},
-    manifest::Manifest,
-    retention::{Policy, Summary},
+    loss::{arrivals, folder_of, losses},
+    manifest::{Bucket, Manifest},
+    retention::{Difference, Policy, Summary, UnderRules},
     store::{Name, Store},
 };
 use client::Error;
@@ -65,7 +68,7 @@ impl Catalog {
 }
 
 /// What `next` has lost; `None` if it is damaged. Keys that cannot be read in `old` have no copy to protect.
-fn compare(store: &Store, old: &Name, next: &Name) -> Option<Vec<FolderLoss>> {
+fn compare(store: &Store, old: &Name, next: &Name) -> Option<Difference> {
     let (old, next) = (store.manifest(old).ok()?.ok()?, store.manifest(next).ok()?.ok()?);
     let deletes = |manifest: &Manifest, folder: &[u8]| {
         let mut buckets = manifest.buckets.iter();
@@ -84,13 +87,46 @@ fn compare(store: &Store, old: &Name, next: &Name) -> Option<Vec<FolderLoss>> {
     let has_rules = |folder: &[u8]| deletes(&old, folder) && deletes(&next, folder);
     let arrived =
         arrivals(unshared(store, &old, &next), unshared(store, &next, &old), |folder| deletes(&next, folder));
-    let mut found = losses(old_files.flatten(), next_files.flatten(), has_rules, &arrived);
+    let mut old_counts = KeyCounts::of_same_rules(&old, &next);
+    let mut next_counts = old_counts.clone();
+    let old_records = old_files.flatten().inspect(|record| old_counts.add(record));
+    let next_records = next_files.flatten().inspect(|record| next_counts.add(record));
+    let mut found = losses(old_records, next_records, has_rules, &arrived);
     // On full disks, `delete-oldest` replaces old files by new ones even without a size limit.
     found.retain(|loss| {
         let turns_over = deletes_oldest(&old, &loss.folder) && deletes_oldest(&next, &loss.folder);
         loss.has_shrunk() || loss.is_rewritten() || !turns_over
     });
-    is_intact.then_some(found)
+    is_intact.then(|| Difference { losses: found, under_rules: old_counts.with_next(&next_counts) })
+}
+
+/// The number of keys in some folders.
+#[derive(Clone)]
+struct KeyCounts(BTreeMap<Vec<u8>, u64>);
+
+impl KeyCounts {
+    fn of_same_rules(old: &Manifest, next: &Manifest) -> KeyCounts {
+        let buckets =
+            old.buckets.iter().filter(|old| next.buckets.iter().any(|next| has_same_rule(old, next)));
+        KeyCounts(buckets.map(|bucket| (format!("{}/", bucket.name).into_bytes(), 0)).collect())
+    }
+
+    fn add(&mut self, record: &BackupRecord) {
+        if let Some(count) = self.0.get_mut(folder_of(&record.key)) {
+            *count += 1;
+        }
+    }
+
+    fn with_next(&self, next: &KeyCounts) -> UnderRules {
+        let not_emptied = self.0.iter().filter(|(folder, _)| next.0[*folder] > 0);
+        UnderRules { keys: not_emptied.map(|(_, keys)| keys).sum(), next_keys: next.0.values().sum() }
+    }
+}
+
+fn has_same_rule(old: &Bucket, next: &Bucket) -> bool {
+    let has_same_keep = old.keep_s > 0 && old.keep_s == next.keep_s;
+    let has_same_max = old.max_bytes > 0 && old.max_bytes == next.max_bytes;
+    old.name == next.name && (has_same_keep || has_same_max && old.deletes_oldest && next.deletes_oldest)
 }
 
 fn deletes_oldest(backup: &Manifest, folder: &str) -> bool {
@@ -203,5 +239,33 @@ mod tests {
         store.delete_manifests(&store.manifests().unwrap()[1..]).unwrap();
         save(&store, "z", BucketRules::default());
         assert_eq!(protected(&store), [1]);
+    }
+
+    #[test]
+    fn the_same_rule_explains_a_fall_of_all_keys_unless_none_is_left() {
+        let keep = |keep_s| BucketRules { keep_s, ..Default::default() };
+        let max = |max_bytes| BucketRules { max_bytes, when_full: WhenFull::DeleteOldest.into(), keep_s: 0 };
+        for (old, next, left, count) in [
+            (keep(60), keep(60), 5, 0),
+            (max(60), max(60), 5, 0),
+            (keep(60), keep(6), 5, 1),
+            (max(60), max(6), 5, 1),
+            (keep(60), keep(60), 0, 1),
+        ] {
+            let folder = tempdir().unwrap();
+            let store = Store::open(folder.path(), Use::Write).unwrap();
+            for (rules, keys) in [(old, 40), (next, left)] {
+                let buckets = vec![Bucket { name: "cams".into(), rules: Some(rules), ..Default::default() }];
+                let head = FreezeResponse { buckets, ..Default::default() };
+                let mut manifest = Manifest::begin(&head, "own".into(), b"");
+                manifest.keys = keys;
+                for number in 0..keys {
+                    let line = format!(r#"{{"key":"cams/{number:02}","value":""}}"#);
+                    manifest.files.push(store.keep_keys(line.as_bytes()).unwrap().to_hex().to_string());
+                }
+                store.complete(&manifest).unwrap();
+            }
+            assert_eq!(protected(&store).len(), count, "{old:?} {next:?} {left}");
+        }
     }
 }

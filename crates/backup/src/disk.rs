@@ -11,6 +11,9 @@ use rustix::fs::{Advice, fadvise, statfs, statvfs};
 /// `MSDOS_SUPER_MAGIC`, and the largest file on FAT32.
 const FAT: u32 = 0x4d44;
 const FAT_FILE_MAX_BYTES: u64 = u32::MAX as u64;
+/// ext4 reports these blocks as free, but keeps them even from root.
+const EXT4_RESERVE_DIVISOR: u64 = 50;
+const EXT4_RESERVE_MAX_BLOCKS: u64 = 4_096;
 
 /// Makes the names in a folder durable. Some network file systems reject the call, and need none.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
@@ -29,9 +32,20 @@ pub fn open_uncached(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// An upper bound of the free space; `None` if the file system does not report it.
+/// The free space that this user can fill; `None` if the file system does not report it.
 pub fn free_bytes(dir: &Path) -> Option<u64> {
-    statvfs(dir).ok().filter(|disk| disk.f_blocks > 0).map(|disk| disk.f_bfree.saturating_mul(disk.f_frsize))
+    let disk = statvfs(dir).ok().filter(|disk| disk.f_blocks > 0)?;
+    let mut blocks = disk.f_bavail;
+    if rustix::process::geteuid().is_root() {
+        let reserve = (disk.f_blocks / EXT4_RESERVE_DIVISOR).min(EXT4_RESERVE_MAX_BLOCKS);
+        blocks = blocks.max(disk.f_bfree.saturating_sub(reserve));
+    }
+    Some(blocks.saturating_mul(disk.f_frsize))
+}
+
+/// Each file takes a multiple of this, which is 128 KiB on a large disk with exFAT.
+pub fn block_bytes(dir: &Path) -> u64 {
+    statvfs(dir).map_or(1, |disk| disk.f_frsize.max(1))
 }
 
 /// No larger file fits, even if the disk is empty.

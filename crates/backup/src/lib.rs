@@ -8,10 +8,11 @@
 //! | `moments/000012-DATE-HASH.json` | a backup ([`manifest`]): buckets, access keys, cameras, receivers, logins, and the hashes of its files in `keys` |
 //! | `authorities/ID.json` | only with `--authority`: the private keys of the cluster's authorities ([`authority`]) |
 //! | `retention.json` | how many backups stay, which ones are protected, and why ([`retention`]) |
+//! | `damaged` | what the last `--verify` has found, if anything |
 //! | `new/` | blobs being downloaded; what an interrupted backup left there is used by the next one |
 //!
 //! Promises:
-//! - Files never change, except `retention.json` and those in `authorities`, and what has not changed in the
+//! - Files never change, except damaged ones, `retention.json` and those in `authorities`, and what has not changed in the
 //!   cluster has the same files. So the next backup writes only what is new, and `rsync` and `restic` copy only
 //!   that. A backup that is trimmed on a full disk gets a new manifest with the same number.
 //! - A manifest gets its name last, once everything that it names is on the disk. So a disk that is pulled in

@@ -36,6 +36,7 @@ pub struct Pass {
     /// The first write that found the disk full, and the size of everything that is missing because of it.
     pub full: Option<Error>,
     pub missing_bytes: u64,
+    block_bytes: u64,
     chunker: Chunker,
     fetching: HashSet<blake3::Hash>,
     /// Of the values in `gaps`.
@@ -88,6 +89,7 @@ impl Pass {
             gaps: Vec::new(),
             full: None,
             missing_bytes: 0,
+            block_bytes: store.block_bytes,
             chunker: Chunker::default(),
             fetching: HashSet::new(),
             causes: HashMap::new(),
@@ -110,7 +112,8 @@ impl Pass {
                 } else if too_large.contains(&hash) || record.size > store.file_max_bytes {
                     pass.add_gap(hash, &record, Cause::TooLarge);
                 } else if pass.full.is_some() {
-                    pass.missing_bytes += if may_repeat { 0 } else { record.size };
+                    pass.missing_bytes +=
+                        if may_repeat { 0 } else { record.size.next_multiple_of(pass.block_bytes) };
                 } else if !(may_repeat && has_blob(store.clone(), hash, record.size).await) {
                     pass.fetching.insert(hash);
                     let (snapshot, store, progress) = (snapshot.clone(), store.clone(), progress.clone());
@@ -183,7 +186,7 @@ impl Pass {
 
     fn lacks_space(&mut self, error: Error, bytes: u64) {
         self.full.get_or_insert(error);
-        self.missing_bytes += bytes;
+        self.missing_bytes += bytes.next_multiple_of(self.block_bytes);
     }
 }
 

@@ -60,6 +60,15 @@ pub enum Blocked {
     UnknownKeep,
 }
 
+/// What would make a backup fit.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Remedy {
+    /// The largest `--keep` that frees enough, if any does.
+    pub keep: Option<u32>,
+    /// The further free space that it needs with the present `--keep`.
+    pub bytes: u64,
+}
+
 #[derive(Default)]
 struct Plan {
     expired: Vec<Name>,
@@ -110,6 +119,29 @@ impl Pruner {
         self.run(&pending.manifest.cluster_id, Some(pending))
     }
 
+    pub fn remedy(&self, pending: &Pending) -> Result<Remedy, Error> {
+        let Some(policy) = &self.policy else {
+            return Ok(Remedy { keep: None, bytes: pending.missing_bytes });
+        };
+        let mut policy = policy.lock().expect("pruning does not panic").clone();
+        let catalog = Catalog::read(&self.store)?;
+        let bytes = self.shortage(&Plan::without_trims(&policy, &catalog, pending), pending)?;
+        // Each trial reads all keys, so the search is binary.
+        let mut fitting = 0;
+        let mut too_many = catalog.backups.len() as u32 + 1;
+        while fitting + 1 < too_many {
+            let keep = u32::midpoint(fitting, too_many);
+            policy.ask_for(keep, &pending.manifest.prefix());
+            let plan = self.plan(&policy, &catalog, pending)?;
+            if plan.expired.is_empty() && plan.trims.is_empty() {
+                too_many = keep;
+            } else {
+                fitting = keep;
+            }
+        }
+        Ok(Remedy { keep: (fitting > 0).then_some(fitting), bytes: bytes.unwrap_or(pending.missing_bytes) })
+    }
+
     fn run(&self, cluster_id: &str, pending: Option<&Pending>) -> Result<Pruned, Error> {
         let store = &*self.store;
         let Some(policy) = &self.policy else {
@@ -147,33 +179,37 @@ impl Pruner {
         Ok(pruned)
     }
 
-    /// The least that makes the pending backup fit. Nothing goes early for one that would not fit anyway.
+    /// The least that makes the pending backup fit. Nothing is deleted for one that would not fit anyway.
     fn plan(&self, policy: &Policy, catalog: &Catalog, pending: &Pending) -> Result<Plan, Error> {
-        let successor = Summary::of(Name { number: 0, file: String::new() }, &pending.manifest);
-        let expired = policy.expired(&catalog.backups, &successor.cluster_id, Some(&successor));
-        let mut plan = Plan { expired, ..Plan::default() };
+        let mut plan = Plan::without_trims(policy, catalog, pending);
         if !pending.is_retry && self.fits(&plan, pending)? {
             return Ok(plan);
         }
-        for name in policy.trimmable(&catalog.backups, &successor) {
+        for name in policy.trimmable(&catalog.backups, &pending.summary()) {
             let Some(trim) = Trim::plan(&self.store, &name, policy.losses(&name)) else { continue };
             plan.trims.push(trim);
             if self.fits(&plan, pending)? {
                 return Ok(plan);
             }
         }
-        Ok(Plan { expired: policy.expired(&catalog.backups, &successor.cluster_id, None), ..Plan::default() })
+        Ok(Plan::default())
     }
 
     fn fits(&self, plan: &Plan, pending: &Pending) -> Result<bool, Error> {
+        Ok(self.shortage(plan, pending)? == Some(0))
+    }
+
+    /// The bytes that would still be missing after this plan; `None` if damage forbids it.
+    fn shortage(&self, plan: &Plan, pending: &Pending) -> Result<Option<u64>, Error> {
         let mut gone = plan.expired.clone();
         gone.extend(plan.trims.iter().map(|trim| trim.name.clone()));
-        let Some(mut needed) = self.needed_without(&gone, Some(pending))? else { return Ok(false) };
+        let Some(mut needed) = self.needed_without(&gone, Some(pending))? else { return Ok(None) };
         for trim in &plan.trims {
             trim.add_to(&mut needed, &self.store)?;
         }
         let freed = self.store.unneeded_bytes(|kind, hash| needed.has(kind, hash))?;
-        Ok(self.store.free_bytes().is_none_or(|free| free.saturating_add(freed) >= pending.missing_bytes))
+        let free = self.store.free_bytes().unwrap_or(u64::MAX);
+        Ok(Some(pending.missing_bytes.saturating_sub(free).saturating_sub(freed)))
     }
 
     /// `None` if there is no space even for the new manifest.
@@ -220,6 +256,20 @@ impl Pruner {
             needed.keys.extend(&pending.needed.keys);
         }
         Ok(Some(needed))
+    }
+}
+
+impl Pending {
+    fn summary(&self) -> Summary {
+        Summary::of(Name { number: 0, file: String::new() }, &self.manifest)
+    }
+}
+
+impl Plan {
+    fn without_trims(policy: &Policy, catalog: &Catalog, pending: &Pending) -> Plan {
+        let expired =
+            policy.expired(&catalog.backups, &pending.manifest.cluster_id, Some(&pending.summary()));
+        Plan { expired, trims: Vec::new() }
     }
 }
 
@@ -282,6 +332,7 @@ mod tests {
         };
         assert_eq!(free_space(3, 0), []);
         assert_eq!(free_space(2, u64::MAX), []);
+        assert_eq!(free_space(1, u64::MAX), []);
         assert_eq!(free_space(2, 0), [first]);
         assert_eq!(free_space(1, 0), [], "the last complete backup stays");
         store.settle().unwrap();

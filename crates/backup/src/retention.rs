@@ -4,7 +4,8 @@
 //! - a backup expires only when its series has `keep` newer ones, and `keep` is what the user last asked for;
 //! - an incomplete backup never displaces a complete one, so the last complete one always stays;
 //! - a stale backup displaces none, not even another stale one, whose board may have had more;
-//! - a backup whose successor has less than half its keys is *protected*: it stays until the user releases it;
+//! - a backup whose successor has less than half its keys is *protected*: it stays until the user releases it.
+//!   That does not hold if the rules of buckets explain the fall;
 //! - so is one whose successor has [lost much of a folder](super::loss), if that is the folder's oldest loss. Its
 //!   largest and its newest loss protect a backup until another one takes that place. So a folder that changes every
 //!   day does not fill the disk, and a trifle does not use up its protection;
@@ -61,6 +62,22 @@ struct Comparison {
     /// How many keys the first successor had. Version 0.4 did not record it.
     #[serde(default)]
     next_keys: Option<u64>,
+    #[serde(default)]
+    under_rules: UnderRules,
+}
+
+/// How a backup differs from its successor.
+#[derive(Default)]
+pub struct Difference {
+    pub losses: Vec<FolderLoss>,
+    pub under_rules: UnderRules,
+}
+
+/// How many keys are in buckets that have the same deletion rule in both backups, and have not become empty.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnderRules {
+    pub keys: u64,
+    pub next_keys: u64,
 }
 
 /// How long a loss protects a backup.
@@ -86,10 +103,6 @@ impl Summary {
         }
     }
 
-    fn has_shrunk_to(&self, next_keys: u64) -> bool {
-        next_keys.saturating_mul(2) < self.keys
-    }
-
     /// Whether this backup is of the same series as the other, and no less reliable.
     fn can_stand_in_for(&self, other: &Summary) -> bool {
         (&self.cluster_id, &self.prefix) == (&other.cluster_id, &other.prefix)
@@ -113,7 +126,7 @@ impl Policy {
         &mut self,
         backups: &[Summary],
         present: &[Name],
-        mut compare: impl FnMut(&Name, &Name) -> Option<Vec<FolderLoss>>,
+        mut compare: impl FnMut(&Name, &Name) -> Option<Difference>,
     ) {
         let unreleased: Vec<usize> =
             (0..backups.len()).filter(|at| !self.released.contains(&backups[*at].name.file)).collect();
@@ -140,7 +153,7 @@ impl Policy {
     fn protection(&self, backups: &[Summary], at: usize) -> Option<Protection> {
         let backup = &backups[at];
         let next_keys = self.next_keys(&backup.name).or_else(|| Some(successors(backups, at).next()?.keys));
-        if next_keys.is_some_and(|keys| backup.has_shrunk_to(keys)) {
+        if next_keys.is_some_and(|keys| self.large_fall(backup, keys).is_some()) {
             return Some(Protection::UntilReleased);
         }
         self.losses(&backup.name).iter().filter_map(|loss| self.protection_by(loss, backups, at)).max()
@@ -167,6 +180,17 @@ impl Policy {
         (is_largest || is_newest).then_some(Protection::UntilReplaced)
     }
 
+    /// How many keys were lost, if that is over half of them, both with and without the buckets that rules delete from.
+    /// Those buckets only excuse a fall. Otherwise two deleted settings would keep all of the cameras' pictures.
+    fn large_fall(&self, backup: &Summary, next_keys: u64) -> Option<u64> {
+        let under_rules =
+            self.compared.get(&backup.name.file).map(|known| known.under_rules).unwrap_or_default();
+        let others = backup.keys.saturating_sub(under_rules.keys);
+        let next_others = next_keys.saturating_sub(under_rules.next_keys);
+        let is_large = next_keys.saturating_mul(2) < backup.keys && next_others.saturating_mul(2) < others;
+        is_large.then(|| others - next_others)
+    }
+
     fn next_keys(&self, name: &Name) -> Option<u64> {
         self.compared.get(&name.file)?.next_keys
     }
@@ -176,7 +200,7 @@ impl Policy {
         &mut self,
         backups: &[Summary],
         at: usize,
-        compare: &mut impl FnMut(&Name, &Name) -> Option<Vec<FolderLoss>>,
+        compare: &mut impl FnMut(&Name, &Name) -> Option<Difference>,
     ) {
         let name = &backups[at].name;
         let next_keys = successors(backups, at).next().map(|next| next.keys);
@@ -191,8 +215,9 @@ impl Policy {
             if is_settled {
                 return;
             }
-            if let Some(losses) = compare(name, &next.name) {
-                let comparison = Comparison { successor: next.name.file.clone(), losses, next_keys };
+            if let Some(Difference { losses, under_rules }) = compare(name, &next.name) {
+                let comparison =
+                    Comparison { successor: next.name.file.clone(), losses, next_keys, under_rules };
                 self.compared.insert(name.file.clone(), comparison);
                 return;
             }
@@ -207,8 +232,8 @@ impl Policy {
     /// How many files those losses add up to, or the fall in the count of all keys if that is a larger loss.
     pub fn lost_files(&self, backup: &Summary) -> u64 {
         let in_folders: u64 = self.losses(&backup.name).iter().map(FolderLoss::lost_files).sum();
-        let next_keys = self.next_keys(&backup.name).filter(|keys| backup.has_shrunk_to(*keys));
-        in_folders.max(next_keys.map_or(0, |keys| backup.keys - keys))
+        let fall = self.next_keys(&backup.name).and_then(|keys| self.large_fall(backup, keys));
+        in_folders.max(fall.unwrap_or(0))
     }
 
     /// A number that comes with a prefix says nothing about other backups.
@@ -244,7 +269,9 @@ impl Policy {
         self.beyond_keep(backups, &pending.cluster_id, Some(pending))
             .into_iter()
             .filter(|backup| self.protects(&backup.name) && !self.losses(&backup.name).is_empty())
-            .filter(|backup| self.next_keys(&backup.name).is_some_and(|keys| !backup.has_shrunk_to(keys)))
+            .filter(|backup| {
+                self.next_keys(&backup.name).is_some_and(|keys| self.large_fall(backup, keys).is_none())
+            })
             .map(|backup| backup.name.clone())
             .collect()
     }
@@ -316,10 +343,12 @@ mod tests {
         policy: &mut Policy,
         backups: &mut Vec<Summary>,
         pending: Option<&Summary>,
-        compare: impl FnMut(&Name, &Name) -> Option<Vec<FolderLoss>>,
+        mut compare: impl FnMut(&Name, &Name) -> Option<Vec<FolderLoss>>,
     ) {
         let present: Vec<Name> = backups.iter().map(|backup| backup.name.clone()).collect();
-        policy.update(backups, &present, compare);
+        policy.update(backups, &present, |old, next| {
+            Some(Difference { losses: compare(old, next)?, ..Difference::default() })
+        });
         let expired = policy.expired(backups, "own", pending);
         backups.retain(|backup| !expired.contains(&backup.name));
     }

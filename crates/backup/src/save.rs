@@ -16,7 +16,7 @@ use crate::{
     manifest::Manifest,
     pass::{Cause, Gap, Pass},
     progress::Progress,
-    prune::{Pending, Pruned, Pruner},
+    prune::{Pending, Pruned, Pruner, Remedy},
     store::{Name, Store, Written, is_full},
 };
 use client::{Client, Error, Kind, Snapshot, SnapshotError};
@@ -94,12 +94,20 @@ impl Saver<'_> {
             let is_retry = freed.is_some();
             let pending = Pending { manifest, needed, missing_bytes, is_retry };
             let pruner = self.pruner.clone();
-            let pruned = spawn_blocking(move || pruner.free_space(&pending)).await;
-            let pruned = pruned.expect("deleting files does not panic")?;
+            let pruned =
+                spawn_blocking(move || pruner.free_space(&pending).map(|pruned| (pruned, pending))).await;
+            let (pruned, pending) = pruned.expect("deleting files does not panic")?;
             let is_hopeless = is_retry && pruned.trimmed.is_empty();
             *freed = Some(pruned.after(freed.take().unwrap_or_default()));
             if is_hopeless {
-                return Err(self.disk_full(&full, missing_bytes));
+                let pruner = self.pruner.clone();
+                let remedy =
+                    spawn_blocking(move || pruner.remedy(&Pending { is_retry: false, ..pending })).await;
+                return Err(self.disk_full(
+                    &full,
+                    missing_bytes,
+                    &remedy.expect("reading files does not panic")?,
+                ));
             }
         }
     }
@@ -156,17 +164,27 @@ impl Saver<'_> {
         Ok(Saved { name, manifest, written: self.store.written(), gaps })
     }
 
-    fn disk_full(&self, error: &Error, missing_bytes: u64) -> Error {
+    fn disk_full(&self, error: &Error, missing_bytes: u64, remedy: &Remedy) -> Error {
         let rest = if missing_bytes > 0 {
             format!(", with {} left to save", size(missing_bytes))
         } else {
             String::new()
         };
         let dir = self.store.quoted();
+        let fewer = match remedy.keep {
+            Some(keep) => {
+                format!("Or repeat the command with `--keep {keep}`, which deletes the older backups")
+            }
+            None => {
+                "No --keep would free enough, because the last complete backup, protected ones and those of \
+                     other clusters stay"
+                    .into()
+            }
+        };
         let next = format!(
-            "delete other files on it, use a larger disk, or keep fewer backups: `rusty-kv backup {dir} --keep \
-             N`. The last complete backup, protected ones and those of other clusters stay in any case; \
-             `rusty-kv backup --list {dir}` shows them"
+            "it needs at least {} more: delete other files on it, or use a larger disk. {fewer}; \
+             `rusty-kv backup --list {dir}` shows them",
+            size(remedy.bytes.max(self.store.block_bytes))
         );
         Error::new(Kind::File, format!("the backup's disk is full{rest}: {}", error.message), next)
     }

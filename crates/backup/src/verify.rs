@@ -45,6 +45,9 @@ pub struct Checked {
     pub bytes: u64,
     /// One sentence for each file that is damaged or missing.
     pub damage: Vec<String>,
+    damaged_blobs: Vec<blake3::Hash>,
+    /// Why the next backup will not learn of this result.
+    pub unrecorded: Option<Error>,
 }
 
 /// A blob that is damaged or missing, with some of the keys that have it.
@@ -81,6 +84,7 @@ fn verify_in_rounds(store: &Store, progress: &dyn Progress, round_blobs_max: u64
     }
     verified.damage.sort();
     verified.damage.dedup();
+    verified.unrecorded = store.record_damage(verified.damage.len() as u64, &verified.damaged_blobs).err();
     Ok(verified)
 }
 
@@ -176,6 +180,7 @@ impl Checked {
             }
         }
         for (hash, Broken { keys, more }) in broken {
+            self.damaged_blobs.push(hash);
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             let path = store.path_of(Kept::Blob, &hash);
             self.damage.push(format!("{} is damaged or missing: {}{more}", path.display(), keys.join(", ")));

@@ -60,3 +60,6 @@ pub const MIRROR_PROOFS: u32 = 9;
 pub const PROTECTED_BACKUPS: u32 = 9;
 /// A node that supports this level verifies the parts of blobs that it sends, even before the level is active.
 pub const VERIFIED_RANGES: u32 = 9;
+
+/// Damage in backup directories, and the folders for which backups are protected.
+pub const BACKUP_FINDINGS: u32 = 10;

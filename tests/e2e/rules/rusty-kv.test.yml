@@ -48,6 +48,7 @@ tests:
       - {series: 'rusty_kv_alert{instance="pi1",alert="mirror-behind",subject="offsite",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="mirror-broken",subject="offsite",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="backup-old",subject="home",severity="warning"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="backup-damaged",subject="home",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="backup-protected",subject="backup-3",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="uploads-failing",subject="home",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="address-unheld",subject="home",severity="critical"}', values: "1x60"}
@@ -95,6 +96,7 @@ tests:
           - {labels: '{alertname="RustyKvCardWearsOut"}', value: 1}
           - {labels: '{alertname="RustyKvCertificateEnds"}', value: 1}
           - {labels: '{alertname="RustyKvBackupOld"}', value: 1}
+          - {labels: '{alertname="RustyKvBackupDamaged"}', value: 1}
           - {labels: '{alertname="RustyKvBackupProtected"}', value: 1}
           - {labels: '{alertname="RustyKvUnderVoltage"}', value: 1}
           - {labels: '{alertname="RustyKvCameraSilent"}', value: 1}

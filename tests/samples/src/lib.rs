@@ -232,6 +232,10 @@ kinds! { |f|
         let losses = vec![(f.below(900), f.below(900))];
         ProtectedBackups(state::ProtectionReport { directory: f.text(), at: f.time(), losses })
     },
+    BackupFindings: BackupFindings(_) => {
+        let folders = vec![(f.below(900), f.text())];
+        BackupFindings(state::BackupFindings { directory: f.text(), at: f.time(), damaged_files: f.below(3), folders })
+    },
 }
 
 /// Who asks for a command. Only feature level 8 allows that.

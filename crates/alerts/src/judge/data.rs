@@ -9,7 +9,7 @@ use rules::health::{
 };
 
 use super::{
-    protected_backups,
+    backups,
     refusals::camera_refused,
     verdicts::{AlertCheck, Subject, Verdicts},
 };
@@ -38,6 +38,7 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
                 Condition::RetentionShort,
                 Condition::TrashPurged,
                 Condition::BackupOld,
+                Condition::BackupDamaged,
                 Condition::BackupProtected,
                 Condition::MirrorBehind,
                 Condition::MirrorBroken,
@@ -73,7 +74,7 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
         );
         verdicts.add(Condition::MirrorBroken, subject, mirror_broken(mirror));
     }
-    protected_backups::judge(verdicts, data);
+    backups::judge(verdicts, data);
     let (condition, subject) = (Condition::BackupOld, Subject::named(&facts.own().cluster_name));
     verdicts.add(
         condition,

@@ -3,11 +3,11 @@
 //! - An alert whose facts are missing stays as it was.
 //! - An open alert keeps its subject and its start time. Those in the state take precedence, so all boards agree.
 
+mod backups;
 mod boards;
 mod cluster;
 mod data;
 mod overview;
-mod protected_backups;
 mod refusals;
 #[cfg(test)]
 mod tests;

@@ -6,6 +6,7 @@
 //! Each file and folder gets an `fsync`: `syncfs` does nothing on ntfs-3g, and sends no flush on FAT. It still
 //! comes first, because it writes everything in one go where it works. A failed sync is never repeated.
 
+mod damage;
 mod prepare;
 
 use std::{
@@ -30,8 +31,9 @@ use crate::{
     record::records_of,
 };
 use client::{Error, Folder, Kind, Sink, hash_of};
+use damage::Damage;
 use prepare::prepare;
-use transfer::{mounts, quote::quote};
+use transfer::{mounts, pinned::PinnedFolder, quote::quote};
 
 const NEW: &str = "new";
 const BLOBS: &str = "images";
@@ -46,9 +48,13 @@ const CHECK_DIGITS: usize = 16;
 pub struct Store {
     /// No larger file fits on the disk.
     pub file_max_bytes: u64,
+    pub block_bytes: u64,
     dir: PathBuf,
     for_: Use,
     folder: Arc<Folder>,
+    /// Checked before each write by path, which would otherwise create the folder again without its disk.
+    pinned: PinnedFolder,
+    damage: Option<Damage>,
     waiting: Mutex<UnsyncedFiles>,
     /// Locked as long as the folder is in use.
     _lock: File,
@@ -102,6 +108,7 @@ impl Store {
             Use::Read | Use::Verify => check_is_backup(dir)?,
             Use::Write => prepare(dir)?,
         }
+        let pinned = PinnedFolder::open(dir).map_err(cannot)?;
         let folder = Arc::new(Folder::open(dir).map_err(cannot)?);
         let lock = File::open(dir).map_err(cannot)?;
         let operation = match for_ {
@@ -115,9 +122,12 @@ impl Store {
         }
         let store = Store {
             file_max_bytes: disk::file_max_bytes(dir),
+            block_bytes: disk::block_bytes(dir),
             dir: dir.into(),
             for_,
             folder,
+            pinned,
+            damage: if for_ == Use::Write { Damage::read(dir) } else { None },
             waiting: Mutex::default(),
             _lock: lock,
         };
@@ -156,7 +166,25 @@ impl Store {
         // A blob that is not queued was interrupted between its last byte and `keep`.
         let waits = || self.waiting().files.contains(&(Kept::Blob, *hash));
         // In this order, because another thread may rename it meanwhile.
-        has_size(self.new_path(Kept::Blob, hash)) && waits() || has_size(self.path_of(Kept::Blob, hash))
+        if has_size(self.new_path(Kept::Blob, hash)) && waits() {
+            return true;
+        }
+        has_size(self.path_of(Kept::Blob, hash)) && (!self.is_suspect(hash) || self.is_blob_intact(hash))
+    }
+
+    fn is_suspect(&self, hash: &blake3::Hash) -> bool {
+        self.damage.as_ref().is_some_and(|damage| damage.suspects(hash))
+    }
+
+    /// How many files the last `--verify` has found damaged.
+    pub fn damaged_files(&self) -> u64 {
+        self.damage.as_ref().map_or(0, |damage| damage.files)
+    }
+
+    /// Records the result of `--verify` for later backups.
+    pub fn record_damage(&self, files: u64, blobs: &[blake3::Hash]) -> Result<(), Error> {
+        self.pinned.check()?;
+        damage::write(&self.dir, files, blobs).map_err(|error| self.failed("write to", error))
     }
 
     /// Where a new blob is written to. It counts only after [`Store::keep`].
@@ -167,6 +195,12 @@ impl Store {
 
     /// Takes a new file whose bytes are complete and verified.
     pub fn keep(&self, kind: Kept, hash: blake3::Hash, bytes: u64) -> Result<(), Error> {
+        // The old file may be intact behind a bad cable, so only a copy that was read back replaces it.
+        let is_repair = kind == Kept::Blob && self.is_suspect(&hash);
+        if is_repair && !has_hash(&self.new_path(kind, &hash), &hash) {
+            let message = format!("the disk of {} does not return what was just written", self.dir.display());
+            return Err(Error::new(Kind::Verification, message, "replace its cable, or the disk"));
+        }
         let is_much = {
             let mut waiting = self.waiting();
             waiting.files.push((kind, hash));
@@ -175,7 +209,8 @@ impl Store {
             waiting.written.bytes += bytes;
             waiting.files.len() >= WAITING_MAX || waiting.bytes >= WAITING_MAX_BYTES
         };
-        if is_much { self.settle() } else { Ok(()) }
+        // A repair frees its old file at once, so it needs little space.
+        if is_much || is_repair { self.settle() } else { Ok(()) }
     }
 
     /// Stores a file with keys, unless it is there and intact. Returns its hash.
@@ -183,6 +218,7 @@ impl Store {
         let hash = blake3::hash(bytes);
         let waits = self.waiting().files.contains(&(Kept::Keys, hash));
         if !waits && self.keys(&hash).is_none() {
+            self.pinned.check()?;
             self.write(&self.new_path(Kept::Keys, &hash), bytes)
                 .map_err(|error| self.failed("write to", error))?;
             self.keep(Kept::Keys, hash, bytes.len() as u64)?;
@@ -201,6 +237,7 @@ impl Store {
         if let Some(error) = &waiting.failed_sync {
             return Err(error.clone());
         }
+        self.pinned.check()?;
         if waiting.files.is_empty() {
             return Ok(());
         }
@@ -252,12 +289,14 @@ impl Store {
             self.publish(&name.file, &self.manifest_path(&name), &bytes)
         };
         write().map_err(|error| self.failed("write to", error))?;
+        self.pinned.check()?;
         Ok(name)
     }
 
     /// Writes a file that later backups replace. Returns its full path.
     pub fn replace(&self, path: &Path, bytes: &[u8]) -> Result<PathBuf, Error> {
         let path = self.dir.join(path);
+        self.pinned.check()?;
         self.publish("replacement", &path, bytes).map_err(|error| self.failed("write to", error))?;
         Ok(path)
     }
@@ -302,6 +341,8 @@ impl Store {
     /// The backups, the oldest first.
     pub fn manifests(&self) -> Result<Vec<Name>, Error> {
         let files = names_in(&self.dir.join(MANIFESTS)).map_err(|error| self.failed("read", error))?;
+        // A folder that has gone looks like one without backups, in which no file is needed.
+        self.pinned.check()?;
         let mut manifests: Vec<Name> = files.into_iter().filter_map(Name::parse).collect();
         manifests.sort();
         Ok(manifests)
@@ -329,9 +370,7 @@ impl Store {
 
     /// Whether a blob is there and has its hash.
     pub fn is_blob_intact(&self, hash: &blake3::Hash) -> bool {
-        open_uncached(&self.path_of(Kept::Blob, hash))
-            .and_then(hash_of)
-            .is_ok_and(|found| found == *hash.as_bytes())
+        has_hash(&self.path_of(Kept::Blob, hash), hash)
     }
 
     /// Says that something of the backup cannot be used.
@@ -359,8 +398,9 @@ impl Store {
     /// How much space [`Store::sweep`] would free.
     pub fn unneeded_bytes(&self, is_needed: impl Fn(Kept, &blake3::Hash) -> bool) -> Result<u64, Error> {
         let mut bytes = 0;
-        let counted =
-            self.each_unneeded(is_needed, |path| fs::metadata(path).map(|meta| bytes += meta.len()));
+        let counted = self.each_unneeded(is_needed, |path| {
+            fs::metadata(path).map(|meta| bytes += meta.len().next_multiple_of(self.block_bytes))
+        });
         counted.map(|()| bytes).map_err(|error| self.failed("read", error))
     }
 
@@ -413,9 +453,7 @@ impl Store {
     fn recover_leftovers(&self) -> io::Result<()> {
         for name in names_in(&self.dir.join(NEW))? {
             let path = self.dir.join(NEW).join(&name);
-            let intact = blake3::Hash::from_hex(&name).ok().filter(|hash| {
-                open_uncached(&path).and_then(hash_of).is_ok_and(|found| found == *hash.as_bytes())
-            });
+            let intact = blake3::Hash::from_hex(&name).ok().filter(|hash| has_hash(&path, hash));
             match intact {
                 Some(hash) => self.waiting().files.push((Kept::Blob, hash)),
                 None => fs::remove_file(path)?,
@@ -459,6 +497,11 @@ impl Store {
             _ => error,
         }
     }
+}
+
+/// Reads the file from the disk itself.
+fn has_hash(path: &Path, hash: &blake3::Hash) -> bool {
+    open_uncached(path).and_then(hash_of).is_ok_and(|found| found == *hash.as_bytes())
 }
 
 /// Whether an error of a [`Store`] means that its disk is full.
@@ -593,5 +636,24 @@ mod tests {
         assert!(!store.has_blob(&blob, BLOB.len() as u64), "it would never get its name");
         store.keep(Kept::Blob, blob, BLOB.len() as u64).unwrap();
         assert!(store.has_blob(&blob, BLOB.len() as u64));
+    }
+
+    #[test]
+    fn a_suspect_blob_is_replaced_only_by_a_copy_that_reads_back() {
+        let folder = tempfile::tempdir().unwrap();
+        let hash = blake3::hash(b"right");
+        Store::open(folder.path(), Use::Write).unwrap().record_damage(1, &[hash]).unwrap();
+        let store = Store::open(folder.path(), Use::Write).unwrap();
+        let path = store.path_of(Kept::Blob, &hash);
+        store.write(&path, b"wrong").unwrap();
+        assert!(!store.has_blob(&hash, 5));
+
+        store.write(&store.new_path(Kept::Blob, &hash), b"worse").unwrap();
+        assert_eq!(store.keep(Kept::Blob, hash, 5).unwrap_err().kind, Kind::Verification);
+        assert_eq!(fs::read(&path).unwrap(), b"wrong");
+
+        store.write(&store.new_path(Kept::Blob, &hash), b"right").unwrap();
+        store.keep(Kept::Blob, hash, 5).unwrap();
+        assert!(store.has_blob(&hash, 5) && store.is_blob_intact(&hash));
     }
 }

@@ -1,11 +1,11 @@
-//! Records which backups are protected because of a loss. Only the command `backup` can know that.
+//! Records which backups are damaged, or protected because of a loss. Only the command `backup` can know that.
 
 use std::sync::Arc;
 
 use proto::v1::{Reason, ReportProtectedRequest};
 use replica::{
     Operation, levels,
-    state::{self, PROTECTED_BACKUPS_MAX, ProtectionReport},
+    state::{self, BackupFindings, PROTECTED_BACKUPS_MAX, ProtectionReport},
 };
 
 use crate::{
@@ -14,10 +14,12 @@ use crate::{
 
 /// The longest path on Linux.
 const DIRECTORY_MAX_BYTES: usize = 4_096;
+/// A longer list of folders is cut.
+const FOLDERS_MAX_BYTES: usize = 256;
 
 /// Returns false if some members are too old for it. An error would make the client wait for their upgrade.
 pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest) -> Result<bool, Error> {
-    let ReportProtectedRequest { directory, backups } = request;
+    let ReportProtectedRequest { directory, backups, folders, damaged_files } = request;
     if directory.len() > DIRECTORY_MAX_BYTES || directory.contains(char::is_control) {
         let message =
             format!("a directory has at most {DIRECTORY_MAX_BYTES} bytes, and no control characters");
@@ -25,6 +27,14 @@ pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest)
     }
     if !is_active(node, levels::PROTECTED_BACKUPS).await? {
         return Ok(false);
+    }
+    // First, so that the first notification names the folders.
+    if is_active(node, levels::BACKUP_FINDINGS).await? {
+        let numbered = backups.iter().map(|backup| backup.number).zip(folders.into_iter().map(shortened));
+        let folders = numbered.rev().take(PROTECTED_BACKUPS_MAX).collect();
+        let findings =
+            BackupFindings { directory: directory.clone(), at: clock::now(), damaged_files, folders };
+        record_findings(node, findings).await?;
     }
     let known = read_current(node, state::protected_backups).await?;
     if backups.is_empty() && known.iter().all(|backup| backup.directory != directory) {
@@ -35,4 +45,28 @@ pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest)
     let report = ProtectionReport { directory, at: clock::now(), losses };
     objects::write(node, Operation::ProtectedBackups(report), None).await?;
     Ok(true)
+}
+
+async fn record_findings(node: &Arc<Node>, findings: BackupFindings) -> Result<(), Error> {
+    let known = read_current(node, state::backup_findings).await?;
+    if !findings.is_empty() || known.iter().any(|known| known.directory == findings.directory) {
+        objects::write(node, Operation::BackupFindings(findings), None).await?;
+    }
+    Ok(())
+}
+
+fn shortened(mut folders: String) -> String {
+    folders.retain(|letter| !letter.is_control());
+    folders.truncate(folders.floor_char_boundary(FOLDERS_MAX_BYTES));
+    folders
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_of_folders_is_cut_between_letters() {
+        assert_eq!(shortened(format!("a\n{}", "é".repeat(FOLDERS_MAX_BYTES))).len(), FOLDERS_MAX_BYTES - 1);
+    }
 }

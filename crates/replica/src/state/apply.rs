@@ -387,6 +387,7 @@ impl<'a> Run<'a> {
             Operation::Used { used, at } => self.note_use(used, at).map(Outcome::Object),
             Operation::Backup(note) => self.note_backup(&note),
             Operation::ProtectedBackups(report) => self.note_protected(&report),
+            Operation::BackupFindings(findings) => self.record_findings(findings),
             Operation::Incident(change) => self.change_incidents(change),
             Operation::Settings(change) => self.change_settings(change).map(Outcome::Object),
             Operation::Mirror(change) => self.change_mirrors(id.index, change).map(Outcome::Object),

@@ -8,7 +8,10 @@ use crate::{Error, WallTime};
 
 const BACKUP: Table<(), BackupNote> = Table::new(layout::BACKUP, "note of a backup");
 const PROTECTED: Table<(), Vec<ProtectedBackup>> = Table::new(layout::PROTECTED_BACKUPS, "protected backups");
+const FINDINGS: Table<(), Vec<BackupFindings>> = Table::new(layout::BACKUP_FINDINGS, "findings of backups");
 
+/// Directories with findings. Those that were reported longest ago are forgotten.
+pub const BACKUP_FINDINGS_MAX: usize = 16;
 /// Of all directories. Those that were reported longest ago are forgotten.
 pub const PROTECTED_BACKUPS_MAX: usize = 16;
 
@@ -39,6 +42,26 @@ pub struct ProtectedBackup {
     pub reported: WallTime,
 }
 
+/// What else the alerts say about one directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupFindings {
+    pub directory: String,
+    pub at: WallTime,
+    pub damaged_files: u64,
+    /// The number of each protected backup, and the folders that have lost files after it.
+    pub folders: Vec<(u64, String)>,
+}
+
+impl BackupFindings {
+    pub fn is_empty(&self) -> bool {
+        self.damaged_files == 0 && self.folders.is_empty()
+    }
+}
+
+pub fn backup_findings(store: &dyn StateStore) -> Result<Vec<BackupFindings>, Error> {
+    Ok(FINDINGS.get(store, &())?.unwrap_or_default())
+}
+
 /// In the order of their last reports.
 pub fn protected_backups(store: &dyn StateStore) -> Result<Vec<ProtectedBackup>, Error> {
     Ok(PROTECTED.get(store, &())?.unwrap_or_default())
@@ -64,6 +87,19 @@ impl Run<'_> {
             }
         }
         self.writes.push(PROTECTED.put(&(), &all));
+        Ok(Outcome::Housekeeping)
+    }
+
+    pub(super) fn record_findings(&mut self, findings: BackupFindings) -> Result<Outcome, Error> {
+        let mut all = backup_findings(self.store)?;
+        all.retain(|known| known.directory != findings.directory);
+        if !findings.is_empty() {
+            all.push(findings);
+        }
+        if all.len() > BACKUP_FINDINGS_MAX {
+            all.remove(0);
+        }
+        self.writes.push(FINDINGS.put(&(), &all));
         Ok(Outcome::Housekeeping)
     }
 

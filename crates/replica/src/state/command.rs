@@ -12,9 +12,9 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{
-    AccessChange, AlbumStep, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
-    MirrorChange, NotifyChange, ProtectionReport, SettingsChange, Transaction, TrustChange, UploadChange,
-    Used,
+    AccessChange, AlbumStep, BackupFindings, BackupNote, BucketChange, CameraChange, IncidentChange,
+    LockChange, LoginChange, MirrorChange, NotifyChange, ProtectionReport, SettingsChange, Transaction,
+    TrustChange, UploadChange, Used,
 };
 use crate::{Key, Malformed, Metadata, NewData, Origin, WallTime};
 
@@ -139,6 +139,7 @@ pub enum Operation<B = Vec<u8>> {
     Mirror(MirrorChange),
     Settings(SettingsChange),
     ProtectedBackups(ProtectionReport),
+    BackupFindings(BackupFindings),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -245,6 +246,7 @@ impl<'a> Command<&'a [u8]> {
             Operation::Used { used, at } => Operation::Used { used: used.clone(), at: *at },
             Operation::Backup(note) => Operation::Backup(*note),
             Operation::ProtectedBackups(report) => Operation::ProtectedBackups(report.clone()),
+            Operation::BackupFindings(findings) => Operation::BackupFindings(findings.clone()),
             Operation::Mirror(change) => Operation::Mirror(change.clone()),
             Operation::Settings(change) => Operation::Settings(change.clone()),
             Operation::Camera(change) => Operation::Camera(change.clone()),

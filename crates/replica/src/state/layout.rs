@@ -57,6 +57,8 @@ prefixes! { NAMES: &[u8];
     BACKUP = b"mbackup";
     /// The backups that are protected because of a large loss (9).
     PROTECTED_BACKUPS = b"mprotected";
+    /// What is damaged in backup directories, and which folders their protected backups have lost (10).
+    BACKUP_FINDINGS = b"mfindings";
     /// name -> a lock that somebody holds (3).
     LOCKS = b"l";
     /// How many locks are held (3).

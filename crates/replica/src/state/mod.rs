@@ -70,7 +70,8 @@ pub use apply::{
 };
 pub use arrivals::{CameraWatch, camera_watch};
 pub use backups::{
-    BackupNote, PROTECTED_BACKUPS_MAX, ProtectedBackup, ProtectionReport, last_backup, protected_backups,
+    BACKUP_FINDINGS_MAX, BackupFindings, BackupNote, PROTECTED_BACKUPS_MAX, ProtectedBackup,
+    ProtectionReport, backup_findings, last_backup, protected_backups,
 };
 pub use buckets::{
     BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, Bucket, BucketChange, BucketRules, BucketUsage, WhenFull, bucket,

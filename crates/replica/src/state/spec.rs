@@ -96,6 +96,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
             Self::IndexPictures { .. } => spec(levels::PICTURES, Leader, Alone),
             Self::IndexAlbums(_) => spec(levels::ALBUMS, Leader, Alone),
             Self::Backup(_) => spec(levels::BACKUPS, AnyNode, Alone),
+            Self::BackupFindings(_) => spec(levels::BACKUP_FINDINGS, AnyNode, Alone),
             Self::ProtectedBackups(_) => spec(levels::PROTECTED_BACKUPS, AnyNode, Alone),
             Self::Trust(change) => match change {
                 TrustChange::AddToken(token) => match token.grants {

@@ -182,3 +182,21 @@ fn a_report_replaces_the_protected_backups_of_its_directory() {
     let end = state::PROTECTED_BACKUPS_MAX as u64 + 1;
     assert_eq!(report("a", 0..end), Vec::from_iter(1..end));
 }
+
+#[test]
+fn findings_of_the_last_directories_are_kept() {
+    let store = MemState::new();
+    run(&store, Operation::Level(replica::LEVEL));
+    let report = |directory: usize, damaged_files| {
+        let directory = directory.to_string();
+        let findings =
+            state::BackupFindings { directory, at: Default::default(), damaged_files, folders: Vec::new() };
+        run(&store, Operation::BackupFindings(findings));
+        state::backup_findings(&store).unwrap().remove(0).directory
+    };
+    for directory in 0..state::BACKUP_FINDINGS_MAX {
+        assert_eq!(report(directory, 1), "0");
+    }
+    assert_eq!(report(state::BACKUP_FINDINGS_MAX, 1), "1");
+    assert_eq!(report(1, 0), "2");
+}

@@ -159,6 +159,7 @@ conditions! {
         /// Nightly backups have failed more than twice.
         pub const BACKUP_OLD_S: u64 = 3 * DAY_S;
     }
+    BackupDamaged("backup-damaged", Warning, AllKeys, KeepsServing) {}
     BackupProtected("backup-protected", Warning, AllKeys, KeepsServing) {
         /// A smaller loss protects a backup too, but is not worth a notification.
         pub const PROTECTED_LOSS_MIN_FILES: u64 = 20;

@@ -297,6 +297,7 @@ impl ExactlyOnce {
             Operation::Access(_)
             | Operation::Backup(_)
             | Operation::ProtectedBackups(_)
+            | Operation::BackupFindings(_)
             | Operation::Camera(_)
             | Operation::Incident(_)
             | Operation::Notify(_)

@@ -24,7 +24,8 @@ fn is_sampled(kind: Kind) -> bool {
         | ReplaceAuthority | UploadHeader | RaiseFence | AddCamera | RemoveCamera | RestoreCamera
         | SetCamera | BeginIncident | EndIncident | AddReceiver | AddChatReceiver | RemoveReceiver
         | AdvanceReceiver | IssueLogin | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed | StartMirror
-        | SaveMirror | ProveMirror | RemoveMirror | SetSettings | RememberSettings | ProtectedBackups => true,
+        | SaveMirror | ProveMirror | RemoveMirror | SetSettings | RememberSettings | ProtectedBackups
+        | BackupFindings => true,
     }
 }
 

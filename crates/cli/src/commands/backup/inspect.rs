@@ -1,4 +1,4 @@
-//! `backup --list` and `backup --verify`, which only read the directory.
+//! `backup --list` and `backup --verify`, which need no cluster.
 
 use std::path::PathBuf;
 
@@ -91,16 +91,20 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     for damage in &verified.damage {
         console.warn(damage);
     }
+    if let Some(error) = &verified.unrecorded {
+        console.warn(&format!("the next backup will not know this result: {}", error.message));
+    }
     if !verified.damage.is_empty() || verified.newest.is_none() {
         let message = match verified.newest {
             Some(_) => format!("{} damaged or missing", counted(verified.damage.len() as u64, "file")),
             None => "there is no usable backup".into(),
         };
-        let next = match verified.damage.is_empty() {
-            true => "`rusty-kv backup DIR` creates one",
-            false => {
-                "delete the damaged files; the next `rusty-kv backup` rewrites what the cluster still has"
-            }
+        let next = if verified.damage.is_empty() {
+            "`rusty-kv backup DIR` creates one"
+        } else if verified.unrecorded.is_some() {
+            "for a repair, repeat this when the disk can be written, and then run `rusty-kv backup DIR`"
+        } else {
+            "the next `rusty-kv backup DIR` repairs those that the cluster still has"
         };
         return Err(Error::new(Kind::Verification, message, next));
     }

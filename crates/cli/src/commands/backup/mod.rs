@@ -92,7 +92,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         && let Some(freed) = &freed
         && let Some(client) = source.cluster()
     {
-        unless_interrupted(alert::report(client, &args.dir, freed, &*on_terminal(console, &bar))).await?;
+        unless_interrupted(alert::report(client, &store, freed, &*on_terminal(console, &bar))).await?;
     }
     let freed = freed.unwrap_or_default();
     if !freed.deleted.is_empty() {
@@ -133,7 +133,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     if let Ok(pruned) = &pruned
         && let Some(client) = source.cluster()
     {
-        unless_interrupted(alert::report(client, &args.dir, pruned, &*on_terminal(console, &bar))).await?;
+        unless_interrupted(alert::report(client, &store, pruned, &*on_terminal(console, &bar))).await?;
     }
     let pruned = pruned.unwrap_or_else(|error| {
         console.warn(&format!("old files were not deleted: {}", error.message));
@@ -144,6 +144,14 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         console.message(&format!("deleted {}", named(&pruned.deleted)));
     }
     report_kept(&pruned, &store, console);
+    if store.damaged_files() > 0 {
+        console.warn(&format!(
+            "the last --verify found {} damaged or missing; those that this backup needs are intact now. Check the \
+             disk and its cable, and then: `rusty-kv backup --verify {}`",
+            counted(store.damaged_files(), "file"),
+            store.quoted()
+        ));
+    }
     console.json(&to_json(&saved, &pruned.after(freed)))?;
     if saved.manifest.keys == 0 && !prefix.is_empty() {
         console.warn(&format!("this backup is empty: no key begins with \"{}\"", escape(&prefix)));
@@ -200,7 +208,9 @@ fn report_kept(pruned: &Pruned, store: &Store, console: &Console) {
     for Protected { backup, losses, .. } in &pruned.protected {
         // Overwritten files are still there, and a plain restore would keep them.
         let overwrite = match losses.iter().find(|loss| loss.changed > 0) {
-            Some(_) => " (--overwrite also replaces changed files; --prefix and --dry-run help to choose)",
+            Some(_) => {
+                " (to replace changed files too, add --prefix FOLDER/ --overwrite, at first with --dry-run)"
+            }
             None => "",
         };
         console.warn(&format!(

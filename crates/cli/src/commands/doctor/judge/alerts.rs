@@ -49,7 +49,7 @@ fn check_of(condition: Condition) -> &'static str {
         DiskNearlyFull | DiskFull => "free space",
         DiskSlow | DataInMemory => "disk",
         UnderVoltage => "power",
-        BackupOld | BackupProtected => "backup",
+        BackupOld | BackupDamaged | BackupProtected => "backup",
         NoQuorum | UploadsFailing | DataLost | StatesDiffer | MemberSuspect | MemberBehind | DiskDamaged
         | CameraRefused | CameraSilent | CameraClockWrong | RetentionShort | TrashPurged | MirrorBehind
         | MirrorBroken | CertificateInvalid | CertificateExpiring | CardCloned | SnapshotNoSpace

@@ -162,7 +162,8 @@ fn removed(own: &StatusResponse, view: &ClusterView) -> Option<Declared> {
     leader.status.as_ref().filter(|status| status.term >= own.term)?;
     let advice = "Its id cannot be used again, and it receives no new data. Once wiped, the board can join \
                   as a new node: use the Ansible playbook reset or the commands below, and then sudo \
-                  rusty-kv cluster join TOKEN.";
+                  rusty-kv cluster join TOKEN. Both erase this board's copy of all data and its settings, so check \
+                  first that the cluster has your files.";
     let found = format!("the node of this board is no longer a member, says {}", leader.label);
     Some(
         Finding::broken("member", found, advice, "sudo apt purge rusty-kv && sudo apt install rusty-kv")

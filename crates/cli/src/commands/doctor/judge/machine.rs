@@ -128,7 +128,7 @@ fn system(machine: &Machine) -> Finding {
     };
     let advice = "The packages are 64-bit only: apt neither installs nor upgrades rusty-kv here, and a \
                   database of this size may run out of address space.";
-    let next = "flash the 64-bit Raspberry Pi OS, install rusty-kv, and rejoin the board: sudo rusty-kv \
+    let next = "flash the 64-bit Raspberry Pi OS to another card, install rusty-kv, and rejoin the board: sudo rusty-kv \
          cluster join TOKEN";
     Finding::attention(CHECK, found, advice, next)
 }

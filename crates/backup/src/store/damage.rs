@@ -1,0 +1,89 @@
+//! The file `damaged`, in which `--verify` tells later backups what it has found.
+//!
+//! Its first line is the number of damaged files, and the others are the hashes of the blobs among them. It is only a
+//! suspicion, because a bad cable looks the same: nothing is deleted for it. The next `--verify` replaces or removes it.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufRead as _, BufReader, ErrorKind},
+    os::unix::fs::MetadataExt as _,
+    path::Path,
+};
+
+use atomic_file::{FileSync, MODE_PRIVATE, Options, Owner, replace_file};
+
+use crate::{disk::sync_folder, needed::BlobFilter};
+
+const FILE: &str = "damaged";
+const TEMPORARY: &str = ".damaged.new";
+
+pub struct Damage {
+    pub files: u64,
+    /// `None` if the note itself is damaged, which makes every blob suspect.
+    blobs: Option<BlobFilter>,
+}
+
+impl Damage {
+    pub fn read(dir: &Path) -> Option<Damage> {
+        match File::open(dir.join(FILE)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            file => Some(file.ok().and_then(Damage::parse).unwrap_or(Damage { files: 1, blobs: None })),
+        }
+    }
+
+    fn parse(file: File) -> Option<Damage> {
+        let mut lines = BufReader::new(file).lines();
+        let files = lines.next()?.ok()?.parse().ok()?;
+        let mut blobs = BlobFilter::default();
+        for line in lines {
+            blobs.insert(&line.ok()?.parse().ok()?);
+        }
+        Some(Damage { files, blobs: Some(blobs) })
+    }
+
+    pub fn suspects(&self, hash: &blake3::Hash) -> bool {
+        self.blobs.as_ref().is_none_or(|blobs| blobs.may_contain(hash))
+    }
+}
+
+pub fn write(dir: &Path, files: u64, blobs: &[blake3::Hash]) -> io::Result<()> {
+    let path = dir.join(FILE);
+    if files == 0 {
+        return if path.exists() { fs::remove_file(path) } else { Ok(()) };
+    }
+    let mut text = format!("{files}\n");
+    for hash in blobs {
+        text.push_str(&hash.to_hex());
+        text.push('\n');
+    }
+    // Root may verify the backups of a user, who must be able to read the note.
+    let folder = fs::metadata(dir)?;
+    let is_for_user = rustix::process::geteuid().is_root() && folder.uid() != 0;
+    let options = Options {
+        temporary: &dir.join(TEMPORARY),
+        mode: MODE_PRIVATE,
+        owner: is_for_user.then(|| Owner { uid: folder.uid(), gid: folder.gid() }),
+        sync_file: FileSync::All,
+        sync_directory: false,
+    };
+    replace_file(&path, text.as_bytes(), options)?;
+    sync_folder(dir)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_note_suspects_every_blob() {
+        let dir = tempfile::tempdir().unwrap();
+        let hashes = [b"a", b"b"].map(|bytes| blake3::hash(bytes));
+        let suspects = || Damage::read(dir.path()).map(|damage| hashes.map(|hash| damage.suspects(&hash)));
+        write(dir.path(), 1, &hashes[..1]).unwrap();
+        assert_eq!(suspects(), Some([true, false]));
+        fs::write(dir.path().join(FILE), [0; 9]).unwrap();
+        assert_eq!(suspects(), Some([true, true]));
+        write(dir.path(), 0, &[]).unwrap();
+        assert_eq!(suspects(), None);
+    }
+}
