@@ -213,7 +213,7 @@ fn spawn_holder(mount: &Path) -> Result<Child, String> {
 
 /// Calls EXT4_IOC_SHUTDOWN (linux/fs/ext4/ext4.h) without flushing the journal.
 #[allow(unsafe_code)]
-fn shut_down(top: impl AsFd) -> io::Result<()> {
+pub fn shut_down(top: impl AsFd) -> io::Result<()> {
     const SHUTDOWN: rustix::ioctl::Opcode = 0x8004_587d;
     const NO_LOG_FLUSH: u32 = 2;
     // SAFETY: the kernel reads one u32 at the pointer and does not keep the pointer. On file systems other

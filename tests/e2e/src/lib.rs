@@ -58,7 +58,7 @@ pub use binaries::{
     binary, board_binary, control_server, dist_dir, http_client, installed, packages, promtool, release_dir,
     target_dir,
 };
-pub use card::Card;
+pub use card::{Card, shut_down};
 pub use churn::{Accepted, MemberChurn};
 pub use cluster::{Cluster, Discovery, is_changing};
 pub use command_line::{client, client_command, client_ok, token_in};

@@ -52,14 +52,15 @@ async fn full_disk_recovers() {
     }
     night(4, 28).await;
     let printed = backup(&[], 7);
-    assert!(printed.contains("--keep N") && !printed.contains("deleted"), "seven are wanted: {printed}");
+    assert!(printed.contains("--keep 3") && !printed.contains("deleted"), "seven are wanted: {printed}");
     assert!(backup(&["--keep", "3"], 0).contains("deleted backup 1 from"));
     night(5, 28).await;
     assert!(backup(&[], 0).contains("deleted backup 2 from"), "the next night needs no help");
 
     // This would only fit without the last complete backup.
     night(6, 90).await;
-    backup(&["--keep", "1"], 7);
+    let printed = backup(&["--keep", "1"], 7);
+    assert!(printed.contains("No --keep would") && !printed.contains("deleted"), "{printed}");
     assert!(backup(&["--verify"], 0).contains("the newest, 5,"));
 
     night(7, 9).await;
@@ -97,6 +98,13 @@ async fn verify_reads_the_disk() {
         fs::File::options().write(true).open(&device).unwrap().write_all_at(b"T", at as u64).unwrap();
         assert!(run(&cluster, &card.enter(), &["backup", "--verify", &dir], 6).contains(named));
     }
+
+    let alerts = async || output_text(&cluster.command(&["-o", "json", "alerts"]));
+    assert!(run(&cluster, &card.enter(), &["backup", &dir], 0).contains("found 2 files damaged"));
+    eventually(LIMIT_S, "the owner is told", &alerts, |alerts| alerts.contains("backup-damaged")).await;
+    run(&cluster, &card.enter(), &["backup", "--verify", &dir], 0);
+    run(&cluster, &card.enter(), &["backup", &dir], 0);
+    eventually(LIMIT_S, "the alert ends", &alerts, |alerts| !alerts.contains("backup-damaged")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -180,7 +188,7 @@ async fn a_release_ends_the_alert_on_a_full_disk() {
     let is_raised = async || {
         let survey = client.survey(timeout).await;
         let alerts = client.list_alerts(&survey, timeout).await.unwrap().unwrap().alerts;
-        alerts.iter().any(|alert| alert.alert == "backup-protected")
+        alerts.iter().any(|alert| alert.alert == "backup-protected" && alert.message.contains("in photos/"))
     };
     for file in 0..20 {
         client.set(format!("photos/{file}").as_bytes(), format!("photo {file}"), None).await.unwrap();

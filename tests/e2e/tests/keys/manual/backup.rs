@@ -79,7 +79,6 @@ fn repair_the_backup(board: &Terminal) {
     let file = format!("/mnt/usb/home/images/*/{hash}");
     board.run(&format!("printf damaged | dd conv=notrunc of=$(echo {file})"));
     assert_eq!(board.attempt("backup --verify").status.code(), Some(6));
-    board.run(&format!("rm {file}"));
-    board.follow("rusty-kv backup DIR");
+    board.follow("backup /mnt/usb/home");
     board.follow("backup --verify");
 }

@@ -7,6 +7,7 @@ use e2e::web::Running;
 use e2e::{Cluster, Discovery, eventually, in_sandbox, skip, target_dir};
 use rustix::process::Signal;
 
+use super::firewall::Firewall;
 use super::page::Page;
 use super::pictures::{self, Pictures};
 use super::remotes::{Kind, Remote};
@@ -19,6 +20,7 @@ const EXAMPLE_PASSWORD: &str = "a long password of your own";
 /// Without `--obscure`, all passwords of this kind give the same key.
 const GENERATED: &str = "q7Hd2LmZ0xWc9TbR4nVy6K";
 const STRANGERS: &str = "AAAAAAAAAAAAAAAAAAAAAA";
+const ALBUMS: [&str; 2] = ["photos", "kept"];
 const SKIPPED: &[&str] = &[
     "apt install rclone",
     "journalctl ",
@@ -41,6 +43,55 @@ fn recent_rclone_sends() {
     follow_page(RECENT_RCLONE, DEBIAN_RCLONE, passwords);
 }
 
+/// The nine mirrors of three boards reach the server from one address, as they do through a router.
+#[test]
+#[ignore = "runs the cluster"]
+fn three_boards_deliver_behind_ufw_limit() {
+    const PICTURES: u64 = 300;
+
+    let rclone = target_dir().join(DEBIAN_RCLONE);
+    if !rclone.is_file() || !Kind::Sftp.program().is_file() {
+        return skip("rclone or OpenSSH could not be fetched");
+    }
+    in_sandbox(async || {
+        let cluster = super::cluster("manual-limit", 1).await;
+        let page = Page::read("mirror.md");
+        let remote = Remote::start(Kind::Sftp, &page).await;
+        let owner =
+            Owner { page: &page, cluster, sender: rclone.clone(), reader: rclone, pictures: Pictures::new() };
+        let board = owner.board(&remote, GENERATED);
+        board.follow("create offsite crypt");
+        board.run("rusty-kv camera add front");
+        let firewall = Firewall::before_port(22).await;
+        board.run(&format!("sed -i 's/^nas.example.com/[&]:{0}/' /etc/rusty-kv/mirror/known_hosts; remotes config update away port={0}", firewall.port));
+        let mirrors = [(); 3].map(|()| (start_mirror(&board), start_album_mirrors(&board)));
+
+        for number in 0..PICTURES {
+            let bytes = if number == 0 { 13 << 20 } else { [30_000, 90_000][number as usize % 2] };
+            pictures::write_one(&board.path(&format!("camera/{number}.jpg")), number, bytes);
+            if number % 10 == 9 {
+                board.run("rusty-kv sync camera cams/front/; rm camera/*; sleep 2");
+            }
+        }
+        for waiting in mirrors.iter().flat_map(|(_, albums)| albums) {
+            assert!(!waiting.printed().concat().contains("bucket"), "{:?}", waiting.printed());
+        }
+        store_albums(&board);
+        let listed = async || board.run("sleep 1; rusty-kv -o json mirror list");
+        let is_done = |listed: &String| {
+            listed.matches(r#""behind_s":0"#).count() == 3 && listed.matches("verified_ms").count() == 3
+        };
+        eventually(3 * LIMIT_S, "all three copies are complete", listed, is_done).await;
+        println!("to send: {:?}", firewall.counts());
+
+        let before = firewall.counts().accepted;
+        let checked = board.run("rusty-kv mirror check offsite");
+        assert!(checked.contains("300 files read back, 0 sent, 0 missing"), "{checked}");
+        println!("with the check: {:?}", firewall.counts());
+        assert!(firewall.counts().accepted - before <= 8);
+    });
+}
+
 /// Each kind of remote gets one of the passwords.
 fn follow_page(sender: &str, reader: &str, passwords: [&str; 3]) {
     let [sender, reader] = [sender, reader].map(|rclone| target_dir().join(rclone));
@@ -54,6 +105,7 @@ fn follow_page(sender: &str, reader: &str, passwords: [&str; 3]) {
         let board = Terminal::on_board(&page, &cluster.nodes[0]);
         board.run("rusty-kv camera add front");
         let pictures = board.store("cams/", 0);
+        store_albums(&board);
         let owner = Owner { page: &page, cluster, sender, reader, pictures };
         for (kind, password) in Kind::ALL.into_iter().zip(passwords) {
             println!("{kind:?}, with the password {password}");
@@ -78,18 +130,28 @@ struct Owner<'a> {
 
 impl Owner<'_> {
     async fn mirrors_and_reads_back(&self, remote: &mut Remote<'_>, password: &str) {
-        let board = self.board(remote, password);
+        let mut board = self.board(remote, password);
         board.follow("create offsite crypt");
+        remote.name_albums_at(&mut board);
         // The settings still work after they were copied, as to another board.
         board.follow("-cf mirror.tar");
         board.run("rm -r /etc/rusty-kv/mirror");
         board.follow("-xf mirror.tar");
         let mirror = start_mirror(&board);
+        let album_mirrors = start_album_mirrors(&board);
 
         remote.allow_reading();
-        let computer = self.computer(remote, password);
+        let mut computer = self.computer(remote, password);
         computer.follow("create copy crypt");
         fetch(&computer, &self.pictures, &mirror).await;
+        remote.name_albums_at(&mut computer);
+        for (name, mirror) in ALBUMS.into_iter().zip(album_mirrors) {
+            let expected = board.stored(&format!("{name}/"));
+            fetch_to(&computer, &format!("/':\" {name}"), name, &expected, &mirror).await;
+            mirror.signal(Signal::TERM);
+            mirror.end().assert_success();
+            board.run(&format!("rusty-kv mirror remove {name}"));
+        }
         assert!(board.follow("mirror list").contains("offsite"));
         end_mirror(&board, mirror);
 
@@ -168,8 +230,28 @@ fn choose_password(terminal: &mut Terminal, password: &str) {
 /// Step 3.
 fn start_mirror(board: &Terminal) -> Running {
     board.follow("PREFIX=cams/");
+    // As an editor on Windows saves it.
+    board.run(r"sed -i '1s/^/\xef\xbb\xbf/; s/$/\r/' /etc/rusty-kv/mirror/offsite.conf");
     let enable = board.page.command("systemctl enable --now");
     board.start_unit(enable.rsplit(' ').next().unwrap())
+}
+
+fn store_albums(board: &Terminal) {
+    for (seed, name) in (1..).zip(ALBUMS) {
+        board.run(&format!("rusty-kv bucket create {name}"));
+        board.store(&format!("{name}/"), 10 * seed);
+    }
+}
+
+/// Step 4.
+fn start_album_mirrors(board: &Terminal) -> [Running; 2] {
+    ALBUMS.map(|name| {
+        board.follow(&format!("create {name} alias"));
+        board.follow(&format!("PREFIX={name}/"));
+        let unit = format!("rusty-kv-mirror@{name}");
+        board.page.command(&unit);
+        board.start_unit(&unit)
+    })
 }
 
 fn end_mirror(board: &Terminal, mirror: Running) {
@@ -179,13 +261,23 @@ fn end_mirror(board: &Terminal, mirror: Running) {
     board.follow("mirror remove");
 }
 
-/// Repeats the page's command until it has fetched exactly these pictures.
 async fn fetch(computer: &Terminal<'_>, expected: &Pictures, mirror: &Running) {
+    fetch_to(computer, "copy copy: pictures", "pictures", expected, mirror).await;
+}
+
+/// Repeats the page's command until it has fetched exactly these pictures.
+async fn fetch_to(
+    computer: &Terminal<'_>,
+    command: &str,
+    folder: &str,
+    expected: &Pictures,
+    mirror: &Running,
+) {
     let copy = async || {
         // An earlier attempt may have fetched the temporary file of an upload in progress.
-        computer.run("rm -rf pictures");
-        let finished = computer.attempt("copy copy: pictures");
-        let fetched = pictures::read(&computer.path("pictures"));
+        computer.run(&format!("rm -rf {folder}"));
+        let finished = computer.attempt(command);
+        let fetched = pictures::read(&computer.path(folder));
         if finished.status.success() && fetched == *expected {
             return Ok(());
         }
@@ -215,13 +307,17 @@ async fn fill_new_cluster(page: &Page) {
         }
     }
 
+    for name in ALBUMS {
+        pictures::write_one(&board.path(&format!("{name}/rome/1.jpg")), seeds.next().unwrap(), 100_000);
+        board.follow(&format!("sync {name} {name}/"));
+    }
     board.follow("bucket create cams");
     board.follow("sync pictures cams/");
     for camera in CAMERAS {
         board.run(&format!("rusty-kv download cams/{camera}/{DAYS}.jpg {camera}.jpg"));
         board.run(&format!("cmp {camera}.jpg pictures/{camera}/{DAYS}.jpg"));
     }
-    board.run("rusty-kv camera add front");
+    board.run("rusty-kv stat photos/rome/1.jpg kept/rome/1.jpg; rusty-kv camera add front");
     for seed in seeds.take(8) {
         pictures::write_one(&board.path("new.jpg"), seed, PICTURE_BYTES);
         let upload =

@@ -4,6 +4,7 @@
 //! There is no systemd here: the tests start what a unit would start. The stages `board` and `package` run the units.
 
 mod backup;
+mod firewall;
 mod mirror;
 mod page;
 mod pictures;

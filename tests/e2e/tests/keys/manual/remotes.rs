@@ -74,6 +74,8 @@ pub struct Remote<'a> {
     kind: Kind,
     /// What readers type for the placeholders of step 1.
     values: Vec<(&'static str, String)>,
+    /// A friend has a second access key for the albums.
+    albums_key: Option<AccessKey>,
     _server: Option<Running>,
     _cluster: Option<Cluster>,
     operator: Terminal<'a>,
@@ -82,7 +84,8 @@ pub struct Remote<'a> {
 impl<'a> Remote<'a> {
     pub async fn start(kind: Kind, page: &'a Page) -> Remote<'a> {
         let operator = Terminal::new(page);
-        let mut remote = Remote { kind, values: Vec::new(), _server: None, _cluster: None, operator };
+        let mut remote =
+            Remote { kind, values: Vec::new(), albums_key: None, _server: None, _cluster: None, operator };
         match kind {
             Kind::Garage => remote.start_garage().await,
             Kind::Sftp => remote.start_sshd().await,
@@ -104,10 +107,18 @@ impl<'a> Remote<'a> {
         }
     }
 
+    /// At a friend's, repeats step 1 for the albums.
+    pub fn name_albums_at(&self, terminal: &mut Terminal) {
+        let Some(AccessKey { id, secret }) = &self.albums_key else { return };
+        let step = terminal.page.command("100.64.0.7").replace("create away", "create away2");
+        terminal.run(&step.replace("=ID", &format!("={id}")).replace("=SECRET", &format!("={secret}")));
+        terminal.substitute("away:annas-albums", "away2:annas-albums");
+    }
+
     /// From now on, step 1 uses a credential that may read.
     pub fn allow_reading(&mut self) {
         if self.kind == Kind::Friend {
-            self.ask_friend("key new anna-back");
+            self.ask_friend("key new anna-back", "key new anna-albums-back");
         }
     }
 
@@ -122,7 +133,9 @@ impl<'a> Remote<'a> {
              garage layout apply --version 1
              garage bucket create annas
              garage key import --yes {id} {secret}
-             garage bucket allow --read --write annas --key {id}"
+             garage bucket allow --read --write annas --key {id}
+             garage bucket create annas-albums
+             garage bucket allow --read --write annas-albums --key {id}"
         ));
         self.values.push(("https://s3.example.com", "http://127.0.0.1:3900".into()));
         self.values.push(("REGION", "garage".into()));
@@ -139,7 +152,7 @@ impl<'a> Remote<'a> {
         self.operator = Terminal::on_board(self.operator.page, &cluster.nodes[0]);
         self.values.push(("100.64.0.7:50080", cluster.nodes[0].http_address()));
         self._cluster = Some(cluster);
-        self.ask_friend("key new anna --role add");
+        self.ask_friend("key new anna --role add", "key new anna-albums --role add");
     }
 
     async fn serve(&mut self, script: &str, ports: &[u16]) {
@@ -151,10 +164,16 @@ impl<'a> Remote<'a> {
         self._server = Some(server);
     }
 
-    fn ask_friend(&mut self, part: &str) {
+    fn ask_friend(&mut self, for_cameras: &str, for_albums: &str) {
+        let key = self.new_key(for_cameras);
+        self.use_key(&key.id, &key.secret);
+        self.albums_key = Some(self.new_key(for_albums));
+    }
+
+    fn new_key(&self, part: &str) -> AccessKey {
         self.operator.follow_with(part, "--json >key.json");
         let key: Value = serde_json::from_slice(&fs::read(self.operator.path("key.json")).unwrap()).unwrap();
-        self.use_key(key["id"].as_str().unwrap(), key["secret"].as_str().unwrap());
+        AccessKey { id: key["id"].as_str().unwrap().into(), secret: key["secret"].as_str().unwrap().into() }
     }
 
     fn use_key(&mut self, id: &str, secret: &str) {

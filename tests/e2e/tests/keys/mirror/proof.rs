@@ -3,7 +3,7 @@
 use std::{env, fs, path::PathBuf, time::Duration};
 
 use e2e::web::{Program, Running};
-use e2e::{Noise, eventually, files_below, skip};
+use e2e::{Noise, SmallDisk, eventually, files_below, skip};
 use proto::v1::{MirrorProof, ProveMirrorRequest};
 use rustix::process::Signal;
 
@@ -79,7 +79,7 @@ impl Home {
         }
     }
 
-    /// Starts the mirror, and waits until it has refused to work or has caught up.
+    /// Starts the mirror, and waits until it has missed its copy or has caught up.
     async fn checked_mirror(&self, to: &str) -> Running {
         let mirror = self.mirror(to, &[]);
         let look = async || (mirror.printed().concat(), self.status());
@@ -230,14 +230,10 @@ async fn damage_and_loss_raise_an_alert_until_the_copy_is_filled() {
 
     home.inflict(Fault::Expired).await;
     let mirror = home.checked_mirror(to).await;
-    assert!(!mirror.printed().concat().contains(REFUSAL));
+    assert!(mirror.printed().concat().contains(REFUSAL), "a mistyped password looks the same");
     stop(mirror);
-    assert_eq!(files_below(&remote).len(), 1, "only a marker is written");
-    let warnings = String::from_utf8(home.cluster.command(&["mirror", "list"]).stderr).unwrap();
-    assert!(warnings.contains("mirror check away"), "a new disk looks the same: {warnings}");
+    assert_eq!(files_below(&remote).len(), 0);
     home.assert_alert("mirror-broken", true).await;
-    let alerts = e2e::output_text(&home.cluster.command(&["alerts"]));
-    assert!(alerts.contains("may lack files"), "{alerts}");
     home.cli.run_ok(&["mirror", "check", "away", "--send"]);
     assert!(remote.join("old.jpg").exists());
     home.assert_alert("mirror-broken", false).await;
@@ -276,4 +272,68 @@ async fn copy_with_the_marker_but_without_recent_files_is_not_verified() {
     fs::remove_file(remote.join("old.jpg")).unwrap();
     home.cli.run(&["mirror", "check", "away"]).assert_failure("1 missing");
     assert_noticed(&home, "the comparison");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn mistyped_password_sends_on_changes_nothing_and_hands_over() {
+    let Some(mut home) = Home::new("mirror-stray", 1).await else { return skip(NO_RCLONE) };
+    home.configure(&home.rclone, "real", PASSWORD);
+    home.store_next().await;
+    stop(home.checked_mirror("secret:").await);
+    let client = ready_client(&home.cluster).await;
+    let recorded = async || {
+        let stored = client.list_mirrors().await.unwrap().remove(0);
+        (stored.position, stored.proof.map(|proof| (proof.copy_id, proof.marked_ms)))
+    };
+    let before = recorded().await;
+
+    let typo = home.rclone.clone().with("RCLONE_CONFIG", "typo.conf");
+    home.configure(&typo, "real", "swordfisch");
+    let cli = home.cli.clone().with("RCLONE_CONFIG", "typo.conf");
+    let stray = cli.start(&["mirror", "cams", "--to", "secret:", "--name", "away"]);
+    home.store("new.jpg", 90_000);
+    let listed = async || typo.run(&["lsf", "secret:"]).out;
+    eventually(LIMIT_S, "only the new picture is sent", listed, |names| names == "new.jpg\n").await;
+    home.assert_alert("mirror-broken", true).await;
+    assert_eq!(recorded().await, before);
+
+    stop(home.checked_mirror("secret:").await);
+    home.assert_owner_gets_all(0);
+    stop(stray);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn emptied_disk_is_adopted_unfilled_and_its_mount_point_stays_bare() {
+    let Some(mut home) = Home::new("mirror-adopt", 1).await else { return skip(NO_RCLONE) };
+    let disk = match SmallDisk::mount(home.cluster.path(), "disk", 32 << 20) {
+        Ok(disk) => disk,
+        Err(reason) => return skip(&reason),
+    };
+    let remote = disk.path().to_owned();
+    let to = remote.to_str().unwrap();
+    home.store("old.jpg", 100);
+    home.store("last.jpg", 90_000);
+    let mirror = home.checked_mirror(to).await;
+    home.assert_verified().await;
+    stop(mirror);
+    files_below(&remote).iter().for_each(|(path, _)| fs::remove_file(path).unwrap());
+
+    let mirror = home.checked_mirror(to).await;
+    home.assert_alert("mirror-broken", true).await;
+    assert!(home.cli.run(&["mirror", "adopt", "away"]).assert_success().err.contains("Test the password"));
+    assert_prints(&mirror, "sends the files now").await;
+    home.stored.remove(0);
+    home.store("new.jpg", 100);
+    assert_eq!(home.assert_arrives(to).await, ["last.jpg", "new.jpg"]);
+    home.assert_caught_up().await;
+    home.assert_alert("mirror-broken", false).await;
+    assert!(home.status()["verified_ms"].is_null(), "the copy lacks a file");
+
+    drop(disk);
+    fs::create_dir_all(&remote).unwrap();
+    home.store("later.jpg", 100);
+    assert_prints(&mirror, "seems not to be mounted").await;
+    assert_eq!(files_below(&remote).len(), 0);
 }
