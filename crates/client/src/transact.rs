@@ -119,6 +119,20 @@ impl Client {
         }
     }
 
+    /// How long a key has left; `None` if it is permanent or absent, or if the leader is older than 0.6.0.
+    pub async fn time_to_live(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
+        check_key(key)?;
+        let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
+        let mut retry = self.retry();
+        loop {
+            let node = retry.next_leader().await?;
+            match attempt(retry.attempt_bound(), Effect::None, node.kv().get(request.clone())).await {
+                Ok(response) => return Ok(response.ttl_s.map(Duration::from_secs)),
+                Err(fault) => retry.failed(&node, fault).await?,
+            }
+        }
+    }
+
     /// Stores a value that is deleted after this time. Only small values can have one: others are refused.
     pub async fn put_for(
         &self,
@@ -128,7 +142,14 @@ impl Client {
         ttl: Duration,
     ) -> Result<Transacted, Error> {
         check_key(key)?;
-        let Opened::Inline(value) = source.open().await? else {
+        let is_large_file = match &source {
+            Source::File(path) => {
+                path.metadata().is_ok_and(|file| file.len() > crate::INLINE_VALUE_BYTES as u64)
+            }
+            _ => false,
+        };
+        let opened = if is_large_file { None } else { Some(source.open().await?) };
+        let Some(Opened::Inline(value)) = opened else {
             let message = "a value with a time to live has at most 64 KiB, and this one has more";
             let next = "store it without --ttl, or in a bucket whose rules delete old values: `rusty-kv \
                         bucket set NAME --keep TIME`";

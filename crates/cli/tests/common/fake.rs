@@ -376,7 +376,7 @@ impl Service {
         let found = self.0.data.lock().unwrap().get(request.key.as_ref()).cloned();
         Ok(found.map_or_else(v1::GetResponse::default, |(meta, value)| {
             let value = if meta.hash.is_empty() { value } else { Vec::new() };
-            v1::GetResponse { meta: Some(meta), value: value.into(), mtime_ns: None }
+            v1::GetResponse { meta: Some(meta), value: value.into(), ..Default::default() }
         }))
     }
 

@@ -299,6 +299,12 @@ async fn python_example() {
     assert_eq!(example.status.code(), Some(3), "{example:?}");
     end_of(next).await.assert_success();
     assert_eq!(fences(cluster.path()).len(), 2);
+
+    let script = format!("trap 'exit 9' TERM; {script}");
+    let example = python.start(&[EXAMPLE, &cluster.addresses(), "shared", "sh", "-c", &script]);
+    begun(&cluster, 3).await;
+    example.signal(rustix::process::Signal::TERM);
+    assert_eq!(end_of(example).await.status.code(), Some(9));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -16,11 +16,13 @@ mod locks;
 mod long_running;
 mod manual;
 mod mirror;
+mod prefix;
 mod scrub;
 mod stale;
 mod state_repair;
 mod transactions;
 mod undo;
+mod unplugged;
 mod value_repair;
 mod watch;
 
@@ -29,7 +31,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const LIMIT_S: u64 = 120;
 const KILLS: usize = 6;
 const KILL_PERIOD: Duration = Duration::from_millis(2_500);
-const NO_PYTHON: &str = "the gRPC library for Python could not be fetched";
+pub const NO_PYTHON: &str = "the gRPC library for Python could not be fetched";
 
 /// Returns a client once the cluster's feature level allows watches and transactions.
 async fn ready_client(cluster: &Cluster) -> Client {
@@ -56,7 +58,7 @@ async fn restart_leaders(cluster: &mut Cluster) {
 }
 
 /// The Python that can run the examples of the manual; `None` if it could not be fetched.
-fn python(home: &Path) -> Option<Program> {
+pub fn python(home: &Path) -> Option<Program> {
     let has_grpc = |python: &Program| python.run(&["-c", "import grpc_reflection"]).status.success();
     Program::find("python", home).filter(has_grpc)
 }

@@ -1,6 +1,8 @@
 //! `stat`: the metadata of keys.
 
-use client::{Error, Item};
+use std::time::Duration;
+
+use client::{Client, Error, Item};
 
 use crate::{
     args::{Bytes, bytes},
@@ -14,7 +16,7 @@ use crate::{
         console::Console,
         escape::escape,
         quote::quote,
-        text::{counted, precise_size},
+        text::{counted, precise_size, span},
     },
 };
 
@@ -40,10 +42,16 @@ pub async fn stat(args: Stat, settings: &Settings, console: &Console) -> Result<
                 if let Some(hash) = item.hash {
                     object["hash"] = hex::encode(hash).into();
                 }
+                if let Some(ttl_s) = time_to_live_s(&client, &item, console).await {
+                    object["ttl_s"] = ttl_s.into();
+                }
                 console.object(&object)?;
             }
             Some(item) => {
                 console.data(format!("{separator}{}", report(&item, console.is_for_humans())).as_bytes())?;
+                if let Some(ttl_s) = time_to_live_s(&client, &item, console).await {
+                    console.data(format!("expires:  in {}\n", span(ttl_s)).as_bytes())?;
+                }
                 separator = "\n";
             }
             None => {
@@ -56,6 +64,21 @@ pub async fn stat(args: Stat, settings: &Settings, console: &Console) -> Result<
         }
     }
     Ok(exit)
+}
+
+/// A failure is only a warning, because this reads the value, which may be lost.
+async fn time_to_live_s(client: &Client, item: &Item, console: &Console) -> Option<u64> {
+    // Only small values expire.
+    if item.meta.hash.is_some() {
+        return None;
+    }
+    match client.time_to_live(&item.key).await {
+        Ok(left) => left.as_ref().map(Duration::as_secs),
+        Err(error) => {
+            console.warn(&format!("cannot tell whether {} expires: {}", escape(&item.key), error.message));
+            None
+        }
+    }
 }
 
 fn report(item: &Item, has_units: bool) -> String {

@@ -9,7 +9,7 @@ const LEASE_MIN: Duration = Duration::from_secs(5);
 const LEASE_MAX: Duration = Duration::from_secs(3_600);
 
 const LOCK_HELP: &str = "\
-Waits for the lock as long as it takes; with --timeout, it gives up after that time.
+Waits for the lock as long as it takes; with --timeout, or `timeout` in client.toml, it gives up after that time.
 
 The lock is held until the command and its background processes have exited. It does not wait for daemons.
 

@@ -20,16 +20,23 @@ pub struct KeyChange {
     /// As in a listing; only with `put`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
+    /// `value` or `value_b64`; only with `--values`, and up to 64 KiB.
+    #[serde(flatten)]
+    pub value: Map<String, Value>,
 }
 
-pub fn key_change(kind: &'static str, change: &KeyChanged) -> KeyChange {
+pub fn key_change(kind: &'static str, change: &KeyChanged, has_values: bool) -> KeyChange {
     let (size, time) = match &change.what {
         What::Put { meta, written, .. } => {
             (Some(meta.size), written.and_then(|written| written.certain_ms()).map(timestamp))
         }
         What::Deleted(_) => (None, None),
     };
-    KeyChange { r#type: kind, key: bytes("key", &change.key), revision: change.revision, size, time }
+    let value = match &change.what {
+        What::Put { value: Some(value), .. } if has_values => bytes("value", value),
+        _ => Map::new(),
+    };
+    KeyChange { r#type: kind, key: bytes("key", &change.key), revision: change.revision, size, time, value }
 }
 
 pub fn current(revision: Option<u64>) -> Value {

@@ -28,7 +28,11 @@ use crate::{
     exit::Exit,
     interrupt::unless_interrupted,
     settings::Settings,
-    terminal::{console::Console, escape::escape, text::counted},
+    terminal::{
+        console::Console,
+        escape::escape,
+        text::{counted, precise_size},
+    },
 };
 use client::{
     Client, Error, Kind, Reason,
@@ -56,6 +60,9 @@ pub struct Watch {
     /// `current` [default: from now on]
     #[arg(long, value_name = "REVISION")]
     pub from: Option<u64>,
+    /// After each `put`, print the value on one line, escaped like a key; not the contents of values above 64 KiB
+    #[arg(long)]
+    pub values: bool,
     /// Run this command with a shell for each change; RUSTY_KV_TYPE, RUSTY_KV_KEY and RUSTY_KV_REVISION in
     /// its environment describe the change
     #[arg(long, value_name = "COMMAND")]
@@ -98,7 +105,7 @@ async fn follow(
     let client = found(settings, &presence).await?;
     let watch = client.watch(&prefix, args.from);
     tokio::select! {
-        ended = print_changes(watch, commands, &presence, console) => ended,
+        ended = print_changes(watch, args.values, commands, &presence, console) => ended,
         never = question(&client, &prefix, &presence) => match never {},
     }
 }
@@ -123,6 +130,7 @@ async fn question(client: &Client, prefix: &[u8], presence: &Presence<'_>) -> In
 /// Prints the events of a watch.
 async fn print_changes(
     mut watch: client::watch::Watch,
+    has_values: bool,
     commands: Option<&Commands>,
     presence: &Presence<'_>,
     console: &Console,
@@ -139,7 +147,7 @@ async fn print_changes(
         match event {
             Watched::Changes(changes) => {
                 let mut lines = Vec::new();
-                changes.iter().for_each(|change| write(change, console, &mut lines));
+                changes.iter().for_each(|change| write(change, has_values, console, &mut lines));
                 console.data(&lines)?;
                 if let Some(commands) = commands {
                     for change in changes {
@@ -203,12 +211,18 @@ fn kind(change: &KeyChanged) -> &'static str {
     if let What::Put { .. } = change.what { "put" } else { "delete" }
 }
 
-fn write(change: &KeyChanged, console: &Console, lines: &mut Vec<u8>) {
+fn write(change: &KeyChanged, has_values: bool, console: &Console, lines: &mut Vec<u8>) {
     if console.is_json() {
-        let change = json::key_change(kind(change), change);
+        let change = json::key_change(kind(change), change, has_values);
         serde_json::to_writer(&mut *lines, &change).expect("memory takes every byte");
     } else {
         lines.extend_from_slice(format!("{} {}", kind(change), console.key(&change.key)).as_bytes());
+        if has_values && let What::Put { meta, value, .. } = &change.what {
+            let text =
+                value.as_deref().map_or_else(|| format!("({}, not shown)", precise_size(meta.size)), escape);
+            lines.push(b'\n');
+            lines.extend_from_slice(text.as_bytes());
+        }
     }
     lines.push(b'\n');
 }

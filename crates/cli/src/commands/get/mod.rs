@@ -1,5 +1,7 @@
 //! `get`: writes a value to stdout, or with `--prefix` many keys and their values.
 
+mod prefix;
+
 use std::io::{IsTerminal, Write};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -27,7 +29,7 @@ pub struct Get {
     /// The key to read
     #[arg(value_parser = bytes())]
     pub key: Bytes,
-    /// Print all keys that begin with KEY, each followed by its value on the next line
+    /// Print all keys that begin with KEY, each followed by its value on the next line, as they were at one moment
     #[arg(long)]
     pub prefix: bool,
     /// Write binary values even to a terminal
@@ -38,7 +40,7 @@ pub struct Get {
 pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     if args.prefix {
-        return get_prefix(&client, &args, console).await;
+        return prefix::print(&client, &args, console).await;
     }
     let key = &meant(&client, args.key.0).await?;
     if !console.is_json() {
@@ -48,28 +50,7 @@ pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Ex
     write_json(&client, key, value, console).await
 }
 
-/// Each key on a line, and its value on the next, as `etcdctl get --prefix` prints them.
-async fn get_prefix(client: &Client, args: &Get, console: &Console) -> Result<Exit, Error> {
-    let mut listing = client.list(&args.key.0, b"", None);
-    let mut is_empty = true;
-    while let Some(page) = listing.next_page().await? {
-        for item in page {
-            if !console.is_read() {
-                return Ok(Exit::Done);
-            }
-            // A key that was deleted since the listing is left out.
-            if let Some(value) = client.get(&item.key).await? {
-                write_pair(client, &item.key, value, args.force, console).await?;
-                is_empty = false;
-            }
-        }
-    }
-    if is_empty {
-        return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(&args.key.0))));
-    }
-    Ok(Exit::Done)
-}
-
+/// The key on a line, and its value on the next, as `etcdctl get --prefix` prints them.
 async fn write_pair(
     client: &Client,
     key: &[u8],
@@ -80,18 +61,20 @@ async fn write_pair(
     if console.is_json() {
         return write_json(client, key, value, console).await.map(drop);
     }
-    console.data(format!("{}\n", console.key(key)).as_bytes())?;
+    let mut lines = format!("{}\n", console.key(key)).into_bytes();
     let is_raw = force || !console.is_for_humans();
     match value {
-        Value::Inline(_, value) if is_raw || is_text(&value) => console.data(&value)?,
+        Value::Inline(_, value) if is_raw || is_text(&value) => lines.extend_from_slice(&value),
         Value::Large(_) if is_raw => {
+            console.data(&std::mem::take(&mut lines))?;
             stream(client, key, console).await?;
         }
         Value::Inline(meta, _) | Value::Large(meta) => {
-            console.data(format!("({}, not shown)", precise_size(meta.size)).as_bytes())?;
+            lines.extend_from_slice(format!("({}, not shown)", precise_size(meta.size)).as_bytes());
         }
     }
-    console.data(b"\n")
+    lines.push(b'\n');
+    console.data(&lines)
 }
 
 /// Writes only text to a terminal, unless forced; anything to a file or a pipe.

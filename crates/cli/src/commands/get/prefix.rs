@@ -1,0 +1,202 @@
+//! `get --prefix`: prints the keys as they were at one revision, or warns that it could not.
+//!
+//! A watch delivers the keys, and then what has changed while they were listed. They wait in memory for those changes.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use client::{
+    Client, Error, Kind, Reason, Value,
+    watch::{KeyChanged, Watched, What},
+};
+
+use super::{Get, write_pair};
+use crate::{
+    exit::Exit,
+    terminal::{console::Console, escape::escape},
+};
+
+/// Beyond this, keys are printed early. If one of those changes before the end, the command warns.
+const BUFFER_MAX_BYTES: usize = 32 << 20;
+
+pub async fn print(client: &Client, args: &Get, console: &Console) -> Result<Exit, Error> {
+    let mut printer =
+        Printer { client, args, console, buffer: Buffer::default(), has_printed: false, doubt: None };
+    if let Some(obstacle) = printer.print_from_watch().await? {
+        printer.doubt = Some(obstacle);
+        printer.print_one_by_one().await?;
+    }
+    if !printer.has_printed {
+        return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(&args.key.0))));
+    }
+    if let Some(why) = printer.doubt {
+        console.warn(&format!("rusty-kv: warning: these values may be from different moments: {why}"));
+    }
+    Ok(Exit::Done)
+}
+
+/// The newest change of each key that is not printed yet.
+#[derive(Default)]
+struct Buffer {
+    changes: BTreeMap<Bytes, KeyChanged>,
+    bytes: usize,
+    /// The last key that has left the buffer.
+    passed: Bytes,
+}
+
+impl Buffer {
+    /// Returns false if the change comes too late.
+    fn add(&mut self, change: KeyChanged) -> bool {
+        if change.key <= self.passed {
+            return false;
+        }
+        if self.changes.get(&change.key).is_none_or(|known| known.revision < change.revision) {
+            self.bytes += memory_of(&change);
+            self.bytes -= self.changes.insert(change.key.clone(), change).as_ref().map_or(0, memory_of);
+        }
+        true
+    }
+
+    /// The first key, while the buffer holds more than `max_bytes`.
+    fn pop_beyond(&mut self, max_bytes: usize) -> Option<KeyChanged> {
+        if self.bytes <= max_bytes {
+            return None;
+        }
+        let (key, change) = self.changes.pop_first()?;
+        self.bytes -= memory_of(&change);
+        self.passed = key;
+        Some(change)
+    }
+}
+
+fn memory_of(change: &KeyChanged) -> usize {
+    let value = if let What::Put { value: Some(value), .. } = &change.what { value.len() } else { 0 };
+    size_of::<(Bytes, KeyChanged)>() + change.key.len() + value
+}
+
+struct Printer<'a> {
+    client: &'a Client,
+    args: &'a Get,
+    console: &'a Console,
+    buffer: Buffer,
+    has_printed: bool,
+    /// Why the output may not be of one revision.
+    doubt: Option<String>,
+}
+
+impl Printer<'_> {
+    /// Returns the reason if the watch cannot deliver all keys.
+    async fn print_from_watch(&mut self) -> Result<Option<String>, Error> {
+        let mut watch = self.client.watch(&self.args.key.0, Some(0));
+        let mut is_current = false;
+        while self.console.is_read() {
+            match watch.next().await {
+                // The changes during the listing follow at once.
+                Ok(Watched::Current) => is_current = true,
+                Ok(Watched::Changes(changes)) => {
+                    self.add(changes);
+                    if is_current {
+                        break;
+                    }
+                    self.print_beyond(BUFFER_MAX_BYTES).await?;
+                }
+                Ok(Watched::TooOld { .. }) => return Ok(Some("too much has changed meanwhile".into())),
+                Err(error) if may_spare_listings(&error) => return Ok(Some(error.message)),
+                Err(error) => return Err(error),
+            }
+        }
+        drop(watch);
+        self.print_beyond(0).await.map(|()| None)
+    }
+
+    fn add(&mut self, changes: Vec<KeyChanged>) {
+        for change in changes {
+            let key = change.key.clone();
+            if !self.buffer.add(change) {
+                self.note_changed(&key);
+            }
+        }
+    }
+
+    async fn print_beyond(&mut self, max_bytes: usize) -> Result<(), Error> {
+        while self.console.is_read()
+            && let Some(KeyChanged { key, what, .. }) = self.buffer.pop_beyond(max_bytes)
+        {
+            match what {
+                What::Put { meta, value: Some(value), .. } => {
+                    self.print(&key, Value::Inline(meta, value)).await?
+                }
+                // The cluster has only the current revision of a large value.
+                What::Put { meta, value: None, .. } => {
+                    self.print_current(&key).await?;
+                    if !matches!(self.client.get(&key).await?, Some(Value::Large(now)) if now == meta) {
+                        self.note_changed(&key);
+                    }
+                }
+                What::Deleted(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn print_one_by_one(&mut self) -> Result<(), Error> {
+        let mut listing = self.client.list(&self.args.key.0, &self.buffer.passed, None);
+        while let Some(page) = listing.next_page().await? {
+            for item in page {
+                if !self.console.is_read() {
+                    return Ok(());
+                }
+                self.print_current(&item.key).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves out a key that has been deleted.
+    async fn print_current(&mut self, key: &[u8]) -> Result<(), Error> {
+        let Some(value) = self.client.get(key).await? else { return Ok(()) };
+        self.print(key, value).await
+    }
+
+    async fn print(&mut self, key: &[u8], value: Value) -> Result<(), Error> {
+        self.has_printed = true;
+        write_pair(self.client, key, value, self.args.force, self.console).await
+    }
+
+    fn note_changed(&mut self, key: &[u8]) {
+        self.doubt.get_or_insert_with(|| format!("{} has changed meanwhile", escape(key)));
+    }
+}
+
+/// Listings also work with old members, with a login for a part of the prefix, beside many watches, and around damage.
+fn may_spare_listings(error: &Error) -> bool {
+    error.kind != Kind::NotExecuted
+        || matches!(
+            error.reason,
+            Reason::Busy | Reason::ProtocolVersion | Reason::Overloaded | Reason::Unreadable
+        )
+}
+
+#[cfg(test)]
+mod tests {
+    use client::watch::Cause;
+
+    use super::*;
+
+    #[test]
+    fn a_change_counts_until_its_key_has_left_the_buffer() {
+        let change = |key: &'static str, revision| KeyChanged {
+            key: key.into(),
+            revision,
+            what: What::Deleted(Cause::Request),
+        };
+        let mut buffer = Buffer::default();
+        for (key, revision) in [("b", 2), ("c", 1), ("b", 5), ("b", 3)] {
+            assert!(buffer.add(change(key, revision)));
+        }
+        let one = memory_of(&change("c", 1));
+        assert_eq!([buffer.pop_beyond(one), buffer.pop_beyond(one)], [Some(change("b", 5)), None]);
+        assert_eq!(["a", "b", "c"].map(|key| buffer.add(change(key, 6))), [false, false, true]);
+        assert_eq!(buffer.pop_beyond(0), Some(change("c", 6)));
+    }
+}
