@@ -14,6 +14,7 @@ from __future__ import annotations
 import contextlib
 import os
 import secrets
+import signal
 import socket
 import subprocess
 import sys
@@ -114,6 +115,8 @@ def main() -> int:
         locks.free(name, fence)
         print(error, file=sys.stderr)
         return 125
+    # The lock is renewed until the command has ended.
+    signal.signal(signal.SIGTERM, lambda *_: program.terminate())
     while True:
         try:
             code = program.wait(RENEW_INTERVAL_S)
@@ -132,7 +135,7 @@ def main() -> int:
             return 124
         renewed = sent
     locks.free(name, fence)
-    return code
+    return code if code >= 0 else 128 - code
 
 
 if __name__ == "__main__":

@@ -64,7 +64,7 @@ impl Handle {
     pub(crate) async fn download_permit(&self) -> Result<OwnedSemaphorePermit> {
         let downloads = self.store.downloads.clone();
         let permit = match self.route {
-            Route::Direct(_) => downloads.try_acquire_owned().ok(),
+            Route::Direct(_) | Route::Plain(_) => downloads.try_acquire_owned().ok(),
             Route::Relayed => {
                 timeout(PERMIT_TIMEOUT, downloads.acquire_owned()).await.ok().and_then(Result::ok)
             }

@@ -14,7 +14,7 @@ use node::{
     requests::{blocking, member, not_leader, read_barrier},
 };
 use replica::{
-    Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value,
+    Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, levels,
     state::{CAMERA_BUCKET, Media, Outcome},
 };
 use tokio::{
@@ -25,6 +25,7 @@ use tokio::{
 use crate::{
     error::{Error, Result},
     keys::bucket_of,
+    lookups::Lookups,
     principal::{Access, Principal},
     secrets::Verifier,
     upload_ids::UploadIds,
@@ -41,6 +42,7 @@ pub struct Store {
     pub(crate) downloads: Arc<Semaphore>,
     pub(crate) upload_ids: Arc<OnceCell<UploadIds>>,
     pub(crate) verifier: Arc<Verifier>,
+    pub(crate) lookups: Arc<Lookups>,
 }
 
 impl Store {
@@ -50,6 +52,7 @@ impl Store {
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             upload_ids: Arc::default(),
             verifier: Arc::default(),
+            lookups: Arc::default(),
         }
     }
 
@@ -83,6 +86,8 @@ pub(crate) enum Route {
     Relayed,
     /// This node must lead. The client follows redirects, and retries with this stamp.
     Direct(Option<Stamp>),
+    /// A gRPC call without a session. It is relayed if this node does not lead, until the caller's deadline.
+    Plain(Option<Instant>),
 }
 
 /// The store as one principal sees it during one request.
@@ -125,6 +130,15 @@ impl Handle {
     /// and its transfers fail instead of waiting for a permit.
     pub fn at_leader(self, stamp: Option<Stamp>) -> Handle {
         Handle { route: Route::Direct(stamp), ..self }
+    }
+
+    /// For a gRPC write. A client with a session [finds the leader](Handle::at_leader); any node serves the others.
+    pub fn for_call(self, stamp: Option<Stamp>, deadline: Option<Instant>) -> Handle {
+        // Below that level, the leader may be of the first release, which accepts no relayed writes.
+        if stamp.is_some() || self.node().features().level() < levels::OBJECTS {
+            return self.at_leader(stamp);
+        }
+        Handle { route: Route::Plain(deadline), ..self }
     }
 
     /// Lets a principal that may only add keys replace, copy and delete a value that it has just stored itself,
@@ -246,6 +260,10 @@ impl Handle {
         let origin = origin.map(|origin| Origin { media, ..origin });
         let outcome = match self.route {
             Route::Relayed => objects::write_as(self.node(), origin, operation, blob).await,
+            Route::Plain(deadline) => {
+                let command = Command { session: None, operation, origin };
+                objects::write_for_plain_client(self.node(), command, blob, deadline).await
+            }
             Route::Direct(session) => {
                 objects::write_here(self.node(), Command { session, operation, origin }, blob).await
             }

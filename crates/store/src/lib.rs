@@ -30,6 +30,7 @@ pub mod folders;
 mod handle;
 mod https;
 pub mod keys;
+mod lookups;
 pub mod media_type;
 mod mirrors;
 mod multipart;

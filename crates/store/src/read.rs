@@ -7,6 +7,7 @@ use replica::{
     Key, Value, levels,
     state::{self, BucketRules, Head, PARTS_MAX, Record},
 };
+use tokio::time::Instant;
 
 use crate::{
     error::{Error, Result},
@@ -29,6 +30,20 @@ impl Handle {
     /// Looks up the value that a client asks for, and counts a read.
     pub async fn get(&self, key: &Key) -> Result<Object> {
         self.counted(self.find(key).await)
+    }
+
+    /// As [`Handle::get`], for a request that reads nothing else. Many of these at once are cheaper.
+    pub async fn get_record(&self, key: Key) -> Result<Record> {
+        if self.principal().is_limited_to_buckets() {
+            return Ok(self.get(&key).await?.record);
+        }
+        self.principal().check(Access::Read, key.as_bytes())?;
+        self.counted(self.store.lookups.get(self.node(), key).await?.ok_or(Error::NotFound))
+    }
+
+    /// The seconds that are left until a value expires.
+    pub fn time_to_live_s(&self, record: &Record) -> Option<u64> {
+        Some(record.expires?.saturating_sub(self.node().timekeeper().clock().estimate(Instant::now())))
     }
 
     /// As [`Handle::get`], without reading the value.

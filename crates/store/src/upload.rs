@@ -49,6 +49,7 @@ impl Handle {
             let limit = Limit::of(self.node(), key.as_bytes(), size).await?;
             Ok(match self.route {
                 Route::Relayed => Intake::new(self.node(), limit),
+                Route::Plain(_) => Intake::without_waiting(self.node(), limit)?,
                 Route::Direct(_) => Intake::at_leader(self.node(), limit)?,
             })
         };

@@ -13,7 +13,7 @@ use crate::workspace::{self, Profile};
 const RUFF: &str = "ruff==0.16.9";
 const MYPY: &str = "mypy==1.18.2";
 /// The Python that has type annotations.
-const TYPED_PYTHON: [&str; 2] = ["ansible/collections", "ansible/filter_plugins"];
+const TYPED_PYTHON: [&str; 3] = ["ansible/collections", "ansible/filter_plugins", "docs/examples"];
 const ACTIONLINT_VERSION: &str = "1.7.12";
 /// ESLint 9 is the last that runs on Debian 12's Node.js 18.
 const FROM_NPM: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "typescript@5.9.3"];
@@ -32,7 +32,9 @@ pub fn steps(_: Profile) -> Vec<Step> {
     let mut ruff = Command::new(venv.join("bin/ruff"));
     ruff.args(["check", "--no-cache"]).current_dir(workspace::root());
     let mut mypy = Command::new(venv.join("bin/mypy"));
-    mypy.args(["--strict", "--cache-dir=/dev/null"]).args(TYPED_PYTHON).current_dir(workspace::root());
+    mypy.args(["--strict", "--ignore-missing-imports", "--cache-dir=/dev/null"])
+        .args(TYPED_PYTHON)
+        .current_dir(workspace::root());
     npm::fetch(NPM_DIR, &FROM_NPM);
     vec![
         Step { name: "doc", command: doc, kind: Kind::Check },

@@ -78,7 +78,7 @@ const KEEPALIVED: Package = Package {
 };
 
 /// Needed by tests that give nodes their own network.
-pub const LAN: &[Package] = &[IPROUTE2, CURL, KEEPALIVED];
+pub const LAN: &[Package] = &[IPROUTE2, CURL, KEEPALIVED, PYTHON_VENV];
 
 /// Needed by tests with both such a network and cards that lose power.
 pub const ROBUSTNESS: &[Package] = &[IPROUTE2, CURL, KEEPALIVED, E2FSPROGS];
@@ -148,7 +148,7 @@ pub const LINT: &[Package] = &[
 ];
 
 /// Needed by tests of the example scripts.
-pub const KEYS: &[Package] = &[PYTHON_VENV];
+pub const KEYS: &[Package] = &[PYTHON_VENV, E2FSPROGS, IPROUTE2];
 
 /// Needed by the comparison with released versions.
 pub const RELEASED: &[Package] =

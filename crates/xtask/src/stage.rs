@@ -356,6 +356,9 @@ fn power(profile: Profile) -> Vec<Step> {
 }
 
 fn lan(profile: Profile) -> Vec<Step> {
+    if let Err(message) = http_clients::python() {
+        println!("{message}");
+    }
     if let Err(message) = AVAHI.fetch() {
         // The one test that needs avahi reports that it was skipped.
         println!("{message}");

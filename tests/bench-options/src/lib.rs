@@ -55,6 +55,12 @@ pub struct Options {
     /// Use one gRPC call for each request
     #[arg(long)]
     pub unary: bool,
+    /// Send those calls to a follower; the other store still gets them at its leader
+    #[arg(long, requires = "unary")]
+    pub follower: bool,
+    /// Compare with a gRPC service that does nothing, which is the limit of --unary
+    #[arg(long, group = COMPARISON, requires = "unary")]
+    pub beside_noop: bool,
     /// Compare a closed cluster with an open one, and measure handshakes
     #[arg(long, group = COMPARISON)]
     pub tls: bool,
@@ -113,7 +119,8 @@ impl Options {
     /// Checks the rules that depend on the chosen parts, which clap cannot express.
     pub fn check(&self) -> Result<(), &'static str> {
         if self.does(Part::Pictures) {
-            let has_other_comparison = self.tls || self.beside_etcd.is_some() || self.beside_nats.is_some();
+            let has_other_comparison =
+                self.tls || self.beside_noop || self.beside_etcd.is_some() || self.beside_nats.is_some();
             if self.only.len() > 1 || has_other_comparison {
                 return Err("pictures runs alone, and compares only with --beside-garage or --beside-build");
             }

@@ -5,12 +5,18 @@
 
 use std::time::Duration;
 
-use tonic::codegen::http::HeaderMap;
+use tokio::time::Instant;
+use tonic::{Request, codegen::http::HeaderMap};
 
 const HEADER: &str = "grpc-timeout";
 const DIGITS_MAX: usize = 8;
 /// How much earlier than the library the node ends a request.
 const LEAD_MS: u64 = 1;
+
+/// When the caller of a request that has just arrived gives up.
+pub fn deadline_of<T>(request: &Request<T>) -> Option<Instant> {
+    Instant::now().checked_add(time_for(request.metadata().as_ref())?)
+}
 
 /// How long the node may work on a request; `None` if the caller sets no limit, or an invalid one.
 pub fn time_for(headers: &HeaderMap) -> Option<Duration> {

@@ -8,7 +8,7 @@
 
 mod activity;
 mod connection;
-mod deadline;
+pub(crate) mod deadline;
 mod details;
 mod gate;
 mod handshakes;

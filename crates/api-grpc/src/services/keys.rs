@@ -8,6 +8,7 @@ use tokio_stream::Stream;
 use tonic::{Request, Status};
 
 use super::Services;
+use crate::listener::deadline::deadline_of;
 
 #[tonic::async_trait]
 impl keys_server::Keys for Services {
@@ -18,6 +19,8 @@ impl keys_server::Keys for Services {
     }
 
     async fn transact(&self, request: Request<wire::TransactRequest>) -> Reply<wire::TransactResponse> {
-        super::transact::transact(self.handle(&request), request.into_inner()).await
+        let stamp = node::convert::stamp(request.get_ref().session);
+        let store = self.handle(&request).for_call(stamp, deadline_of(&request));
+        super::transact::transact(store, request.into_inner()).await
     }
 }

@@ -11,6 +11,7 @@ use node::{
 };
 use proto::v1::{self as wire, Reason, kv_server};
 use store::{Access, Download, Handle, Meta, Metadata, dates, now, optional};
+use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -19,6 +20,7 @@ use super::{
     calls::Calls,
     messages::{self, Put, failure},
 };
+use crate::listener::deadline::deadline_of;
 
 pub const LISTS_MAX: usize = 64;
 
@@ -29,10 +31,11 @@ impl kv_server::Kv for Services {
     type DownloadStream = ResponseStream<wire::DownloadResponse>;
 
     async fn set(&self, request: Request<wire::SetRequest>) -> Reply<wire::SetResponse> {
-        let store = self.handle(&request).at_leader(None);
+        let store = self.handle(&request);
+        let deadline = deadline_of(&request);
         let mtime_ns = request.get_ref().mtime_ns;
         let (Put { key, condition, session }, value) = messages::set(request.into_inner())?;
-        let store = store.at_leader(session);
+        let store = store.for_call(session, deadline);
         let written = messages::written(store.set_file(key.clone(), value, condition, mtime_ns).await);
         let (result, meta) = written.map_err(|error| refusal(&store, key.as_bytes(), error))?;
         Ok(Response::new(wire::SetResponse { result, meta }))
@@ -40,14 +43,18 @@ impl kv_server::Kv for Services {
 
     async fn get(&self, request: Request<wire::GetRequest>) -> Reply<wire::GetResponse> {
         let key = messages::key(&request.get_ref().key)?;
-        let object = optional(self.handle(&request).at_leader(None).get(&key).await).map_err(failure)?;
-        Ok(Response::new(messages::found(object.map(|object| object.record))))
+        let store = self.handle(&request);
+        let record = optional(store.get_record(key).await).map_err(failure)?;
+        let ttl_s = record.as_ref().and_then(|record| store.time_to_live_s(record));
+        Ok(Response::new(wire::GetResponse { ttl_s, ..messages::found(record) }))
     }
 
     async fn delete(&self, request: Request<wire::DeleteRequest>) -> Reply<wire::DeleteResponse> {
-        let store = self.handle(&request).at_leader(None);
+        let store = self.handle(&request);
+        let deadline = deadline_of(&request);
         let Put { key, condition, session } = messages::delete(request.into_inner())?;
-        let (result, meta) = messages::written(store.at_leader(session).delete(key, condition).await)?;
+        let (result, meta) =
+            messages::written(store.for_call(session, deadline).delete(key, condition).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
     }
 
@@ -71,9 +78,10 @@ impl kv_server::Kv for Services {
     }
 
     async fn upload(&self, request: Request<Streaming<wire::UploadRequest>>) -> Reply<wire::UploadResponse> {
-        let store = self.handle(&request).at_leader(None);
+        let store = self.handle(&request);
+        let deadline = deadline_of(&request);
         store.principal().check_any(Access::Change).map_err(|error| refusal(&store, &[], failure(error)))?;
-        Ok(Response::new(receive(store, request.into_inner()).await?))
+        Ok(Response::new(receive(store, request.into_inner(), deadline).await?))
     }
 
     async fn download(&self, request: Request<wire::DownloadRequest>) -> Reply<Self::DownloadStream> {
@@ -98,9 +106,12 @@ impl kv_server::Kv for Services {
 
     /// A copy has the headers of its source, but its own write time.
     async fn copy(&self, request: Request<wire::CopyRequest>) -> Reply<wire::CopyResponse> {
-        let (store, request) = (self.handle(&request).at_leader(None), request.into_inner());
+        let store = self.handle(&request);
+        let deadline = deadline_of(&request);
+        let request = request.into_inner();
         let Put { key, condition, session } = Put::parse(&request.to, request.condition, request.session)?;
-        let (store, from) = (store.at_leader(session), messages::key(&request.from)?);
+        let store = store.for_call(session, deadline);
+        let from = messages::key(&request.from)?;
         let changed =
             || not_executed(Reason::Changed, "the source key was changed or deleted; read it again");
         if request.is_move {
@@ -154,12 +165,13 @@ async fn next_part(
 async fn receive(
     store: Handle,
     mut parts: Streaming<wire::UploadRequest>,
+    deadline: Option<Instant>,
 ) -> Result<wire::UploadResponse, Status> {
     use wire::upload_request::Part;
     let out_of_order = || malformed("an upload is one header, chunks, one end");
     let Part::Header(header) = next_part(&mut parts).await? else { return Err(out_of_order().into()) };
     let Put { key, condition, session } = Put::parse(&header.key, header.condition, header.session)?;
-    let store = store.at_leader(session);
+    let store = store.for_call(session, deadline);
     let refused = |error| refusal(&store, &header.key, failure(error));
     let mut upload = store.upload(&key, header.size).await.map_err(refused)?;
     let promised = loop {

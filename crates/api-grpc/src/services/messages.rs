@@ -55,7 +55,7 @@ pub fn found(record: Option<Record>) -> wire::GetResponse {
         Value::Inline(bytes) => bytes.into(),
         Value::Blob { .. } | Value::Parts { .. } => Bytes::new(),
     };
-    wire::GetResponse { meta, value, mtime_ns }
+    wire::GetResponse { meta, value, mtime_ns, ttl_s: None }
 }
 
 /// A false condition and a missing key are results of a write, not errors.

@@ -10,7 +10,6 @@ use super::messages::{self, failure};
 pub async fn transact(store: Handle, request: wire::TransactRequest) -> Reply<wire::TransactResponse> {
     let conditions = request.conditions.into_iter().map(condition).collect::<Result<_, _>>()?;
     let writes = request.writes.into_iter().map(change).collect::<Result<_, _>>()?;
-    let store = store.at_leader(node::convert::stamp(request.session));
     Ok(Response::new(match store.transact(conditions, writes).await.map_err(failure)? {
         Ok(revision) => wire::TransactResponse { revision, false_condition: 0 },
         Err(false_condition) => wire::TransactResponse { revision: 0, false_condition },

@@ -115,6 +115,11 @@ impl Intake {
         Ok(Intake { md5: None, permit: Some(permit), ..Intake::new(node, limit) })
     }
 
+    /// Fails instead of waiting for a permit. Waiting streams would use up the window of a gRPC connection.
+    pub fn without_waiting(node: &Arc<Node>, limit: Limit) -> Result<Intake, Error> {
+        Ok(Intake { permit: Some(try_permit(&node.blobs.uploads, "uploads")?), ..Intake::new(node, limit) })
+    }
+
     pub fn size(&self) -> u64 {
         self.received_bytes
     }

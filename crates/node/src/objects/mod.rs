@@ -1,6 +1,6 @@
 //! Stores and reads values and changes their metadata for this node's clients, whichever node leads.
 //!
-//! The command line finds the leader itself and retries there. HTTP clients cannot: they send a request once, to
+//! The command line finds the leader itself and retries there. HTTP and plain gRPC clients do not: they send a request once, to
 //! any node. So this node forwards and retries on their behalf.
 
 mod expiry;
@@ -12,7 +12,7 @@ mod threshold;
 pub use expiry::expire_uploads;
 pub use intake::{Confirmed, Intake, Received};
 pub use outgoing::{Outgoing, is_lost, outgoing, outgoing_blobs};
-pub use relay::{write, write_as, write_here};
+pub use relay::{write, write_as, write_for_plain_client, write_here};
 
 /// The bucket for what users want to keep. No rule deletes anything there.
 pub const KEPT_BUCKET: &str = "kept";

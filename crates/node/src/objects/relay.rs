@@ -1,7 +1,7 @@
 //! Writes at the leader for a client that cannot retry its request.
 //!
 //! Invariants:
-//! - a write is retried until its outcome is known or [`RETRY_TIMEOUT_MS`] have passed, whichever node leads
+//! - a write is retried until its outcome is known or its deadline has passed, whichever node leads
 //!   meanwhile, and is executed at most once: all attempts have the same stamp;
 //! - once the outcome of an attempt is unknown, only a definite outcome resolves that; a later refusal does not;
 //! - an attempt does not wait for a node that has been replaced as leader, whose disk may hang;
@@ -13,7 +13,7 @@ use std::{future::pending, sync::Arc, time::Duration};
 use dial::Channel;
 use proto::v1::{self as wire, Reason, raft_client::RaftClient};
 use raft::NodeId;
-use replica::{BlobAcks, Command, Operation, Origin, state::Outcome};
+use replica::{BlobAcks, Command, Operation, Origin, Proposer, state::Outcome};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::intake::Confirmed;
@@ -22,13 +22,14 @@ use crate::{
     blobs::{confirm, upload_failed},
     error::{not_executed, unknown},
     peers::dial_known,
-    requests::{self, WRITE_TIMEOUT, member, not_leader, unconfirmed_write},
-    shared::relay::Session,
+    requests::{self, WRITE_TIMEOUT, member, not_leader, try_permit, unconfirmed_write},
 };
 
-/// How long a write is retried.
-const RETRY_TIMEOUT_MS: u64 = 30_000;
-const PAUSE_MS: u64 = 50;
+/// How long a write is retried whose caller has set no deadline.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_millis(50);
+/// No retry begins this close to the deadline, so that the caller still learns that its write was not executed.
+const RESPONSE_MARGIN: Duration = Duration::from_millis(150);
 /// How long a former leader may still respond. A healthy one does, and its refusal leaves no doubt.
 const FORMER_LEADER_TIMEOUT_MS: u64 = 200;
 /// How long writes may be refused for lack of space before the client gets the error.
@@ -48,21 +49,53 @@ pub async fn write_as(
     node: &Arc<Node>,
     origin: Option<Origin>,
     operation: Operation,
-    mut blob: Option<&mut Confirmed>,
+    blob: Option<&mut Confirmed>,
 ) -> Result<Outcome, Error> {
-    let deadline = Instant::now() + Duration::from_millis(RETRY_TIMEOUT_MS);
-    let mut session =
-        node.relay.take().map_or_else(|| Session::open(member(node)?.engine.status().applied), Ok)?;
-    let mut command = Command { session: Some(session.next()), operation, origin };
+    // The future is large, and would otherwise be part of every request's.
+    Box::pin(relay(node, Command { session: None, operation, origin }, blob, None)).await
+}
+
+/// Writes for a gRPC client that has no session. What the leader would not accept from this node gets a redirect.
+pub async fn write_for_plain_client(
+    node: &Arc<Node>,
+    command: Command,
+    mut blob: Option<&mut Confirmed>,
+    deadline: Option<Instant>,
+) -> Result<Outcome, Error> {
+    if command.spec().proposer == Proposer::Leader {
+        return write_here(node, command, blob).await;
+    }
+    // A single attempt needs no session, which would cost a record.
+    if member(node)?.engine.status().leader == Some(node.id) {
+        match write_here(node, command.clone(), blob.as_deref_mut()).await {
+            Err(error) if has_lost_leadership(&error) => {}
+            outcome => return outcome,
+        }
+    }
+    let _permit = try_permit(&node.relay.calls, "relayed writes")?;
+    Box::pin(relay(node, command, blob, deadline)).await
+}
+
+fn has_lost_leadership(error: &Error) -> bool {
+    error.outcome() == wire::Outcome::NotExecuted
+        && matches!(error.reason(), Reason::NotLeader | Reason::NoLeader | Reason::LeaderChanged)
+}
+
+async fn relay(
+    node: &Arc<Node>,
+    mut command: Command,
+    mut blob: Option<&mut Confirmed>,
+    deadline: Option<Instant>,
+) -> Result<Outcome, Error> {
+    let deadline = deadline.unwrap_or_else(|| Instant::now() + RETRY_TIMEOUT);
+    let mut session = node.relay.session(member(node)?.engine.status().applied)?;
+    command.session = Some(session.stamp);
     let mut doubt = None;
     let mut refused_since = None;
     loop {
         let attempt = async { propose(node, &command, acks(node, blob.as_deref_mut()).await?).await };
         let error = match timeout_at(deadline, attempt).await {
-            Ok(Ok(outcome)) => {
-                node.relay.keep(session);
-                return Ok(outcome);
-            }
+            Ok(Ok(outcome)) => return Ok(outcome),
             Ok(Err(error)) => error,
             Err(_) => return Err(doubt.unwrap_or_else(unconfirmed_write)),
         };
@@ -71,18 +104,18 @@ pub async fn write_as(
             (wire::Outcome::Unknown, _) => doubt = Some(error.clone()),
             // Another session would not show what became of the first attempt.
             (wire::Outcome::NotExecuted, Reason::SessionExpired) if doubt.is_none() => {
-                session = Session::open(error.detail().session_index)?;
-                command.session = Some(session.next());
+                session.reopen(error.detail().session_index)?;
+                command.session = Some(session.stamp);
             }
             (wire::Outcome::NotExecuted, Reason::SessionExpired) => return Err(doubt.unwrap_or(error)),
             (wire::Outcome::NotExecuted, _) if is_full && doubt.is_none() => return Err(error),
             (wire::Outcome::NotExecuted, _) => {}
             _ => return Err(doubt.unwrap_or(error)),
         }
-        if Instant::now() >= deadline || node.is_stopping() {
+        if Instant::now() + RESPONSE_MARGIN >= deadline || node.is_stopping() {
             return Err(doubt.unwrap_or(error));
         }
-        sleep(Duration::from_millis(PAUSE_MS)).await;
+        sleep(PAUSE).await;
     }
 }
 
@@ -106,9 +139,10 @@ async fn acks(node: &Arc<Node>, blob: Option<&mut Confirmed>) -> Result<Option<B
     let Some(blob) = blob else { return Ok(None) };
     match blob.acks.take() {
         Some(acks) => Ok(Some(acks)),
-        None => {
-            confirm(node, blob.hash, blob.size).await.map(Some).map_err(|error| upload_failed(node, error))
-        }
+        None => Box::pin(confirm(node, blob.hash, blob.size))
+            .await
+            .map(Some)
+            .map_err(|error| upload_failed(node, error)),
     }
 }
 
@@ -170,11 +204,15 @@ async fn ask(
 }
 
 async fn connect(node: &Arc<Node>, leader: NodeId) -> Result<RaftClient<Channel>, Error> {
-    let known = node.relay.leader.lock().unwrap().clone().filter(|(id, _)| *id == leader);
-    if let Some((_, client)) = known {
+    let known = || node.relay.leader.lock().unwrap().clone().filter(|(id, _)| *id == leader);
+    if let Some((_, client)) = known() {
         return Ok(client);
     }
-    let client = dial_known(node, leader)
+    let _dialing = node.relay.dialing.lock().await;
+    if let Some((_, client)) = known() {
+        return Ok(client);
+    }
+    let client = Box::pin(dial_known(node, leader))
         .await
         .map_err(|_| not_executed(Reason::NoLeader, format!("node {leader} leads and cannot be reached")))?;
     *node.relay.leader.lock().unwrap() = Some((leader, client.clone()));

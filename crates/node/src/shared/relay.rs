@@ -1,54 +1,95 @@
 //! What relayed writes reuse: sessions, and the connection to the leader.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use dial::Channel;
 use proto::v1::{Reason, raft_client::RaftClient};
 use raft::{Index, NodeId};
 use replica::Stamp;
+use tokio::sync::Semaphore;
 
 use crate::{Error, error::not_executed};
 
-/// Idle sessions kept for later writes. They are reused because the state remembers only a limited number.
-const SESSIONS_KEPT_MAX: usize = 64;
+/// Idle sessions kept for later writes. The state remembers 10,000, and each new one beyond that evicts another.
+const SESSIONS_KEPT_MAX: usize = 1_024;
+/// Writes of gRPC clients that are relayed at a time. Further ones are refused. The other sessions are for HTTP and FTP.
+const CALLS_MAX: usize = 768;
 
 /// What this node reuses for later writes.
-#[derive(Debug, Default)]
-pub struct Relay {
-    sessions: Mutex<Vec<Session>>,
-    pub leader: Mutex<Option<(NodeId, RaftClient<Channel>)>>,
-}
-
-/// A session has one write in progress at a time.
 #[derive(Debug)]
-pub struct Session {
-    id: u64,
-    opened: Index,
-    serial: u64,
+pub struct Relay {
+    sessions: Mutex<Vec<Stamp>>,
+    pub calls: Arc<Semaphore>,
+    pub leader: Mutex<Option<(NodeId, RaftClient<Channel>)>>,
+    /// Held during a dial, so that hundreds of writes share one new connection.
+    pub dialing: tokio::sync::Mutex<()>,
 }
 
-impl Session {
-    pub(crate) fn open(opened: Index) -> Result<Session, Error> {
-        let id = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
-        Ok(Session { id, opened, serial: 0 })
-    }
+/// The stamp of one write.
+///
+/// Its session is reused even if the write was abandoned: once a later write of it is applied, that one never is.
+pub struct Session<'a> {
+    relay: &'a Relay,
+    pub stamp: Stamp,
+}
 
-    pub(crate) fn next(&mut self) -> Stamp {
-        self.serial += 1;
-        Stamp { session: self.id, opened: self.opened, serial: self.serial }
+impl Default for Relay {
+    fn default() -> Relay {
+        Relay {
+            sessions: Mutex::default(),
+            calls: Arc::new(Semaphore::new(CALLS_MAX)),
+            leader: Mutex::default(),
+            dialing: tokio::sync::Mutex::default(),
+        }
     }
 }
 
 impl Relay {
-    /// An idle session, if there is one.
-    pub fn take(&self) -> Option<Session> {
-        self.sessions.lock().unwrap().pop()
+    /// An idle session, or a new one that is opened at this applied index.
+    pub fn session(&self, applied: Index) -> Result<Session<'_>, Error> {
+        let stamp = match self.sessions.lock().unwrap().pop() {
+            Some(last) => Stamp { serial: last.serial + 1, ..last },
+            None => first_stamp(applied)?,
+        };
+        Ok(Session { relay: self, stamp })
     }
+}
 
-    pub fn keep(&self, session: Session) {
-        let mut kept = self.sessions.lock().unwrap();
-        if kept.len() < SESSIONS_KEPT_MAX {
-            kept.push(session);
+impl Session<'_> {
+    /// Replaces a session that the state has evicted.
+    pub fn reopen(&mut self, applied: Index) -> Result<(), Error> {
+        self.stamp = first_stamp(applied)?;
+        Ok(())
+    }
+}
+
+impl Drop for Session<'_> {
+    fn drop(&mut self) {
+        let mut idle = self.relay.sessions.lock().unwrap();
+        if idle.len() < SESSIONS_KEPT_MAX {
+            idle.push(self.stamp);
         }
+    }
+}
+
+fn first_stamp(opened: Index) -> Result<Stamp, Error> {
+    let session = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
+    Ok(Stamp { session, opened, serial: 1 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bursts_reuse_their_sessions_up_to_the_limit() {
+        let relay = Relay::default();
+        let opened_by = |writes| {
+            let burst = Vec::from_iter((0..writes).map(|_| relay.session(7).unwrap()));
+            burst.iter().filter(|session| session.stamp.serial == 1).count()
+        };
+        assert_eq!([opened_by(500), opened_by(500)], [500, 0]);
+        opened_by(SESSIONS_KEPT_MAX + 1);
+        assert_eq!(opened_by(SESSIONS_KEPT_MAX + 1), 1);
     }
 }

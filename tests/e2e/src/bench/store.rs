@@ -8,7 +8,7 @@ use prost::Message;
 use proto::v1;
 use tonic::transport::{Channel, Endpoint};
 
-use super::{Caller, Etcd, Nats, caller::Methods};
+use super::{Caller, Etcd, Nats, Noop, caller::Methods};
 use crate::Cluster;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -42,6 +42,7 @@ impl Connections {
 pub enum Api {
     Library,
     Unary,
+    UnaryAtFollower,
 }
 
 /// Our cluster, and where its leader was found.
@@ -76,6 +77,10 @@ impl Store for RustyKv<'_> {
         let address = self.cluster.nodes[self.leader].address();
         match self.api {
             Api::Unary => plain_callers(&address, clients, connections, METHODS).await,
+            Api::UnaryAtFollower => {
+                let follower = &self.cluster.nodes[self.cluster.followers(self.leader)[0]];
+                plain_callers(&follower.address(), clients, connections, METHODS).await
+            }
             Api::Library => {
                 let connections = connections.of(clients);
                 // Clients that share connections share one `Client`. The others have one each, like separate
@@ -104,6 +109,7 @@ impl Store for RustyKv<'_> {
 pub enum OtherStore {
     Etcd(Etcd),
     Nats(Nats),
+    Noop(Noop),
 }
 
 impl Store for OtherStore {
@@ -111,6 +117,7 @@ impl Store for OtherStore {
         match self {
             OtherStore::Etcd(etcd) => etcd.name(),
             OtherStore::Nats(nats) => nats.name(),
+            OtherStore::Noop(noop) => noop.name(),
         }
     }
 
@@ -118,6 +125,7 @@ impl Store for OtherStore {
         match self {
             OtherStore::Etcd(etcd) => etcd.pids(),
             OtherStore::Nats(nats) => nats.pids(),
+            OtherStore::Noop(noop) => noop.pids(),
         }
     }
 
@@ -125,11 +133,12 @@ impl Store for OtherStore {
         match self {
             OtherStore::Etcd(etcd) => etcd.callers(clients, connections).await,
             OtherStore::Nats(nats) => nats.callers(clients, connections).await,
+            OtherStore::Noop(noop) => noop.callers(clients, connections).await,
         }
     }
 }
 
-const METHODS: Methods = Methods {
+pub(super) const METHODS: Methods = Methods {
     put: "/rustykv.v1.Kv/Set",
     get: "/rustykv.v1.Kv/Get",
     encode_put: |key: Bytes, value: Bytes| {

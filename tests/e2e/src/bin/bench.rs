@@ -11,9 +11,9 @@ use clap::{CommandFactory, Parser, error::ErrorKind};
 use e2e::{
     Cluster,
     bench::{
-        Amount, Api, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Load, Measured, Nats, OtherStore, Pictures, RustyKv,
-        Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, allocations, capped, catch_up, failovers, files,
-        growth, handshakes, idle, interleave, million, over_http, size, thumbnails, uploads,
+        Amount, Api, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Load, Measured, Nats, Noop, OtherStore, Pictures,
+        RustyKv, Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, allocations, capped, catch_up, failovers,
+        files, growth, handshakes, idle, interleave, million, over_http, size, thumbnails, uploads,
         use_batch_scheduling,
     },
 };
@@ -33,19 +33,21 @@ const IMAGES_ALONE: u64 = 12;
 enum Beside {
     Etcd(PathBuf),
     Nats(PathBuf),
+    Noop,
 }
 
 impl Beside {
     fn of(options: &Options) -> Option<Beside> {
         let etcd = options.beside_etcd.clone().map(Beside::Etcd);
         let nats = options.beside_nats.clone().map(Beside::Nats);
-        etcd.or(nats)
+        etcd.or(nats).or(options.beside_noop.then_some(Beside::Noop))
     }
 
     fn name(&self) -> &'static str {
         match self {
             Beside::Etcd(_) => "etcd",
             Beside::Nats(_) => "NATS",
+            Beside::Noop => "no-op",
         }
     }
 
@@ -59,6 +61,7 @@ impl Beside {
                 );
                 Ok(OtherStore::Etcd(etcd))
             }
+            Beside::Noop => Noop::start().await.map(OtherStore::Noop),
             Beside::Nats(program) => {
                 let nats = Nats::start(program).await?;
                 println!(
@@ -72,6 +75,7 @@ impl Beside {
 }
 
 fn main() -> ExitCode {
+    Noop::serve_if_asked();
     let options = Options::parse();
     if let Err(conflict) = options.check() {
         Options::command().error(ErrorKind::ArgumentConflict, conflict).exit();
@@ -283,7 +287,13 @@ fn load(options: &Options) -> Load {
 }
 
 fn api(options: &Options) -> Api {
-    if options.unary { Api::Unary } else { Api::Library }
+    if options.follower {
+        Api::UnaryAtFollower
+    } else if options.unary {
+        Api::Unary
+    } else {
+        Api::Library
+    }
 }
 
 fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>) {

@@ -23,6 +23,7 @@ mod ports;
 mod quick_start;
 mod reads;
 mod recovery;
+mod relay;
 mod settings;
 mod shutdown;
 mod slow_sync;

@@ -154,6 +154,31 @@ fn address_of_another_device_is_not_taken() {
     });
 }
 
+#[test]
+#[ignore = "runs the cluster"]
+fn python_example_counts_on_while_the_holder_dies() {
+    const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/counter.py");
+    with_site("lan-python", async |mut site| {
+        let Some(python) = crate::keys::python(site.cluster.path()) else {
+            return skip(crate::keys::NO_PYTHON);
+        };
+        let cameras = site.cameras().await;
+        site.arrange(0, 1, &cameras).await;
+        let login = site.cluster.path().join("tls").display().to_string();
+        site.cluster.cli(&["login", "export", &login], 0);
+        let address = format!("{SHARED}:{}", site.cluster.nodes[0].port);
+        let counter = python.with("RUSTY_KV_TLS", &login).start(&[EXAMPLE, &address, "visits", "40"]);
+        eventually(LIMIT_S, "it counts", async || counter.printed(), |[out, _]| out.contains("3\n")).await;
+        site.cut_power(0);
+        assert!(!counter.printed()[0].contains("39"));
+
+        let printed = counter.end().assert_success().out;
+        let numbers = Vec::from_iter(printed.lines().map(|line| line.parse::<u32>().unwrap()));
+        assert!(numbers.is_sorted_by(|one, next| one < next), "{numbers:?}");
+        assert_eq!(site.cluster.kv(1).get(b"visits").await.unwrap().unwrap(), "40");
+    });
+}
+
 /// A cluster with the packaged timing on the first boards of a LAN. The last board is another device.
 struct Site {
     /// On each board, the process that `rusty-kv-address.service` runs.

@@ -13,6 +13,7 @@ mod full_transfer;
 mod mdns_spoofing;
 mod membership;
 mod partitions;
+mod plain_calls;
 mod router;
 mod shared_name;
 mod slow_disks;
