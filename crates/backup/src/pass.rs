@@ -7,6 +7,7 @@
 use std::{
     collections::{HashMap, HashSet},
     io::ErrorKind,
+    path::PathBuf,
     sync::Arc,
 };
 
@@ -27,16 +28,20 @@ use transfer::escape::escape;
 
 /// Blobs that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
 const BLOBS_MAX: usize = 8;
+/// For the policy, and for folders that grow.
+const SPARE_BLOCKS: u64 = 4;
 
 pub struct Pass {
     pub manifest: Manifest,
     pub needed: Needed,
     /// Keys without their values.
     pub gaps: Vec<Gap>,
-    /// The first write that found the disk full, and the size of everything that is missing because of it.
+    /// The first write that found the disk full, and the space that the backup still needs.
     pub full: Option<Error>,
     pub missing_bytes: u64,
     block_bytes: u64,
+    /// The folders that get new files; at most 512.
+    folders: HashSet<PathBuf>,
     chunker: Chunker,
     fetching: HashSet<blake3::Hash>,
     /// Of the values in `gaps`.
@@ -90,6 +95,7 @@ impl Pass {
             full: None,
             missing_bytes: 0,
             block_bytes: store.block_bytes,
+            folders: HashSet::new(),
             chunker: Chunker::default(),
             fetching: HashSet::new(),
             causes: HashMap::new(),
@@ -104,7 +110,11 @@ impl Pass {
             let lacking;
             (pass, lacking) = added.expect("writing files does not panic").map_err(SnapshotError::Final)?;
             for Lacking { hash, record, may_repeat } in lacking {
-                while tasks.len() >= BLOBS_MAX || pass.fetching.contains(&hash) {
+                // One at a time, repairs need only the space of one file.
+                let is_repair = store.is_suspect(&hash) && store.path_of(Kept::Blob, &hash).exists();
+                let tasks_max = if is_repair { 1 } else { BLOBS_MAX };
+                pass.note_folder(store, Kept::Blob, &hash);
+                while tasks.len() >= tasks_max || pass.fetching.contains(&hash) {
                     pass.finish_one(&mut tasks).await?;
                 }
                 if let Some(cause) = pass.causes.get(&hash).copied() {
@@ -112,8 +122,11 @@ impl Pass {
                 } else if too_large.contains(&hash) || record.size > store.file_max_bytes {
                     pass.add_gap(hash, &record, Cause::TooLarge);
                 } else if pass.full.is_some() {
-                    pass.missing_bytes +=
-                        if may_repeat { 0 } else { record.size.next_multiple_of(pass.block_bytes) };
+                    pass.missing_bytes += if may_repeat || is_repair {
+                        0
+                    } else {
+                        record.size.next_multiple_of(pass.block_bytes)
+                    };
                 } else if !(may_repeat && has_blob(store.clone(), hash, record.size).await) {
                     pass.fetching.insert(hash);
                     let (snapshot, store, progress) = (snapshot.clone(), store.clone(), progress.clone());
@@ -129,6 +142,7 @@ impl Pass {
         while !tasks.is_empty() {
             pass.finish_one(&mut tasks).await?;
         }
+        pass.missing_bytes += pass.overhead_bytes();
         pass.gaps.sort_by(|one, other| one.key.cmp(&other.key));
         Ok(pass)
     }
@@ -150,6 +164,7 @@ impl Pass {
                 }
                 kept => kept?,
             };
+            self.note_folder(store, Kept::Keys, &hash);
             self.needed.keys.insert(hash);
             self.manifest.files.push(hash.to_hex().to_string());
         }
@@ -182,6 +197,16 @@ impl Pass {
         self.causes.insert(hash, cause);
         let list = if cause == Cause::Lost { &mut self.manifest.lost } else { &mut self.manifest.unsaved };
         list.insert(hash.to_hex().to_string());
+    }
+
+    fn note_folder(&mut self, store: &Store, kind: Kept, hash: &blake3::Hash) {
+        self.folders.extend(store.path_of(kind, hash).parent().map(PathBuf::from));
+    }
+
+    /// What the backup needs beside its files. Without it, old backups would be deleted for one that then just fails.
+    fn overhead_bytes(&self) -> u64 {
+        let new_folders = self.folders.iter().filter(|folder| !folder.exists()).count() as u64;
+        (new_folders + SPARE_BLOCKS) * self.block_bytes + self.manifest.encode().len() as u64
     }
 
     fn lacks_space(&mut self, error: Error, bytes: u64) {

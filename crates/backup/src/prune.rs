@@ -19,7 +19,10 @@ use client::{Error, Kind};
 #[derive(Clone)]
 pub struct Pruner {
     store: Arc<Store>,
-    /// With what this command asks for; `None` if its file is damaged.
+    /// This command's `--keep`, with its prefix. A smaller number is remembered only with a new backup, so that a run
+    /// that fails does not make the next one delete.
+    asked: Option<(u32, Vec<u8>)>,
+    /// `None` if its file is damaged.
     policy: Option<Arc<Mutex<Policy>>>,
 }
 
@@ -86,7 +89,9 @@ impl Pruner {
         let catalog = Catalog::read(&store)?;
         let (mut policy, names) = (catalog.policy(&store)?, catalog.names());
         if let Some(policy) = &mut policy {
-            if let Some(keep) = keep {
+            if let Some(keep) = keep
+                && policy.keep_for(prefix).is_some_and(|before| before < keep)
+            {
                 policy.ask_for(keep, prefix);
             }
             for number in release {
@@ -106,7 +111,8 @@ impl Pruner {
             }
             unless_full(remember(&store, policy))?;
         }
-        Ok(Pruner { store, policy: policy.map(|policy| Arc::new(Mutex::new(policy))) })
+        let asked = keep.map(|keep| (keep, prefix.to_vec()));
+        Ok(Pruner { store, asked, policy: policy.map(|policy| Arc::new(Mutex::new(policy))) })
     }
 
     /// After a backup of this cluster.
@@ -123,7 +129,7 @@ impl Pruner {
         let Some(policy) = &self.policy else {
             return Ok(Remedy { keep: None, bytes: pending.missing_bytes });
         };
-        let mut policy = policy.lock().expect("pruning does not panic").clone();
+        let mut policy = self.as_asked(&policy.lock().expect("pruning does not panic"));
         let catalog = Catalog::read(&self.store)?;
         let bytes = self.shortage(&Plan::without_trims(&policy, &catalog, pending), pending)?;
         // Each trial reads all keys, so the search is binary.
@@ -150,17 +156,20 @@ impl Pruner {
         let mut policy = policy.lock().expect("pruning does not panic");
         let catalog = Catalog::read(store)?;
         catalog.update(store, &mut policy);
+        if pending.is_none() {
+            *policy = self.as_asked(&policy);
+        }
         // On a full disk it is written after the deletions.
         unless_full(remember(store, &policy))?;
         let Plan { expired, trims } = match pending {
-            Some(pending) => self.plan(&policy, &catalog, pending)?,
+            Some(pending) => self.plan(&self.as_asked(&policy), &catalog, pending)?,
             None => Plan { expired: policy.expired(&catalog.backups, cluster_id, None), ..Plan::default() },
         };
         let mut pruned = Pruned::default();
         if self.delete(&expired, pending)? {
             pruned.deleted =
                 catalog.backups.into_iter().filter(|backup| expired.contains(&backup.name)).collect();
-            pruned.blocked = policy.keep.is_none().then_some(Blocked::UnknownKeep);
+            pruned.blocked = self.as_asked(&policy).keep.is_none().then_some(Blocked::UnknownKeep);
             for trim in trims {
                 pruned.trimmed.extend(self.trim(&trim, &mut policy, pending)?);
             }
@@ -177,6 +186,14 @@ impl Pruner {
             }
         }
         Ok(pruned)
+    }
+
+    fn as_asked(&self, policy: &Policy) -> Policy {
+        let mut policy = policy.clone();
+        if let Some((keep, prefix)) = &self.asked {
+            policy.ask_for(*keep, prefix);
+        }
+        policy
     }
 
     /// The least that makes the pending backup fit. Nothing is deleted for one that would not fit anyway.
@@ -333,6 +350,7 @@ mod tests {
         assert_eq!(free_space(3, 0), []);
         assert_eq!(free_space(2, u64::MAX), []);
         assert_eq!(free_space(1, u64::MAX), []);
+        assert_eq!(Catalog::read(&store).unwrap().policy(&store).unwrap().unwrap().keep, Some(7));
         assert_eq!(free_space(2, 0), [first]);
         assert_eq!(free_space(1, 0), [], "the last complete backup stays");
         store.settle().unwrap();

@@ -244,6 +244,11 @@ impl Policy {
         }
     }
 
+    /// `None` if all backups stay.
+    pub fn keep_for(&self, prefix: &[u8]) -> Option<u32> {
+        self.keep_by_prefix.get(&prefix.escape_ascii().to_string()).copied().or(self.keep)
+    }
+
     pub fn protects(&self, name: &Name) -> bool {
         self.protected.contains(&name.file)
     }
@@ -295,8 +300,7 @@ impl Policy {
         pending: Option<&Summary>,
     ) -> Vec<&'a Summary> {
         let is_beyond = |(at, backup): &(usize, &Summary)| {
-            let own = self.keep_by_prefix.get(&backup.prefix.escape_ascii().to_string()).copied();
-            let Some(keep) = own.or(self.keep) else { return false };
+            let Some(keep) = self.keep_for(&backup.prefix) else { return false };
             let newer = successors(backups, *at).count();
             let pending = usize::from(pending.is_some_and(|pending| pending.can_stand_in_for(backup)));
             backup.cluster_id == cluster_id && newer > 0 && newer + pending >= keep as usize

@@ -165,11 +165,7 @@ impl Saver<'_> {
     }
 
     fn disk_full(&self, error: &Error, missing_bytes: u64, remedy: &Remedy) -> Error {
-        let rest = if missing_bytes > 0 {
-            format!(", with {} left to save", size(missing_bytes))
-        } else {
-            String::new()
-        };
+        let rest = size(missing_bytes);
         let dir = self.store.quoted();
         let fewer = match remedy.keep {
             Some(keep) => {
@@ -182,11 +178,15 @@ impl Saver<'_> {
             }
         };
         let next = format!(
-            "it needs at least {} more: delete other files on it, or use a larger disk. {fewer}; \
+            "with this --keep, it needs at least {} more: delete other files on it, or use a larger disk. {fewer}; \
              `rusty-kv backup --list {dir}` shows them",
             size(remedy.bytes.max(self.store.block_bytes))
         );
-        Error::new(Kind::File, format!("the backup's disk is full{rest}: {}", error.message), next)
+        Error::new(
+            Kind::File,
+            format!("the backup's disk is full, with {rest} left to save: {}", error.message),
+            next,
+        )
     }
 }
 

@@ -98,7 +98,10 @@ impl Checked {
             let manifest = match store.manifest(&name)? {
                 Ok(manifest) => manifest,
                 Err(why) => {
-                    self.damage.push(format!("{} cannot be used: {why}", path.display()));
+                    self.damage.push(format!(
+                        "{} cannot be used: {why}; no backup expires until you delete this file",
+                        path.display()
+                    ));
                     continue;
                 }
             };

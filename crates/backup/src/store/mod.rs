@@ -172,7 +172,8 @@ impl Store {
         has_size(self.path_of(Kept::Blob, hash)) && (!self.is_suspect(hash) || self.is_blob_intact(hash))
     }
 
-    fn is_suspect(&self, hash: &blake3::Hash) -> bool {
+    /// Whether the last `--verify` may have found this blob damaged.
+    pub fn is_suspect(&self, hash: &blake3::Hash) -> bool {
         self.damage.as_ref().is_some_and(|damage| damage.suspects(hash))
     }
 

@@ -224,3 +224,23 @@ async fn another_users_backup_is_not_reported_as_absent() {
         assert!(printed.contains("Permission denied") && printed.contains("sudo"), "{printed}");
     }
 }
+
+#[test]
+#[ignore = "run by the stage `keys`"]
+fn damage_is_noted_on_a_full_disk_and_repaired_in_the_space_of_one_file() {
+    e2e::in_sandbox(async || {
+        let cluster = Cluster::new("tight", 1, Discovery::Alone).formed().await;
+        let client = cluster.client(Duration::from_secs(30)).await;
+        let shell = |script| assert!(Command::new("sh").args(["-ec", script]).status().unwrap().success());
+        for number in 0..8 {
+            Noise::new(number, 2_000_000).store(&client, &format!("photos/{number}")).await;
+        }
+        shell("mkdir /run/usb; mount -t tmpfs -o size=19000000 usb /run/usb");
+        cluster.cli(&["backup", "/run/usb/home"], 0);
+        shell("cd /run/usb; shred -xn1 home/images/*/*; ! cp /dev/urandom filler");
+        cluster.cli(&["backup", "--verify", "/run/usb/home"], 6);
+        shell("rm /run/usb/filler");
+        cluster.cli(&["backup", "/run/usb/home"], 0);
+        cluster.cli(&["backup", "--verify", "/run/usb/home"], 0);
+    });
+}
