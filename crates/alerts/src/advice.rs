@@ -119,23 +119,25 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              same time again with `rusty-kv bucket set BUCKET --trash TIME` ends this alert, and deletes nothing."
         }
         Condition::BackupProtected => {
-            "If that was a mistake, `rusty-kv restore DIR --number N --prefix FOLDER/` brings the deleted files back. \
-             With `--overwrite`, it also reverts every changed file in that folder; read `--dry-run` first. \
-             `rusty-kv backup DIR --release N` ends this alert, and lets that backup be deleted with the lost files."
+            "If that was a mistake, `sudo rusty-kv restore DIR --number N --prefix FOLDER/` brings the deleted files \
+             back; a key can be the prefix too. With `--overwrite`, it also reverts every changed file there, so read \
+             `--dry-run` first. `sudo rusty-kv backup DIR --release N` ends this alert, and lets that backup be \
+             deleted with the lost files."
         }
         Condition::BackupDamaged => {
-            "The next backup has fetched those again that the cluster still has. Check the disk and its cable, and \
-             replace it if this recurs. The alert ends with the first backup after a successful \
-             `rusty-kv backup --verify DIR`."
+            "Check the disk and its cable, and replace it if new damage appears. Backups repair the files whose keys \
+             still exist; others stay damaged until their backups expire. The alert ends with the first backup after a \
+             successful `sudo rusty-kv backup --verify DIR`."
         }
         Condition::BackupOld => {
             "Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` \
              on the board with the disk."
         }
         Condition::MirrorBroken => {
-            "Check the remote, and compare /etc/rusty-kv/mirror on the boards. Test the password. Then, on a board \
-             whose settings are right, `sudo rusty-kv mirror adopt NAME` accepts a copy that you have emptied, and \
-             `sudo rusty-kv mirror check NAME --send` sends all missing files again."
+            "Check the remote and that its disk is mounted, compare /etc/rusty-kv/mirror on the boards, and test the \
+             password. Then, on a board whose settings are right, `sudo rusty-kv mirror adopt NAME` accepts a copy of \
+             the cameras that you have emptied. `sudo rusty-kv mirror check NAME --send` instead sends all missing \
+             files again, which albums need."
         }
         Condition::MirrorBehind => {
             "`journalctl -u 'rusty-kv-mirror@*'` on a board says why. If you no longer want this mirror: \

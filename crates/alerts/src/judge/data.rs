@@ -153,7 +153,8 @@ fn mirror_broken(MirrorFacts { name, proof, .. }: &MirrorFacts) -> AlertCheck {
     AlertCheck::when(proof.is_incomplete || !proof.stray_boards.is_empty(), || {
         if proof.stray_boards.is_empty() && proof.is_uncertain {
             return format!(
-                "the copy of the mirror {name} may lack files; `sudo rusty-kv mirror check {name} --send` sends them"
+                "the copy of the mirror {name} may lack files; `sudo rusty-kv mirror check {name} --send` sends \
+                 them all, if the remote has the space"
             );
         }
         if proof.stray_boards.is_empty() {

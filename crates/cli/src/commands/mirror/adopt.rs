@@ -75,7 +75,9 @@ async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new: bool) -> Result<(),
             (proof.copy_id, proof.marked_ms) = marked;
         }
         proof.is_uncertain |= is_new || proof.is_incomplete;
-        proof.is_incomplete = false;
+        // Nothing expires among the albums, so their alert lasts until the copy is filled.
+        proof.is_incomplete =
+            (is_new || proof.is_incomplete) && super::is_album_prefix(&audit.settings.prefix);
         // This forgets boards that are gone. The others report again.
         proof.stray_boards.clear();
     })

@@ -45,6 +45,18 @@ impl LocalDisk {
         Ok(())
     }
 
+    /// Without the owner's word, it also fails for what looks like a bare mount point.
+    pub fn check_unattended(&self) -> Result<(), Error> {
+        self.check_without_marker()?;
+        let is_empty = fs::read_dir(&self.folder).is_ok_and(|mut entries| entries.next().is_none());
+        if is_empty && self.deepest_mount.load(Ordering::Relaxed) == 0 {
+            return Err(self.unmounted(
+                "mount it; or, if you have emptied that folder: sudo rusty-kv mirror adopt NAME",
+            ));
+        }
+        Ok(())
+    }
+
     fn unmounted(&self, next: &str) -> Error {
         Error::new(Kind::File, format!("the disk of {} seems not to be mounted", self.folder.display()), next)
     }

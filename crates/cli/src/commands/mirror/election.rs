@@ -178,7 +178,10 @@ impl<'a> Candidate<'a> {
         if Box::pin(self.audit.check_as_spare()).await? != Identity::Other {
             return Ok(false);
         }
-        self.audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
+        if let Err(error) = self.audit.remote.rclone.check_disk(LocalDisk::check_unattended).await {
+            let message = format!("this machine does not find the mirror's copy: {}", error.message);
+            return Err(Error { message, ..error });
+        }
         Ok(true)
     }
 

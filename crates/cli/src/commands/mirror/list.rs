@@ -41,8 +41,8 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
         if proof.as_ref().is_some_and(needs_comparison) {
             let name = clean(&name);
             warnings.push(format!(
-                "the mirror {name} could not confirm its copy, which may lack older files; \
-                 `sudo rusty-kv mirror check {name}` compares them"
+                "the copy of the mirror {name} may lack older files. If you want them there, and it has the space: \
+                 `sudo rusty-kv mirror check {name} --send`"
             ));
         }
         console.json(&json_output::with("prefix", &prefix, facts))?;

@@ -147,17 +147,19 @@ impl Sftp {
         let _turn = (transfer_bytes <= EXCLUSIVE_MAX_BYTES).then_some(current);
         let response = send(&daemon).await;
 
-        // After an error of the daemon itself, nothing keeps it, and a later request starts another.
+        // After an outer error, nothing keeps the daemon. The next one reads settings that were corrected.
         let mut idle_timer = self.idle_timer.borrow_mut();
         *idle_timer = JoinSet::new();
         let response = response?;
+        if let Err(why) = &response
+            && why.contains("couldn't connect SSH")
+        {
+            return Err(remote_fails(why));
+        }
         idle_timer.spawn(async move {
             sleep(IDLE_TIMEOUT).await;
             drop(daemon);
         });
-        match response {
-            Err(why) if why.contains("couldn't connect SSH") => Err(remote_fails(&why)),
-            response => Ok(response),
-        }
+        Ok(response)
     }
 }

@@ -1,6 +1,6 @@
 //! When a mirror is verified and green, the owner's password gets every picture back.
 
-use std::{env, fs, path::PathBuf, time::Duration};
+use std::{env, fs, os::unix::fs::MetadataExt as _, path::PathBuf, time::Duration};
 
 use e2e::web::{Program, Running};
 use e2e::{Noise, SmallDisk, eventually, files_below, skip};
@@ -335,5 +335,10 @@ async fn emptied_disk_is_adopted_unfilled_and_its_mount_point_stays_bare() {
     fs::create_dir_all(&remote).unwrap();
     home.store("later.jpg", 100);
     assert_prints(&mirror, "seems not to be mounted").await;
+    stop(mirror);
+    // Only there does a new process know an empty folder for a mount point.
+    if fs::metadata(&remote).unwrap().dev() == fs::metadata("/").unwrap().dev() {
+        assert_prints(&home.mirror(to, &[]), "seems not to be mounted").await;
+    }
     assert_eq!(files_below(&remote).len(), 0);
 }
