@@ -99,8 +99,8 @@ def main() -> int:
         return 2
     try:
         count(Kv(sys.argv[1]), os.fsencode(sys.argv[2]), int(sys.argv[3]))
-    except grpc.RpcError as error:
-        print(f"{error.details()}\na closed cluster needs a login in RUSTY_KV_TLS", file=sys.stderr)
+    except (grpc.RpcError, OSError, ValueError) as error:
+        print(error, file=sys.stderr)
         return 1
     return 0
 
