@@ -66,7 +66,7 @@ pub fn write(dir: &Path, files: u64, blobs: &[blake3::Hash]) -> io::Result<()> {
         sync_file: FileSync::All,
         sync_directory: false,
     };
-    match replace_file(&path, text.as_bytes(), options) {
+    match replace_file(&path, text.as_bytes(), options).map_err(io::Error::from) {
         // An empty note needs no block, and makes every blob suspect.
         Err(error) if error.kind() == ErrorKind::StorageFull => drop(File::create(&path)?),
         written => written?,

@@ -409,7 +409,7 @@ async fn a_large_protected_loss_raises_an_alert_until_it_is_released() {
     expect_alerts(&[]).await;
     assert!(!cluster.cli(&["restore", &dir], 0).contains("set up again"), "these are the same boards");
 
-    let too_long = proto::v1::ReportProtectedRequest { directory: "d".repeat(4_097), backups: Vec::new() };
+    let too_long = proto::v1::ReportProtectedRequest { directory: "d".repeat(4_097), ..Default::default() };
     assert_eq!(client.report_protected(too_long).await.unwrap_err().reason, client::Reason::Malformed);
 }
 

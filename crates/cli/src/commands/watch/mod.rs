@@ -334,12 +334,18 @@ mod tests {
         let mut lines = Vec::new();
         write(
             &deleted(b"a\nput b"),
+            false,
             &Console::new(crate::terminal::console::Format::Text, false),
             &mut lines,
         );
         assert_eq!(lines, b"delete a\\x0aput b\n");
         lines.clear();
-        write(&deleted(b"a b"), &Console::new(crate::terminal::console::Format::Json, false), &mut lines);
+        write(
+            &deleted(b"a b"),
+            false,
+            &Console::new(crate::terminal::console::Format::Json, false),
+            &mut lines,
+        );
         assert_eq!(lines, b"{\"type\":\"delete\",\"key\":\"a b\",\"revision\":7}\n");
     }
 }
