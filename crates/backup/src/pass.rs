@@ -111,7 +111,7 @@ impl Pass {
             (pass, lacking) = added.expect("writing files does not panic").map_err(SnapshotError::Final)?;
             for Lacking { hash, record, may_repeat } in lacking {
                 // One at a time, repairs need only the space of one file.
-                let is_repair = store.is_suspect(&hash) && store.path_of(Kept::Blob, &hash).exists();
+                let is_repair = store.is_suspect(&hash);
                 let tasks_max = if is_repair { 1 } else { BLOBS_MAX };
                 pass.note_folder(store, Kept::Blob, &hash);
                 while tasks.len() >= tasks_max || pass.fetching.contains(&hash) {

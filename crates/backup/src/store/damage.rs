@@ -19,7 +19,7 @@ const TEMPORARY: &str = ".damaged.new";
 
 pub struct Damage {
     pub files: u64,
-    /// `None` if the note itself is damaged, which makes every blob suspect.
+    /// `None` makes every blob suspect: the note itself is damaged, or a file that lists blobs may be.
     blobs: Option<BlobFilter>,
 }
 
@@ -35,10 +35,12 @@ impl Damage {
         let mut lines = BufReader::new(file).lines();
         let files = lines.next()?.ok()?.parse().ok()?;
         let mut blobs = BlobFilter::default();
+        let mut blob_files = 0;
         for line in lines {
+            blob_files += 1;
             blobs.insert(&line.ok()?.parse().ok()?);
         }
-        Some(Damage { files, blobs: Some(blobs) })
+        Some(Damage { files, blobs: (blob_files == files).then_some(blobs) })
     }
 
     pub fn suspects(&self, hash: &blake3::Hash) -> bool {

@@ -172,9 +172,10 @@ impl Store {
         has_size(self.path_of(Kept::Blob, hash)) && (!self.is_suspect(hash) || self.is_blob_intact(hash))
     }
 
-    /// Whether the last `--verify` may have found this blob damaged.
+    /// Whether the last `--verify` gives reason to doubt the stored copy of this blob.
     pub fn is_suspect(&self, hash: &blake3::Hash) -> bool {
         self.damage.as_ref().is_some_and(|damage| damage.suspects(hash))
+            && self.path_of(Kept::Blob, hash).exists()
     }
 
     /// How many files the last `--verify` has found damaged.

@@ -65,7 +65,7 @@ async fn full_disk_recovers() {
 
     night(7, 9).await;
     Noise::new(99, CARD_BYTES).store(&client, "video").await;
-    assert!(backup(&[], 7).contains("video is not saved"));
+    assert!(backup(&["--keep", "1"], 7).contains("video is not saved"));
     let printed = backup(&["--verify"], 0);
     // Six pictures, and the keys of two backups.
     assert!(printed.contains("backup 6 is incomplete") && printed.contains("8 files"), "{printed}");
@@ -100,7 +100,8 @@ async fn verify_reads_the_disk() {
     }
 
     let alerts = async || output_text(&cluster.command(&["-o", "json", "alerts"]));
-    assert!(run(&cluster, &card.enter(), &["backup", &dir], 0).contains("found 2 files damaged"));
+    // The damaged keys have hidden the damaged picture from the last check.
+    assert!(run(&cluster, &card.enter(), &["backup", &dir], 0).contains("found 1 file damaged"));
     eventually(LIMIT_S, "the owner is told", &alerts, |alerts| alerts.contains("backup-damaged")).await;
     run(&cluster, &card.enter(), &["backup", "--verify", &dir], 0);
     run(&cluster, &card.enter(), &["backup", &dir], 0);
