@@ -133,10 +133,9 @@ fn get_prefix_prints_keys_and_values() {
         node.insert(key.as_bytes(), value.as_bytes());
     }
     assert_eq!(piped(&user, &node, "get lamp/ --prefix", 0), "lamp/1\non\nlamp/2\n\x1b[2J\n");
-    assert_eq!(
-        user.terminal(&node.addr, "get --prefix lamp/", "", 0),
-        "lamp/1\non\nlamp/2\n(4 B, not shown)\n"
-    );
+    // This node has no watches, like one of the first release.
+    let shown = user.terminal(&node.addr, "get --prefix lamp/", "", 0);
+    assert!(shown.starts_with("lamp/1\non\nlamp/2\n(4 B, not shown)\nrusty-kv: warning: "), "{shown}");
     assert_eq!(piped(&user, &node, "get o --prefix --json", 0), piped(&user, &node, "get other -o json", 0));
     piped(&user, &node, "get nothing --prefix", 1);
 }
