@@ -23,6 +23,7 @@
 mod access_keys;
 pub mod alert;
 pub mod authority;
+mod blob_filter;
 mod cameras;
 pub mod catalog;
 pub mod chunker;

@@ -9,7 +9,7 @@ use proto::v1::BackupRecord;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    needed::BlobFilter,
+    blob_filter::BlobFilter,
     record::{content_hash, size_of},
 };
 use transfer::escape::escape;

@@ -3,31 +3,20 @@
 //! Blobs are in a Bloom filter, so a needed one is never missed, but an unneeded one may be taken for needed: one in
 //! 6,000 at a million blobs. Each filter has a random seed, so a later run deletes it.
 
-use std::{
-    collections::HashSet,
-    hash::{BuildHasher as _, RandomState},
-};
+use std::collections::HashSet;
 
 use crate::{
+    blob_filter::BlobFilter,
     manifest::Manifest,
     record::{hash_of, records_of},
     store::{Kept, Store},
 };
-
-const FILTER_BYTES: usize = 4 << 20;
-const BITS_PER_BLOB: u64 = 4;
 
 #[derive(Clone, Default)]
 pub struct Needed {
     /// Each of these files has some hundred keys.
     pub keys: HashSet<blake3::Hash>,
     pub blobs: BlobFilter,
-}
-
-#[derive(Clone)]
-pub struct BlobFilter {
-    bits: Vec<u8>,
-    seed: RandomState,
 }
 
 impl Needed {
@@ -54,63 +43,5 @@ impl Needed {
             }
         }
         true
-    }
-}
-
-impl Default for BlobFilter {
-    fn default() -> BlobFilter {
-        BlobFilter::new(FILTER_BYTES)
-    }
-}
-
-impl BlobFilter {
-    fn new(bytes: usize) -> BlobFilter {
-        BlobFilter { bits: vec![0; bytes], seed: RandomState::new() }
-    }
-
-    /// Returns true only if the blob is new.
-    pub fn insert(&mut self, hash: &blake3::Hash) -> bool {
-        let mut is_new = false;
-        for (byte, mask) in self.positions(hash) {
-            is_new |= self.bits[byte] & mask == 0;
-            self.bits[byte] |= mask;
-        }
-        is_new
-    }
-
-    pub fn may_contain(&self, hash: &blake3::Hash) -> bool {
-        self.positions(hash).all(|(byte, mask)| self.bits[byte] & mask != 0)
-    }
-
-    fn positions(&self, hash: &blake3::Hash) -> impl Iterator<Item = (usize, u8)> + use<> {
-        let (mixed, bits) = (self.seed.hash_one(hash.as_bytes()), 8 * self.bits.len() as u64);
-        let (first, step) = (mixed >> 32, u64::from(mixed as u32 | 1));
-        (0..BITS_PER_BLOB).map(move |turn| {
-            let bit = (first + turn * step) % bits;
-            ((bit / 8) as usize, 1 << (bit % 8))
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_overfull_filter_keeps_what_is_needed_and_later_ones_drop_the_rest() {
-        let blob = |number: u32| blake3::hash(&number.to_le_bytes());
-        let needed: Vec<_> = (0..250).map(blob).collect();
-        let mut unneeded: Vec<_> = (250..1_250).map(blob).collect();
-        // Each run keeps about a seventh.
-        for run in 0..30 {
-            let mut filter = BlobFilter::new(128);
-            for hash in &needed {
-                filter.insert(hash);
-            }
-            assert!(needed.iter().all(|hash| filter.may_contain(hash) && !filter.insert(hash)));
-            unneeded.retain(|hash| filter.may_contain(hash));
-            assert!(run > 0 || !unneeded.is_empty(), "the filter is not overfull");
-        }
-        assert!(unneeded.is_empty());
     }
 }

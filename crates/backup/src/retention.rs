@@ -320,7 +320,7 @@ mod tests {
     use proto::v1::BackupRecord;
 
     use super::*;
-    use crate::{loss::losses, needed::BlobFilter};
+    use crate::{blob_filter::BlobFilter, loss::losses};
 
     static NO_ARRIVALS: std::sync::LazyLock<BlobFilter> = std::sync::LazyLock::new(BlobFilter::default);
 

@@ -12,7 +12,7 @@ use std::{
 
 use atomic_file::{FileSync, MODE_PRIVATE, Options, Owner, replace_file};
 
-use crate::{disk::sync_folder, needed::BlobFilter};
+use crate::{blob_filter::BlobFilter, disk::sync_folder};
 
 const FILE: &str = "damaged";
 const TEMPORARY: &str = ".damaged.new";
