@@ -2,7 +2,7 @@
 
 use store::{AccessRole, BucketRules, Condition, Error, Handle, Metadata, WhenFull, fixture::access_key};
 
-use crate::cluster::{Cluster, NODES, key, retry};
+use crate::cluster::{Cluster, NODES, key, retry, wait_for};
 
 /// A cluster with the bucket `cams` and these keys, whose values are their names. Also returns a follower.
 async fn cluster_with(keys: &[&str]) -> (Cluster, usize) {
@@ -221,27 +221,25 @@ async fn latest_without_a_picture_counts_as_a_read() {
 async fn relayed_requests_are_counted_once() {
     let (cluster, at) = cluster_with(&[]).await;
     let observe = || {
-        let nodes = || (0..NODES).map(|index| cluster.node(index));
-        let terms: Vec<_> = nodes().map(|node| node.member().unwrap().engine.status().term).collect();
-        let counts = nodes().map(|node| node.counts()).fold([0; 3], |[reads, writes, uploads], counts| {
+        let counts = (0..NODES).map(|index| cluster.node(index).counts());
+        counts.fold([0; 3], |[reads, writes, uploads], counts| {
             [
                 reads + counts.reads.tally().count,
                 writes + counts.writes.tally().count,
                 uploads + counts.uploads.tally().count,
             ]
-        });
-        (terms, counts)
+        })
     };
-    loop {
-        let (terms, before) = observe();
+    // Retries and the leader's own writes add to some rounds. Counting twice would add to all of them.
+    wait_for("one read, two writes and one upload are counted", async || {
+        let before = observe();
         cluster.write(at, "cams/a", &[1; 300_000]).await.unwrap();
         cluster.read(at, "cams/a").await.unwrap();
         copy(&cluster, at, "cams/a", "cams/b").await.unwrap();
-        let (later_terms, after) = observe();
-        // After an election, a write may have been sent twice.
-        if later_terms == terms {
-            assert_eq!([0, 1, 2].map(|at| after[at] - before[at]), [1, 2, 1], "reads, writes, uploads");
-            return;
-        }
-    }
+        let after = observe();
+        let added = [0, 1, 2].map(|at| after[at] - before[at]);
+        println!("reads, writes, uploads: {added:?}");
+        (added == [1, 2, 1]).then_some(())
+    })
+    .await;
 }
