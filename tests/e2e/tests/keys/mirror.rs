@@ -266,6 +266,24 @@ async fn full_remote_is_reported_and_newest_files_go_first() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
+async fn stop_without_a_cluster_ends_before_systemd_kills() {
+    const TIMEOUT_STOP_S: u64 = 40;
+    let Some(mut home) = Home::new("mirror-alone", 1).await else { return skip(NO_RCLONE) };
+    let remote = home.cluster.path().join("remote");
+    home.encrypt(remote.to_str().unwrap());
+    home.store("a.jpg", 900);
+    let mirror = home.mirror("secret:", &["--timeout", "100s"]);
+    home.assert_arrives("secret:").await;
+
+    home.cluster.nodes[0].kill();
+    let signalled = std::time::Instant::now();
+    mirror.signal(Signal::TERM);
+    mirror.end().assert_success();
+    assert!(signalled.elapsed().as_secs() < TIMEOUT_STOP_S);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
 async fn stop_during_a_takeover_releases_the_lock() {
     let Some(mut home) = Home::new("mirror-stop", 1).await else { return skip(NO_RCLONE) };
     let slow = home.cluster.path().join("slow");

@@ -44,6 +44,8 @@ const LONG_FAILURE: Duration = Duration::from_secs(600);
 const LONG_RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// The time that rclone gets to finish at a stop, because it may leave half a file.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+/// With `STOP_TIMEOUT`, this stays below the unit's `TimeoutStopSec` when the cluster is down.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let (prefix, to) = args.prefix.zip(args.to).expect("clap requires them");
@@ -189,7 +191,7 @@ impl<'a> Candidate<'a> {
         let mut lock = Some(lock);
         let ended = self.work(&mut lock, is_stray, stop).await;
         if let Some(lock) = lock {
-            let _expires_otherwise = lock.release().await;
+            let _expires_otherwise = timeout(RELEASE_TIMEOUT, lock.release()).await;
         }
         ended
     }
