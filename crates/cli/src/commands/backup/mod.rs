@@ -146,9 +146,8 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     report_kept(&pruned, &store, console);
     if store.damaged_files() > 0 {
         console.warn(&format!(
-            "the last --verify found {} damaged or missing; those that this backup needs are intact now. Check the \
+            "the last --verify found damaged or missing files; those that this backup needs are intact now. Check the \
              disk and its cable, and then: `rusty-kv backup --verify {}`",
-            counted(store.damaged_files(), "file"),
             store.quoted()
         ));
     }
