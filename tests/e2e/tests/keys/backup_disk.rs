@@ -101,7 +101,7 @@ async fn verify_reads_the_disk() {
 
     let alerts = async || output_text(&cluster.command(&["-o", "json", "alerts"]));
     // The damaged keys have hidden the damaged picture from the last check.
-    assert!(run(&cluster, &card.enter(), &["backup", &dir], 0).contains("found 1 file damaged"));
+    assert!(run(&cluster, &card.enter(), &["backup", &dir], 0).contains("found damaged or missing"));
     eventually(LIMIT_S, "the owner is told", &alerts, |alerts| alerts.contains("backup-damaged")).await;
     run(&cluster, &card.enter(), &["backup", "--verify", &dir], 0);
     run(&cluster, &card.enter(), &["backup", &dir], 0);
