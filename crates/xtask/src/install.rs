@@ -12,7 +12,7 @@ use crate::step::{Kind, Step};
 use crate::workspace::{self, Profile};
 
 /// The commit of the previous release.
-const PREVIOUS: &str = "2d19ac6";
+const PREVIOUS: &str = "9015f8b";
 /// Names a directory with its packages.
 const PREVIOUS_VARIABLE: &str = "RUSTY_KV_TEST_PREVIOUS";
 
