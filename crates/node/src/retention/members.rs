@@ -78,6 +78,15 @@ fn disk(report: &Report) -> Disk {
     }
 }
 
+/// The disk for which the leader evicts. A voter that has no space for its snapshot applies no deletions, so it is
+/// treated like a board that is off.
+fn counted_disk(report: &Report, leader: &Report, is_voter: bool) -> Option<Disk> {
+    if is_voter {
+        return (!report.lacks_snapshot).then(|| disk(report));
+    }
+    Some(Disk { is_newcomer: true, ..projected_disk(report, leader)? })
+}
+
 /// A member's free space says nothing while it lacks values. With all of them, its disk will be like the leader's, but
 /// for its capacity. `None` until both have measured that.
 fn projected_disk(report: &Report, leader: &Report) -> Option<Disk> {
@@ -106,12 +115,7 @@ impl Members {
         self.ask(node, member, membership.members().filter(counts).collect()).await;
         let own = space_report(node);
         let others = self.reports.iter().filter_map(|(id, (_, report))| {
-            let projected = projected_disk(report, &own);
-            if membership.is_voter(*id) {
-                Some((*id, projected.filter(|_| report.lacks_snapshot).unwrap_or(disk(report))))
-            } else {
-                Some((*id, Disk { is_newcomer: true, ..projected? }))
-            }
+            Some((*id, counted_disk(report, &own, membership.is_voter(*id))?))
         });
         let reserve_bytes = node.disk.transfers.reserve_bytes.load(Ordering::Relaxed);
         let own_disk =
@@ -127,9 +131,7 @@ impl Members {
 
     /// Whether a member's disk cannot be judged without the leader's capacity.
     pub fn needs_projection(&self, peak_bytes: u64) -> bool {
-        self.reports
-            .values()
-            .any(|(_, report)| report.lacks_snapshot || disk(report).is_smaller_than(peak_bytes))
+        self.reports.values().any(|(_, report)| disk(report).is_smaller_than(peak_bytes))
     }
 
     /// The report of the member that protects the most; `None` if none has answered.
@@ -177,4 +179,17 @@ async fn ask(
     let question = wire::TellRoomRequest { cluster_id: cluster_id.to_vec().into(), from: node.id.0 };
     let report = client.tell_room(question).await.ok()?.into_inner();
     Some((client, report))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_evicted_for_a_voter_that_cannot_take_its_snapshot() {
+        let leader = Report { capacity_bytes: Some(100 << 30), ..Report::default() };
+        let small = Report { capacity_bytes: Some(10 << 30), ..Report::default() };
+        assert_eq!(counted_disk(&small, &leader, true), Some(disk(&small)));
+        assert_eq!(counted_disk(&Report { lacks_snapshot: true, ..small }, &leader, true), None);
+    }
 }

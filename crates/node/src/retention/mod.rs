@@ -174,8 +174,7 @@ impl Keeper {
         let has_newcomer =
             is_reserving && leads && membership.members().any(|id| is_newcomer(membership, id));
         let is_outgrown = disk_of(node).is_smaller_than(self.peak.bytes());
-        let is_projected =
-            is_joining || is_outgrown || node.disk.is_short_for_snapshot.load(Ordering::Relaxed);
+        let is_projected = is_joining || is_outgrown;
         let projects =
             has_newcomer || is_reserving && leads && self.members.needs_projection(self.peak.bytes());
         node.disk.is_capacity_wanted.store(is_projected || projects, Ordering::Relaxed);
