@@ -1,5 +1,5 @@
 //! Rejects a large value that can never fit, before its bytes fill the disks and make buckets delete pictures.
-//! The same goes for one that would take the working space of those buckets (`shared::allowance`).
+//! The same goes for one that would take the working space of those buckets (`disk::allowance`).
 //!
 //! The bucket's size is checked again when the write is applied; that is the only check for small values.
 

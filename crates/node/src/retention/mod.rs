@@ -11,7 +11,7 @@
 //! - `order`: what goes first when space is short;
 //! - `deletion`: how many bytes that frees, and `account`: how many could be freed in all;
 //! - `seen`: what these read of the state;
-//! - `space`: how much to evict before disks are full, and how much other buckets may take (`shared::allowance`);
+//! - `space`: how much to evict before disks are full, and how much other buckets may take (`disk::allowance`);
 //! - `rate`: how fast data arrives;
 //! - `members`: what the other boards report about their disks;
 //! - `peak`: how much is never evicted;
