@@ -19,7 +19,7 @@ pub struct Durable {
     index: Index,
     /// How far the log on the disk reached when a snapshot was about to replace it.
     replaced: Index,
-    /// Indices after `index`, ascending and without gaps: `(last index, batch that wrote it)`.
+    /// Indices after `index`, ascending and without gaps: `(last index, batch that record_write it)`.
     writing: VecDeque<(Index, Seq)>,
     /// Every batch up to this one has completed.
     completed: Seq,
@@ -51,7 +51,7 @@ impl Durable {
     }
 
     /// Entries up to `last` are part of batch `seq`.
-    pub fn wrote(&mut self, last: Index, seq: Seq) {
+    pub fn record_write(&mut self, last: Index, seq: Seq) {
         match self.writing.back_mut() {
             Some((end, by)) if *by == seq => *end = last,
             _ => self.writing.push_back((last, seq)),
@@ -59,12 +59,12 @@ impl Durable {
     }
 
     /// Batch `seq` replaces the whole log, including entries after `mark`, with a snapshot at `mark`.
-    pub fn installs(&mut self, mark: Index, seq: Seq, committed: Index) {
+    pub fn record_install(&mut self, mark: Index, seq: Seq, committed: Index) {
         self.replaced = self.end().min(mark);
         // Entries after the commit index are deleted by this batch or an earlier one. Committed entries still
         // count until then.
         self.truncate(committed + 1);
-        self.wrote(mark, seq);
+        self.record_write(mark, seq);
     }
 
     /// All entries from `from` on are gone.
@@ -115,8 +115,8 @@ mod tests {
     #[test]
     fn the_prefix_grows_only_without_gaps() {
         let mut durable = Durable::new(10);
-        durable.wrote(12, Seq(1));
-        durable.wrote(15, Seq(2));
+        durable.record_write(12, Seq(1));
+        durable.record_write(15, Seq(2));
         durable.complete(Seq(2));
         assert_eq!(durable.index(), 10);
         durable.complete(Seq(1));
@@ -126,11 +126,11 @@ mod tests {
     #[test]
     fn an_index_written_again_waits_for_its_last_write() {
         let mut durable = Durable::new(11);
-        durable.wrote(12, Seq(1));
+        durable.record_write(12, Seq(1));
         durable.truncate(12);
-        durable.wrote(12, Seq(2));
+        durable.record_write(12, Seq(2));
         durable.truncate(12);
-        durable.wrote(12, Seq(3));
+        durable.record_write(12, Seq(3));
         durable.complete(Seq(1));
         durable.complete(Seq(2));
         assert_eq!(durable.index(), 11);
@@ -143,15 +143,15 @@ mod tests {
         let mut durable = Durable::new(20);
         durable.truncate(15);
         assert_eq!(durable.index(), 14);
-        durable.wrote(18, Seq(1));
-        durable.wrote(22, Seq(2));
+        durable.record_write(18, Seq(1));
+        durable.record_write(22, Seq(2));
         durable.truncate(20);
         durable.complete(Seq(1));
         assert_eq!(durable.index(), 18);
         durable.complete(Seq(2));
         assert_eq!(durable.index(), 19);
         durable.truncate(19);
-        durable.wrote(19, Seq(3));
+        durable.record_write(19, Seq(3));
         durable.truncate(17);
         durable.complete(Seq(3));
         assert_eq!(durable.index(), 16);

@@ -14,8 +14,8 @@ use crate::{
 };
 
 impl Node {
-    pub(crate) fn on_append(&mut self, from: NodeId, current: bool, append: Append) {
-        if !current {
+    pub(crate) fn on_append(&mut self, from: NodeId, is_current_term: bool, append: Append) {
+        if !is_current_term {
             // A deposed leader learns of the newer term from the envelope. By the time this answer arrives,
             // it may lead again. It must not take a round of its earlier leadership for a new one, because it
             // would answer a read that no quorum has confirmed. So the answer carries round 0.
@@ -31,12 +31,12 @@ impl Node {
             return;
         }
         self.follow(from);
-        self.consider_offer(from, append.offer);
+        self.on_snapshot_offer(from, append.offer);
         self.out.agreed = append.agreed.or(self.out.agreed);
-        let (prev, entries) = self.after_mark(append.prev, append.entries);
-        if !self.log.holds(prev) {
-            let hint = self.log.last_agreeing(prev.index.saturating_sub(1), prev.term);
-            self.note_round(append.round);
+        let (prev, entries) = self.skip_compacted(append.prev, append.entries);
+        if !self.log.contains(prev) {
+            let hint = self.log.last_possible_match(prev.index.saturating_sub(1), prev.term);
+            self.record_round(append.round);
             self.send(
                 from,
                 Message::Rejected { prev: prev.index, hint, round: append.round, report: self.report() },
@@ -49,7 +49,7 @@ impl Node {
         let mut matched = prev.index;
         let had_entries = !entries.is_empty();
         for entry in entries {
-            if !self.log.holds(entry.id) {
+            if !self.log.contains(entry.id) {
                 if lacks_space {
                     break;
                 }
@@ -57,7 +57,7 @@ impl Node {
                     // A leader never replaces what it has sent in its term. A node that does so is ignored.
                     return;
                 }
-                if entry.id.index <= self.commit {
+                if entry.id.index <= self.commit_index {
                     // No legitimate leader lacks a committed entry, unless so many disks have lost data that
                     // no guarantee holds any more. A node that still holds the entry must not destroy it.
                     self.out.contradicted = Some(entry.id);
@@ -73,7 +73,7 @@ impl Node {
         if is_planted(Bug::StaleAppendTruncates)
             && had_entries
             && matched < self.log.last().index
-            && matched >= self.commit
+            && matched >= self.commit_index
         {
             self.truncate(matched + 1);
         }
@@ -81,12 +81,12 @@ impl Node {
         let Role::Follower(follower) = &mut self.role else { return };
         follower.matched = follower.matched.max(matched);
         let known = if is_planted(Bug::CommitBeyondMatched) { last } else { follower.matched };
-        let commit = append.commit.min(known).max(self.commit);
+        let commit = append.commit.min(known).max(self.commit_index);
         self.advance_commit_to(commit);
         // An append with new entries is answered when they are durable, unless it also begins a new heartbeat
         // round.
-        let new_round = self.note_round(append.round);
-        let nothing_to_wait_for = !had_entries || self.acknowledged() >= matched;
+        let new_round = self.record_round(append.round);
+        let nothing_to_wait_for = !had_entries || self.acknowledgeable_index() >= matched;
         if new_round || nothing_to_wait_for {
             self.acknowledge();
         }
@@ -94,7 +94,7 @@ impl Node {
 
     /// Reports to the leader how far this log agrees with its own, and how much of that is on the disk.
     pub(crate) fn acknowledge(&mut self) {
-        let durable = self.acknowledged();
+        let durable = self.acknowledgeable_index();
         if let Role::Follower(follower) = &self.role
             && let Some(leader) = follower.leader
         {
@@ -118,36 +118,38 @@ impl Node {
 
     pub(crate) fn on_read_index_reply(&mut self, from: NodeId, id: ReadId, index: Option<Index>) {
         let Role::Follower(follower) = &mut self.role else { return };
-        let own = id.node == self.config.id && (id.boot == self.config.boot || is_planted(Bug::ReusedReadId));
-        if follower.leader != Some(from) || !own {
+        let is_own =
+            id.node == self.config.id && (id.boot == self.config.boot || is_planted(Bug::ReusedReadId));
+        if follower.leader != Some(from) || !is_own {
             return;
         }
-        let Some(question) = follower.reads.answered(id.counter) else { return };
+        let Some(request) = follower.reads.finish_request(id.counter) else { return };
         match index {
-            Some(index) if index < question.commit => {
+            Some(index) if index < request.commit => {
                 // An old copy of the data was restored on a quorum. If this log begins after the end of
                 // theirs, no append would reveal it, and clients would read data here that the others have
                 // lost.
                 self.out.contradicted =
-                    self.log.term_at(question.commit).map(|term| LogId::new(term, question.commit));
-                self.refuse_reads(question.tokens);
+                    self.log.term_at(request.commit).map(|term| LogId::new(term, request.commit));
+                self.refuse_reads(request.tokens);
             }
             Some(index) => {
                 let done =
-                    question.tokens.into_iter().map(|token| crate::ReadDone { token, result: Ok(index) });
+                    request.tokens.into_iter().map(|token| crate::ReadDone { token, result: Ok(index) });
                 self.out.reads.extend(done);
             }
-            None => self.refuse_reads(question.tokens),
+            None => self.refuse_reads(request.tokens),
         }
     }
 
     /// Sends the leader one request for all reads that have arrived since the last one.
     pub(crate) fn forward_reads(&mut self) {
-        let id = self.read_id();
-        let (now, commit) = (self.now, self.commit);
+        let id = self.next_read_id();
+        let now = self.now;
+        let commit = self.commit_index;
         if let Role::Follower(follower) = &mut self.role
             && let Some(leader) = follower.leader
-            && follower.reads.ask(id.counter, now, commit)
+            && follower.reads.start_request(id.counter, now, commit)
         {
             self.send(leader, Message::ReadIndex { id });
         }
@@ -155,7 +157,7 @@ impl Node {
 
     /// Treats an append that begins before this log as if it began at the mark: everything up to the mark is
     /// committed, so the leader has it too.
-    fn after_mark(&self, prev: LogId, mut entries: Vec<Entry>) -> (LogId, Vec<Entry>) {
+    fn skip_compacted(&self, prev: LogId, mut entries: Vec<Entry>) -> (LogId, Vec<Entry>) {
         let mark = self.log.mark();
         if prev.index >= mark.index {
             return (prev, entries);
@@ -164,7 +166,7 @@ impl Node {
         (mark, entries)
     }
 
-    fn acknowledged(&self) -> Index {
+    fn acknowledgeable_index(&self) -> Index {
         match &self.role {
             Role::Follower(follower) if is_planted(Bug::AckBeyondDurable) => follower.matched,
             Role::Follower(_) if is_planted(Bug::AckBeyondMatched) => self.durable.index(),
@@ -178,12 +180,12 @@ impl Node {
             self.become_follower(Some(leader));
         }
         self.failed_candidacies = 0;
-        self.leader_heard = Some(self.now);
+        self.leader_heard_at = Some(self.now);
         self.restart_election_timer();
     }
 
     /// Records a heartbeat round. Returns true if it is new.
-    fn note_round(&mut self, round: u64) -> bool {
+    fn record_round(&mut self, round: u64) -> bool {
         match &mut self.role {
             Role::Follower(follower) if round > follower.round => {
                 follower.round = round;

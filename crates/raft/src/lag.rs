@@ -1,36 +1,37 @@
 //! Whether a peer stays behind. The measure is time, because a few large entries can be minutes of a slow link.
 //!
-//! The leader gives each peer a goal, its commit index, and the next one when the peer has reached it. It takes less
-//! lag to keep the mark than to get it, so a peer with a steady lag does not change between the two states.
+//! The leader gives each peer a target, its commit index, and the next one when the peer has reached it. The
+//! threshold for catching up is lower than that for falling behind, so a peer with a steady lag does not flap
+//! between the two states.
 
 use crate::Index;
 
-/// A peer stays behind once a goal takes it longer than this many times `disk_stall_ticks`.
-const BEHIND_DISK_STALLS: u64 = 5;
-/// It has caught up when it reaches a goal within this many.
-const CAUGHT_UP_DISK_STALLS: u64 = 2;
+/// A peer stays behind once a target takes it longer than this many times `disk_stall_ticks`.
+const BEHIND_FACTOR: u64 = 5;
+/// It has caught up when it reaches a target within this many.
+const CAUGHT_UP_FACTOR: u64 = 2;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Lag {
-    goal: Index,
-    /// The tick at which the goal was set.
+    target: Index,
+    /// The tick at which the target was set.
     since: u64,
     pub stays_behind: bool,
 }
 
 impl Lag {
     pub fn new(now: u64) -> Lag {
-        Lag { goal: 0, since: now, stays_behind: false }
+        Lag { target: 0, since: now, stays_behind: false }
     }
 
     pub fn tick(&mut self, now: u64, durable: Index, commit: Index, disk_stall_ticks: u64) {
         let waited = now - self.since;
-        if durable < self.goal {
-            self.stays_behind |= waited > BEHIND_DISK_STALLS * disk_stall_ticks;
+        if durable < self.target {
+            self.stays_behind |= waited > BEHIND_FACTOR * disk_stall_ticks;
             return;
         }
-        self.stays_behind &= waited > CAUGHT_UP_DISK_STALLS * disk_stall_ticks;
-        self.goal = commit;
+        self.stays_behind &= waited > CAUGHT_UP_FACTOR * disk_stall_ticks;
+        self.target = commit;
         self.since = now;
     }
 }
@@ -57,8 +58,8 @@ mod tests {
 
     #[test]
     fn a_lasting_lag_is_marked_once_until_the_peer_keeps_up() {
-        let far = BEHIND_DISK_STALLS * STALL_TICKS;
-        let near = CAUGHT_UP_DISK_STALLS * STALL_TICKS;
+        let far = BEHIND_FACTOR * STALL_TICKS;
+        let near = CAUGHT_UP_FACTOR * STALL_TICKS;
         assert_eq!(states(&[0, far, near, far]), [false]);
         assert_eq!(states(&[far + 2, near + 1, 3 * far, far]), [false, true]);
         assert_eq!(states(&[far + 2, near, far]), [false, true, false]);

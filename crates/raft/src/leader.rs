@@ -6,7 +6,7 @@
 //! - the total size of the entries sent to a peer and not yet durable there is limited;
 //! - a leader that does not hear from a quorum for an election timeout steps down (CheckQuorum);
 //! - a leader steps down if its disk has still not written what the others committed long ago, see
-//!   [`Node::disk_stalls`];
+//!   [`Node::detect_disk_stall`];
 //! - new data is refused unless the leader and a quorum have reported enough free space in this term.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -16,13 +16,13 @@ use crate::{
     Report,
     planted::{Bug, is_planted},
     progress::{Mode, Progress, Validity},
-    reads::Rounds,
-    role::{Leader, Pace, Role},
+    reads::ReadRounds,
+    role::{CommitSamples, Leader, Role},
 };
 
 /// A disk counts as hung if a write takes longer than this many times `disk_stall_ticks`, even if the others
 /// cannot commit without it.
-const HANGS_DISK_STALLS: u64 = 5;
+const HUNG_DISK_FACTOR: u64 = 5;
 
 /// How long a silent peer's free-space report stays valid, in election timeouts.
 const SPACE_REPORT_ELECTION_TIMEOUTS: u64 = 4;
@@ -31,15 +31,15 @@ impl Node {
     /// Takes the entries that [`crate::Output::need_entries`] asked for. They are dropped if the term or the
     /// role has changed meanwhile.
     pub fn entries_read(&mut self, read: EntriesRead) {
-        let term = self.hard.term;
+        let term = self.hard_state.term;
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(peer) = leader.peers.get_mut(&read.peer) else { return };
         if read.term != term {
             return;
         }
-        peer.reading = false;
+        peer.is_reading_entries = false;
         if peer.mode == Mode::Replicate
-            && read.entries.first().is_some_and(|entry| entry.id.index == peer.next)
+            && read.entries.first().is_some_and(|entry| entry.id.index == peer.next_index)
         {
             self.send_entries(read.peer, read.entries);
         }
@@ -51,7 +51,7 @@ impl Node {
         if let Role::Leader(leader) = &mut self.role
             && let Some(peer) = leader.peers.get_mut(&id)
         {
-            peer.probe_from(peer.next);
+            peer.become_probe(peer.next_index);
             self.probe(id);
         }
     }
@@ -65,31 +65,31 @@ impl Node {
             .filter(|id| *id != me)
             .map(|id| (id, Progress::new(last + 1, self.now)))
             .collect();
-        let uncommitted_bytes = self.log.bytes_within(self.commit + 1, last);
+        let uncommitted_bytes = self.log.bytes_within(self.commit_index + 1, last);
         self.failed_candidacies = 0;
         self.role = Role::Leader(Box::new(Leader {
             peers,
-            noop: last + 1,
-            rounds: Rounds::default(),
-            heartbeat_due: self.now,
+            noop_index: last + 1,
+            rounds: ReadRounds::default(),
+            heartbeat_deadline: self.now,
             uncommitted_bytes,
             syncs: VecDeque::new(),
             transfer: None,
-            goes_at: None,
-            sought_successor: false,
-            seeks_successor_at: self.now,
+            step_down_deadline: None,
+            tried_transfer_before_removal: false,
+            next_space_transfer_at: self.now,
             offer: None,
             agreed: None,
-            pace: Pace { older: last + 1, newer: last + 1, at: self.now },
+            commit_samples: CommitSamples { older: last + 1, newer: last + 1, at: self.now },
         }));
         // The first message to the peers is an empty append: it ends their candidacies and finds out where
         // the logs agree.
         self.heartbeat();
-        self.append_own(Payload::Noop);
+        self.append_as_leader(Payload::Noop);
     }
 
-    pub(crate) fn append_own(&mut self, payload: Payload) -> LogId {
-        let entry = Entry { id: LogId::new(self.hard.term, self.log.last().index + 1), payload };
+    pub(crate) fn append_as_leader(&mut self, payload: Payload) -> LogId {
+        let entry = Entry { id: LogId::new(self.hard_state.term, self.log.last().index + 1), payload };
         let id = entry.id;
         if let Role::Leader(leader) = &mut self.role {
             leader.uncommitted_bytes += entry.size_bytes();
@@ -98,36 +98,42 @@ impl Node {
         id
     }
 
-    pub(crate) fn lead_on(&mut self) {
-        if !self.hears_quorum_at(self.now) {
+    pub(crate) fn tick_leader(&mut self) {
+        if !self.is_quorum_active_at(self.now) {
             self.become_follower(None);
             return;
         }
-        let has_to_go = self.disk_stalls() || self.has_left_for_good();
-        if has_to_go && self.makes_way() {
+        let must_step_down = self.detect_disk_stall() || self.is_own_removal_committed();
+        if must_step_down && self.try_step_down() {
             return;
         }
-        self.seek_successor_with_space();
-        self.say_farewell();
-        let (now, commit, window) = (self.now, self.commit, self.catch_up_window());
+        self.transfer_if_low_on_space();
+        self.drop_removed_peers();
+        let now = self.now;
+        let commit = self.commit_index;
+        let window = self.catch_up_window();
         let Role::Leader(leader) = &mut self.role else { return };
-        if !has_to_go {
-            leader.goes_at = None;
+        if !must_step_down {
+            leader.step_down_deadline = None;
         }
-        if leader.transfer.is_some_and(|transfer| now >= transfer.until) {
+        if leader.transfer.is_some_and(|transfer| now >= transfer.deadline) {
             leader.transfer = None;
-            // New entries may follow at once, and the successor would stand for election without them.
-            self.out.send.retain(|envelope| !matches!(envelope.message, Message::Campaign));
+            // New entries may follow at once, and the successor would campaign without them.
+            self.out.send.retain(|envelope| !matches!(envelope.message, Message::TimeoutNow));
         }
-        if now >= leader.pace.at + window {
-            leader.pace = Pace { older: leader.pace.newer, newer: commit.max(leader.noop), at: now };
+        if now >= leader.commit_samples.at + window {
+            leader.commit_samples = CommitSamples {
+                older: leader.commit_samples.newer,
+                newer: commit.max(leader.noop_index),
+                at: now,
+            };
         }
         for peer in leader.peers.values_mut() {
-            peer.lag.tick(now, peer.durable, commit, self.config.disk_stall_ticks);
+            peer.lag.tick(now, peer.match_index, commit, self.config.disk_stall_ticks);
         }
-        if now >= leader.heartbeat_due {
+        if now >= leader.heartbeat_deadline {
             self.heartbeat();
-            self.prompt_successor();
+            self.send_timeout_now_if_caught_up();
         }
     }
 
@@ -144,67 +150,68 @@ impl Node {
             return;
         }
         let mark = self.log.mark().index;
-        if let Some(peer) = self.heard(from, round, report) {
-            peer.accepted(matched, durable);
-            if peer.next <= mark {
-                peer.needs_snapshot(mark);
+        if let Some(peer) = self.record_response(from, round, report) {
+            peer.record_accepted(matched, durable);
+            if peer.next_index <= mark {
+                peer.become_snapshot(mark);
             }
             self.advance_commit();
             self.confirm_round();
-            self.prompt_successor();
+            self.send_timeout_now_if_caught_up();
         }
     }
 
     pub(crate) fn on_rejected(&mut self, from: NodeId, prev: Index, hint: LogId, round: u64, report: Report) {
-        let agreed = self.log.last_agreeing(hint.index, hint.term).index;
+        let possible_match = self.log.last_possible_match(hint.index, hint.term).index;
         let mark = self.log.mark().index;
-        let Some(peer) = self.heard(from, round, report) else { return };
+        let Some(peer) = self.record_response(from, round, report) else { return };
         let stale = match peer.mode {
-            Mode::Probe => prev.checked_add(1) != Some(peer.next),
-            Mode::Replicate => prev <= peer.durable,
+            Mode::Probe => prev.checked_add(1) != Some(peer.next_index),
+            Mode::Replicate => prev <= peer.match_index,
             // The peer repeats this answer until it has fetched the snapshot.
             Mode::Snapshot => hint.index < mark,
         };
         // A peer that holds the entry at the mark hints at this entry or a later one.
         if !stale && hint.index < mark {
-            peer.needs_snapshot(mark);
+            peer.become_snapshot(mark);
             self.probe(from);
             self.confirm_round();
             return;
         }
         // A probe that brought nothing new is repeated with the next heartbeat, not at once. Otherwise a peer
         // whose disk has lost acknowledged entries would keep both ends busy at the speed of the network.
-        if !stale && peer.probe_from(agreed + 1) {
+        if !stale && peer.become_probe(possible_match + 1) {
             self.probe(from);
         }
         self.confirm_round();
     }
 
-    pub(crate) fn on_read_index(&mut self, from: NodeId, current: bool, id: ReadId) {
-        let taken = match &mut self.role {
-            Role::Leader(leader) => current && leader.rounds.take_question(from, id),
+    pub(crate) fn on_read_index(&mut self, from: NodeId, is_current_term: bool, id: ReadId) {
+        let is_queued = match &mut self.role {
+            Role::Leader(leader) => is_current_term && leader.rounds.join_from_peer(from, id),
             _ => false,
         };
-        if !taken {
+        if !is_queued {
             self.send(from, Message::ReadIndexReply { id, index: None });
         }
     }
 
+    /// Commits up to the highest index that is durable on a quorum, if that entry is of the current term.
     pub(crate) fn advance_commit(&mut self) {
         let me = self.config.id;
         let own =
             if is_planted(Bug::LeaderCountsUnsynced) { self.log.last().index } else { self.durable.index() };
         let Role::Leader(leader) = &self.role else { return };
-        let reached = self.membership().quorum_value(|id| {
-            if id == me { own } else { leader.peers.get(&id).map_or(0, Progress::standing) }
+        let quorum_index = self.membership().quorum_value(|id| {
+            if id == me { own } else { leader.peers.get(&id).map_or(0, Progress::counted_index) }
         });
-        let of_own_term =
-            self.log.term_at(reached) == Some(self.hard.term) || is_planted(Bug::PriorTermByCounting);
-        if reached <= self.commit || !of_own_term {
+        let of_own_term = self.log.term_at(quorum_index) == Some(self.hard_state.term)
+            || is_planted(Bug::PriorTermByCounting);
+        if quorum_index <= self.commit_index || !of_own_term {
             return;
         }
-        let committed_bytes = self.log.bytes_within(self.commit + 1, reached);
-        self.advance_commit_to(reached);
+        let committed_bytes = self.log.bytes_within(self.commit_index + 1, quorum_index);
+        self.advance_commit_to(quorum_index);
         if let Role::Leader(leader) = &mut self.role {
             leader.uncommitted_bytes = leader.uncommitted_bytes.saturating_sub(committed_bytes);
         }
@@ -213,12 +220,12 @@ impl Node {
     /// Whether new data is refused. Free space counts only if it was reported in this term and within the
     /// last few election timeouts: a peer that is down stores nothing, however much space it had. A peer
     /// below its floor accepts entries only from a leader that refuses new data.
-    pub(crate) fn refusing(&self) -> bool {
+    pub(crate) fn lacks_space_for_data(&self) -> bool {
         let me = self.config.id;
         let Role::Leader(leader) = &self.role else { return false };
         let window = SPACE_REPORT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
         let of_peer = |peer: &Progress| {
-            if peer.is_in_touch(self.now, window) { peer.disk_space() } else { DiskSpace::Unknown }
+            if peer.is_active(self.now, window) { peer.disk_space() } else { DiskSpace::Unknown }
         };
         let disk_space_of = |id: NodeId| {
             if id == me { self.disk_space } else { leader.peers.get(&id).map_or(DiskSpace::Unknown, of_peer) }
@@ -229,7 +236,7 @@ impl Node {
 
     /// If reads are waiting, a leader opens a heartbeat round, and a follower asks its leader.
     pub(crate) fn flush_reads(&mut self) {
-        let commit = self.commit;
+        let commit = self.commit_index;
         let settled = self.is_settled_leader() || is_planted(Bug::ReadIndexBeforeNoop);
         let opened = match &mut self.role {
             Role::Leader(leader) => settled && leader.rounds.open(commit),
@@ -257,26 +264,28 @@ impl Node {
     fn replicate_to(&mut self, id: NodeId) {
         let last = self.log.last().index;
         let durable = self.durable.index();
-        let (window, max) = (self.config.inflight_max_bytes, self.config.append_max_bytes);
-        let refusing = self.refusing();
-        let needed = self.is_needed(id);
+        let window = self.config.inflight_max_bytes;
+        let max_bytes = self.config.append_max_bytes;
+        let refusing = self.lacks_space_for_data();
+        let needed = self.is_needed_for_quorum(id);
         loop {
             let Role::Leader(leader) = &mut self.role else { return };
             let Some(peer) = leader.peers.get_mut(&id) else { return };
             // A peer below its floor would not accept the entries; repeating them would only load the
             // network.
-            let unwelcome = peer.disk_space() == DiskSpace::Floor && !refusing;
-            if peer.next > last || unwelcome || !peer.window_open(window) {
+            let would_reject = peer.disk_space() == DiskSpace::Floor && !refusing;
+            if peer.next_index > last || would_reject || !peer.is_window_open(window) {
                 return;
             }
-            match self.log.entries(peer.next, last, max) {
+            match self.log.entries(peer.next_index, last, max_bytes) {
                 Some(entries) => self.send_entries(id, entries),
                 // The peer's reserve of disk space is meant for new entries, not for hours of missed ones,
                 // unless nothing can be committed without this peer.
                 None if peer.disk_space() == DiskSpace::Floor && !needed => return,
                 None => {
-                    peer.reading = true;
-                    let (term, first) = (self.hard.term, peer.next);
+                    peer.is_reading_entries = true;
+                    let term = self.hard_state.term;
+                    let first = peer.next_index;
                     // Entries leave memory only once they are durable. Those that are not durable exist only
                     // in memory.
                     assert!(first <= durable, "entry {first} is neither in memory nor durable");
@@ -285,7 +294,7 @@ impl Node {
                         term,
                         first,
                         last: durable,
-                        max_bytes: max,
+                        max_bytes,
                     });
                 }
             }
@@ -294,15 +303,15 @@ impl Node {
 
     /// Whether nothing can be committed without this voter, because the others that respond and are above
     /// their floor are no quorum.
-    fn is_needed(&self, id: NodeId) -> bool {
+    fn is_needed_for_quorum(&self, id: NodeId) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let window = SPACE_REPORT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
-        let takes_all =
-            |peer: &Progress| peer.is_in_touch(self.now, window) && peer.disk_space() > DiskSpace::Floor;
-        let do_without = |other: NodeId| {
-            other == self.config.id || other != id && leader.peers.get(&other).is_some_and(takes_all)
+        let accepts_entries =
+            |peer: &Progress| peer.is_active(self.now, window) && peer.disk_space() > DiskSpace::Floor;
+        let is_available = |other: NodeId| {
+            other == self.config.id || other != id && leader.peers.get(&other).is_some_and(accepts_entries)
         };
-        self.membership().is_voter(id) && !self.membership().has_quorum(do_without)
+        self.membership().is_voter(id) && !self.membership().has_quorum(is_available)
     }
 
     fn send_entries(&mut self, id: NodeId, entries: Vec<Entry>) {
@@ -312,19 +321,19 @@ impl Node {
             return;
         };
         let bytes = entries.iter().map(Entry::size_bytes).sum();
-        let append = self.append_after(first - 1, entries);
+        let append = self.build_append(first - 1, entries);
         if let Role::Leader(leader) = &mut self.role
             && let Some(peer) = leader.peers.get_mut(&id)
         {
-            peer.sent(last, append.entries.len(), bytes);
+            peer.record_sent(last, append.entries.len(), bytes);
         }
-        self.append_to(id, append);
+        self.send_append(id, append);
     }
 
     fn heartbeat(&mut self) {
         let due = self.now + self.config.heartbeat_ticks;
         let Role::Leader(leader) = &mut self.role else { return };
-        leader.heartbeat_due = due;
+        leader.heartbeat_deadline = due;
         let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
         for peer in peers {
             self.probe(peer);
@@ -338,42 +347,43 @@ impl Node {
         let Some(peer) = leader.peers.get(&id) else { return };
         let offer =
             leader.offer.filter(|offer| peer.mode == Mode::Snapshot && offer.index >= self.log.mark().index);
-        let append = Append { offer, ..self.append_after(peer.next - 1, Vec::new()) };
-        self.append_to(id, append);
+        let append = Append { offer, ..self.build_append(peer.next_index - 1, Vec::new()) };
+        self.send_append(id, append);
     }
 
-    fn append_after(&self, prev: Index, entries: Vec<Entry>) -> Append {
+    fn build_append(&self, prev: Index, entries: Vec<Entry>) -> Append {
         let Role::Leader(leader) = &self.role else { unreachable!("only a leader appends") };
         let term =
             self.log.term_at(prev).expect("a peer's next index is never before the mark or past the end");
         Append {
             prev: LogId::new(term, prev),
             entries,
-            commit: self.commit,
+            commit: self.commit_index,
             round: leader.rounds.latest(),
-            refusing: self.refusing(),
+            refusing: self.lacks_space_for_data(),
             offer: None,
             agreed: leader.agreed,
         }
     }
 
-    fn heard(&mut self, from: NodeId, round: u64, report: Report) -> Option<&mut Progress> {
+    /// Records a peer's response to an append. Returns its progress, or `None` if the response must be ignored.
+    fn record_response(&mut self, from: NodeId, round: u64, report: Report) -> Option<&mut Progress> {
         let now = self.now;
-        let stretch = now / self.config.heartbeat_ticks.max(1);
+        let interval = now / self.config.heartbeat_ticks.max(1);
         let Role::Leader(leader) = &mut self.role else { return None };
         let latest = leader.rounds.latest();
         let peer = leader.peers.get_mut(&from)?;
-        match peer.hears(report, round.min(latest), latest, stretch) {
+        match peer.check_report(report, round.min(latest), latest, interval) {
             Validity::Valid => {}
             Validity::Outdated => return None,
             Validity::Unproven => {
-                leader.rounds.renew();
+                leader.rounds.advance();
                 self.probe(from);
                 return None;
             }
         }
         if peer.forgot {
-            let durable = peer.durable;
+            let durable = peer.match_index;
             self.send(from, Message::Forgot { durable });
             return None;
         }
@@ -382,20 +392,21 @@ impl Node {
         // invalid.
         let latest = leader.rounds.latest();
         let peer = leader.peers.get_mut(&from)?;
-        peer.heard = Some(now);
+        peer.heard_at = Some(now);
         peer.round = peer.round.max(round.min(latest));
         Some(peer)
     }
 
+    /// Answers the reads of the open round if a quorum has responded to it.
     pub(crate) fn confirm_round(&mut self) {
         let me = self.config.id;
         let Role::Leader(leader) = &self.role else { return };
-        let Some(asked) = leader.rounds.open_round() else { return };
+        let Some(round) = leader.rounds.open_round() else { return };
         let answered = |id: NodeId| {
-            id == me || leader.peers.get(&id).is_some_and(|peer| peer.round >= asked && !peer.forgot)
+            id == me || leader.peers.get(&id).is_some_and(|peer| peer.round >= round && !peer.forgot)
         };
-        let proven = self.membership().has_quorum(answered) || is_planted(Bug::ReadWithoutRound);
-        if !proven {
+        let is_confirmed = self.membership().has_quorum(answered) || is_planted(Bug::ReadWithoutRound);
+        if !is_confirmed {
             return;
         }
         let Role::Leader(leader) = &mut self.role else { return };
@@ -405,17 +416,23 @@ impl Node {
         }
     }
 
-    pub(crate) fn hears_quorum_at(&self, tick: u64) -> bool {
+    /// CheckQuorum: whether a quorum has responded within the election timeout before `tick`.
+    pub(crate) fn is_quorum_active_at(&self, tick: u64) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        let (me, window) = (self.config.id, self.config.election_max_ticks);
-        let heard = |id: NodeId| {
+        let me = self.config.id;
+        let window = self.config.election_max_ticks;
+        let is_active = |id: NodeId| {
             id == me
-                || leader.peers.get(&id).is_some_and(|peer| tick <= peer.heard.unwrap_or(peer.since) + window)
+                || leader
+                    .peers
+                    .get(&id)
+                    .is_some_and(|peer| tick <= peer.heard_at.unwrap_or(peer.since) + window)
         };
-        self.membership().has_quorum(heard)
+        self.membership().has_quorum(is_active)
     }
 
-    /// Whether this disk has still not written what the others have had for long.
+    /// Returns whether this disk lags far behind those of the other voters, and if so records the stalled
+    /// batch.
     ///
     /// The time counts from when the others committed an entry without this disk. Before that,
     /// no other node would lead better: if all SD cards need a second for a sync, a write that waits for the
@@ -425,25 +442,31 @@ impl Node {
     /// A leader that reaches too few voters commits nothing without its own disk, although another voter that
     /// reaches more of them could. So a sync that hangs for much longer also makes the leader step down, as
     /// soon as one other voter has the entry.
-    fn disk_stalls(&mut self) -> bool {
-        let (now, commit, stall_ticks) = (self.now, self.commit, self.config.disk_stall_ticks);
+    fn detect_disk_stall(&mut self) -> bool {
+        let now = self.now;
+        let commit = self.commit_index;
+        let stall_ticks = self.config.disk_stall_ticks;
         let Role::Leader(leader) = &mut self.role else { return false };
-        let noted = leader.syncs.partition_point(|sync| sync.overtaken.is_some());
+        let recorded = leader.syncs.partition_point(|sync| sync.committed_at.is_some());
         let committed = leader.syncs.partition_point(|sync| sync.first <= commit);
-        leader.syncs.range_mut(noted..committed.max(noted)).for_each(|sync| sync.overtaken = Some(now));
+        leader
+            .syncs
+            .range_mut(recorded..committed.max(recorded))
+            .for_each(|sync| sync.committed_at = Some(now));
         let Some(oldest) = leader.syncs.front().copied() else { return false };
-        let others_needed = oldest.overtaken.map(|at| at - oldest.since);
+        let others_needed = oldest.committed_at.map(|at| at - oldest.since);
         let lags = others_needed.is_some_and(|needed| now - oldest.since > stall_ticks + 2 * needed);
-        let hangs_for = now - oldest.since;
+        let elapsed = now - oldest.since;
         let Role::Leader(leader) = &self.role else { return false };
         let mut voters = leader.peers.iter().filter(|(id, _)| self.membership().is_voter(**id));
-        let overtaken = voters.any(|(_, peer)| peer.standing() >= oldest.first);
-        let hangs =
-            hangs_for > HANGS_DISK_STALLS * stall_ticks && overtaken && !is_planted(Bug::HungLeaderStays);
-        let too_soon = is_planted(Bug::StallCountsWaiting) && hangs_for > stall_ticks && overtaken;
+        let is_on_other_voter = voters.any(|(_, peer)| peer.counted_index() >= oldest.first);
+        let hangs = elapsed > HUNG_DISK_FACTOR * stall_ticks
+            && is_on_other_voter
+            && !is_planted(Bug::HungLeaderStays);
+        let too_soon = is_planted(Bug::StallCountsWaiting) && elapsed > stall_ticks && is_on_other_voter;
         let stalls = lags || hangs || too_soon;
         if stalls {
-            self.stalled_on = Some(oldest.seq);
+            self.stalled_seq = Some(oldest.seq);
         }
         stalls
     }

@@ -23,6 +23,91 @@
 //!
 //! Lost, late, duplicated and stale messages and refused proposals are normal results. Asserts stay on in
 //! release builds: they guard conditions that only a bug here or in the driver can break.
+//!
+//! # A small driver
+//!
+//! Three nodes elect a leader and replicate one command. A queue stands in for the network, and a vector for
+//! each disk. The real driver is `replica::Replica`, which also handles the other fields of [`Output`].
+//!
+//! ```
+//! use raft::{Batch, Config, Envelope, HardState, Index, Membership, Node, NodeId, Payload, Recovered, Terms};
+//!
+//! struct Server {
+//!     node: Node,
+//!     disk: Vec<Batch>,
+//!     last_applied: Index,
+//!     /// The state machine, which concatenates its commands.
+//!     state: Vec<u8>,
+//! }
+//!
+//! impl Server {
+//!     fn handle_output(&mut self, network: &mut Vec<Envelope>) {
+//!         let output = self.node.output();
+//!         // 1. Persist. A real driver syncs on another thread, and calls `persisted` afterwards.
+//!         if let Some((seq, batch)) = output.persist {
+//!             self.disk.push(batch);
+//!             self.node.persisted(seq);
+//!         }
+//!         // 2. Send. These messages need not wait for the sync.
+//!         network.extend(output.send);
+//!         // 3. Apply. A real driver reads entries from its disk if they are no longer in memory.
+//!         let committed = self.node.entries(self.last_applied + 1, output.apply_through, usize::MAX);
+//!         for entry in committed.unwrap() {
+//!             if let Payload::Command(command) = &entry.payload {
+//!                 self.state.extend_from_slice(command);
+//!             }
+//!             self.last_applied = entry.id.index;
+//!         }
+//!     }
+//! }
+//!
+//! fn run(servers: &mut [Server], ticks: u64) {
+//!     for _ in 0..ticks {
+//!         let mut network = Vec::new();
+//!         for server in servers.iter_mut() {
+//!             server.node.tick();
+//!             server.handle_output(&mut network);
+//!         }
+//!         for envelope in network {
+//!             servers[envelope.to.0 as usize].node.receive(envelope);
+//!         }
+//!     }
+//! }
+//!
+//! let ids = [NodeId(0), NodeId(1), NodeId(2)];
+//! let mut servers = ids.map(|id| {
+//!     // A real driver draws both numbers at random at each start.
+//!     let seed = id.0;
+//!     let boot = 1;
+//!     let empty_disk = Recovered {
+//!         hard: HardState::default(),
+//!         terms: Terms::default(),
+//!         tail: Vec::new(),
+//!         applied: 0,
+//!         memberships: vec![(0, Membership::of_voters(ids))],
+//!     };
+//!     let node = Node::new(Config::with_defaults(id, seed, boot), empty_disk);
+//!     Server { node, disk: Vec::new(), last_applied: 0, state: Vec::new() }
+//! });
+//!
+//! run(&mut servers, 100);
+//! let leader = servers.iter_mut().find(|server| server.node.is_leader()).unwrap();
+//! leader.node.propose("hello".as_bytes().into()).unwrap();
+//!
+//! run(&mut servers, 20);
+//! assert!(servers.iter().all(|server| server.state == b"hello"));
+//! ```
+//!
+//! # Terms that are not in the paper
+//!
+//! | term | meaning |
+//! |---|---|
+//! | hard state | the paper's `currentTerm` and `votedFor` |
+//! | durable index | the last index up to which the log is synced to this node's disk |
+//! | cut, mark | a log compaction, and the last entry that it removed (the paper's `lastIncludedIndex`) |
+//! | settled leader | a leader that has committed the no-op entry of its term |
+//! | boot | one run of a node's process, identified by a random number |
+//! | round | a numbered set of heartbeats, whose responses confirm leadership for reads |
 
 mod config;
 mod durable;
@@ -54,7 +139,7 @@ pub use membership::{Change, Intent, Membership};
 pub use message::{Append, DiskSpace, Envelope, Message, Report, StateHash};
 pub use node::{Node, PeerStatus, Recovered, Status};
 pub use output::{EntriesRead, Fetch, NeedEntries, Output, ReadDone, Refusal, Snapshot};
-pub use progress::BOOTS_ASKED_MAX;
-pub use reads::{QUESTIONS_MAX, QUESTIONS_OF_ALL_MAX};
+pub use progress::BOOT_PROBES_MAX;
+pub use reads::{PENDING_READS_MAX, PENDING_READS_TOTAL_MAX};
 pub use role::RoleName;
 pub use terms::Terms;

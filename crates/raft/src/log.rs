@@ -44,13 +44,13 @@ impl Log {
         self.terms.at(index).map(|id| id.term)
     }
 
-    pub fn holds(&self, id: LogId) -> bool {
+    pub fn contains(&self, id: LogId) -> bool {
         self.terms.at(id.index) == Some(id)
     }
 
-    /// See [`Terms::last_agreeing`].
-    pub fn last_agreeing(&self, index: Index, term: Term) -> LogId {
-        self.terms.last_agreeing(index, term)
+    /// See [`Terms::last_possible_match`].
+    pub fn last_possible_match(&self, index: Index, term: Term) -> LogId {
+        self.terms.last_possible_match(index, term)
     }
 
     /// Adds an entry after the last one.

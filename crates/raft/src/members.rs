@@ -8,12 +8,12 @@
 //!   before the leader's own no-op is committed (otherwise an earlier leader's change could still be
 //!   undecided);
 //! - a learner becomes a voter only after it has caught up and lacks no blob, and only if the cluster could
-//!   continue without it: see [`Node::can_do_without_newcomer`];
+//!   continue without it: see [`Node::tolerates_loss_of_new_voter`];
 //! - a leader that a change removes from the voters transfers leadership before the change begins, if it can;
 //! - a joint phase ends only when a quorum of the new voters has every blob of the joint entry's state: the
 //!   leaving voters may be the only ones that have them;
 //! - a leader that is no longer a voter leads until that change is committed and then transfers leadership.
-//!   Any other member that is no longer a voter can still stand for election until it knows that the change
+//!   Any other member that is no longer a voter can still campaign until it knows that the change
 //!   is committed.
 
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// For this many election timeouts the leader notifies a removed member of its removal. Then it gives up.
-const FAREWELL_ELECTION_TIMEOUTS: u64 = 10;
+const REMOVAL_NOTICE_ELECTION_TIMEOUTS: u64 = 10;
 
 /// The most that a learner may lag, in election timeouts, and still count as caught up, even if
 /// `disk_stall_ticks` is longer.
@@ -34,12 +34,12 @@ impl Node {
     /// Begins a membership change, on the leader only. Returns the position of its entry, which is not
     /// committed yet.
     pub fn change(&mut self, change: Change) -> Result<LogId, Refusal> {
-        self.may_propose()?;
+        self.check_can_propose()?;
         if !self.may_change() {
             return Err(Refusal::Busy);
         }
         let next = self.membership().after(change).map_err(Refusal::Invalid)?;
-        Ok(self.append_own(Payload::Membership(next)))
+        Ok(self.append_as_leader(Payload::Membership(next)))
     }
 
     /// The active configuration: the newest in the log, committed or not.
@@ -67,7 +67,7 @@ impl Node {
     /// Whether a membership change is in progress.
     pub fn is_changing(&self) -> bool {
         let (index, membership) = self.newest_membership();
-        membership.is_joint() || *index > self.commit
+        membership.is_joint() || *index > self.commit_index
     }
 
     pub(crate) fn newest_membership(&self) -> &(Index, Membership) {
@@ -79,17 +79,18 @@ impl Node {
     }
 
     /// Updates the leader's peers after a configuration has entered its log.
-    pub(crate) fn adopt_membership(&mut self) {
-        let (now, me) = (self.now, self.config.id);
+    pub(crate) fn update_peers(&mut self) {
+        let now = self.now;
+        let me = self.config.id;
         let next = self.log.last().index + 1;
-        let (at, membership) = self.newest_membership().clone();
+        let (config_index, membership) = self.newest_membership().clone();
         let Role::Leader(leader) = &mut self.role else { return };
         for id in membership.members().filter(|id| *id != me) {
-            leader.peers.entry(id).or_insert_with(|| Progress::new(next, now)).leaves_at = None;
+            leader.peers.entry(id).or_insert_with(|| Progress::new(next, now)).removal_index = None;
         }
         for (id, peer) in &mut leader.peers {
             if !membership.contains(*id) {
-                peer.leaves_at.get_or_insert(at);
+                peer.removal_index.get_or_insert(config_index);
                 peer.since = now;
             }
         }
@@ -100,25 +101,26 @@ impl Node {
 
     /// Takes the next step of a membership change if its conditions are met: ends a joint phase or promotes a
     /// learner.
-    pub(crate) fn move_membership_on(&mut self) {
+    pub(crate) fn advance_membership_change(&mut self) {
         if !self.is_settled_leader() {
             return;
         }
-        let (at, membership) = self.newest_membership();
-        if *at > self.commit {
+        let (config_index, membership) = self.newest_membership();
+        if *config_index > self.commit_index {
             return;
         }
-        let next = match membership.is_joint() {
-            true => self.new_voters_have_all_blobs(*at).then(|| membership.settled()),
-            false => self.next_promotion(),
+        let next = if membership.is_joint() {
+            self.new_voters_have_all_blobs(*config_index).then(|| membership.leave_joint())
+        } else {
+            self.next_promotion()
         };
-        let Some(next) = next.filter(|_| self.may_propose().is_ok()) else { return };
+        let Some(next) = next.filter(|_| self.check_can_propose().is_ok()) else { return };
         let me = self.config.id;
-        let leaves = next.is_joint() && !next.voters.contains(&me) && next.outgoing.contains(&me);
-        if leaves && self.seeks_successor() {
+        let removes_self = next.is_joint() && !next.voters.contains(&me) && next.outgoing.contains(&me);
+        if removes_self && self.try_transfer_before_removal() {
             return;
         }
-        self.append_own(Payload::Membership(next));
+        self.append_as_leader(Payload::Membership(next));
     }
 
     /// The leader records its commit index at this interval. A peer has caught up if its disk holds what was
@@ -133,35 +135,39 @@ impl Node {
     }
 
     /// A peer that has this index on its disk has caught up. Meaningful on the leader only.
-    pub(crate) fn pace(&self) -> Index {
+    pub(crate) fn catch_up_index(&self) -> Index {
         let Role::Leader(leader) = &self.role else { return Index::MAX };
-        leader.pace.older
+        leader.commit_samples.older
     }
 
     /// Drops removed peers that know of their removal, or that have had enough time to learn of it.
-    pub(crate) fn say_farewell(&mut self) {
-        let timeout = FAREWELL_ELECTION_TIMEOUTS * self.config.election_max_ticks;
-        let (now, commit) = (self.now, self.commit);
+    pub(crate) fn drop_removed_peers(&mut self) {
+        let timeout = REMOVAL_NOTICE_ELECTION_TIMEOUTS * self.config.election_max_ticks;
+        let now = self.now;
+        let commit = self.commit_index;
         let Role::Leader(leader) = &mut self.role else { return };
         // After the peer has acknowledged the entry, one more heartbeat brings it the commit index.
-        let knows = |peer: &Progress, at: Index| peer.durable >= at && commit >= at && peer.sent_commit >= at;
+        let is_notified = |peer: &Progress, config_index: Index| {
+            peer.match_index >= config_index && commit >= config_index && peer.sent_commit >= config_index
+        };
         leader.peers.retain(|_, peer| {
-            peer.leaves_at.is_none_or(|at| !knows(peer, at) && now - peer.since <= timeout)
+            peer.removal_index
+                .is_none_or(|config_index| !is_notified(peer, config_index) && now - peer.since <= timeout)
         });
     }
 
-    /// Whether this member may stand for election: it is a voter, or it was one before changes that may not
+    /// Whether this member may campaign: it is a voter, or it was one before changes that may not
     /// be committed. Its log may be the only one that can win an election (the dissertation's section 4.2.2),
-    /// so it stands although its own vote does not count.
-    pub(crate) fn may_stand(&self) -> bool {
+    /// so it campaigns although its own vote does not count.
+    pub(crate) fn may_campaign(&self) -> bool {
         self.memberships.iter().any(|(_, membership)| membership.is_voter(self.config.id))
     }
 
-    pub(crate) fn has_left_for_good(&self) -> bool {
+    pub(crate) fn is_own_removal_committed(&self) -> bool {
         self.is_settled_leader() && !self.membership().is_voter(self.config.id) && !self.is_changing()
     }
 
-    fn new_voters_have_all_blobs(&self, at: Index) -> bool {
+    fn new_voters_have_all_blobs(&self, config_index: Index) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         if is_planted(Bug::JointLeftIncomplete) {
             return true;
@@ -173,17 +179,17 @@ impl Node {
                 leader.peers.get(&id).map_or(0, Progress::complete_through)
             }
         };
-        self.membership().has_majority_of_new(|id| complete_through(id) >= at)
+        self.membership().has_majority_of_new(|id| complete_through(id) >= config_index)
     }
 
     fn next_promotion(&self) -> Option<Membership> {
         let Role::Leader(leader) = &self.role else { return None };
-        let ready = |id: NodeId| {
-            leader.peers.get(&id).is_some_and(|peer| self.has_caught_up(peer, leader.pace.older))
+        let is_ready = |id: NodeId| {
+            leader.peers.get(&id).is_some_and(|peer| self.has_caught_up(peer, leader.commit_samples.older))
         };
-        let learners = self.membership().learners.keys().filter(|id| ready(**id));
+        let learners = self.membership().learners.keys().filter(|id| is_ready(**id));
         let promoted = learners.filter_map(|id| Some((*id, self.membership().promoting(*id)?)));
-        promoted.filter(|(id, next)| self.can_do_without_newcomer(*id, next)).map(|(_, next)| next).next()
+        promoted.filter(|(id, next)| self.tolerates_loss_of_new_voter(*id, next)).map(|(_, next)| next).next()
     }
 
     /// Whether the voters that respond and keep up could still decide in `next` if the newcomer died at once.
@@ -193,23 +199,24 @@ impl Node {
     /// back. So the newcomer waits until the third voter is back. If it replaced the third voter, it could
     /// begin at once. If the newcomer is needed even with all voters up, like the second of two, waiting
     /// would not help.
-    fn can_do_without_newcomer(&self, newcomer: NodeId, next: &Membership) -> bool {
+    fn tolerates_loss_of_new_voter(&self, new_voter: NodeId, next: &Membership) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let window = self.config.election_max_ticks;
-        let gets_on =
-            |peer: &Progress| peer.is_in_touch(self.now, window) && peer.durable >= leader.pace.older;
-        let is_up = |id: NodeId| id == self.config.id || leader.peers.get(&id).is_some_and(gets_on);
-        next.has_quorum(|id| id != newcomer && is_up(id))
-            || !next.has_quorum(|id| id != newcomer)
+        let keeps_up = |peer: &Progress| {
+            peer.is_active(self.now, window) && peer.match_index >= leader.commit_samples.older
+        };
+        let is_up = |id: NodeId| id == self.config.id || leader.peers.get(&id).is_some_and(keeps_up);
+        next.has_quorum(|id| id != new_voter && is_up(id))
+            || !next.has_quorum(|id| id != new_voter)
             || is_planted(Bug::NewcomerNeeded)
     }
 
-    fn has_caught_up(&self, peer: &Progress, pace: Index) -> bool {
+    fn has_caught_up(&self, peer: &Progress, catch_up_index: Index) -> bool {
         if is_planted(Bug::LearnerPromotedEarly) {
             return true;
         }
-        peer.is_in_touch(self.now, self.config.election_max_ticks)
-            && peer.durable >= pace
-            && peer.complete_through() >= pace
+        peer.is_active(self.now, self.config.election_max_ticks)
+            && peer.match_index >= catch_up_index
+            && peer.complete_through() >= catch_up_index
     }
 }

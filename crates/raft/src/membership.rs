@@ -94,7 +94,7 @@ impl Membership {
                     .values_mut()
                     .filter(|intent| **intent == Intent::Replace(id))
                     .for_each(|intent| *intent = Intent::Promote);
-                next.enter_from(self);
+                next.enter_joint(self);
             }
             Change::Remove(_) => return Err("it is not a member"),
         }
@@ -119,19 +119,19 @@ impl Membership {
             }
         }
         next.voters.insert(learner);
-        next.enter_from(self);
+        next.enter_joint(self);
         Some(next)
     }
 
     /// Makes this the joint configuration that follows `before`.
-    fn enter_from(&mut self, before: &Membership) {
+    fn enter_joint(&mut self, before: &Membership) {
         if !is_planted(Bug::SingleStepMembership) {
             self.outgoing = before.voters.clone();
         }
     }
 
     /// The final configuration that follows this joint one.
-    pub fn settled(&self) -> Membership {
+    pub fn leave_joint(&self) -> Membership {
         Membership { outgoing: BTreeSet::new(), ..self.clone() }
     }
 
@@ -222,7 +222,7 @@ mod tests {
         let new = NodeId(4);
         let three = Membership::of_voters(ids(&[1, 2, 3]));
         let waiting = three.after(Change::AddLearner(new, Intent::Replace(NodeId(3)))).unwrap();
-        let without = waiting.after(Change::Remove(NodeId(3))).unwrap().settled();
-        assert_eq!(without.promoting(new).unwrap().settled().voters, ids(&[1, 2, 4]));
+        let without = waiting.after(Change::Remove(NodeId(3))).unwrap().leave_joint();
+        assert_eq!(without.promoting(new).unwrap().leave_joint().voters, ids(&[1, 2, 4]));
     }
 }

@@ -22,10 +22,10 @@ pub enum Message {
         granted: bool,
         asked: Term,
     },
-    Vote {
+    RequestVote {
         last: LogId,
     },
-    VoteReply {
+    RequestVoteReply {
         granted: bool,
     },
     Append(Append),
@@ -44,9 +44,9 @@ pub enum Message {
         round: u64,
         report: Report,
     },
-    /// From a leader that transfers its leadership: the receiver must stand for election at once (the
+    /// From a leader that transfers its leadership: the receiver must campaign at once (the
     /// dissertation's section 3.10).
-    Campaign,
+    TimeoutNow,
     /// From a leader: an earlier boot of the receiver acknowledged entries up to `durable` in this term, and
     /// now some of them are missing. The receiver's disk has lost synced data, so the receiver is suspect.
     Forgot {

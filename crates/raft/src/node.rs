@@ -13,7 +13,7 @@ use crate::{
     progress::{Mode, Progress},
     reads::Reader,
     rng::Rng,
-    role::{Follower, OwnSync, Role, Transfer},
+    role::{Follower, PendingSync, Role, Transfer},
 };
 
 /// How many messages may wait for this node's own disk. Further ones are dropped.
@@ -23,12 +23,12 @@ const WITHHELD_MAX_MESSAGES: usize = 1_024;
 #[derive(Clone, Debug)]
 pub struct Node {
     pub(crate) config: Config,
-    pub(crate) hard: HardState,
+    pub(crate) hard_state: HardState,
     /// The batch that contains the newest hard state, which is durable once that batch has completed.
-    pub(crate) hard_seq: Seq,
+    pub(crate) hard_state_seq: Seq,
     pub(crate) log: Log,
     pub(crate) durable: Durable,
-    pub(crate) commit: Index,
+    pub(crate) commit_index: Index,
     /// The last entry seen to be committed and durable here.
     pub(crate) settled: LogId,
     /// Configurations by the index of their entry, ascending: the newest committed one, then the uncommitted
@@ -39,16 +39,17 @@ pub struct Node {
     pub(crate) complete_through: Index,
     pub(crate) hash: Option<StateHash>,
     pub(crate) garbage: bool,
+    /// Ticks since the start. All times and deadlines are on this clock.
     pub(crate) now: u64,
-    pub(crate) election_due: u64,
+    pub(crate) election_deadline: u64,
     /// Number of candidacies lost in a row; lost pre-votes do not count.
     pub(crate) failed_candidacies: u32,
     /// Tick of the last append from a leader of the current or an earlier term.
-    pub(crate) leader_heard: Option<u64>,
-    /// After a stalled sync, the node does not stand for election until this batch is durable.
-    pub(crate) stalled_on: Option<Seq>,
+    pub(crate) leader_heard_at: Option<u64>,
+    /// After a stalled sync, the node does not campaign until this batch is durable.
+    pub(crate) stalled_seq: Option<Seq>,
     /// The batch that contains a vote just given: the election timer restarts once it is durable.
-    pub(crate) voted_in: Option<Seq>,
+    pub(crate) vote_seq: Option<Seq>,
     pub(crate) rng: Rng,
     pub(crate) read_counter: u64,
     /// What the next output will ask the driver to persist.
@@ -116,28 +117,30 @@ impl Node {
     /// process.
     pub fn new(config: Config, found: Recovered) -> Node {
         let log = Log::new(found.terms, found.tail);
-        let (mark, last) = (log.mark(), log.last());
+        let mark = log.mark();
+        let last = log.last();
         assert!((mark.index..=last.index).contains(&found.applied), "applied outside of the log");
         assert!(
             found.memberships.is_sorted_by_key(|(index, _)| *index) && !found.memberships.is_empty(),
             "configurations in order"
         );
         assert!(found.hard.term >= last.term, "a term in the log that was never voted on");
-        let (min, max) = (config.election_min_ticks, config.election_max_ticks);
+        let min = config.election_min_ticks;
+        let max = config.election_max_ticks;
         assert!(0 < min && min <= max, "election timeouts are drawn from {min}..={max}");
         let mut node = Node {
             rng: Rng::new(config.seed),
             config,
-            hard: if is_planted(Bug::RestartWithoutVote) {
+            hard_state: if is_planted(Bug::RestartWithoutVote) {
                 HardState { vote: None, ..found.hard }
             } else {
                 found.hard
             },
-            hard_seq: Seq(0),
+            hard_state_seq: Seq(0),
             durable: Durable::new(last.index),
             settled: mark,
             log,
-            commit: found.applied,
+            commit_index: found.applied,
             memberships: found.memberships,
             role: Role::Follower(Follower::default()),
             disk_space: DiskSpace::Unknown,
@@ -145,11 +148,11 @@ impl Node {
             hash: None,
             garbage: false,
             now: 0,
-            election_due: 0,
+            election_deadline: 0,
             failed_candidacies: 0,
-            leader_heard: None,
-            stalled_on: None,
-            voted_in: None,
+            leader_heard_at: None,
+            stalled_seq: None,
+            vote_seq: None,
             read_counter: 0,
             pending: Batch::default(),
             next_seq: Seq(1),
@@ -164,13 +167,14 @@ impl Node {
     pub fn tick(&mut self) {
         self.now += 1;
         match &mut self.role {
-            Role::Leader(_) => self.lead_on(),
+            Role::Leader(_) => self.tick_leader(),
             Role::Follower(follower) => {
-                let overdue = follower.reads.overdue(self.now.saturating_sub(self.config.election_max_ticks));
+                let overdue =
+                    follower.reads.take_overdue(self.now.saturating_sub(self.config.election_max_ticks));
                 self.refuse_reads(overdue);
-                self.campaign_if_due();
+                self.pre_vote_if_timed_out();
             }
-            _ => self.campaign_if_due(),
+            _ => self.pre_vote_if_timed_out(),
         }
     }
 
@@ -178,9 +182,11 @@ impl Node {
     /// may report these ticks together. That delays all other timers by less than one heartbeat interval.
     pub fn idle_ticks(&self) -> u64 {
         let due = match &self.role {
-            Role::Leader(leader) if self.hears_quorum_at(leader.heartbeat_due) => leader.heartbeat_due,
+            Role::Leader(leader) if self.is_quorum_active_at(leader.heartbeat_deadline) => {
+                leader.heartbeat_deadline
+            }
             Role::Leader(_) => self.now,
-            _ => self.election_due.min(self.now + self.config.heartbeat_ticks),
+            _ => self.election_deadline.min(self.now + self.config.heartbeat_ticks),
         };
         due.saturating_sub(self.now + 1)
     }
@@ -192,26 +198,30 @@ impl Node {
         if from == self.config.id {
             return;
         }
-        if term > self.hard.term {
-            self.adopt(term);
+        if term > self.hard_state.term {
+            self.adopt_term(term);
         }
-        let current = term == self.hard.term;
+        let is_current_term = term == self.hard_state.term;
         match message {
             Message::PreVote { last } => self.on_pre_vote(from, term, last),
             Message::PreVoteReply { granted, asked } => self.on_pre_vote_reply(from, granted, asked),
-            Message::Vote { last } => self.on_vote(from, current, last),
-            Message::VoteReply { granted } if current => self.on_vote_reply(from, granted),
-            Message::Append(append) => self.on_append(from, current, append),
-            Message::Accepted { matched, durable, round, report } if current => {
+            Message::RequestVote { last } => self.on_request_vote(from, is_current_term, last),
+            Message::RequestVoteReply { granted } if is_current_term => {
+                self.on_request_vote_reply(from, granted)
+            }
+            Message::Append(append) => self.on_append(from, is_current_term, append),
+            Message::Accepted { matched, durable, round, report } if is_current_term => {
                 self.on_accepted(from, matched, durable, round, report)
             }
-            Message::Rejected { prev, hint, round, report } if current => {
+            Message::Rejected { prev, hint, round, report } if is_current_term => {
                 self.on_rejected(from, prev, hint, round, report)
             }
-            Message::Campaign => self.on_campaign(from, current),
-            Message::Forgot { durable } if current => self.on_forgot(from, durable),
-            Message::ReadIndex { id } => self.on_read_index(from, current, id),
-            Message::ReadIndexReply { id, index } if current => self.on_read_index_reply(from, id, index),
+            Message::TimeoutNow => self.on_timeout_now(from, is_current_term),
+            Message::Forgot { durable } if is_current_term => self.on_forgot(from, durable),
+            Message::ReadIndex { id } => self.on_read_index(from, is_current_term, id),
+            Message::ReadIndexReply { id, index } if is_current_term => {
+                self.on_read_index_reply(from, id, index)
+            }
             // Answers from another term are ignored.
             _ => {}
         }
@@ -227,14 +237,14 @@ impl Node {
             let (_, messages) = self.withheld.pop_first().expect("just seen");
             self.out.send.extend(messages);
         }
-        if self.voted_in.is_some_and(|seq| seq <= completed) {
-            self.voted_in = None;
+        if self.vote_seq.is_some_and(|seq| seq <= completed) {
+            self.vote_seq = None;
             self.restart_election_timer();
         }
-        if self.stalled_on.is_some_and(|seq| seq <= completed) {
-            self.stalled_on = None;
+        if self.stalled_seq.is_some_and(|seq| seq <= completed) {
+            self.stalled_seq = None;
         }
-        self.own_vote_durable();
+        self.count_own_vote_if_durable();
         match &mut self.role {
             Role::Leader(leader) => {
                 while leader.syncs.front().is_some_and(|sync| sync.seq <= completed) {
@@ -249,7 +259,7 @@ impl Node {
 
     /// Appends a command to the leader's log. Returns the position of the entry, which is not committed yet.
     pub fn propose(&mut self, command: Arc<[u8]>) -> Result<LogId, Refusal> {
-        self.may_propose().map(|()| self.append_own(Payload::Command(command)))
+        self.check_can_propose().map(|()| self.append_as_leader(Payload::Command(command)))
     }
 
     /// Asks for a read index; the answer comes in a later output under `token`.
@@ -294,15 +304,15 @@ impl Node {
 
     /// Returns everything that follows from the inputs since the last call.
     pub fn output(&mut self) -> Output {
-        self.move_membership_on();
+        self.advance_membership_change();
         self.flush_reads();
         self.flush_appends();
         let mut out = std::mem::take(&mut self.out);
         out.need_snapshot = self.needs_checkpoint();
         out.apply_through = if is_planted(Bug::ApplyBeyondDurable) {
-            self.commit
+            self.commit_index
         } else {
-            self.commit.min(self.durable.index())
+            self.commit_index.min(self.durable.index())
         };
         if let Some(term) = self.log.term_at(out.apply_through) {
             self.settled = self.settled.max(LogId::new(term, out.apply_through));
@@ -312,11 +322,11 @@ impl Node {
             let seq = self.next_seq;
             self.next_seq = seq.next();
             if let (Role::Leader(leader), Some(first)) = (&mut self.role, batch.entries.first()) {
-                leader.syncs.push_back(OwnSync {
+                leader.syncs.push_back(PendingSync {
                     seq,
                     since: self.now,
                     first: first.id.index,
-                    overtaken: None,
+                    committed_at: None,
                 });
             }
             out.persist = Some((seq, batch));
@@ -336,11 +346,11 @@ impl Node {
     }
 
     pub fn term(&self) -> Term {
-        self.hard.term
+        self.hard_state.term
     }
 
     pub fn hard_state(&self) -> HardState {
-        self.hard
+        self.hard_state
     }
 
     /// The member that leads this term, as far as known here.
@@ -359,14 +369,14 @@ impl Node {
     /// Whether this node is a leader whose no-op is committed: its committed entries then include everything
     /// that was ever acknowledged.
     pub fn is_settled_leader(&self) -> bool {
-        matches!(&self.role, Role::Leader(leader) if self.commit >= leader.noop)
+        matches!(&self.role, Role::Leader(leader) if self.commit_index >= leader.noop_index)
     }
 
     /// On the leader: the index of the entry that opened its term. A node that has applied it has applied
     /// everything that earlier leaders committed.
     pub fn leads_since(&self) -> Option<Index> {
         match &self.role {
-            Role::Leader(leader) => Some(leader.noop),
+            Role::Leader(leader) => Some(leader.noop_index),
             _ => None,
         }
     }
@@ -379,11 +389,11 @@ impl Node {
     /// Whether this leader refuses new data because it is short of disk space itself, or because no quorum
     /// has enough. False on a node that does not lead.
     pub fn is_refusing(&self) -> bool {
-        self.is_leader() && self.refusing()
+        self.is_leader() && self.lacks_space_for_data()
     }
 
     pub fn commit(&self) -> Index {
-        self.commit
+        self.commit_index
     }
 
     /// The last entry that was committed and durable here at the last output.
@@ -398,9 +408,9 @@ impl Node {
     pub fn status(&self) -> Status {
         let status_of = |(id, peer): (&NodeId, &Progress)| PeerStatus {
             id: *id,
-            durable: peer.durable,
+            durable: peer.match_index,
             entries_sent: peer.entries_sent,
-            heard: peer.heard.map(|at| self.now - at),
+            heard: peer.heard_at.map(|at| self.now - at),
             round: peer.round,
             report: peer.report,
             needs_snapshot: peer.mode == Mode::Snapshot,
@@ -413,11 +423,11 @@ impl Node {
         };
         Status {
             role: self.role.name(),
-            term: self.hard.term,
+            term: self.hard_state.term,
             leader: self.leader(),
             last: self.log.last(),
             durable: self.durable.index(),
-            commit: self.commit,
+            commit: self.commit_index,
             refusing: self.is_refusing(),
             round,
             peers,
@@ -428,47 +438,49 @@ impl Node {
     /// for long, the newest messages are dropped: a network may lose them as well, and votes are queued
     /// first.
     pub(crate) fn send(&mut self, to: NodeId, message: Message) {
-        let envelope = Envelope { from: self.config.id, to, term: self.hard.term, message };
+        let envelope = Envelope { from: self.config.id, to, term: self.hard_state.term, message };
         let too_early = is_planted(Bug::TermBeforeSync)
             || is_planted(Bug::VoteBeforeSync)
-                && matches!(envelope.message, Message::VoteReply { .. } | Message::Vote { .. });
-        if self.hard_is_durable() || too_early {
+                && matches!(envelope.message, Message::RequestVoteReply { .. } | Message::RequestVote { .. });
+        if self.is_hard_state_durable() || too_early {
             self.out.send.push(envelope);
         } else if self.withheld.values().map(Vec::len).sum::<usize>() < WITHHELD_MAX_MESSAGES {
-            self.withheld.entry(self.hard_seq).or_default().push(envelope);
+            self.withheld.entry(self.hard_state_seq).or_default().push(envelope);
         }
     }
 
-    pub(crate) fn hard_is_durable(&self) -> bool {
-        self.hard_seq <= self.durable.completed()
+    pub(crate) fn is_hard_state_durable(&self) -> bool {
+        self.hard_state_seq <= self.durable.completed()
     }
 
-    pub(crate) fn set_hard(&mut self, hard: HardState) {
-        assert!(hard.term >= self.hard.term, "terms never go back");
+    pub(crate) fn set_hard_state(&mut self, hard: HardState) {
+        assert!(hard.term >= self.hard_state.term, "terms never go back");
         assert!(
-            hard.term > self.hard.term || self.hard.vote.is_none() || self.hard.vote == hard.vote,
+            hard.term > self.hard_state.term
+                || self.hard_state.vote.is_none()
+                || self.hard_state.vote == hard.vote,
             "one vote a term"
         );
-        if hard.term > self.hard.term {
+        if hard.term > self.hard_state.term {
             // Messages of an earlier term are of no use any more.
             self.withheld.clear();
         }
-        self.hard = hard;
-        self.hard_seq = self.next_seq;
+        self.hard_state = hard;
+        self.hard_state_seq = self.next_seq;
         self.pending.hard = Some(hard);
     }
 
     /// Adopts a higher term that a message brought and becomes a follower, whatever the role was before.
-    pub(crate) fn adopt(&mut self, term: Term) {
-        self.set_hard(HardState { term, vote: None });
+    pub(crate) fn adopt_term(&mut self, term: Term) {
+        self.set_hard_state(HardState { term, vote: None });
         self.become_follower(None);
     }
 
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         let was_leader = self.is_leader();
-        let before =
+        let old_role =
             std::mem::replace(&mut self.role, Role::Follower(Follower { leader, ..Follower::default() }));
-        match before {
+        match old_role {
             Role::Leader(mut old) => {
                 for reader in old.rounds.drain() {
                     self.answer_read(reader, None);
@@ -491,12 +503,12 @@ impl Node {
             Payload::Membership(membership) => Some((entry.id.index, membership.clone())),
             _ => None,
         };
-        self.durable.wrote(entry.id.index, self.next_seq);
+        self.durable.record_write(entry.id.index, self.next_seq);
         self.pending.entries.push(entry.clone());
         self.log.push(entry);
         if let Some(membership) = membership {
             self.memberships.push(membership);
-            self.adopt_membership();
+            self.update_peers();
         }
     }
 
@@ -511,7 +523,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn may_propose(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_can_propose(&self) -> Result<(), Refusal> {
         let Role::Leader(leader) = &self.role else { return Err(Refusal::NotLeader(self.leader())) };
         match leader.transfer {
             Some(Transfer { to, .. }) => Err(Refusal::NotLeader(Some(to))),
@@ -521,7 +533,7 @@ impl Node {
     }
 
     pub(crate) fn truncate(&mut self, from: Index) {
-        assert!(from > self.commit, "a committed entry is never removed");
+        assert!(from > self.commit_index, "a committed entry is never removed");
         assert!(!self.is_leader(), "a leader never removes entries");
         self.log.truncate(from);
         self.durable.truncate(from);
@@ -535,15 +547,15 @@ impl Node {
 
     pub(crate) fn advance_commit_to(&mut self, commit: Index) {
         assert!(
-            commit >= self.commit && commit <= self.log.last().index,
+            commit >= self.commit_index && commit <= self.log.last().index,
             "commit moves forward, within the log"
         );
-        self.commit = commit;
-        let settled = self.memberships.partition_point(|(index, _)| *index <= commit);
-        self.memberships.drain(..settled.saturating_sub(1));
+        self.commit_index = commit;
+        let committed = self.memberships.partition_point(|(index, _)| *index <= commit);
+        self.memberships.drain(..committed.saturating_sub(1));
     }
 
-    pub(crate) fn read_id(&mut self) -> ReadId {
+    pub(crate) fn next_read_id(&mut self) -> ReadId {
         self.read_counter += 1;
         ReadId { node: self.config.id, boot: self.config.boot, counter: self.read_counter }
     }
@@ -561,7 +573,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn append_to(&mut self, peer: NodeId, append: Append) {
+    pub(crate) fn send_append(&mut self, peer: NodeId, append: Append) {
         if let Role::Leader(leader) = &mut self.role
             && let Some(progress) = leader.peers.get_mut(&peer)
         {
@@ -572,16 +584,16 @@ impl Node {
 
     fn check_invariants(&self) {
         assert!(self.durable.index() <= self.log.last().index, "durable beyond the end of the log");
-        assert!(self.commit <= self.log.last().index, "committed beyond the end of the log");
-        assert!(self.hard.term >= self.log.last().term, "an entry of a term not adopted");
-        assert!(self.commit >= self.log.mark().index, "the log is cut past the commit index");
+        assert!(self.commit_index <= self.log.last().index, "committed beyond the end of the log");
+        assert!(self.hard_state.term >= self.log.last().term, "an entry of a term not adopted");
+        assert!(self.commit_index >= self.log.mark().index, "the log is cut past the commit index");
         if let Role::Leader(leader) = &self.role {
             assert!(
-                leader.peers.values().all(|peer| peer.durable <= self.log.last().index),
+                leader.peers.values().all(|peer| peer.match_index <= self.log.last().index),
                 "a peer cannot hold what was never sent"
             );
             assert!(
-                leader.peers.values().all(|peer| peer.next > self.log.mark().index),
+                leader.peers.values().all(|peer| peer.next_index > self.log.mark().index),
                 "a peer waits for entries that are gone"
             );
         }

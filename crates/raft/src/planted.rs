@@ -54,7 +54,7 @@ pub enum Bug {
     /// A joint phase ends although the new voters lack blobs.
     JointLeftIncomplete,
     /// A leadership transfer completes before the successor has the complete log.
-    StaleHeir,
+    StaleSuccessor,
     /// Votes of a lost candidacy count for the next one, in a later term.
     VotesOfEarlierTerm,
     /// A vote that arrives after the candidate's timer has run out is discarded.

@@ -10,37 +10,37 @@ use crate::{
 
 #[derive(Clone, Debug)]
 pub struct Progress {
-    /// Highest index that the peer has reported as durable in this term.
-    pub durable: Index,
-    /// Next index to send.
-    pub next: Index,
+    /// Highest index that the peer has reported as durable in this term (the paper's `matchIndex`).
+    pub match_index: Index,
+    /// Next index to send (the paper's `nextIndex`).
+    pub next_index: Index,
     pub mode: Mode,
     /// Entries sent and not yet known to be durable: `(last index, bytes)`.
     inflight: VecDeque<(Index, usize)>,
     inflight_bytes: usize,
     /// Tick of the peer's last answer in this term.
-    pub heard: Option<u64>,
+    pub heard_at: Option<u64>,
     /// Latest heartbeat round that the peer answered.
     pub round: u64,
     /// The peer's latest report about itself.
     pub report: Option<Report>,
-    /// Boots before the current one. Late answers from them are ignored.
+    /// Earlier boots (runs of the peer's process). Late answers from them are ignored.
     past_boots: Vec<u64>,
     /// `(boot, round)` of a new boot that was heard. It becomes the current one once it answers this round or
     /// a later one.
-    claim: Option<(u64, u64)>,
+    unproven_boot: Option<(u64, u64)>,
     /// A heartbeat interval, and how many new boots were probed in it.
-    asked: (u64, u32),
+    boot_probes: (u64, u32),
     /// The peer's disk has lost entries that it had acknowledged in this term, so the peer no longer counts.
     pub forgot: bool,
     /// The tick at which the node became a peer in this leadership, or was removed from the members.
     pub since: u64,
     /// Set if the node is no longer a member: the index of the configuration that removed it.
-    pub leaves_at: Option<Index>,
+    pub removal_index: Option<Index>,
     /// The highest commit index that was sent to the peer.
     pub sent_commit: Index,
     /// Entries for this peer are being read from the leader's disk.
-    pub reading: bool,
+    pub is_reading_entries: bool,
     /// Number of entries sent in this leadership, including repeats.
     pub entries_sent: u64,
     pub lag: Lag,
@@ -73,70 +73,70 @@ pub enum Validity {
 const PAST_BOOTS_MAX: usize = 64;
 /// How many new boots of one peer are probed in one heartbeat interval. Without this limit, a peer that
 /// invents one boot after the other would keep both ends busy at the speed of the network.
-pub const BOOTS_ASKED_MAX: u32 = 4;
+pub const BOOT_PROBES_MAX: u32 = 4;
 
 impl Progress {
     /// A new leader assumes that the peer has the whole log.
-    pub fn new(next: Index, since: u64) -> Progress {
+    pub fn new(next_index: Index, since: u64) -> Progress {
         Progress {
-            durable: 0,
-            next,
+            match_index: 0,
+            next_index,
             mode: Mode::Probe,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
-            heard: None,
+            heard_at: None,
             round: 0,
             report: None,
             past_boots: Vec::new(),
-            claim: None,
-            asked: (0, 0),
+            unproven_boot: None,
+            boot_probes: (0, 0),
             forgot: false,
             since,
-            leaves_at: None,
+            removal_index: None,
             sent_commit: 0,
-            reading: false,
+            is_reading_entries: false,
             entries_sent: 0,
             lag: Lag::new(since),
         }
     }
 
     /// Records that entries up to `last` were sent.
-    pub fn sent(&mut self, last: Index, count: usize, bytes: usize) {
-        self.next = last + 1;
+    pub fn record_sent(&mut self, last: Index, count: usize, bytes: usize) {
+        self.next_index = last + 1;
         self.entries_sent += count as u64;
         self.inflight.push_back((last, bytes));
         self.inflight_bytes += bytes;
     }
 
     /// The peer has accepted entries up to `matched`, and those up to `durable` are on its disk.
-    pub fn accepted(&mut self, matched: Index, durable: Index) {
-        self.durable = self.durable.max(durable);
+    pub fn record_accepted(&mut self, matched: Index, durable: Index) {
+        self.match_index = self.match_index.max(durable);
         if self.mode != Mode::Replicate {
             self.mode = Mode::Replicate;
-            self.next = matched + 1;
-            self.forget_inflight();
+            self.next_index = matched + 1;
+            self.clear_inflight();
         }
-        self.next = self.next.max(matched + 1).max(self.durable + 1);
-        while self.inflight.front().is_some_and(|(last, _)| *last <= self.durable) {
+        self.next_index = self.next_index.max(matched + 1).max(self.match_index + 1);
+        while self.inflight.front().is_some_and(|(last, _)| *last <= self.match_index) {
             self.inflight_bytes -= self.inflight.pop_front().map_or(0, |(_, bytes)| bytes);
         }
     }
 
     /// The peer may lack entries that it was assumed to have: probe again from `next`. Returns false if the
     /// peer is already being probed there.
-    pub fn probe_from(&mut self, next: Index) -> bool {
-        let asked = (self.mode == Mode::Probe).then_some(self.next);
+    pub fn become_probe(&mut self, next: Index) -> bool {
+        let probed_at = (self.mode == Mode::Probe).then_some(self.next_index);
         self.mode = Mode::Probe;
-        self.next = next.max(self.durable + 1);
-        self.forget_inflight();
-        asked != Some(self.next)
+        self.next_index = next.max(self.match_index + 1);
+        self.clear_inflight();
+        probed_at != Some(self.next_index)
     }
 
     /// The peer needs entries that are no longer in the log, which begins after `mark`.
-    pub fn needs_snapshot(&mut self, mark: Index) {
+    pub fn become_snapshot(&mut self, mark: Index) {
         self.mode = Mode::Snapshot;
-        self.next = mark + 1;
-        self.forget_inflight();
+        self.next_index = mark + 1;
+        self.clear_inflight();
     }
 
     /// Takes the peer's report from an answer to round `round`, when `latest` is the latest round. The first
@@ -144,28 +144,28 @@ impl Progress {
     ///
     /// Answers arrive late and in any order, so a boot not heard before may be older than the current one. It
     /// counts only once it has answered a round that began after it was first heard; a boot that has ended
-    /// cannot do that. If too many new boots were already probed in this heartbeat interval (`stretch`), the
+    /// cannot do that. If too many new boots were already probed in this heartbeat interval (`interval`), the
     /// report is ignored. The peer repeats it with the next heartbeat.
-    pub fn hears(&mut self, report: Report, round: u64, latest: u64, stretch: u64) -> Validity {
+    pub fn check_report(&mut self, report: Report, round: u64, latest: u64, interval: u64) -> Validity {
         if self.past_boots.contains(&report.boot) {
             return Validity::Outdated;
         }
         match self.report {
-            Some(before) if before.boot != report.boot => match self.claim {
+            Some(before) if before.boot != report.boot => match self.unproven_boot {
                 Some((boot, since)) if boot == report.boot && round >= since => {
-                    self.claim = None;
+                    self.unproven_boot = None;
                     self.past_boots.push(before.boot);
                     if self.past_boots.len() > PAST_BOOTS_MAX {
                         self.past_boots.remove(0);
                     }
-                    self.forgot |= report.end < self.durable && !is_planted(Bug::SuspectCounted);
+                    self.forgot |= report.end < self.match_index && !is_planted(Bug::SuspectCounted);
                 }
                 Some((boot, _)) if boot == report.boot => return Validity::Outdated,
                 _ => {
-                    if !self.may_ask(stretch) {
+                    if !self.try_count_boot_probe(interval) {
                         return Validity::Outdated;
                     }
-                    self.claim = Some((report.boot, latest + 1));
+                    self.unproven_boot = Some((report.boot, latest + 1));
                     return Validity::Unproven;
                 }
             },
@@ -176,13 +176,13 @@ impl Progress {
     }
 
     /// The index at which the peer counts towards a commit.
-    pub fn standing(&self) -> Index {
-        if self.forgot { 0 } else { self.durable }
+    pub fn counted_index(&self) -> Index {
+        if self.forgot { 0 } else { self.match_index }
     }
 
     /// Whether the peer has answered within the last `window` ticks and its disk has lost nothing.
-    pub fn is_in_touch(&self, now: u64, window: u64) -> bool {
-        !self.forgot && self.heard.is_some_and(|at| now - at <= window)
+    pub fn is_active(&self, now: u64, window: u64) -> bool {
+        !self.forgot && self.heard_at.is_some_and(|at| now - at <= window)
     }
 
     pub fn disk_space(&self) -> DiskSpace {
@@ -193,17 +193,17 @@ impl Progress {
         self.report.filter(|_| !self.forgot).map_or(0, |report| report.complete_through)
     }
 
-    pub fn window_open(&self, max_bytes: usize) -> bool {
-        self.mode == Mode::Replicate && !self.reading && self.inflight_bytes < max_bytes
+    pub fn is_window_open(&self, max_bytes: usize) -> bool {
+        self.mode == Mode::Replicate && !self.is_reading_entries && self.inflight_bytes < max_bytes
     }
 
-    fn may_ask(&mut self, stretch: u64) -> bool {
-        let before = if self.asked.0 == stretch { self.asked.1 } else { 0 };
-        self.asked = (stretch, before.saturating_add(1));
-        before < BOOTS_ASKED_MAX
+    fn try_count_boot_probe(&mut self, interval: u64) -> bool {
+        let before = if self.boot_probes.0 == interval { self.boot_probes.1 } else { 0 };
+        self.boot_probes = (interval, before.saturating_add(1));
+        before < BOOT_PROBES_MAX
     }
 
-    fn forget_inflight(&mut self) {
+    fn clear_inflight(&mut self) {
         self.inflight.clear();
         self.inflight_bytes = 0;
     }

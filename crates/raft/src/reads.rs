@@ -23,8 +23,8 @@ use crate::{
 /// How many read requests of one other member, and of all together, may wait for a round. A follower sends
 /// one request for all reads that arrived together, so the number of its requests in progress is about the
 /// number of its own processing cycles in one round trip.
-pub const QUESTIONS_MAX: usize = 1_024;
-pub const QUESTIONS_OF_ALL_MAX: usize = 8_192;
+pub const PENDING_READS_MAX: usize = 1_024;
+pub const PENDING_READS_TOTAL_MAX: usize = 8_192;
 
 /// The origin of a read that waits for its read index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,13 +37,13 @@ pub enum Reader {
 
 /// The heartbeat rounds of one leadership.
 #[derive(Clone, Debug, Default)]
-pub struct Rounds {
+pub struct ReadRounds {
     /// Number of the latest round; 0 before the first.
     latest: u64,
     open: Option<Round>,
     waiting: Vec<Reader>,
     /// How many of the waiting reads are requests of each member.
-    questions: BTreeMap<NodeId, usize>,
+    requests_by_peer: BTreeMap<NodeId, usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -53,13 +53,13 @@ struct Round {
     readers: Vec<Reader>,
 }
 
-impl Rounds {
+impl ReadRounds {
     pub fn latest(&self) -> u64 {
         self.latest
     }
 
     /// Issues a new round number, to distinguish answers to later messages from answers to earlier ones.
-    pub fn renew(&mut self) {
+    pub fn advance(&mut self) {
         self.latest += 1;
     }
 
@@ -76,15 +76,15 @@ impl Rounds {
     }
 
     /// Adds a read request of another member. Returns false if too many are waiting already.
-    pub fn take_question(&mut self, from: NodeId, id: ReadId) -> bool {
-        if self.questions.values().sum::<usize>() >= QUESTIONS_OF_ALL_MAX {
+    pub fn join_from_peer(&mut self, from: NodeId, id: ReadId) -> bool {
+        if self.requests_by_peer.values().sum::<usize>() >= PENDING_READS_TOTAL_MAX {
             return false;
         }
-        let asked = self.questions.entry(from).or_default();
-        if *asked >= QUESTIONS_MAX {
+        let count = self.requests_by_peer.entry(from).or_default();
+        if *count >= PENDING_READS_MAX {
             return false;
         }
-        *asked += 1;
+        *count += 1;
         self.join(Reader::Peer(from, id));
         true
     }
@@ -95,7 +95,7 @@ impl Rounds {
             return false;
         }
         self.latest += 1;
-        self.questions.clear();
+        self.requests_by_peer.clear();
         self.open =
             Some(Round { number: self.latest, index: commit, readers: std::mem::take(&mut self.waiting) });
         true
@@ -111,24 +111,24 @@ impl Rounds {
     pub fn drain(&mut self) -> Vec<Reader> {
         let mut readers = self.confirm().map_or(Vec::new(), |(_, readers)| readers);
         readers.append(&mut self.waiting);
-        self.questions.clear();
+        self.requests_by_peer.clear();
         readers
     }
 }
 
 /// A follower's reads: those that wait for the next request to the leader, and the requests in progress.
 #[derive(Clone, Debug, Default)]
-pub struct Forwarded {
+pub struct ForwardedReads {
     waiting: Vec<u64>,
     /// The requests in progress, by the counter of their read id.
-    asked: BTreeMap<u64, Question>,
+    inflight: BTreeMap<u64, ReadRequest>,
 }
 
 /// A read request that a follower has sent to its leader.
 #[derive(Clone, Debug, Default)]
-pub struct Question {
+pub struct ReadRequest {
     /// The tick at which the request was sent.
-    at: u64,
+    sent_at: u64,
     /// This member's commit index at that time. A leader with the same history never answers with a lower
     /// one.
     pub commit: Index,
@@ -136,36 +136,37 @@ pub struct Question {
     pub tokens: Vec<u64>,
 }
 
-impl Forwarded {
+impl ForwardedReads {
     pub fn join(&mut self, token: u64) {
         self.waiting.push(token);
     }
 
     /// Returns true if a request must be sent now under this counter.
-    pub fn ask(&mut self, counter: u64, now: u64, commit: Index) -> bool {
+    pub fn start_request(&mut self, counter: u64, now: u64, commit: Index) -> bool {
         if self.waiting.is_empty() {
             return false;
         }
-        self.asked.insert(counter, Question { at: now, commit, tokens: std::mem::take(&mut self.waiting) });
+        self.inflight
+            .insert(counter, ReadRequest { sent_at: now, commit, tokens: std::mem::take(&mut self.waiting) });
         true
     }
 
     /// `None` if the request was already answered or given up.
-    pub fn answered(&mut self, counter: u64) -> Option<Question> {
-        self.asked.remove(&counter)
+    pub fn finish_request(&mut self, counter: u64) -> Option<ReadRequest> {
+        self.inflight.remove(&counter)
     }
 
     /// Takes the reads whose request was sent before `since`: the request or its answer was lost.
-    pub fn overdue(&mut self, since: u64) -> Vec<u64> {
+    pub fn take_overdue(&mut self, since: u64) -> Vec<u64> {
         let mut tokens = Vec::new();
-        while self.asked.first_key_value().is_some_and(|(_, question)| question.at < since) {
-            tokens.append(&mut self.asked.pop_first().map_or(Vec::new(), |(_, question)| question.tokens));
+        while self.inflight.first_key_value().is_some_and(|(_, request)| request.sent_at < since) {
+            tokens.append(&mut self.inflight.pop_first().map_or(Vec::new(), |(_, request)| request.tokens));
         }
         tokens
     }
 
     pub fn drain(&mut self) -> Vec<u64> {
-        let mut tokens = self.overdue(u64::MAX);
+        let mut tokens = self.take_overdue(u64::MAX);
         tokens.append(&mut self.waiting);
         tokens
     }

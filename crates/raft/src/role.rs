@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::{
     Index, LogId, NodeId, Seq, StateHash,
     progress::Progress,
-    reads::{Forwarded, Rounds},
+    reads::{ForwardedReads, ReadRounds},
 };
 
 #[derive(Clone, Debug)]
@@ -14,8 +14,9 @@ pub enum Role {
     /// Asks whether it could win an election, without disturbing the others (PreVote).
     PreCandidate {
         granted: BTreeSet<NodeId>,
-        /// The votes that the member received as a candidate in the current term; empty if it has not stood
-        /// in this term. On slow disks more of them arrive after the candidate's timer has run out.
+        /// The votes that the member received as a candidate in the current term; empty if it has not
+        /// campaigned in this term. On slow disks more of them arrive after the candidate's timer has run
+        /// out.
         votes: BTreeSet<NodeId>,
     },
     /// `granted` contains the member's own id only once its own vote is durable.
@@ -32,39 +33,39 @@ pub struct Follower {
     pub matched: Index,
     /// Latest heartbeat round seen from this leader.
     pub round: u64,
-    pub reads: Forwarded,
+    pub reads: ForwardedReads,
 }
 
 #[derive(Clone, Debug)]
 pub struct Leader {
     pub peers: BTreeMap<NodeId, Progress>,
     /// Index of the no-op that opened the term.
-    pub noop: Index,
-    pub rounds: Rounds,
-    pub heartbeat_due: u64,
+    pub noop_index: Index,
+    pub rounds: ReadRounds,
+    pub heartbeat_deadline: u64,
     /// Total size of the uncommitted entries.
     pub uncommitted_bytes: usize,
     /// The leader's own persists in progress, oldest first.
-    pub syncs: VecDeque<OwnSync>,
+    pub syncs: VecDeque<PendingSync>,
     /// The leadership transfer in progress. No proposals are accepted meanwhile.
     pub transfer: Option<Transfer>,
     /// A leader that has to step down waits until this tick for a voter that has the complete log.
-    pub goes_at: Option<u64>,
+    pub step_down_deadline: Option<u64>,
     /// The leader has tried to transfer leadership before it removes itself from the voters. It tries only
     /// once.
-    pub sought_successor: bool,
+    pub tried_transfer_before_removal: bool,
     /// The next search for a successor with enough free space begins no earlier than this tick.
-    pub seeks_successor_at: u64,
+    pub next_space_transfer_at: u64,
     /// A checkpoint of the state at this position can be fetched from this node.
     pub offer: Option<LogId>,
     pub agreed: Option<StateHash>,
     /// The commit index at two points in time. A peer that has reached the older one has caught up.
-    pub pace: Pace,
+    pub commit_samples: CommitSamples,
 }
 
 /// A batch with entries that is being written to the leader's own disk.
 #[derive(Clone, Copy, Debug)]
-pub struct OwnSync {
+pub struct PendingSync {
     pub seq: Seq,
     /// The tick at which the batch was given to the driver. It may have had to wait for the previous sync
     /// since.
@@ -72,18 +73,18 @@ pub struct OwnSync {
     /// The first index in the batch.
     pub first: Index,
     /// The tick by which the other voters had committed that entry without this disk.
-    pub overtaken: Option<u64>,
+    pub committed_at: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct Transfer {
     pub to: NodeId,
     /// The transfer is abandoned at this tick.
-    pub until: u64,
+    pub deadline: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub struct CommitSamples {
     pub older: Index,
     pub newer: Index,
     /// The tick at which `newer` was recorded.

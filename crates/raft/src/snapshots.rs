@@ -1,4 +1,4 @@
-//! Cutting the log, and the snapshots that replace the deleted entries (the dissertation's chapter 5).
+//! Log compaction, and the snapshots that replace the deleted entries (the dissertation's chapter 5).
 //!
 //! The driver handles the bytes of snapshots: it makes a checkpoint of its state when a peer needs one, lets
 //! the peer fetch it, and stages the snapshots that it has fetched itself. Here a snapshot is only a position
@@ -36,15 +36,15 @@ impl Node {
             return;
         }
         assert!(
-            mark.index <= self.commit.min(self.durable.index()),
+            mark.index <= self.commit_index.min(self.durable.index()),
             "only what is committed and durable is cut"
         );
-        assert!(self.log.holds(mark), "the state has applied another entry than the log holds");
+        assert!(self.log.contains(mark), "the state has applied another entry than the log holds");
         self.log.cut(mark);
         self.pending.cut = Some(mark);
         if let Role::Leader(leader) = &mut self.role {
-            for peer in leader.peers.values_mut().filter(|peer| peer.next <= mark.index) {
-                peer.needs_snapshot(mark.index);
+            for peer in leader.peers.values_mut().filter(|peer| peer.next_index <= mark.index) {
+                peer.become_snapshot(mark.index);
             }
         }
     }
@@ -74,25 +74,25 @@ impl Node {
     pub fn offer_in_use(&self) -> Option<LogId> {
         let Role::Leader(leader) = &self.role else { return None };
         let silence_max_ticks = OFFER_KEPT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
-        leader.offer.filter(|_| self.somebody_fetches(silence_max_ticks))
+        leader.offer.filter(|_| self.is_any_peer_fetching(silence_max_ticks))
     }
 
     /// Replaces the log up to the snapshot's mark with the staged snapshot. Returns false if the snapshot is
     /// of no use and should be discarded.
     pub fn install(&mut self, snapshot: Snapshot) -> bool {
         let Snapshot { mark, generation, membership } = snapshot;
-        if mark.index <= self.commit || self.is_leader() {
+        if mark.index <= self.commit_index || self.is_leader() {
             return false;
         }
-        let continues = self.log.holds(mark) && !is_planted(Bug::SnapshotCutsNewer);
+        let keeps_suffix = self.log.contains(mark) && !is_planted(Bug::SnapshotCutsNewer);
         if is_planted(Bug::SnapshotClearsVote) {
-            self.hard = HardState { vote: None, ..self.hard };
-            self.hard_seq = self.next_seq;
-            self.pending.hard = Some(self.hard);
+            self.hard_state = HardState { vote: None, ..self.hard_state };
+            self.hard_state_seq = self.next_seq;
+            self.pending.hard = Some(self.hard_state);
         }
         self.pending.install = Some(Install { mark, generation });
         self.pending.cut = None;
-        if continues {
+        if keeps_suffix {
             self.pending.entries.retain(|entry| entry.id.index > mark.index);
             // The entries that replace the truncated ones are in this batch, too. Those up to the mark are no
             // longer needed, so the truncation begins after the mark.
@@ -102,19 +102,19 @@ impl Node {
             self.pending.entries.clear();
             self.pending.truncate = Some(mark.index + 1);
             self.log.restart_at(mark);
-            self.durable.installs(mark.index, self.next_seq, self.commit);
+            self.durable.record_install(mark.index, self.next_seq, self.commit_index);
         }
-        self.base_membership(mark.index, membership);
-        self.commit = mark.index;
+        self.rebase_memberships(mark.index, membership);
+        self.commit_index = mark.index;
         if let Role::Follower(follower) = &mut self.role {
-            follower.matched = if continues { follower.matched.max(mark.index) } else { mark.index };
+            follower.matched = if keeps_suffix { follower.matched.max(mark.index) } else { mark.index };
         }
         true
     }
 
     /// Handles the leader's offer of a snapshot in place of entries that it no longer has.
-    pub(crate) fn consider_offer(&mut self, from: NodeId, offer: Option<LogId>) {
-        if let Some(mark) = offer.filter(|mark| mark.index > self.commit) {
+    pub(crate) fn on_snapshot_offer(&mut self, from: NodeId, offer: Option<LogId>) {
+        if let Some(mark) = offer.filter(|mark| mark.index > self.commit_index) {
             self.out.fetch = Some(Fetch { from, mark });
         }
     }
@@ -123,23 +123,23 @@ impl Node {
     pub(crate) fn needs_checkpoint(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let stale = leader.offer.is_none_or(|offer| offer.index < self.log.mark().index);
-        stale && self.somebody_fetches(self.config.election_max_ticks)
+        stale && self.is_any_peer_fetching(self.config.election_max_ticks)
     }
 
     /// Whether some peer is fetching a snapshot. A peer with a full disk fetches nothing, however long the
     /// disk stays full.
-    fn somebody_fetches(&self, silence_max_ticks: u64) -> bool {
+    fn is_any_peer_fetching(&self, silence_max_ticks: u64) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let fetches = |peer: &Progress| {
             peer.mode == Mode::Snapshot
                 && peer.disk_space() != DiskSpace::Floor
-                && peer.is_in_touch(self.now, silence_max_ticks)
+                && peer.is_active(self.now, silence_max_ticks)
         };
         leader.peers.values().any(fetches)
     }
 
     /// Updates the list of configurations for a log that now begins at `mark`.
-    fn base_membership(&mut self, mark: Index, in_snapshot: Option<(Index, crate::Membership)>) {
+    fn rebase_memberships(&mut self, mark: Index, in_snapshot: Option<(Index, crate::Membership)>) {
         let last = self.log.last().index;
         let at_start = self.memberships[0].clone();
         self.memberships.retain(|(index, _)| *index > mark && *index <= last);

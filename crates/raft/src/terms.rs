@@ -66,7 +66,7 @@ impl Terms {
 
     /// The last entry at or before `index` whose term is at most `term`: where two logs may still agree. The
     /// terms must ascend, as they do in every sound log.
-    pub fn last_agreeing(&self, index: Index, term: Term) -> LogId {
+    pub fn last_possible_match(&self, index: Index, term: Term) -> LogId {
         let agreeing = self.runs.partition_point(|(_, of)| *of <= term);
         let end = self.runs.get(agreeing).map_or(self.last, |(start, _)| start - 1);
         self.at(end.min(index)).unwrap_or(self.mark)
@@ -110,9 +110,10 @@ impl Terms {
     pub fn install(&mut self, mark: LogId) -> bool {
         assert!(mark.index >= self.mark.index, "a snapshot at {mark} is before the log's mark {}", self.mark);
         let stays = self.at(mark.index) == Some(mark);
-        match stays {
-            true => self.move_mark(mark),
-            false => *self = Terms::new(mark, mark.index),
+        if stays {
+            self.move_mark(mark);
+        } else {
+            *self = Terms::new(mark, mark.index);
         }
         stays
     }
@@ -121,8 +122,8 @@ impl Terms {
     pub fn move_mark(&mut self, mark: LogId) {
         self.mark = mark;
         let first = mark.index + 1;
-        let gone = self.runs.partition_point(|(start, _)| *start <= first).saturating_sub(1);
-        self.runs.drain(..gone);
+        let obsolete = self.runs.partition_point(|(start, _)| *start <= first).saturating_sub(1);
+        self.runs.drain(..obsolete);
         match self.runs.first_mut() {
             _ if self.last == mark.index => self.runs.clear(),
             Some((start, _)) => *start = first.max(*start),
@@ -187,11 +188,11 @@ mod tests {
     #[test]
     fn agreement_is_sought_a_term_at_a_time() {
         let terms = Terms::of(LogId::ZERO, [id(1, 1), id(2, 1), id(3, 3), id(4, 3), id(5, 5)]);
-        assert_eq!(terms.last_agreeing(5, Term(5)), id(5, 5));
-        assert_eq!(terms.last_agreeing(5, Term(4)), id(4, 3));
-        assert_eq!(terms.last_agreeing(3, Term(4)), id(3, 3));
-        assert_eq!(terms.last_agreeing(9, Term(2)), id(2, 1));
-        assert_eq!(terms.last_agreeing(5, Term(0)), LogId::ZERO);
+        assert_eq!(terms.last_possible_match(5, Term(5)), id(5, 5));
+        assert_eq!(terms.last_possible_match(5, Term(4)), id(4, 3));
+        assert_eq!(terms.last_possible_match(3, Term(4)), id(3, 3));
+        assert_eq!(terms.last_possible_match(9, Term(2)), id(2, 1));
+        assert_eq!(terms.last_possible_match(5, Term(0)), LogId::ZERO);
     }
 
     #[test]

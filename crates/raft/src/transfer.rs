@@ -1,7 +1,7 @@
 //! Leadership transfer (the dissertation's section 3.10).
 //!
 //! Invariants:
-//! - the successor has every entry on its disk when it is asked to stand for election. No proposal is accepted
+//! - the successor has every entry on its disk when it is asked to campaign. No proposal is accepted
 //!   meanwhile, so its log is as good as the leader's, and a quorum that would vote for the leader votes for
 //!   it;
 //! - a transfer that takes longer than an election timeout is abandoned; only time is lost.
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The pause between two attempts to transfer leadership because of short disk space, in election timeouts.
-const SEEK_HEIR_ELECTION_TIMEOUTS: u64 = 20;
+const TRANSFER_RETRY_ELECTION_TIMEOUTS: u64 = 20;
 
 impl Node {
     /// Starts to transfer leadership to the voter `to`, or to the best one if none is named. Returns the
@@ -29,71 +29,74 @@ impl Node {
             Some(_) => return Err(Refusal::Invalid("it is not a voter")),
             None => self.best_successor(|_| true).ok_or(Refusal::Invalid("no other voter is in touch"))?,
         };
-        let until = self.now + self.config.election_max_ticks;
+        let deadline = self.now + self.config.election_max_ticks;
         if let Role::Leader(leader) = &mut self.role {
-            leader.transfer = Some(Transfer { to, until });
+            leader.transfer = Some(Transfer { to, deadline });
         }
-        self.prompt_successor();
+        self.send_timeout_now_if_caught_up();
         Ok(to)
     }
 
-    /// Asks the successor to stand for election as soon as it has the complete log.
-    pub(crate) fn prompt_successor(&mut self) {
+    /// Asks the successor to campaign as soon as it has the complete log.
+    pub(crate) fn send_timeout_now_if_caught_up(&mut self) {
         let last = self.log.last().index;
         let Role::Leader(leader) = &self.role else { return };
         let Some(Transfer { to, .. }) = leader.transfer else { return };
-        let complete = |durable| durable == last || is_planted(Bug::StaleHeir);
-        if leader.peers.get(&to).is_some_and(|peer| complete(peer.durable) && !peer.forgot) {
-            self.send(to, Message::Campaign);
+        let is_caught_up = |durable| durable == last || is_planted(Bug::StaleSuccessor);
+        if leader.peers.get(&to).is_some_and(|peer| is_caught_up(peer.match_index) && !peer.forgot) {
+            self.send(to, Message::TimeoutNow);
         }
     }
 
     /// Steps down in favour of a voter that has the complete log. During continuous writes no voter has it,
     /// so proposals are refused for up to an election timeout until one does. Without a successor, the others
     /// would notice only after a timeout that there is no leader. Returns true if this node has stepped down.
-    pub(crate) fn makes_way(&mut self) -> bool {
+    pub(crate) fn try_step_down(&mut self) -> bool {
         let last = self.log.last().index;
-        let successor = self.best_successor(|peer| peer.durable == last);
-        if successor.is_none() && self.waits_for_successor() {
+        let successor = self.best_successor(|peer| peer.match_index == last);
+        if successor.is_none() && self.wait_for_successor() {
             return false;
         }
         if let Some(successor) = successor {
-            self.send(successor, Message::Campaign);
+            self.send(successor, Message::TimeoutNow);
         }
         self.become_follower(None);
         true
     }
 
-    fn waits_for_successor(&mut self) -> bool {
+    /// Starts or continues a transfer to the best voter. Returns false if there is none, or if the deadline
+    /// has passed.
+    fn wait_for_successor(&mut self) -> bool {
         let Some(to) = self.best_successor(|_| true).filter(|_| !is_planted(Bug::ReplacedLeaderLeaves))
         else {
             return false;
         };
-        let (now, timeout) = (self.now, self.config.election_max_ticks);
+        let now = self.now;
+        let timeout = self.config.election_max_ticks;
         let Role::Leader(leader) = &mut self.role else { return false };
-        let until = *leader.goes_at.get_or_insert(now + timeout);
-        leader.transfer = Some(Transfer { to, until });
-        now < until
+        let deadline = *leader.step_down_deadline.get_or_insert(now + timeout);
+        leader.transfer = Some(Transfer { to, deadline });
+        now < deadline
     }
 
     /// Before a leader removes itself from the voters, it transfers leadership, and its successor makes the
     /// change. Otherwise the others would have no leader for an election timeout, and clients would never
     /// learn the outcome of their writes in progress. Returns false if this was already tried or there is no
     /// successor.
-    pub(crate) fn seeks_successor(&mut self) -> bool {
-        let pace = self.pace();
-        let successor = self.best_successor(|peer| peer.durable >= pace);
+    pub(crate) fn try_transfer_before_removal(&mut self) -> bool {
+        let catch_up_index = self.catch_up_index();
+        let successor = self.best_successor(|peer| peer.match_index >= catch_up_index);
         let Role::Leader(leader) = &mut self.role else { return false };
-        let tried =
-            std::mem::replace(&mut leader.sought_successor, true) || is_planted(Bug::ReplacedLeaderLeaves);
+        let tried = std::mem::replace(&mut leader.tried_transfer_before_removal, true)
+            || is_planted(Bug::ReplacedLeaderLeaves);
         successor.filter(|_| !tried).is_some_and(|successor| self.transfer(Some(successor)).is_ok())
     }
 
     /// A leader that is short of disk space looks for a successor that has enough. It accepts no proposals
     /// during a transfer, so the pause between two failed attempts leaves time to delete data.
-    pub(crate) fn seek_successor_with_space(&mut self) {
+    pub(crate) fn transfer_if_low_on_space(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        if self.now < leader.seeks_successor_at
+        if self.now < leader.next_space_transfer_at
             || self.disk_space == DiskSpace::Enough
             || self.disk_space == DiskSpace::Unknown
             || leader.transfer.is_some()
@@ -104,28 +107,29 @@ impl Node {
         if let Some(successor) = self.best_successor(|peer| peer.disk_space() == DiskSpace::Enough) {
             // This cannot fail: the successor is a voter.
             let _ = self.transfer(Some(successor));
-            let pause = SEEK_HEIR_ELECTION_TIMEOUTS * self.config.election_max_ticks;
+            let pause = TRANSFER_RETRY_ELECTION_TIMEOUTS * self.config.election_max_ticks;
             if let Role::Leader(leader) = &mut self.role {
-                leader.seeks_successor_at = self.now + pause;
+                leader.next_space_transfer_at = self.now + pause;
             }
         }
     }
 
-    pub(crate) fn on_campaign(&mut self, from: NodeId, current: bool) {
+    pub(crate) fn on_timeout_now(&mut self, from: NodeId, is_current_term: bool) {
         let from_leader = matches!(&self.role, Role::Follower(follower) if follower.leader == Some(from));
-        let fit = self.hard_is_durable() && self.stalled_on.is_none() && self.may_stand();
-        if current && from_leader && fit {
+        let is_eligible = self.is_hard_state_durable() && self.stalled_seq.is_none() && self.may_campaign();
+        if is_current_term && from_leader && is_eligible {
             self.become_follower(None);
-            self.stand();
+            self.campaign();
         }
     }
 
-    /// Among the responding voters for which `fit` holds, the one with the most durable entries.
-    fn best_successor(&self, fit: impl Fn(&Progress) -> bool) -> Option<NodeId> {
+    /// Among the responding voters for which `is_eligible` holds, the one with the most durable entries.
+    fn best_successor(&self, is_eligible: impl Fn(&Progress) -> bool) -> Option<NodeId> {
         let Role::Leader(leader) = &self.role else { return None };
         let voters = leader.peers.iter().filter(|(id, _)| self.membership().voters.contains(id));
-        let able = voters
-            .filter(|(_, peer)| peer.is_in_touch(self.now, self.config.election_max_ticks) && fit(peer));
-        able.max_by_key(|(_, peer)| peer.durable).map(|(id, _)| *id)
+        let eligible = voters.filter(|(_, peer)| {
+            peer.is_active(self.now, self.config.election_max_ticks) && is_eligible(peer)
+        });
+        eligible.max_by_key(|(_, peer)| peer.match_index).map(|(id, _)| *id)
     }
 }

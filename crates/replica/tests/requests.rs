@@ -119,7 +119,7 @@ impl Stage {
         while let Some(Envelope { to, term, message, .. }) = self.sent.pop() {
             let answer = match message {
                 Message::PreVote { .. } => Message::PreVoteReply { granted: true, asked: term },
-                Message::Vote { .. } => Message::VoteReply { granted: true },
+                Message::RequestVote { .. } => Message::RequestVoteReply { granted: true },
                 Message::Append(append) => {
                     let end = append.entries.last().map_or(append.prev.index, |entry| entry.id.index);
                     Message::Accepted {

@@ -40,7 +40,7 @@ pub const ALL: &[Mutant] = &[
     Mutant { bug: Bug::JointNeedsOnlyNew, found_by: &[Property::DurableOnAQuorum] },
     Mutant { bug: Bug::LearnerPromotedEarly, found_by: &[Property::QuorumOverlap] },
     Mutant { bug: Bug::JointLeftIncomplete, found_by: &[Property::BlobsAreHeld] },
-    Mutant { bug: Bug::StaleHeir, found_by: &[Property::LeaderCompleteness] },
+    Mutant { bug: Bug::StaleSuccessor, found_by: &[Property::LeaderCompleteness] },
     Mutant { bug: Bug::VotesOfEarlierTerm, found_by: &[Property::ElectionSafety] },
     Mutant { bug: Bug::LateVoteLost, found_by: &[Property::Responsiveness] },
     Mutant { bug: Bug::StallCountsWaiting, found_by: &[Property::Responsiveness] },

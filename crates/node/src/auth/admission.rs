@@ -194,7 +194,7 @@ async fn admit_node(
     let wanted = trust_of(node)?.voters_wanted;
     let on_their_way =
         membership.learners.values().filter(|intent| **intent == raft::Intent::Promote).count();
-    let as_voter = membership.settled().voters.len() + on_their_way < usize::from(wanted);
+    let as_voter = membership.leave_joint().voters.len() + on_their_way < usize::from(wanted);
     // This comes before the token is used: another membership change may be in progress, and a failure because
     // of that must not use up a token for one board.
     add_learner(node, me.id, me.level, as_voter, &address).await?;

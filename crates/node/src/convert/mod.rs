@@ -122,8 +122,8 @@ pub fn message_to_wire(envelope: Envelope) -> wire::PeerMessage {
         Message::PreVoteReply { granted, asked } => {
             kind::Kind::PreVoteReply(kind::PreVoteReply { granted, asked_term: asked.0 })
         }
-        Message::Vote { last } => kind::Kind::Vote(kind::Vote { last: Some(log_id_to_wire(last)) }),
-        Message::VoteReply { granted } => kind::Kind::VoteReply(kind::VoteReply { granted }),
+        Message::RequestVote { last } => kind::Kind::Vote(kind::Vote { last: Some(log_id_to_wire(last)) }),
+        Message::RequestVoteReply { granted } => kind::Kind::VoteReply(kind::VoteReply { granted }),
         Message::Append(append) => kind::Kind::Append(kind::Append {
             prev: Some(log_id_to_wire(append.prev)),
             entries: append.entries.iter().map(entry_to_wire).collect(),
@@ -145,7 +145,7 @@ pub fn message_to_wire(envelope: Envelope) -> wire::PeerMessage {
             let (hint, report) = (Some(log_id_to_wire(hint)), Some(report_to_wire(report)));
             kind::Kind::AppendRejected(kind::AppendRejected { prev, hint, round, report })
         }
-        Message::Campaign => kind::Kind::Campaign(kind::Campaign {}),
+        Message::TimeoutNow => kind::Kind::Campaign(kind::Campaign {}),
         Message::Forgot { durable } => kind::Kind::Forgot(kind::Forgot { durable }),
         Message::ReadIndex { id } => kind::Kind::ReadIndex(kind::ReadIndex { id: Some(read_id_to_wire(id)) }),
         Message::ReadIndexReply { id, index } => kind::Kind::ReadIndexReply(kind::ReadIndexReply {
@@ -174,8 +174,8 @@ pub fn message_from_wire(
         Kind::PreVoteReply(reply) => {
             Message::PreVoteReply { granted: reply.granted, asked: Term(reply.asked_term) }
         }
-        Kind::Vote(ask) => Message::Vote { last: log_id(ask.last)? },
-        Kind::VoteReply(reply) => Message::VoteReply { granted: reply.granted },
+        Kind::Vote(ask) => Message::RequestVote { last: log_id(ask.last)? },
+        Kind::VoteReply(reply) => Message::RequestVoteReply { granted: reply.granted },
         Kind::Append(append) => Message::Append(append_from_wire(append, Term(message.term))?),
         Kind::AppendAccepted(reply) => {
             let report = report_from_wire(reply.report)?;
@@ -185,7 +185,7 @@ pub fn message_from_wire(
             let report = report_from_wire(reply.report)?;
             Message::Rejected { prev: reply.prev, hint: log_id(reply.hint)?, round: reply.round, report }
         }
-        Kind::Campaign(_) => Message::Campaign,
+        Kind::Campaign(_) => Message::TimeoutNow,
         Kind::Forgot(forgot) => Message::Forgot { durable: forgot.durable },
         Kind::ReadIndex(ask) => Message::ReadIndex { id: read_id(ask.id)? },
         Kind::ReadIndexReply(reply) => {

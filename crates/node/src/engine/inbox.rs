@@ -280,7 +280,8 @@ mod tests {
         inbox.requests(
             (0..10).map(|number| Request::Read { reply: ReplyTo::Queue(number, answers.clone()) }).collect(),
         );
-        let message = Envelope { from: NodeId(2), to: NodeId(1), term: Term(1), message: Message::Campaign };
+        let message =
+            Envelope { from: NodeId(2), to: NodeId(1), term: Term(1), message: Message::TimeoutNow };
         inbox.deliver(std::iter::repeat_n(message, MESSAGES_MAX + 1));
         let mail = std::mem::take(&mut *inbox.mail.lock().unwrap());
         assert_eq!((mail.requests.len(), mail.messages.len()), (1, MESSAGES_MAX));

@@ -103,7 +103,8 @@ fn the_commit_index_never_goes_back() {
 #[test]
 fn configuration_is_active_while_in_the_log() {
     let mut member = Member::with(3, &[1], |_| {});
-    let (old, new) = (member.node.membership().clone(), Membership::of_voters([2, 3, 4].map(NodeId)));
+    let old = member.node.membership().clone();
+    let new = Membership::of_voters([2, 3, 4].map(NodeId));
     let raft::Message::Append(mut change) = append(id(1, 1), &[2], 1) else { unreachable!() };
     change.entries[0].payload = raft::Payload::Membership(new.clone());
     member.hear(2, 2, raft::Message::Append(change));

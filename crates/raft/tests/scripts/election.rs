@@ -44,7 +44,7 @@ fn the_vote_request_waits_for_the_own_vote_on_the_disk() {
     member.ticks(500);
     assert_eq!(member.said(), [], "neither a request before the sync nor a new candidacy while it lasts");
     member.sync();
-    let request = Message::Vote { last: id(0, 0) };
+    let request = Message::RequestVote { last: id(0, 0) };
     assert_eq!(member.said(), [(2, 1, request.clone()), (3, 1, request)]);
 }
 
@@ -87,8 +87,8 @@ fn a_single_voter_commits_at_its_own_sync() {
 #[test]
 fn a_vote_is_withheld_until_it_is_durable() {
     let mut member = Member::of(3);
-    member.hear(2, 1, Message::Vote { last: id(0, 0) });
-    member.hear(2, 1, Message::Vote { last: id(0, 0) });
+    member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
+    member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
     assert_eq!(member.said(), [], "not at the second asking either");
     member.sync();
     assert!(member.said().iter().all(|(to, term, message)| (*to, *term) == (2, 1) && *message == granted()));
@@ -97,8 +97,8 @@ fn a_vote_is_withheld_until_it_is_durable() {
 #[test]
 fn a_vote_overtaken_by_a_higher_term_never_leaves() {
     let mut member = Member::of(3);
-    member.hear(2, 1, Message::Vote { last: id(0, 0) });
-    member.hear(3, 2, Message::Vote { last: id(0, 0) });
+    member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
+    member.hear(3, 2, Message::RequestVote { last: id(0, 0) });
     member.sync();
     assert_eq!(member.said(), [(3, 2, granted())]);
 }
@@ -106,10 +106,10 @@ fn a_vote_overtaken_by_a_higher_term_never_leaves() {
 #[test]
 fn there_is_one_vote_a_term() {
     let mut member = Member::of(3);
-    member.hear(2, 1, Message::Vote { last: id(0, 0) });
-    member.hear(3, 1, Message::Vote { last: id(5, 9) });
+    member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
+    member.hear(3, 1, Message::RequestVote { last: id(5, 9) });
     member.sync();
-    assert_eq!(member.said(), [(2, 1, granted()), (3, 1, Message::VoteReply { granted: false })]);
+    assert_eq!(member.said(), [(2, 1, granted()), (3, 1, Message::RequestVoteReply { granted: false })]);
 }
 
 #[test]
@@ -117,24 +117,24 @@ fn a_vote_holds_across_a_restart() {
     let voters = Membership::of_voters([1, 2, 3].map(NodeId));
     let hard = HardState { term: Term(4), vote: Some(NodeId(2)) };
     let mut member = Member::found(voters, hard, Vec::new(), |_| {});
-    member.hear(3, 4, Message::Vote { last: id(3, 9) });
-    member.hear(2, 4, Message::Vote { last: id(0, 0) });
-    assert_eq!(member.said(), [(3, 4, Message::VoteReply { granted: false }), (2, 4, granted())]);
+    member.hear(3, 4, Message::RequestVote { last: id(3, 9) });
+    member.hear(2, 4, Message::RequestVote { last: id(0, 0) });
+    assert_eq!(member.said(), [(3, 4, Message::RequestVoteReply { granted: false }), (2, 4, granted())]);
 }
 
 #[test]
 fn the_longer_log_of_an_older_term_gets_no_vote() {
     let mut member = Member::with(3, &[1, 3], |_| {});
-    member.hear(2, 4, Message::Vote { last: id(2, 9) });
-    member.hear(3, 4, Message::Vote { last: id(3, 2) });
+    member.hear(2, 4, Message::RequestVote { last: id(2, 9) });
+    member.hear(3, 4, Message::RequestVote { last: id(3, 2) });
     member.sync();
-    assert_eq!(member.said(), [(2, 4, Message::VoteReply { granted: false }), (3, 4, granted())]);
+    assert_eq!(member.said(), [(2, 4, Message::RequestVoteReply { granted: false }), (3, 4, granted())]);
 }
 
 #[test]
 fn the_voters_timer_restarts_when_its_vote_is_durable() {
     let mut member = Member::of(3);
-    member.hear(2, 1, Message::Vote { last: id(0, 0) });
+    member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
     member.ticks(500);
     assert_eq!(member.role(), RoleName::Follower, "no candidacy while the vote is on its way to the disk");
     member.sync();
@@ -213,7 +213,7 @@ fn late_vote_counts() {
         assert!(member.said().iter().all(|(_, term, message)| *term == 1 && is_pre_vote(message)));
         assert_eq!(member.role(), RoleName::PreCandidate);
     }
-    member.hear(3, 1, Message::VoteReply { granted: false });
+    member.hear(3, 1, Message::RequestVoteReply { granted: false });
     member.hear(2, 1, granted());
     assert_eq!(member.role(), RoleName::PreCandidate, "two votes of five, one of them said twice");
     member.hear(4, 1, granted());
@@ -346,7 +346,7 @@ fn a_candidacy_overtaken_by_a_higher_term_was_lost_too() {
     let mut member = Member::of(3);
     candidate(&mut member);
     member.sync();
-    member.hear(3, 2, Message::Vote { last: id(0, 0) });
+    member.hear(3, 2, Message::RequestVote { last: id(0, 0) });
     member.sync();
     member.said();
     assert!((30..=60).contains(&member.ticks_until_it_speaks()));
@@ -369,7 +369,7 @@ fn learner_campaigns_only_after_long_silence() {
     assert!(learner.said().iter().all(|(_, _, message)| is_pre_vote(message)));
     assert_eq!(learner.role(), RoleName::PreCandidate);
     // The candidate's configuration, which may be newer than this one, decides whether the vote counts.
-    learner.hear(3, 2, Message::Vote { last: id(1, 1) });
+    learner.hear(3, 2, Message::RequestVote { last: id(1, 1) });
     learner.sync();
     assert_eq!(learner.said(), [(3, 2, granted())]);
 }
@@ -404,7 +404,10 @@ fn learner_resolves_a_stranded_configuration() {
     }
     assert_eq!(learner.node.commit(), 4);
     learner.ticks(2);
-    assert!(learner.said().iter().any(|(_, _, message)| *message == Message::Campaign), "a voter is to lead");
+    assert!(
+        learner.said().iter().any(|(_, _, message)| *message == Message::TimeoutNow),
+        "a voter is to lead"
+    );
     assert_eq!(learner.role(), RoleName::Follower);
 }
 

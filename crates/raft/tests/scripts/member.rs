@@ -165,7 +165,8 @@ impl Member {
 
     /// Each of these peers reports that it has the whole log and every blob.
     pub fn all_hold(&mut self, peers: &[u64]) {
-        let (term, last) = (self.node.term().0, self.last());
+        let term = self.node.term().0;
+        let last = self.last();
         for peer in peers {
             self.hear(*peer, term, accepted(last));
         }
@@ -205,8 +206,8 @@ impl Member {
         self.hear(3, before, Message::PreVoteReply { granted: true, asked: Term(before) });
         self.sync();
         let term = self.node.term().0;
-        self.hear(2, term, Message::VoteReply { granted: true });
-        self.hear(3, term, Message::VoteReply { granted: true });
+        self.hear(2, term, Message::RequestVoteReply { granted: true });
+        self.hear(3, term, Message::RequestVoteReply { granted: true });
         assert!(self.node.is_leader(), "the election was to be won");
         self.said();
         term
@@ -306,7 +307,7 @@ pub fn rejected(prev: Index, hint: LogId) -> Message {
 }
 
 pub fn granted() -> Message {
-    Message::VoteReply { granted: true }
+    Message::RequestVoteReply { granted: true }
 }
 
 pub fn read_id(node: u64, boot: u64, counter: u64) -> ReadId {

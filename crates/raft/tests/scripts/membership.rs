@@ -136,7 +136,7 @@ fn a_leader_that_is_replaced_hands_over_first() {
     leader.said();
     leader.all_hold(&[2, 3]);
     assert!(
-        leader.said().iter().any(|(to, _, message)| *message == Message::Campaign && [2, 3].contains(to))
+        leader.said().iter().any(|(to, _, message)| *message == Message::TimeoutNow && [2, 3].contains(to))
     );
     assert!(leader.node.is_leader(), "it leads on until somebody else stands");
 }
@@ -361,13 +361,13 @@ fn removed_leader_commits_its_removal_then_transfers() {
     assert_eq!(leader.node.commit(), last);
     leader.said();
     leader.ticks(1);
-    assert!(leader.said().iter().any(|(_, _, message)| *message == Message::Campaign));
+    assert!(leader.said().iter().any(|(_, _, message)| *message == Message::TimeoutNow));
     leader.ticks(10_000);
     assert_eq!((leader.role(), leader.said()), (RoleName::Follower, vec![]), "and it never stands again");
 }
 
 /// There are two voters, and 1 is to leave. Voter 2 holds the joint entry, and only 1 holds the final one.
-/// Voter 2 cannot win, because 1 has the longer log. So 1 must stand for election, with 2 as the only voter
+/// Voter 2 cannot win, because 1 has the longer log. So 1 must campaign, with 2 as the only voter
 /// that counts.
 #[test]
 fn leaving_voter_campaigns_until_removal_commits() {
@@ -456,7 +456,7 @@ fn the_word_of_one_that_has_left_is_not_counted() {
 #[test]
 fn a_leader_unknown_to_the_own_configuration_is_followed() {
     let mut member = Member::of(3);
-    member.hear(9, 4, Message::Vote { last: id(3, 7) });
+    member.hear(9, 4, Message::RequestVote { last: id(3, 7) });
     member.sync();
     assert_eq!(member.said(), [(9, 4, granted())]);
     member.hear(9, 4, heartbeat(id(0, 0), 0));

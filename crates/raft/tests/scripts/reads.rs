@@ -116,7 +116,7 @@ fn read_index_requests_are_limited_per_member() {
     let term = leader.lead();
     // One round is open, so all further requests wait.
     leader.read(1);
-    for counter in 0..raft::QUESTIONS_MAX as u64 {
+    for counter in 0..raft::PENDING_READS_MAX as u64 {
         leader.hear(3, term, Message::ReadIndex { id: read_id(3, 77, counter) });
     }
     leader.said();
@@ -137,7 +137,7 @@ fn read_index_requests_are_limited_per_member() {
         .count();
     assert_eq!(
         answers,
-        raft::QUESTIONS_MAX + 1,
+        raft::PENDING_READS_MAX + 1,
         "all that were taken, and the last one waits for the next round"
     );
 }
@@ -147,8 +147,8 @@ fn the_questions_of_all_members_together_are_bounded() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(1);
-    for asking in 0..(raft::QUESTIONS_OF_ALL_MAX / raft::QUESTIONS_MAX) as u64 {
-        for counter in 0..raft::QUESTIONS_MAX as u64 {
+    for asking in 0..(raft::PENDING_READS_TOTAL_MAX / raft::PENDING_READS_MAX) as u64 {
+        for counter in 0..raft::PENDING_READS_MAX as u64 {
             leader.node.receive(raft::Envelope {
                 from: NodeId(10 + asking),
                 to: NodeId(1),

@@ -89,7 +89,7 @@ fn a_peer_that_forgot_is_no_successor() {
     assert_eq!(leader.node.transfer(None), Ok(NodeId(3)));
     leader.node.transfer(Some(NodeId(2))).unwrap();
     leader.ticks(10);
-    assert!(leader.said().iter().all(|(_, _, message)| *message != Message::Campaign));
+    assert!(leader.said().iter().all(|(_, _, message)| *message != Message::TimeoutNow));
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn probes_of_new_boots_are_rate_limited() {
             assert!(said.iter().all(|(to, ..)| *to == 2), "nobody else hears of it: {said:?}");
             asked += said.len();
         }
-        assert_eq!(asked, raft::BOOTS_ASKED_MAX as usize);
+        assert_eq!(asked, raft::BOOT_PROBES_MAX as usize);
         leader.ticks(5);
         leader.said();
     }

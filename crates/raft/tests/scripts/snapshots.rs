@@ -225,9 +225,9 @@ fn a_snapshot_says_nothing_of_terms_and_votes() {
     let mut member = Member::found(voters(&[1, 2, 3]), hard, Vec::new(), |_| {});
     assert!(member.install(id(3, 7)));
     assert_eq!((member.writing[0].1.hard, member.node.hard_state()), (None, hard));
-    member.hear(3, 4, Message::Vote { last: id(4, 99) });
-    member.hear(2, 4, Message::Vote { last: id(3, 7) });
-    assert_eq!(member.said(), [(3, 4, Message::VoteReply { granted: false }), (2, 4, granted())]);
+    member.hear(3, 4, Message::RequestVote { last: id(4, 99) });
+    member.hear(2, 4, Message::RequestVote { last: id(3, 7) });
+    assert_eq!(member.said(), [(3, 4, Message::RequestVoteReply { granted: false }), (2, 4, granted())]);
 }
 
 #[test]

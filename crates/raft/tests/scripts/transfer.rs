@@ -8,7 +8,7 @@ fn campaigns(member: &mut Member) -> Vec<u64> {
     member
         .said()
         .into_iter()
-        .filter(|(_, _, message)| *message == Message::Campaign)
+        .filter(|(_, _, message)| *message == Message::TimeoutNow)
         .map(|(to, _, _)| to)
         .collect()
 }
@@ -66,7 +66,8 @@ fn abandoned_transfer_sends_no_campaign() {
         leader.hear(3, term, accepted(last));
     }
     leader.said();
-    let (from, to) = (NodeId(2), NodeId(1));
+    let from = NodeId(2);
+    let to = NodeId(1);
     leader.node.receive(Envelope { from, to, term: Term(term), message: accepted(last) });
     leader.node.tick();
     assert_eq!(leader.propose("y"), last + 1);
@@ -105,27 +106,27 @@ fn voter_campaigns_at_once_on_request() {
     let mut member = Member::with(3, &[1], |_| {});
     member.hear(2, 1, heartbeat(id(1, 1), 1));
     member.said();
-    member.hear(2, 1, Message::Campaign);
+    member.hear(2, 1, Message::TimeoutNow);
     assert_eq!(member.writing[0].1.hard, Some(HardState { term: Term(2), vote: Some(NodeId(1)) }));
     assert_eq!(member.said(), [], "but no sooner than its vote is durable");
     member.sync();
-    let request = Message::Vote { last: id(1, 1) };
+    let request = Message::RequestVote { last: id(1, 1) };
     assert_eq!(member.said(), [(2, 2, request.clone()), (3, 2, request)]);
-    member.hear(2, 1, Message::Campaign);
+    member.hear(2, 1, Message::TimeoutNow);
     assert_eq!(member.node.term(), Term(2), "a repeated request changes nothing");
 }
 
 #[test]
 fn nobody_else_can_make_a_voter_stand() {
     let mut member = Member::with(3, &[1], |_| {});
-    member.hear(2, 1, Message::Campaign);
+    member.hear(2, 1, Message::TimeoutNow);
     assert_eq!(member.node.term(), Term(1), "not known to lead");
     member.hear(2, 1, heartbeat(id(1, 1), 1));
-    member.hear(3, 1, Message::Campaign);
+    member.hear(3, 1, Message::TimeoutNow);
     assert_eq!(member.node.term(), Term(1), "not the leader");
     member.hear(3, 2, heartbeat(id(1, 1), 1));
     member.sync();
-    member.hear(2, 1, Message::Campaign);
+    member.hear(2, 1, Message::TimeoutNow);
     assert_eq!((member.role(), member.node.term()), (RoleName::Follower, Term(2)), "not the leader any more");
 }
 
@@ -139,7 +140,7 @@ fn learner_and_stalled_voter_ignore_campaign_requests() {
     }
     learner.sync();
     for member in [&mut learner, &mut hanging] {
-        member.hear(2, 1, Message::Campaign);
+        member.hear(2, 1, Message::TimeoutNow);
         assert_eq!((member.role(), member.node.term()), (RoleName::Follower, Term(1)));
     }
 }
@@ -149,9 +150,9 @@ fn the_leader_makes_way_when_its_successor_stands() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.node.transfer(Some(NodeId(2))).unwrap();
-    leader.hear(2, term + 1, Message::Vote { last: id(term, 1) });
+    leader.hear(2, term + 1, Message::RequestVote { last: id(term, 1) });
     leader.sync();
-    let granted = (2, term + 1, Message::VoteReply { granted: true });
+    let granted = (2, term + 1, Message::RequestVoteReply { granted: true });
     assert!(leader.said().contains(&granted));
     leader.hear(2, term + 1, append(id(term, 1), &[term + 1], 1));
     assert_eq!((leader.role(), leader.node.leader()), (RoleName::Follower, Some(NodeId(2))));
@@ -189,7 +190,7 @@ fn stalled_leader_transfers_to_a_current_voter() {
         leader.hear(3, term, accepted(3));
     }
     assert_eq!(leader.role(), RoleName::Follower);
-    leader.hear(3, term, Message::Campaign);
+    leader.hear(3, term, Message::TimeoutNow);
     assert_eq!(
         (leader.node.term(), leader.role()),
         (Term(term), RoleName::Follower),

@@ -166,7 +166,7 @@ fn diverged_follower_is_suspect_and_stops_acking() {
     stage.sent.clear();
     stage.hear(2, 1, agreed(2, !own));
     assert_eq!(stage.suspect, Some(Suspect::StateDiffers { index: 2 }));
-    stage.hear(3, 9, Message::Vote { last: id(8, 99) });
+    stage.hear(3, 9, Message::RequestVote { last: id(8, 99) });
     assert!(stage.sent.is_empty(), "nor does it vote: {:?}", stage.sent);
 }
 

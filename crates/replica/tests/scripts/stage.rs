@@ -180,7 +180,7 @@ impl Stage {
                 let answer = match message {
                     _ if self.silent.contains(&to.0) => continue,
                     Message::PreVote { .. } => Message::PreVoteReply { granted: true, asked: term },
-                    Message::Vote { .. } => Message::VoteReply { granted: true },
+                    Message::RequestVote { .. } => Message::RequestVoteReply { granted: true },
                     Message::Append(append) => {
                         let end = append.entries.last().map_or(append.prev.index, |entry| entry.id.index);
                         let healthy = Report {

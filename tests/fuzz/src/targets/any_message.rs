@@ -249,8 +249,8 @@ impl Driver {
         let message = match script.below(16) {
             0 => Message::PreVote { last: log_id(last, script) },
             1 => Message::PreVoteReply { granted: script.flag(), asked: Term(script.near(now)) },
-            2 => Message::Vote { last: log_id(last, script) },
-            3..=4 => Message::VoteReply { granted: true },
+            2 => Message::RequestVote { last: log_id(last, script) },
+            3..=4 => Message::RequestVoteReply { granted: true },
             5..=9 => match self.append(from, term, script) {
                 Some(append) => Message::Append(append),
                 None => return,
@@ -268,7 +268,7 @@ impl Driver {
                 let (prev, hint) = (script.near(last.index), log_id(last, script));
                 Message::Rejected { prev, hint, round: script.near(1), report: report(last.index, script) }
             }
-            13 => Message::Campaign,
+            13 => Message::TimeoutNow,
             14 => Message::Forgot { durable: script.near(last.index) },
             _ if script.flag() => Message::ReadIndex { id: read_id(script) },
             _ => Message::ReadIndexReply {

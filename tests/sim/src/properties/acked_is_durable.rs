@@ -34,8 +34,8 @@ pub fn acked_is_durable(envelope: &Envelope, view: &LogModel, disk: &LogModel) -
     let (me, term, hard) = (envelope.from, envelope.term, disk.hard);
     let voted_for = |id| hard.term > term || hard == HardState { term, vote: Some(id) };
     let said = match &envelope.message {
-        Message::VoteReply { granted: true } => voted_for(envelope.to),
-        Message::Vote { .. } => voted_for(me),
+        Message::RequestVoteReply { granted: true } => voted_for(envelope.to),
+        Message::RequestVote { .. } => voted_for(me),
         Message::Accepted { durable, .. } => match view.term_at(*durable) {
             Some(term) => disk.covers(raft::LogId::new(term, *durable)),
             None => *durable <= view.mark.index && *durable <= disk.last().index,

@@ -107,7 +107,7 @@ impl World {
         };
         // Whichever configuration is active when the change arrives, the resulting ones must still be able
         // to form a quorum.
-        let fine = |before: &Membership| match before.settled().after(change) {
+        let fine = |before: &Membership| match before.leave_joint().after(change) {
             Err(_) => true,
             Ok(next) => all_that_follow(vec![next]).iter().all(|next| self.decides_without(next, &[])),
         };

@@ -81,7 +81,7 @@ impl World {
             }
             // A receiver that is already in a later term ignores the message.
             let listens = self.card_of(envelope.to).is_none_or(|card| card.log.hard.term <= envelope.term);
-            if listens && is_current && matches!(envelope.message, raft::Message::Campaign) {
+            if listens && is_current && matches!(envelope.message, raft::Message::TimeoutNow) {
                 let everything = member.view.last();
                 LeaderCompleteness::hands_over(envelope.to, everything, self.had(envelope.to, everything))?;
             }

@@ -314,7 +314,7 @@ impl World {
 pub(super) fn all_that_follow(mut all: Vec<Membership>) -> Vec<Membership> {
     let mut looked_at = 0;
     while looked_at < all.len() {
-        let settled = all[looked_at].settled();
+        let settled = all[looked_at].leave_joint();
         for learner in settled.learners.keys() {
             all.extend(settled.promoting(*learner).filter(|next| !all.contains(next)));
         }
