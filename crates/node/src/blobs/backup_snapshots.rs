@@ -21,15 +21,15 @@ const SNAPSHOTS_MAX: usize = 2;
 
 #[derive(Default)]
 pub struct BackupSnapshots {
-    lasting: Mutex<Lasting>,
+    registry: Mutex<Registry>,
     /// Notified when a snapshot has ended, so that the blobs it pinned can be deleted.
     pub ended: Notify,
 }
 
 #[derive(Default)]
-struct Lasting {
+struct Registry {
     /// Snapshots whose copy of the state is being made.
-    beginning: usize,
+    opening: usize,
     snapshots: Vec<Arc<BackupSnapshot>>,
 }
 
@@ -52,32 +52,32 @@ pub struct Slot {
 impl BackupSnapshots {
     /// Must be called before the state is copied. `None`: too many snapshots are open.
     pub fn begin(self: &Arc<BackupSnapshots>) -> Option<Slot> {
-        let mut lasting = self.lasting();
-        if lasting.beginning + lasting.snapshots.len() >= SNAPSHOTS_MAX {
+        let mut registry = self.registry();
+        if registry.opening + registry.snapshots.len() >= SNAPSHOTS_MAX {
             return None;
         }
-        lasting.beginning += 1;
+        registry.opening += 1;
         Some(Slot { snapshots: self.clone(), id: None })
     }
 
     pub fn get(&self, id: u64) -> Option<Arc<BackupSnapshot>> {
-        self.lasting().snapshots.iter().find(|snapshot| snapshot.id == id).cloned()
+        self.registry().snapshots.iter().find(|snapshot| snapshot.id == id).cloned()
     }
 
     pub fn end(&self, id: u64) {
-        self.lasting().snapshots.retain(|snapshot| snapshot.id != id);
+        self.registry().snapshots.retain(|snapshot| snapshot.id != id);
         self.ended.notify_one();
     }
 
     /// Whether a snapshot needs a blob. The caller must first have checked that the active state does not refer
     /// to it: a copy made after this call then does not refer to it either.
-    pub fn need(&self, hash: &[u8; 32]) -> Result<bool, replica::Error> {
+    pub fn pins(&self, hash: &[u8; 32]) -> Result<bool, replica::Error> {
         let snapshots = {
-            let lasting = self.lasting();
-            if lasting.beginning > 0 {
+            let registry = self.registry();
+            if registry.opening > 0 {
                 return Ok(true);
             }
-            lasting.snapshots.clone()
+            registry.snapshots.clone()
         };
         for snapshot in snapshots {
             if state::refers_to(&*snapshot.state, hash)? {
@@ -88,8 +88,8 @@ impl BackupSnapshots {
         Ok(false)
     }
 
-    fn lasting(&self) -> MutexGuard<'_, Lasting> {
-        self.lasting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn registry(&self) -> MutexGuard<'_, Registry> {
+        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -97,9 +97,9 @@ impl Slot {
     /// `state`: the frozen copy. `id`: a random number.
     pub fn open(&mut self, id: u64, state: Arc<dyn StateStore>, revision: Index) {
         assert!(self.id.replace(id).is_none(), "a slot is for one snapshot");
-        let mut lasting = self.snapshots.lasting();
-        lasting.beginning -= 1;
-        lasting.snapshots.push(Arc::new(BackupSnapshot {
+        let mut registry = self.snapshots.registry();
+        registry.opening -= 1;
+        registry.snapshots.push(Arc::new(BackupSnapshot {
             id,
             state,
             revision,
@@ -113,7 +113,7 @@ impl Drop for Slot {
         match self.id {
             Some(id) => self.snapshots.end(id),
             None => {
-                self.snapshots.lasting().beginning -= 1;
+                self.snapshots.registry().opening -= 1;
                 self.snapshots.ended.notify_one();
             }
         }
@@ -154,23 +154,23 @@ mod tests {
     #[test]
     fn blob_is_pinned_from_before_the_copy_until_the_snapshot_ends() {
         let snapshots = Arc::new(BackupSnapshots::default());
-        assert!(!snapshots.need(&HASH).unwrap());
+        assert!(!snapshots.pins(&HASH).unwrap());
         let mut slot = snapshots.begin().unwrap();
-        assert!(snapshots.need(&HASH).unwrap(), "the copy may refer to it");
+        assert!(snapshots.pins(&HASH).unwrap(), "the copy may refer to it");
         slot.open(3, state_at(1), 1);
-        assert!(snapshots.need(&HASH).unwrap());
-        assert!(!snapshots.need(&[8; 32]).unwrap(), "others may go");
+        assert!(snapshots.pins(&HASH).unwrap());
+        assert!(!snapshots.pins(&[8; 32]).unwrap(), "others may go");
         drop(slot);
-        assert!(!snapshots.need(&HASH).unwrap());
+        assert!(!snapshots.pins(&HASH).unwrap());
         assert!(snapshots.get(3).is_none());
     }
 
     #[test]
-    fn a_moment_needs_only_what_it_refers_to_and_there_are_few_of_them() {
+    fn snapshots_pin_only_their_own_blobs_and_are_limited() {
         let snapshots = Arc::new(BackupSnapshots::default());
         let mut slot = snapshots.begin().unwrap();
         slot.open(4, state_at(2), 2);
-        assert!(!snapshots.need(&HASH).unwrap(), "the blob was deleted before");
+        assert!(!snapshots.pins(&HASH).unwrap(), "the blob was deleted before");
         let second = snapshots.begin().unwrap();
         assert!(snapshots.begin().is_none());
         drop(second);

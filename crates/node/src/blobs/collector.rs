@@ -41,9 +41,9 @@ struct Collector {
     backup_snapshots: Arc<BackupSnapshots>,
     reported_garbage: bool,
     /// The newest `collect` entry that was acted on, or that is too old for that.
-    collected: Index,
+    collect_index: Index,
     /// That collection had to keep blobs for a backup.
-    is_held_up: bool,
+    is_blocked_by_backup: bool,
     /// The file with the list may exist.
     has_file: bool,
 }
@@ -56,27 +56,28 @@ pub async fn collect_garbage(node: Arc<Node>, backup_snapshots: Arc<BackupSnapsh
         node: node.clone(),
         backup_snapshots: backup_snapshots.clone(),
         reported_garbage: false,
-        collected: 0,
-        is_held_up: false,
+        collect_index: 0,
+        is_blocked_by_backup: false,
         has_file: true,
     };
     tokio::select! {
-        applied = applied_after_barrier(&node) => collector.collected = applied,
+        applied = applied_after_barrier(&node) => collector.collect_index = applied,
         _ = closing.wait_for(|closing| *closing) => {}
     }
-    let mut period_ends = Instant::now() + PERIOD;
+    let mut period_end = Instant::now() + PERIOD;
     let mut has_snapshot_ended = false;
     while !*closing.borrow() {
-        let is_period_over = Instant::now() >= period_ends;
+        let is_period_over = Instant::now() >= period_end;
         if is_period_over {
-            period_ends = Instant::now() + PERIOD;
+            period_end = Instant::now() + PERIOD;
         }
         let newest = inventory.newest_collect();
-        let collects = newest > collector.collected || has_snapshot_ended && collector.is_held_up;
-        collector.collected = collector.collected.max(newest);
-        if collects || is_period_over {
+        let should_collect =
+            newest > collector.collect_index || has_snapshot_ended && collector.is_blocked_by_backup;
+        collector.collect_index = collector.collect_index.max(newest);
+        if should_collect || is_period_over {
             let work = move || {
-                if collects {
+                if should_collect {
                     collector.collect();
                 }
                 if is_period_over {
@@ -87,13 +88,13 @@ pub async fn collect_garbage(node: Arc<Node>, backup_snapshots: Arc<BackupSnapsh
             let Ok(done) = spawn_blocking(work).await else { return };
             collector = done;
         }
-        collector.report();
+        collector.report_garbage();
         let is_unsaved = collector.reported_garbage && inventory.unsaved.load(Ordering::Relaxed) > 0;
         let is_waiting = is_unsaved || inventory.garbage().has_arrivals();
         has_snapshot_ended = tokio::select! {
             _ = closing.changed() => false,
             () = inventory.wakes_collector.notified() => false,
-            () = sleep_until(period_ends), if is_waiting => false,
+            () = sleep_until(period_end), if is_waiting => false,
             () = backup_snapshots.ended.notified() => true,
         };
     }
@@ -128,7 +129,7 @@ impl Collector {
         }
     }
 
-    fn report(&mut self) {
+    fn report_garbage(&mut self) {
         let exists = self.node.blobs.inventory.garbage().exists();
         if let Some(member) = self.node.member()
             && exists != self.reported_garbage
@@ -153,15 +154,15 @@ impl Collector {
             node: &self.node,
             backup_snapshots: &self.backup_snapshots,
             state: self.node.state.get(),
-            collect: self.collected,
-            left: candidates,
+            collect_index: self.collect_index,
+            remaining: candidates,
             kept: BTreeSet::new(),
             removed: 0,
-            needed: 0,
+            pinned: 0,
             file_error: None,
         };
         let result = sweep.run();
-        let Sweep { mut left, kept, removed, needed, file_error, .. } = sweep;
+        let Sweep { mut remaining, kept, removed, pinned, file_error, .. } = sweep;
         if let Some(error) = result.err().or(file_error) {
             log::warn!(error:%; "blobs that nothing refers to could not be collected");
         }
@@ -169,11 +170,11 @@ impl Collector {
             log::debug!(removed, left = kept.len(); "blobs that nothing refers to are unlinked");
         }
         // The space does not count as reclaimed until all garbage is deleted.
-        self.is_held_up = needed > 0;
-        let swept = (left.is_empty() && !self.is_held_up).then_some(self.collected);
-        left.blobs.extend(kept);
-        let is_done = left.is_empty();
-        inventory.garbage().end_collection(left, swept);
+        self.is_blocked_by_backup = pinned > 0;
+        let swept = (remaining.is_empty() && !self.is_blocked_by_backup).then_some(self.collect_index);
+        remaining.blobs.extend(kept);
+        let is_done = remaining.is_empty();
+        inventory.garbage().end_collection(remaining, swept);
         inventory.uncollected.end_collection();
         if is_done && self.has_file {
             self.save();
@@ -201,41 +202,41 @@ struct Sweep<'a> {
     node: &'a Node,
     backup_snapshots: &'a BackupSnapshots,
     state: Arc<dyn StateStore>,
-    collect: Index,
+    collect_index: Index,
     /// What has not been decided yet.
-    left: Candidates,
+    remaining: Candidates,
     /// Blobs that are unreferenced, and promised, held, needed by a backup, or cannot be removed.
     kept: BTreeSet<Hash>,
     removed: u64,
-    /// How many of them a backup needs.
-    needed: u64,
+    /// How many of the kept blobs a backup needs.
+    pinned: u64,
     /// A damaged file or folder must not keep the others from being collected.
     file_error: Option<replica::Error>,
 }
 
 impl Sweep<'_> {
     fn run(&mut self) -> Result<(), replica::Error> {
-        while !self.left.is_empty() && !self.must_end() {
+        while !self.remaining.is_empty() && !self.should_stop() {
             self.drop_referenced()?;
             self.list_folders()?;
-            if self.left.blobs.is_empty() {
+            if self.remaining.blobs.is_empty() {
                 continue;
             }
             // A power cut must not restore the last reference to a blob that is removed here.
             self.state.flush()?;
-            while let Some(&hash) = self.left.blobs.first().filter(|_| !self.must_end()) {
+            while let Some(&hash) = self.remaining.blobs.first().filter(|_| !self.should_stop()) {
                 if let Err(error) = self.remove(hash) {
                     self.file_error = Some(error);
                     self.kept.insert(hash);
                 }
-                self.left.blobs.remove(&hash);
+                self.remaining.blobs.remove(&hash);
             }
         }
         Ok(())
     }
 
     /// A backup may keep any number of blobs. The rest waits until it has ended, or until the next collection.
-    fn must_end(&self) -> bool {
+    fn should_stop(&self) -> bool {
         self.node.is_stopping() || self.is_state_replaced() || self.kept.len() >= GARBAGE_MAX
     }
 
@@ -244,9 +245,9 @@ impl Sweep<'_> {
     }
 
     fn drop_referenced(&mut self) -> Result<(), replica::Error> {
-        for hash in self.left.blobs.clone() {
+        for hash in self.remaining.blobs.clone() {
             if state::refers_to(&*self.state, &hash)? {
-                self.left.blobs.remove(&hash);
+                self.remaining.blobs.remove(&hash);
             }
         }
         Ok(())
@@ -254,9 +255,9 @@ impl Sweep<'_> {
 
     /// Replaces folders by their unreferenced blobs, as long as there is memory for them.
     fn list_folders(&mut self) -> Result<(), replica::Error> {
-        while let Some(&folder) = self.left.folders.first()
-            && self.left.blobs.len() <= GARBAGE_MAX
-            && !self.must_end()
+        while let Some(&folder) = self.remaining.folders.first()
+            && self.remaining.blobs.len() <= GARBAGE_MAX
+            && !self.should_stop()
         {
             let files = self.node.blobs.files.files_in(folder).unwrap_or_else(|error| {
                 self.file_error = Some(error.into());
@@ -264,33 +265,35 @@ impl Sweep<'_> {
             });
             let referenced = state::blobs_in(&*self.state, folder)?;
             let is_garbage = |hash: &Hash| referenced.binary_search_by_key(hash, |blob| blob.hash).is_err();
-            self.left.blobs.extend(files.into_iter().map(|file| file.0).filter(is_garbage));
-            self.left.folders.remove(&folder);
+            self.remaining.blobs.extend(files.into_iter().map(|file| file.0).filter(is_garbage));
+            self.remaining.folders.remove(&folder);
         }
         Ok(())
     }
 
     fn remove(&mut self, hash: Hash) -> Result<(), replica::Error> {
         // Stays unknown for a blob that is promised or held.
-        let (mut is_referenced, mut is_needed) = (None, false);
-        let mut stays = || {
+        let mut is_referenced = None;
+        let mut is_pinned = false;
+        let mut must_keep = || {
             if self.is_state_replaced() {
                 return Ok(true);
             }
-            let refers = *is_referenced.insert(state::refers_to(&*self.state, &hash)?);
-            is_needed = !refers && self.backup_snapshots.need(&hash)?;
-            Ok(refers || is_needed)
+            let refers = state::refers_to(&*self.state, &hash)?;
+            is_referenced = Some(refers);
+            is_pinned = !refers && self.backup_snapshots.pins(&hash)?;
+            Ok(refers || is_pinned)
         };
-        let stays = || {
-            stays().map_err(|error| match error {
+        let must_keep = || {
+            must_keep().map_err(|error| match error {
                 replica::Error::Storage(error) => error,
                 other => storage::Error::Corrupt { what: "the state".into(), detail: other.to_string() },
             })
         };
-        let is_removed = self.node.blobs.files.collect(&BlobHash(hash), self.collect, stays)?;
+        let is_removed = self.node.blobs.files.collect(&BlobHash(hash), self.collect_index, must_keep)?;
         self.removed += u64::from(is_removed);
-        self.needed += u64::from(is_needed);
-        if is_referenced.is_none() || is_needed {
+        self.pinned += u64::from(is_pinned);
+        if is_referenced.is_none() || is_pinned {
             self.kept.insert(hash);
         }
         Ok(())

@@ -50,22 +50,22 @@ pub enum NotFound {
 /// Whether another member has the blob, as far as it knows without reading it.
 pub async fn is_at_peer(node: &Node, member: &Member, hash: BlobHash) -> bool {
     // A range beyond the end costs the peer no read.
-    open(node, member, hash, |_| (u64::MAX, 0)).await.is_ok()
+    open_stream(node, member, hash, |_| (u64::MAX, 0)).await.is_ok()
 }
 
 /// Whether this disk lacks the blob, and every other voter responds that it does too.
-pub async fn is_nowhere(node: &Arc<Node>, blob: BlobRef) -> bool {
+pub async fn is_missing_everywhere(node: &Arc<Node>, blob: BlobRef) -> bool {
     let Some(member) = node.member() else { return false };
     if is_here(node, blob).await {
         return false;
     }
     node.blobs.inventory.absent(blob);
-    matches!(open(node, member, BlobHash(blob.hash), |_| (u64::MAX, 0)).await, Err(NotFound::Lost))
+    matches!(open_stream(node, member, BlobHash(blob.hash), |_| (u64::MAX, 0)).await, Err(NotFound::Lost))
 }
 
 /// Asks the peers in turn, each for its `offset_and_length`; a length of 0 means the rest. Also returns the connection,
 /// which can be used again after the last chunk.
-pub(super) async fn open(
+pub(super) async fn open_stream(
     node: &Node,
     member: &Member,
     hash: BlobHash,
@@ -74,7 +74,7 @@ pub(super) async fn open(
     let members = member.engine.status().membership.clone();
     let peers = members.members().filter(|id| *id != node.id);
     let peers = node.blobs.sources.lock().unwrap().order(peers, Instant::now());
-    let mut without = BTreeSet::from([node.id]);
+    let mut lacking = BTreeSet::from([node.id]);
     for peer in peers {
         let (offset, length) = offset_and_length(peer);
         let request = wire::PullBlobRequest {
@@ -84,32 +84,33 @@ pub(super) async fn open(
             offset,
             length,
         };
-        match ask(node, peer, &request).await {
+        match request_from_peer(node, peer, &request).await {
             Ok(found) => return Ok(found),
-            Err(NotFound::Lost) => drop(without.insert(peer)),
+            Err(NotFound::Lost) => drop(lacking.insert(peer)),
             Err(NotFound::NotYet) => {}
         }
         // A peer that lacks this blob is probably catching up too.
         node.blobs.sources.lock().unwrap().failed(peer, Instant::now());
     }
-    let all = members.voters.iter().chain(&members.outgoing).all(|id| without.contains(id));
+    let all_voters_lack =
+        members.voters.iter().chain(&members.outgoing).all_voters_lack(|id| lacking.contains(id));
     // A new node knows of no voters until it has received the entry that adds it.
-    Err(if all && !members.voters.is_empty() { NotFound::Lost } else { NotFound::NotYet })
+    Err(if all_voters_lack && !members.voters.is_empty() { NotFound::Lost } else { NotFound::NotYet })
 }
 
 /// Asks one peer, on an idle connection or else at each of its addresses.
-async fn ask(
+async fn request_from_peer(
     node: &Node,
     peer: NodeId,
     request: &wire::PullBlobRequest,
 ) -> Result<(Chunks, PushLink), NotFound> {
     let mut idle = node.blobs.links.take(peer);
     let mut addresses = node.book.addresses_of(peer).into_iter();
-    let mut why = NotFound::NotYet;
+    let mut not_found = NotFound::NotYet;
     loop {
         let mut link = match idle.take() {
             Some(link) => link,
-            None => match dial_for_blobs(&node.tls, &addresses.next().ok_or(why)?, peer).await {
+            None => match dial_for_blobs(&node.tls, &addresses.next().ok_or(not_found)?, peer).await {
                 Ok(link) => link,
                 Err(_) => continue,
             },
@@ -120,34 +121,34 @@ async fn ask(
                 let chunks = Incoming { messages: chunks.into_inner(), traffic: link.traffic.clone() };
                 return Ok((chunks, link));
             }
-            Ok(Err(status)) if is_blob_missing(&status) => why = NotFound::Lost,
+            Ok(Err(status)) if is_blob_missing(&status) => not_found = NotFound::Lost,
             Ok(Err(_)) => node.blobs.links.forget(peer),
-            Err(_) => return Err(why),
+            Err(_) => return Err(not_found),
         }
     }
 }
 
 pub async fn is_here(node: &Arc<Node>, blob: BlobRef) -> bool {
     let blobs = node.blobs.files.clone();
-    spawn_blocking(move || is_held(&blobs, &blob)).await.unwrap_or(false)
+    spawn_blocking(move || is_stored(&blobs, &blob)).await.unwrap_or(false)
 }
 
 /// Whether the state no longer refers to the blob.
-pub async fn is_unwanted(node: &Node, blob: BlobRef) -> bool {
+pub async fn is_unreferenced(node: &Node, blob: BlobRef) -> bool {
     let state = node.state.get();
     matches!(spawn_blocking(move || state::refers_to(&*state, &blob.hash)).await, Ok(Ok(false)))
 }
 
 /// Whether the blob is durable on this disk, as far as is known without reading it.
-pub fn is_held(blobs: &Blobs, blob: &BlobRef) -> bool {
+pub fn is_stored(blobs: &Blobs, blob: &BlobRef) -> bool {
     matches!(blobs.has(&BlobHash(blob.hash)), Ok(Some(size)) if size == blob.size)
 }
 
 /// Fetches the blob for [`commit`]. Returns `None` if it is durable here already, or nothing refers to it any more.
 /// The error is the pause before the next attempt.
-pub async fn obtain(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Duration> {
+pub async fn fetch_staged(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Duration> {
     let hash = BlobHash(blob.hash);
-    if is_here(node, blob).await || is_unwanted(node, blob).await {
+    if is_here(node, blob).await || is_unreferenced(node, blob).await {
         // A partly fetched file may be left.
         let blobs = node.blobs.files.clone();
         if let Ok(Err(error)) = spawn_blocking(move || blobs.forget_pull(&hash)).await {
@@ -164,7 +165,7 @@ pub async fn obtain(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob
         Err(reason) => {
             log::debug!(blob:% = hash, reason = reason.as_str(); "a missing blob could not be fetched yet");
             // The card may have failed only once, and perhaps no other node can provide the blob.
-            Err(match reads_again(node, blob).await {
+            Err(match reverify(node, blob).await {
                 Ok(Ok(true)) => Duration::ZERO,
                 Ok(Err(_)) => LOST_PAUSE,
                 _ if node.blobs.lost().contains(&hash) => LOST_PAUSE,
@@ -177,7 +178,7 @@ pub async fn obtain(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob
 /// Makes fetched blobs durable together. The error is the pause before they are fetched again.
 pub async fn commit(node: &Arc<Node>, blobs: Vec<BlobRef>, files: Vec<StagedBlob>) -> Result<(), Duration> {
     let shared = node.clone();
-    let committed = on_disk(node, move || {
+    let committed = run_blocking(node, move || {
         let committed = shared.blobs.files.commit(files);
         let state = shared.state.get();
         for blob in blobs {
@@ -186,7 +187,7 @@ pub async fn commit(node: &Arc<Node>, blobs: Vec<BlobRef>, files: Vec<StagedBlob
                 shared.blobs.inventory.arrived(BlobHash(blob.hash));
             }
             if committed.is_ok() {
-                note_repaired(&shared, blob);
+                record_repair(&shared, blob);
             }
         }
         committed
@@ -197,7 +198,7 @@ pub async fn commit(node: &Arc<Node>, blobs: Vec<BlobRef>, files: Vec<StagedBlob
     })
 }
 
-fn note_repaired(node: &Node, blob: BlobRef) {
+fn record_repair(node: &Node, blob: BlobRef) {
     node.counts.blobs_repaired.add_one();
     log::log!(
         if node.blobs.missing() <= LOGGED_MAX_BLOBS { log::Level::Info } else { log::Level::Debug },
@@ -221,7 +222,7 @@ async fn has_space_for(node: &Arc<Node>, blob: BlobRef) -> bool {
 }
 
 /// Whether a blob that could not be read, or did not match its hash, is intact after all.
-async fn reads_again(node: &Arc<Node>, blob: BlobRef) -> Result<Result<bool, storage::Error>, JoinError> {
+async fn reverify(node: &Arc<Node>, blob: BlobRef) -> Result<Result<bool, storage::Error>, JoinError> {
     let blobs = node.blobs.files.clone();
     spawn_blocking(move || blobs.reconsider(&BlobHash(blob.hash))).await
 }
@@ -234,7 +235,7 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
     }
     let hash = BlobHash(blob.hash);
     let blobs = node.blobs.files.clone();
-    let writer = on_disk(node, move || {
+    let writer = run_blocking(node, move || {
         // A power cut can leave a batch of files with the right lengths and wrong bytes. So many failures in a row
         // would pause all fetches.
         if blobs.pulled_bytes(&hash)? >= blob.size && blob.size < storage::SYNC_STEP_BYTES {
@@ -244,44 +245,44 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
     });
     let mut writer = writer.await?.ok_or("it is being fetched already")?;
     if writer.len() < blob.size {
-        let asked_members = member.engine.status().membership.clone();
-        let (mut stream, link) = match open(node, member, hash, |_| (writer.len(), 0)).await {
+        let membership_before = member.engine.status().membership.clone();
+        let (mut stream, link) = match open_stream(node, member, hash, |_| (writer.len(), 0)).await {
             Ok(opened) => opened,
-            Err(why) => {
-                if why == NotFound::Lost && matches!(reads_again(node, blob).await, Ok(Ok(true))) {
-                    note_repaired(node, blob);
+            Err(not_found) => {
+                if not_found == NotFound::Lost && matches!(reverify(node, blob).await, Ok(Ok(true))) {
+                    record_repair(node, blob);
                     return Ok(None);
                 }
                 // Other nodes remove a blob that no key refers to any more, and this node may not have
                 // applied that yet, nor know today's voters. So the blob counts as lost only if this state is current.
-                let is_current = why == NotFound::Lost
+                let is_current = not_found == NotFound::Lost
                     && read_barrier(node).await.is_ok()
-                    && member.engine.status().membership == asked_members;
+                    && member.engine.status().membership == membership_before;
                 let state = node.state.get();
-                let wanted =
+                let is_referenced =
                     matches!(spawn_blocking(move || state::refers_to(&*state, &hash.0)).await, Ok(Ok(true)));
-                node.blobs.note_lost(hash, is_current && wanted);
+                node.blobs.note_lost(hash, is_current && is_referenced);
                 return Err("no member that answers has it".into());
             }
         };
         loop {
-            let asked = Instant::now();
+            let wait_start = Instant::now();
             let next = stream.next(STALL_TIMEOUT).await.map_err(|_| "the peer went silent")?;
             let Some(part) = next.transpose() else { break };
-            node.blobs.downlink.note_wait(asked.elapsed());
+            node.blobs.downlink.note_wait(wait_start.elapsed());
             let part = part.map_err(|status| status.message().to_owned())?;
             if node.disk.is_full() {
                 return Err("this disk is low on space".into());
             }
             let chunk: Bytes = part.chunk;
-            writer = on_disk(node, move || writer.write(&chunk).map(|()| writer)).await?;
+            writer = run_blocking(node, move || writer.write(&chunk).map(|()| writer)).await?;
         }
         node.blobs.links.keep(link);
     }
-    on_disk(node, move || writer.stage_as(&hash)).await.map(Some)
+    run_blocking(node, move || writer.stage_as(&hash)).await.map(Some)
 }
 
-async fn on_disk<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     node: &Node,
     work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static,
 ) -> Result<T, String> {

@@ -8,15 +8,15 @@ pub mod backup_snapshots;
 mod batches;
 mod collector;
 mod fetch;
-mod keeper;
+mod fetcher;
 mod push;
 mod remote;
 mod removals;
 mod upload;
 
 pub use collector::collect_garbage;
-pub use fetch::{is_at_peer, is_here, is_nowhere, is_unwanted};
-pub use keeper::keep_complete;
+pub use fetch::{is_at_peer, is_here, is_missing_everywhere, is_unreferenced};
+pub use fetcher::fetch_missing;
 pub use push::Push;
 pub use remote::{RemoteRange, Unavailable};
 pub use upload::{Upload, UploadError, confirm, upload_failed};

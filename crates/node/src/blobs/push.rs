@@ -31,10 +31,10 @@ use crate::{
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest time from the last byte to the peer's acknowledgement that the blob is durable there. A slow card
 /// syncs a few MiB in this time.
-const HAVE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a peer may take to apply the `collect` entry that a `Question` names.
-const BEHIND_TIMEOUT_MS: u64 = 5_000;
-const BEHIND_PAUSE_MS: u64 = 50;
+const ACK_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a peer may take to apply the `collect` entry that an `AckRequest` names.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+const CATCH_UP_POLL_PERIOD: Duration = Duration::from_millis(50);
 
 /// A transfer in progress. If it is dropped without `finish`, the peer keeps nothing.
 #[derive(Debug)]
@@ -49,21 +49,21 @@ pub struct Push {
 /// Why a peer did not take a blob.
 #[derive(Debug)]
 struct Refusal {
-    why: String,
+    reason: String,
     /// It has yet to apply the `collect` entry, and may have the blob.
     is_behind: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Answer {
-    Held,
+enum PushOutcome {
+    Stored,
     Behind,
     Failed,
 }
 
 /// What a peer's acknowledgement refers to.
 #[derive(Clone, Copy, Debug)]
-pub struct Question {
+pub struct AckRequest {
     pub term: Term,
     /// The newest `collect` entry of the leader's log.
     pub collect: Index,
@@ -85,7 +85,7 @@ impl Push {
         let owner = Arc::downgrade(&traffic);
         let done = tokio::spawn(async move {
             // The permit is held until the transfer ends.
-            let failed = |why: String| Refusal { why, is_behind: false };
+            let failed = |reason: String| Refusal { reason, is_behind: false };
             let Some(_permit) = permit else {
                 return Err(failed("too many transfers to it are in progress".into()));
             };
@@ -109,7 +109,7 @@ impl Push {
                         node.blobs.links.forget(peer);
                     }
                     Err(Refusal {
-                        why: status.message().to_owned(),
+                        reason: status.message().to_owned(),
                         is_behind: detail.is_some_and(|detail| detail.reason() == Reason::NotCaughtUp),
                     })
                 }
@@ -124,19 +124,20 @@ impl Push {
 
     /// Returns false once the transfer has failed; the peer is then sent the whole file again, or fetches it.
     async fn write(&mut self, chunk: Bytes) -> bool {
-        self.give(wire::push_blob_request::Part::Chunk(chunk)).await
+        self.send_part(wire::push_blob_request::Part::Chunk(chunk)).await
     }
 
     /// Sends a chunk on each transfer, and returns those that continue. Slow ones are dropped after
-    /// `spare_timeout` if those that have accepted the chunk `suffice`.
+    /// `straggler_timeout` if `is_quorum` holds for those that have accepted the chunk.
     pub async fn write_to_all(
         pushes: Vec<Push>,
         chunk: Bytes,
-        spare_timeout: Duration,
-        suffice: impl Fn(&[Push]) -> bool,
+        straggler_timeout: Duration,
+        is_quorum: impl Fn(&[Push]) -> bool,
     ) -> Vec<Push> {
-        let deadline = Instant::now() + spare_timeout;
-        let (mut accepted, mut stalled) = (Vec::new(), Vec::new());
+        let deadline = Instant::now() + straggler_timeout;
+        let mut accepted = Vec::new();
+        let mut stalled = Vec::new();
         for mut push in pushes {
             match timeout_at(deadline, push.write(chunk.clone())).await {
                 Ok(true) => accepted.push(push),
@@ -145,78 +146,84 @@ impl Push {
             }
         }
         for mut push in stalled {
-            if !suffice(&accepted) && push.write(chunk.clone()).await {
+            if !is_quorum(&accepted) && push.write(chunk.clone()).await {
                 accepted.push(push);
             }
         }
         accepted
     }
 
-    /// Returns true if the peer has stored the blob durably and has confirmed that in response to this `Question`.
-    pub async fn finish(self, me: NodeId, cluster_id: [u8; 16], question: Question) -> bool {
-        self.ask(me, cluster_id, question).await == Answer::Held
+    /// Returns true if the peer has stored the blob durably and has confirmed that in response to this
+    /// `AckRequest`.
+    pub async fn finish(self, me: NodeId, cluster_id: [u8; 16], request: AckRequest) -> bool {
+        self.request_ack(me, cluster_id, request).await == PushOutcome::Stored
     }
 
-    async fn ask(mut self, me: NodeId, cluster_id: [u8; 16], question: Question) -> Answer {
-        let asked = wire::HaveQuestion {
+    async fn request_ack(mut self, me: NodeId, cluster_id: [u8; 16], request: AckRequest) -> PushOutcome {
+        let end = wire::HaveQuestion {
             cluster_id: cluster_id.to_vec().into(),
             from: me.0,
-            term: question.term.0,
-            collect: question.collect,
-            hash: question.hash.0.to_vec().into(),
-            size: question.size,
+            term: request.term.0,
+            collect: request.collect,
+            hash: request.hash.0.to_vec().into(),
+            size: request.size,
         };
-        if !self.give(wire::push_blob_request::Part::End(asked)).await {
-            return Answer::Failed;
+        if !self.send_part(wire::push_blob_request::Part::End(end)).await {
+            return PushOutcome::Failed;
         }
         drop(self.parts);
         let bytes = || self.traffic.get().map_or(0, Traffic::bytes);
-        match unless_stalled(HAVE_TIMEOUT, bytes, &mut self.done).await {
+        match unless_stalled(ACK_TIMEOUT, bytes, &mut self.done).await {
             Ok(Ok(Ok(have))) => {
-                let same_question = have.term == question.term.0 && have.collect == question.collect;
-                let holds =
-                    have.node_id == self.peer.0 && same_question && have.hash[..] == question.hash.0[..];
-                if holds { Answer::Held } else { Answer::Failed }
+                let is_same_request = have.term == request.term.0 && have.collect == request.collect;
+                let is_stored =
+                    have.node_id == self.peer.0 && is_same_request && have.hash[..] == request.hash.0[..];
+                if is_stored { PushOutcome::Stored } else { PushOutcome::Failed }
             }
             Ok(Ok(Err(refusal))) => {
-                log::debug!(peer:% = self.peer, reason = refusal.why.as_str(); "a peer did not take a blob");
-                if refusal.is_behind { Answer::Behind } else { Answer::Failed }
+                log::debug!(peer:% = self.peer, reason = refusal.reason.as_str(); "a peer did not take a blob");
+                if refusal.is_behind { PushOutcome::Behind } else { PushOutcome::Failed }
             }
             _ => {
                 self.done.abort();
-                Answer::Failed
+                PushOutcome::Failed
             }
         }
     }
 
     /// Asks whether the peer holds a blob that is on this disk, and sends it if not.
-    pub async fn offer(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId, question: Question) -> bool {
-        let deadline = Instant::now() + Duration::from_millis(BEHIND_TIMEOUT_MS);
+    pub async fn ensure_stored(
+        node: Arc<Node>,
+        cluster_id: [u8; 16],
+        peer: NodeId,
+        request: AckRequest,
+    ) -> bool {
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
-            match Push::open(node.clone(), cluster_id, peer).ask(node.id, cluster_id, question).await {
-                Answer::Held => return true,
+            match Push::open(node.clone(), cluster_id, peer).request_ack(node.id, cluster_id, request).await {
+                PushOutcome::Stored => return true,
                 // Sending the bytes again would not help, and would wear out its card.
-                Answer::Behind if Instant::now() >= deadline => return false,
-                Answer::Behind => sleep(Duration::from_millis(BEHIND_PAUSE_MS)).await,
-                Answer::Failed => return Push::file(node, cluster_id, peer, question).await,
+                PushOutcome::Behind if Instant::now() >= deadline => return false,
+                PushOutcome::Behind => sleep(CATCH_UP_POLL_PERIOD).await,
+                PushOutcome::Failed => return Push::send_file(node, cluster_id, peer, request).await,
             }
         }
     }
 
     /// Sends a blob that is already on this disk.
-    async fn file(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId, question: Question) -> bool {
+    async fn send_file(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId, request: AckRequest) -> bool {
         let mut push = Push::open(node.clone(), cluster_id, peer);
-        let mut chunks = serve(node.blobs.clone(), question.hash, 0..question.size, !node.disk.is_full());
+        let mut chunks = serve(node.blobs.clone(), request.hash, 0..request.size, !node.disk.is_full());
         while let Some(chunk) = chunks.recv().await {
             let Ok(chunk) = chunk else { return false };
             if !push.write(chunk).await {
                 return false;
             }
         }
-        push.finish(node.id, cluster_id, question).await
+        push.finish(node.id, cluster_id, request).await
     }
 
-    async fn give(&mut self, body: wire::push_blob_request::Part) -> bool {
+    async fn send_part(&mut self, body: wire::push_blob_request::Part) -> bool {
         let bytes = || self.traffic.get().map_or(0, Traffic::bytes);
         matches!(unless_stalled(STALL_TIMEOUT, bytes, self.parts.send(part(body))).await, Ok(Ok(())))
     }
@@ -238,7 +245,7 @@ async fn open_link(node: &Node, peer: NodeId) -> Result<PushLink, Option<DialErr
 mod tests {
     use super::*;
 
-    const SPARE_PEER_TIMEOUT: Duration = Duration::from_millis(500);
+    const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
 
     /// A transfer with a full queue, whose peer begins to read after `pause`.
     fn paused(peer: u64, pause: Duration) -> Push {
@@ -255,8 +262,8 @@ mod tests {
     #[tokio::test]
     async fn stalled_peer_is_awaited_only_if_needed() {
         let continuing = async |needed: usize| -> Vec<u64> {
-            let pushes = vec![paused(1, 4 * SPARE_PEER_TIMEOUT), paused(2, Duration::ZERO)];
-            let pushes = Push::write_to_all(pushes, Bytes::new(), SPARE_PEER_TIMEOUT, |accepted| {
+            let pushes = vec![paused(1, 4 * STRAGGLER_TIMEOUT), paused(2, Duration::ZERO)];
+            let pushes = Push::write_to_all(pushes, Bytes::new(), STRAGGLER_TIMEOUT, |accepted| {
                 accepted.len() >= needed
             })
             .await;

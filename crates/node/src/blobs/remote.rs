@@ -10,7 +10,7 @@ use bytes::Bytes;
 use replica::levels;
 use storage::BlobHash;
 
-use super::fetch::{Chunks, open};
+use super::fetch::{Chunks, open_stream};
 use crate::{Member, Node};
 
 /// How long to wait for each chunk.
@@ -22,7 +22,7 @@ pub struct Unavailable;
 pub struct RemoteRange {
     chunks: Chunks,
     /// The position of the peer's next chunk in the blob.
-    at: u64,
+    position: u64,
     range: Range<u64>,
 }
 
@@ -34,26 +34,27 @@ impl RemoteRange {
         hash: BlobHash,
         range: Range<u64>,
     ) -> Result<RemoteRange, Unavailable> {
-        let mut at = 0;
+        let mut position = 0;
         let offset_and_length = |peer| {
             let verifies_ranges = node.book.level_of(peer) >= Some(levels::VERIFIED_RANGES);
             let (offset, length) =
                 if verifies_ranges { (range.start, range.end - range.start) } else { (0, 0) };
-            at = offset;
+            position = offset;
             (offset, length)
         };
-        let (chunks, _) = open(node, member, hash, offset_and_length).await.map_err(|_| Unavailable)?;
-        Ok(RemoteRange { chunks, at, range })
+        let (chunks, _) =
+            open_stream(node, member, hash, offset_and_length).await.map_err(|_| Unavailable)?;
+        Ok(RemoteRange { chunks, position, range })
     }
 
     /// The next chunk; `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Unavailable> {
-        while self.at < self.range.end {
+        while self.position < self.range.end {
             let chunk = self.receive().await?.ok_or(Unavailable)?;
-            let from = self.range.start.saturating_sub(self.at);
-            let to = (self.range.end - self.at).min(chunk.len() as u64);
-            self.at += chunk.len() as u64;
-            if self.at >= self.range.end {
+            let from = self.range.start.saturating_sub(self.position);
+            let to = (self.range.end - self.position).min(chunk.len() as u64);
+            self.position += chunk.len() as u64;
+            if self.position >= self.range.end {
                 while self.receive().await?.is_some() {}
             }
             if from < to {

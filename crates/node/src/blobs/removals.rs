@@ -19,7 +19,7 @@ const BUFFER_BYTES: usize = 16 << 10;
 /// Files reported at a time. The kernel queues the others.
 const FILES_MAX: usize = 1_024;
 
-pub struct Removals {
+pub struct RemovalWatcher {
     /// Not a pipe, but that is how tokio waits for a descriptor that it owns.
     events: pipe::Receiver,
     blobs: Blobs,
@@ -33,13 +33,13 @@ pub struct Removed {
     pub folders: BTreeSet<Folder>,
 }
 
-impl Removals {
+impl RemovalWatcher {
     /// Blocks on the disk.
-    pub fn watch(blobs: Blobs) -> io::Result<Removals> {
+    pub fn watch(blobs: Blobs) -> io::Result<RemovalWatcher> {
         let events = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
         let events = pipe::Receiver::from_owned_fd_unchecked(events)?;
         inotify::add_watch(&events, blobs.dir(), REMOVED | ADDED)?;
-        let removals = Removals { events, blobs };
+        let removals = RemovalWatcher { events, blobs };
         (0..=Folder::MAX).try_for_each(|folder| removals.watch_folder(folder))?;
         Ok(removals)
     }
@@ -68,7 +68,8 @@ impl Removals {
 
     /// What was removed since the last call. Blocks on the disk.
     pub fn take(&self) -> Removed {
-        let (mut removed, mut added) = (Removed::default(), BTreeSet::new());
+        let mut removed = Removed::default();
+        let mut added = BTreeSet::new();
         let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
         let mut reader = inotify::Reader::new(&self.events, &mut buffer);
         while (removed.files.len() < FILES_MAX || !reader.is_buffer_empty())

@@ -24,7 +24,7 @@ use tokio::{
     time::{Instant, sleep, timeout_at},
 };
 
-use super::{Push, push::Question};
+use super::{Push, push::AckRequest};
 use crate::{
     Error, Member, Node,
     engine::EngineStatus,
@@ -34,15 +34,15 @@ use crate::{
 };
 
 /// Longest time from the last chunk until a quorum has confirmed the blob.
-const QUORUM_TIMEOUT_MS: u64 = 30_000;
-const PUSH_AGAIN_PAUSE_MS: u64 = 500;
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
+const PUSH_RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Up to this size, an upload soon leaves a stalled peer behind if the others are a quorum. The buffers to a peer
 /// that has just lost power are full before that, and its connection takes longer to fail than a camera waits.
 /// A later stall is more likely a pause of its card, and sending all those bytes again would cost more.
 const EARLY_BYTES: u64 = 4 << 20;
 /// How long a chunk waits for a peer that the upload does not need: up to that size, and beyond it.
-const EARLY_SPARE_TIMEOUT: Duration = Duration::from_millis(500);
-const LATE_SPARE_TIMEOUT: Duration = Duration::from_secs(10);
+const EARLY_STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
+const LATE_STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Upload {
     node: Arc<Node>,
@@ -53,7 +53,7 @@ pub struct Upload {
     hasher: Option<blake3::Hasher>,
     size: u64,
     /// The client can repeat the upload at the next leader, so it ends when this node no longer leads.
-    is_bound_to_lead: bool,
+    requires_leadership: bool,
 }
 
 /// Why an upload failed; the key is unchanged.
@@ -65,7 +65,7 @@ pub enum UploadError {
     HashMismatch { promised: BlobHash },
     #[error("this node is short of disk space")]
     NoSpace,
-    #[error("no quorum of nodes has stored the value within {} s", QUORUM_TIMEOUT_MS / 1_000)]
+    #[error("no quorum of nodes has stored the value within {} s", QUORUM_TIMEOUT.as_secs())]
     NoQuorum,
     #[error("this node no longer leads")]
     Deposed,
@@ -78,20 +78,22 @@ impl Upload {
         node: Arc<Node>,
         cluster_id: [u8; 16],
         status: &EngineStatus,
-        is_bound_to_lead: bool,
+        requires_leadership: bool,
     ) -> Upload {
         let grace = node.config.timing.election_max;
         // Followers exchange no messages with each other, so an open stream has to count as contact.
-        let talks = |id| status.leader == Some(node.id) || status.leader == Some(id);
-        let heard = |id| match talks(id) {
-            true => node.book.since_contact(id).is_some_and(|since| since <= grace),
-            false => node.book.is_reached(id),
+        let is_active = |id| {
+            if status.leader == Some(node.id) || status.leader == Some(id) {
+                node.book.since_contact(id).is_some_and(|since| since <= grace)
+            } else {
+                node.book.is_reached(id)
+            }
         };
-        let others = status.membership.members().filter(|id| *id != node.id && heard(*id));
+        let others = status.membership.members().filter(|id| *id != node.id && is_active(*id));
         let peers = others.map(|peer| Push::open(node.clone(), cluster_id, peer)).collect();
         let local = Sink::open(&node.blobs, &node.fatal);
-        let hasher = (!is_bound_to_lead).then(blake3::Hasher::new);
-        Upload { node, cluster_id, local, peers, hasher, size: 0, is_bound_to_lead }
+        let hasher = (!requires_leadership).then(blake3::Hasher::new);
+        Upload { node, cluster_id, local, peers, hasher, size: 0, requires_leadership }
     }
 
     pub fn size(&self) -> u64 {
@@ -113,7 +115,7 @@ impl Upload {
         // Fail now and not after the last byte, so that the client can start again at the new leader.
         let has_another_leader =
             |member: &Member| member.engine.status().leader.is_some_and(|leader| leader != self.node.id);
-        if self.is_bound_to_lead && self.node.member().is_some_and(has_another_leader) {
+        if self.requires_leadership && self.node.member().is_some_and(has_another_leader) {
             return Err(UploadError::Deposed);
         }
         if let Some(hasher) = &mut self.hasher {
@@ -123,71 +125,74 @@ impl Upload {
         tokio::select! {
             biased;
             written = self.local.write(chunk.clone()) => written?,
-            () = deposed(&self.node), if self.is_bound_to_lead => return Err(UploadError::Deposed),
+            () = until_deposed(&self.node), if self.requires_leadership => return Err(UploadError::Deposed),
         }
         let node = &self.node;
-        let spare_timeout = if self.size <= EARLY_BYTES { EARLY_SPARE_TIMEOUT } else { LATE_SPARE_TIMEOUT };
-        let suffice = |peers: &[Push]| {
+        let straggler_timeout =
+            if self.size <= EARLY_BYTES { EARLY_STRAGGLER_TIMEOUT } else { LATE_STRAGGLER_TIMEOUT };
+        let is_quorum = |peers: &[Push]| {
             let has_chunk = |id| id == node.id || peers.iter().any(|push| push.peer() == id);
-            let is_quorum = |member: &Member| member.engine.status().membership.has_quorum(has_chunk);
-            node.member().is_some_and(is_quorum)
+            node.member().is_some_and(|member| member.engine.status().membership.has_quorum(has_chunk))
         };
-        self.peers = Push::write_to_all(std::mem::take(&mut self.peers), chunk, spare_timeout, suffice).await;
+        self.peers =
+            Push::write_to_all(std::mem::take(&mut self.peers), chunk, straggler_timeout, is_quorum).await;
         Ok(())
     }
 
     /// Returns once a quorum has stored the blob, together with the acknowledgements. `hash`: the expected hash
     /// of the bytes.
     pub async fn finish(self, hash: BlobHash) -> Result<(u64, BlobAcks), UploadError> {
-        let (node, cluster_id) = (self.node, self.cluster_id);
+        let node = self.node;
+        let cluster_id = self.cluster_id;
         let engine = &node.member().expect("an upload runs on a member").engine;
         let status = engine.status();
         let term = status.term;
         // A new leader that does not know the last `collect` entry yet cannot ask which nodes have the blob.
         let collect = match status.collect {
             Some(collect) => collect,
-            None if self.is_bound_to_lead => return Err(UploadError::Deposed),
+            None if self.requires_leadership => return Err(UploadError::Deposed),
             // The file must be kept, so it is finished in any case. The acknowledgements will not count.
             None => 0,
         };
-        let question = Question { term, collect, hash, size: self.size };
+        let request = AckRequest { term, collect, hash, size: self.size };
         // Each peer finishes in a task of its own, so that peers slower than the quorum can continue after the
         // client has its response.
-        let mut asked: JoinSet<(NodeId, bool)> = JoinSet::new();
-        let began: BTreeSet<NodeId> = self.peers.iter().map(Push::peer).collect();
+        let mut pushes: JoinSet<(NodeId, bool)> = JoinSet::new();
+        let streamed_to: BTreeSet<NodeId> = self.peers.iter().map(Push::peer).collect();
         for push in self.peers {
             let me = node.id;
-            asked.spawn(async move { (push.peer(), push.finish(me, cluster_id, question).await) });
+            pushes.spawn(async move { (push.peer(), push.finish(me, cluster_id, request).await) });
         }
-        let again = |peer: NodeId, node: Arc<Node>| async move {
-            sleep(Duration::from_millis(PUSH_AGAIN_PAUSE_MS)).await;
-            (peer, Push::offer(node, cluster_id, peer, question).await)
+        let retry_push = |peer: NodeId, node: Arc<Node>| async move {
+            sleep(PUSH_RETRY_PAUSE).await;
+            (peer, Push::ensure_stored(node, cluster_id, peer, request).await)
         };
         let blobs = node.blobs.files.clone();
         let local = self.local.finish(hash, move || matches!(blobs.promise(&hash, collect), Ok(Some(_))));
         tokio::pin!(local);
         let mut acks = BTreeSet::new();
-        let deadline = Instant::now() + Duration::from_millis(QUORUM_TIMEOUT_MS);
-        let mut have_own = false;
+        let deadline = Instant::now() + QUORUM_TIMEOUT;
+        let mut is_stored_locally = false;
         loop {
-            if have_own && status.membership.has_quorum(|id| acks.contains(&id)) {
-                asked.detach_all();
-                let acks = match engine.status().collect == Some(collect) {
-                    true => BlobAcks { term, collect, nodes: acks },
+            if is_stored_locally && status.membership.has_quorum(|id| acks.contains(&id)) {
+                pushes.detach_all();
+                let acks = if engine.status().collect == Some(collect) {
+                    BlobAcks { term, collect, nodes: acks }
+                } else {
                     // A new `collect` entry has invalidated the acknowledgements. That happens every few seconds
                     // while buckets evict values from full disks. The bytes need not be resent.
-                    false => confirm(&node, hash, question.size)
-                        .await
-                        .map_err(|error| if self.is_bound_to_lead { error } else { UploadError::Deposed })?,
+                    confirm(&node, hash, request.size).await.map_err(|error| {
+                        if self.requires_leadership { error } else { UploadError::Deposed }
+                    })?
                 };
-                return Ok((question.size, acks));
+                return Ok((request.size, acks));
             }
             // A new term also invalidates them, and the upload must then be retried at the new leader.
-            if engine.status().term != term && (have_own || self.is_bound_to_lead) {
+            if engine.status().term != term && (is_stored_locally || self.requires_leadership) {
                 return Err(UploadError::Deposed);
             }
             tokio::select! {
-                stored = &mut local, if !have_own => {
+                stored = &mut local, if !is_stored_locally => {
                     match stored {
                         Ok(is_promised) => acks.extend(is_promised.then_some(node.id)),
                         Err(SinkError::Storage(storage::Error::Corrupt { .. })) => {
@@ -195,21 +200,26 @@ impl Upload {
                         }
                         Err(error) => return Err(error.into()),
                     }
-                    have_own = true;
-                    for peer in status.membership.members().filter(|id| *id != node.id && !began.contains(id)) {
-                        asked.spawn(again(peer, node.clone()));
+                    is_stored_locally = true;
+                    for peer in status.membership.members().filter(|id| *id != node.id && !streamed_to.contains(id)) {
+                        pushes.spawn(retry_push(peer, node.clone()));
                     }
                 }
-                Some(answer) = asked.join_next(), if !asked.is_empty() => {
+                Some(answer) = pushes.join_next(), if !pushes.is_empty() => {
                     match answer {
                         Ok((peer, true)) => drop(acks.insert(peer)),
                         // The blob can be sent again only once it is durable on this disk.
-                        Ok((peer, false)) if have_own => drop(asked.spawn(again(peer, node.clone()))),
-                        Ok((peer, false)) => drop(asked.spawn(async move { sleep(Duration::from_millis(PUSH_AGAIN_PAUSE_MS)).await; (peer, false) })),
+                        Ok((peer, false)) if is_stored_locally => drop(pushes.spawn(retry_push(peer, node.clone()))),
+                        Ok((peer, false)) => {
+                            pushes.spawn(async move {
+                                sleep(PUSH_RETRY_PAUSE).await;
+                                (peer, false)
+                            });
+                        }
                         Err(_) => {}
                     }
                 }
-                () = deposed(&node), if self.is_bound_to_lead => return Err(UploadError::Deposed),
+                () = until_deposed(&node), if self.requires_leadership => return Err(UploadError::Deposed),
                 () = tokio::time::sleep_until(deadline) => return Err(UploadError::NoQuorum),
             }
         }
@@ -217,7 +227,7 @@ impl Upload {
 }
 
 /// Returns once another node leads. A disk that hangs would keep an upload waiting long after that.
-async fn deposed(node: &Node) {
+async fn until_deposed(node: &Node) {
     let mut status = node.member().expect("an upload runs on a member").engine.watch();
     // An engine that has stopped does not lead either.
     let _ = status.wait_for(|status| status.leader.is_some_and(|leader| leader != node.id)).await;
@@ -227,28 +237,30 @@ async fn deposed(node: &Node) {
 pub async fn confirm(node: &Arc<Node>, hash: BlobHash, size: u64) -> Result<BlobAcks, UploadError> {
     let Some(Member { cluster_id, engine }) = node.member() else { return Err(UploadError::Deposed) };
     let status = engine.status();
-    let (term, collect) = (status.term, status.collect.ok_or(UploadError::Deposed)?);
-    let question = Question { term, collect, hash, size };
-    let mut asked: JoinSet<(NodeId, bool)> = JoinSet::new();
+    let term = status.term;
+    let collect = status.collect.ok_or(UploadError::Deposed)?;
+    let request = AckRequest { term, collect, hash, size };
+    let mut pushes: JoinSet<(NodeId, bool)> = JoinSet::new();
     for peer in status.membership.members().filter(|id| *id != node.id) {
-        let (node, cluster_id) = (node.clone(), *cluster_id);
-        asked.spawn(async move { (peer, Push::offer(node, cluster_id, peer, question).await) });
+        let node = node.clone();
+        let cluster_id = *cluster_id;
+        pushes.spawn(async move { (peer, Push::ensure_stored(node, cluster_id, peer, request).await) });
     }
     let mut acks = BTreeSet::new();
     let blobs = node.blobs.files.clone();
     if matches!(spawn_blocking(move || blobs.promise(&hash, collect)).await, Ok(Ok(Some(_)))) {
         acks.insert(node.id);
     }
-    let deadline = Instant::now() + Duration::from_millis(QUORUM_TIMEOUT_MS);
+    let deadline = Instant::now() + QUORUM_TIMEOUT;
     while !status.membership.has_quorum(|id| acks.contains(&id)) {
-        let answer = timeout_at(deadline, asked.join_next()).await.map_err(|_| UploadError::NoQuorum)?;
+        let answer = timeout_at(deadline, pushes.join_next()).await.map_err(|_| UploadError::NoQuorum)?;
         match answer {
             Some(Ok((peer, true))) => drop(acks.insert(peer)),
             Some(_) => {}
             None => return Err(UploadError::NoQuorum),
         }
     }
-    asked.detach_all();
+    pushes.detach_all();
     Ok(BlobAcks { term, collect, nodes: acks })
 }
 

@@ -1,4 +1,4 @@
-//! The lists of missing blobs and of garbage, which apply feeds and the keeper and the collector work off.
+//! The lists of missing blobs and of garbage, which apply feeds and the fetcher and the collector work off.
 //!
 //! No lock here is held during work on the disk, so apply and the engine never wait for blobs (safety rules 5, 18).
 
@@ -35,9 +35,9 @@ pub struct Inventory {
     collect: AtomicU64,
     /// The end of the first run of entries whose released blobs are not saved; 0 if there is none.
     pub unsaved: AtomicU64,
-    pub wakes_keeper: Notify,
+    pub wakes_fetcher: Notify,
     pub wakes_collector: Notify,
-    /// The keeper and the collector subscribe as long as they run.
+    /// The fetcher and the collector subscribe as long as they run.
     pub closing: watch::Sender<bool>,
 }
 
@@ -64,7 +64,7 @@ impl Inventory {
         Ok(())
     }
 
-    /// Ends the keeper and the collector, and waits until they have handed back what they took from the lists.
+    /// Ends the fetcher and the collector, and waits until they have handed back what they took from the lists.
     pub async fn close(&self) {
         self.closing.send_replace(true);
         self.closing.closed().await;
@@ -104,7 +104,7 @@ impl Inventory {
         self.garbage().applied(applied);
         self.uncollected.applied(applied);
         self.touched.add(&applied.touched);
-        self.wakes_keeper.notify_one();
+        self.wakes_fetcher.notify_one();
         if !applied.released.is_empty() {
             self.note_unsaved(applied.through.index);
         }
@@ -115,7 +115,7 @@ impl Inventory {
         self.missing().replaced(applied);
         self.garbage().replaced(applied);
         self.touched.add_all();
-        self.wakes_keeper.notify_one();
+        self.wakes_fetcher.notify_one();
         self.note_unsaved(applied);
     }
 
@@ -146,12 +146,12 @@ impl Inventory {
     /// Called for a referenced blob that a reader did not find.
     pub fn absent(&self, blob: BlobRef) {
         self.missing().look_for(blob);
-        self.wakes_keeper.notify_one();
+        self.wakes_fetcher.notify_one();
     }
 
-    /// Has the keeper compare the files of a folder with the references, in both directions.
+    /// Has the fetcher compare the files of a folder with the references, in both directions.
     pub fn check(&self, folder: Folder) {
         self.missing().check_again(folder);
-        self.wakes_keeper.notify_one();
+        self.wakes_fetcher.notify_one();
     }
 }

@@ -101,7 +101,8 @@ impl Holdings {
         self.uploads.available_permits() < self.uploads_max
     }
 
-    /// Records that this disk's copy of a blob is damaged. The keeper then fetches another copy. Blocks on the disk.
+    /// Records that this disk's copy of a blob is damaged. The fetcher then fetches another copy. Blocks on
+    /// the disk.
     pub fn found_damaged(&self, hash: BlobHash, error: &storage::Error) {
         let is_new = self.files.doubt(&hash).unwrap_or_else(|error| {
             log::warn!(error:%; "the next start will not know that a blob is damaged");

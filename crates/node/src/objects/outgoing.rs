@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::{
     Error, Node,
-    blobs::{RemoteRange, Unavailable, is_here, is_nowhere},
+    blobs::{RemoteRange, Unavailable, is_here, is_missing_everywhere},
     error::not_executed,
     holdings::serve,
     requests::read_state,
@@ -55,7 +55,7 @@ pub async fn is_lost(node: &Arc<Node>, value: &Value) -> Result<bool, Error> {
         Value::Parts { size, list, .. } => parts(node, list, size).await?,
     };
     for blob in blobs {
-        if blob.size > 0 && is_nowhere(node, blob).await {
+        if blob.size > 0 && is_missing_everywhere(node, blob).await {
             return Ok(true);
         }
     }

@@ -40,7 +40,7 @@ pub async fn keep_repaired(node: Arc<Node>) {
         let _ = timeout(Duration::from_secs(RETRY_S), node.damage.found.notified()).await;
         repair_all(&node).await;
         // It reports this node as complete only while no repair is pending.
-        node.blobs.inventory.wakes_keeper.notify_one();
+        node.blobs.inventory.wakes_fetcher.notify_one();
     }
 }
 

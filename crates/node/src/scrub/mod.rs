@@ -3,7 +3,7 @@
 //! - [`Rounds`] does so continuously and slowly: everything is read within a month;
 //! - [`verify_now`] reads everything at once, when an operator asks for it.
 //!
-//! A damaged blob counts as missing from then on, and the blob keeper fetches another copy. The damaged file
+//! A damaged blob counts as missing from then on, and the blob fetcher fetches another copy. The damaged file
 //! stays until an intact one replaces it, so nothing is lost if no other node has the blob.
 
 mod check;

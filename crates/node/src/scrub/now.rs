@@ -19,16 +19,16 @@ use super::{
 };
 use crate::{
     Node,
-    blobs::{is_here, is_unwanted},
+    blobs::{is_here, is_unreferenced},
     repair::repair_all,
     shared::lost_blob::Named,
 };
 
 /// Interval between progress reports.
 const REPORT_MS: u64 = 250;
-/// The keeper retries a lost blob within this time, so a board that has just come back is asked too.
+/// The fetcher retries a lost blob within this time, so a board that has just come back is asked too.
 const LOST_CERTAIN_S: u64 = 25;
-/// The run stops waiting for a missing blob after this long without progress. The keeper keeps trying.
+/// The run stops waiting for a missing blob after this long without progress. The fetcher keeps trying.
 const REPAIR_TIMEOUT_S: u64 = 60;
 const REPAIR_POLL_MS: u64 = 500;
 /// Blobs looked up at a time.
@@ -200,7 +200,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Waits while the keeper fetches what is missing.
+    /// Waits while the fetcher fetches what is missing.
     async fn wait_for_repairs(&mut self) {
         let begun = Instant::now();
         let (mut before, mut since) = ((0, 0), begun);
@@ -209,12 +209,12 @@ impl<'a> Run<'a> {
                 if is_here(self.node, blob).await {
                     self.now.repaired += 1;
                     self.damaged.remove(&blob);
-                } else if is_unwanted(self.node, blob).await {
+                } else if is_unreferenced(self.node, blob).await {
                     self.damaged.remove(&blob);
                 }
             }
             for blob in self.unread.clone() {
-                if is_unwanted(self.node, blob).await {
+                if is_unreferenced(self.node, blob).await {
                     self.unread.remove(&blob);
                 } else if is_here(self.node, blob).await {
                     let counted = self.now.read_bytes;

@@ -10,7 +10,7 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use crate::{
     Member, Node, auth,
     backup::follow_backups,
-    blobs::{backup_snapshots::BackupSnapshots, collect_garbage, keep_complete},
+    blobs::{backup_snapshots::BackupSnapshots, collect_garbage, fetch_missing},
     disk::{compact_tables, disk_space_of, keep_usage_measured},
     engine::{Condemn, Engine, NewPeer, Outbound, SnapshotRequests, Stores, Surroundings, TICK_MS},
     events,
@@ -136,7 +136,7 @@ fn run(
     tokio::spawn(clear_aside_when_short(node.clone(), cluster_id));
     tokio::spawn(guard_transfers(node.clone()));
     tokio::spawn(watch_for_clones(node.clone()));
-    tokio::spawn(keep_complete(node.clone()));
+    tokio::spawn(fetch_missing(node.clone()));
     tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));
     tokio::spawn(replace_failed_voters(node.clone()));
     tokio::spawn(keep_level(node.clone()));

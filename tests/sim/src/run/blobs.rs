@@ -1,4 +1,4 @@
-//! The keeper and the collector of a member. They work from the product's own lists, with limits so low that
+//! The fetcher and the collector of a member. They work from the product's own lists, with limits so low that
 //! these overflow.
 
 use std::collections::{BTreeMap, BTreeSet};

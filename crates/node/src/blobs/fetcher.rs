@@ -4,8 +4,9 @@
 //!
 //! Invariants:
 //! - This node reports its blobs as complete only through an index up to which every blob is durable here.
-//! - A folder is listed only if a clean stop does not vouch for it, after a snapshot, when a joint phase begins, when
-//!   a referenced file vanishes from it, and when the scrub or a reader asks. That also finds the blobs that a crash has left without a reference.
+//! - A folder is listed only if no clean stop has recorded it as complete, after a snapshot, when a joint
+//!   phase begins, when a referenced file vanishes from it, and when the scrub or a reader asks. That also
+//!   finds the blobs that a crash has left without a reference.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,19 +28,20 @@ use tokio::{
 
 use super::{
     batches::{Batches, Demand},
-    fetch::{commit, is_held, obtain},
-    removals::Removals,
+    fetch::{commit, fetch_staged, is_stored},
+    removals::RemovalWatcher,
 };
 use crate::{
     Node,
     holdings::{downlink::FETCHES_MAX, inventory::Inventory},
 };
 
-/// How long to wait before fetching a blob that an entry has just named: usually its upload delivers it.
-const GRACE_MS: u64 = 2_000;
+/// How long to wait before fetching a blob that an entry has just referred to: usually its upload delivers it.
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// If more blobs turn out to be missing at once, this node is catching up, and no uploads will deliver them.
 const GRACE_MAX_BLOBS: usize = 64;
-/// So many blobs wait longer while their upload may still be arriving. Further ones are fetched regardless.
+/// Up to this many blobs wait longer while their upload may still be arriving. Further ones are fetched
+/// regardless.
 const AWAITED_MAX_BLOBS: usize = 256;
 /// Backoff after a failed check, because each one reads much of a card that is failing.
 const FAILED_CHECK_PAUSE: Duration = Duration::from_secs(60);
@@ -49,23 +51,24 @@ const CHECK_STEP: Duration = Duration::from_millis(20);
 const CHECK_PAUSE_FACTOR: u32 = 2;
 const PERIOD: Duration = Duration::from_millis(200);
 /// Entries come in bursts and nothing waits for this task, so one pass handles many of them.
-const BURST: Duration = Duration::from_millis(100);
+const DEBOUNCE: Duration = Duration::from_millis(100);
 /// Blobs that are fetched at a time while the cluster is writing. With more, its writes take several times as long.
-const FETCHES_BESIDE_WRITES_MAX: usize = 2;
+const FETCHES_WHILE_WRITING_MAX: usize = 2;
 /// How long after an entry the cluster counts as writing.
-const WRITING: Duration = Duration::from_millis(500);
-/// How long a refill leaves room for a client's next write. It cannot give way in time once that has begun.
-const RECENT_DEMAND: Duration = Duration::from_secs(10);
+const WRITING_WINDOW: Duration = Duration::from_millis(500);
+/// How long a refill leaves room for a client's next write. Once that write has begun, it is too late to slow
+/// down.
+const DEMAND_WINDOW: Duration = Duration::from_secs(10);
 /// While a sync of the log takes this long, only one blob is fetched at a time.
-const SLOW_LOG_MS: u64 = 100;
+const SLOW_LOG_SYNC: Duration = Duration::from_millis(100);
 /// After this many failures in a row, each further one pauses all fetches: the peers are off, or this disk is full.
 const FAILURES_MAX: u32 = 32;
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
-struct Keeper {
+struct Fetcher {
     node: Arc<Node>,
     inventory: Arc<Inventory>,
-    removals: Option<Arc<Removals>>,
+    removals: Option<Arc<RemovalWatcher>>,
     started: Instant,
     /// Each task returns its blob, and the pause before the next attempt if it failed.
     fetches: JoinSet<(BlobRef, Result<Option<StagedBlob>, Duration>)>,
@@ -77,27 +80,30 @@ struct Keeper {
     last_upload: Option<Instant>,
     /// Missing blobs that their uploads may still deliver, each with the end of its grace period.
     awaited: BTreeMap<BlobRef, Instant>,
-    /// The applied index, and when it was first seen.
-    last_entry: (Index, Instant),
+    applied: Index,
+    /// When `applied` last changed.
+    applied_at: Instant,
     failures: u32,
-    fetches_at: Instant,
-    checks_at: Instant,
+    next_fetch_at: Instant,
+    next_check_at: Instant,
     is_check_failing: bool,
     /// How many folders were unchecked at the start, until all are checked.
     first_check: Option<usize>,
 }
 
 /// Runs until the inventory is closed.
-pub async fn keep_complete(node: Arc<Node>) {
-    let (inventory, now) = (node.blobs.inventory.clone(), Instant::now());
+pub async fn fetch_missing(node: Arc<Node>) {
+    let inventory = node.blobs.inventory.clone();
+    let now = Instant::now();
     let mut closing = inventory.closing.subscribe();
     let unchecked = inventory.missing().unchecked().len();
     let files = node.blobs.files.clone();
-    let removals = on_disk(move || Removals::watch(files)).await.map(Arc::new).inspect_err(|error| {
-        log::warn!(error:%; "cannot watch the blobs; only the scrub will find files that vanish");
-    });
+    let removals =
+        run_blocking(move || RemovalWatcher::watch(files)).await.map(Arc::new).inspect_err(|error| {
+            log::warn!(error:%; "cannot watch the blobs; only the scrub will find files that vanish");
+        });
     let removals = removals.ok();
-    let mut keeper = Keeper {
+    let mut fetcher = Fetcher {
         node,
         removals: removals.clone(),
         inventory: inventory.clone(),
@@ -108,65 +114,67 @@ pub async fn keep_complete(node: Arc<Node>) {
         last_demand: None,
         last_upload: None,
         awaited: BTreeMap::new(),
-        last_entry: (0, now),
+        applied: 0,
+        applied_at: now,
         failures: 0,
-        fetches_at: now,
-        checks_at: now,
+        next_fetch_at: now,
+        next_check_at: now,
         is_check_failing: false,
         first_check: Some(unchecked),
     };
     while !*closing.borrow() {
-        keeper.look_for_removed().await;
-        keeper.look_for_named().await;
-        keeper.check_folders().await;
-        keeper.begin_fetches();
-        keeper.begin_commit();
-        keeper.report().await;
+        fetcher.check_removed_files().await;
+        fetcher.check_new_references().await;
+        fetcher.check_folders().await;
+        fetcher.begin_fetches();
+        fetcher.begin_commit();
+        fetcher.report_completeness().await;
         let (is_settled, has_folder) = {
             let missing = inventory.missing();
             (missing.is_settled(), missing.next_folder().is_some())
         };
-        let paused_until = keeper.batches.paused_until();
-        let next_burst = Instant::now() + BURST;
-        let news = async {
-            sleep_until(next_burst).await;
+        let paused_until = fetcher.batches.paused_until();
+        let debounce_end = Instant::now() + DEBOUNCE;
+        let woken = async {
+            sleep_until(debounce_end).await;
             tokio::select! {
-                () = inventory.wakes_keeper.notified() => {}
+                () = inventory.wakes_fetcher.notified() => {}
                 Some(()) = async { removals.as_ref()?.changed().await; Some(()) } => {}
             }
         };
         tokio::select! {
             biased;
             _ = closing.changed() => {}
-            Some(Ok((blobs, pause))) = keeper.commits.join_next() => keeper.end_commit(blobs, pause),
-            Some(Ok((blob, fetched))) = keeper.fetches.join_next() => match fetched {
-                Ok(Some(file)) => keeper.batches.stage(blob, file, Instant::now()),
-                ended => keeper.end_fetch(blob, ended.err()),
+            Some(Ok((blobs, pause))) = fetcher.commits.join_next() => fetcher.end_commit(blobs, pause),
+            Some(Ok((blob, fetched))) = fetcher.fetches.join_next() => match fetched {
+                Ok(Some(file)) => fetcher.batches.stage(blob, file, Instant::now()),
+                ended => fetcher.end_fetch(blob, ended.err()),
             },
             Some(()) = async { sleep_until(paused_until?).await; Some(()) } => {}
-            () = sleep_until(keeper.checks_at), if has_folder => {}
+            () = sleep_until(fetcher.next_check_at), if has_folder => {}
             () = sleep(PERIOD), if !is_settled => {}
-            () = news => {}
+            () = woken => {}
         }
     }
     // Otherwise the next start would list the folders of the last uploads.
-    keeper.look_for_named().await;
-    while keeper.look_for_removed().await {}
+    fetcher.check_new_references().await;
+    while fetcher.check_removed_files().await {}
 }
 
-impl Keeper {
+impl Fetcher {
     fn now_ms(&self) -> u64 {
         self.started.elapsed().as_millis() as u64
     }
 
-    /// Has the folders checked from which a referenced file is gone. Returns whether any file was removed.
-    async fn look_for_removed(&self) -> bool {
+    /// Schedules a check of each folder that has lost a referenced file. Returns whether any file was removed.
+    async fn check_removed_files(&self) -> bool {
         let Some(removals) = self.removals.clone().filter(|removals| removals.has_events()) else {
             return false;
         };
         let node = self.node.clone();
-        on_disk(move || {
-            let (mut removed, state) = (removals.take(), node.state.get());
+        run_blocking(move || {
+            let mut removed = removals.take();
+            let state = node.state.get();
             for BlobHash(hash) in &removed.files {
                 if !removed.folders.contains(&hash[0]) && state::refers_to(&*state, hash).unwrap_or(true) {
                     removed.folders.insert(hash[0]);
@@ -178,27 +186,28 @@ impl Keeper {
         .await
     }
 
-    async fn look_for_named(&mut self) {
-        let named = self.inventory.missing().take_named();
-        if named.is_empty() {
+    /// Finds out which of the blobs that new entries refer to are missing, and schedules their fetches.
+    async fn check_new_references(&mut self) {
+        let referenced = self.inventory.missing().take_named();
+        if referenced.is_empty() {
             return;
         }
         let node = self.node.clone();
-        let lacking = on_disk(move || find_lacking(&node, named)).await;
-        if lacking.len() > GRACE_MAX_BLOBS {
-            return note_lacking(&self.node, &lacking, 0);
+        let missing = run_blocking(move || find_missing(&node, referenced)).await;
+        if missing.len() > GRACE_MAX_BLOBS {
+            return record_missing(&self.node, &missing, 0);
         }
-        let due = self.now_ms() + GRACE_MS;
-        note_lacking(&self.node, &lacking, due);
-        let due = self.started + Duration::from_millis(due);
-        for blob in lacking.into_iter().take(AWAITED_MAX_BLOBS - self.awaited.len()) {
+        let due_ms = self.now_ms() + GRACE_PERIOD.as_millis() as u64;
+        record_missing(&self.node, &missing, due_ms);
+        let due = self.started + Duration::from_millis(due_ms);
+        for blob in missing.into_iter().take(AWAITED_MAX_BLOBS - self.awaited.len()) {
             self.awaited.entry(blob).or_insert(due);
         }
     }
 
     async fn check_folders(&mut self) {
         let began = Instant::now();
-        if began < self.checks_at || self.inventory.missing().next_folder().is_none() {
+        if began < self.next_check_at || self.inventory.missing().next_folder().is_none() {
             return;
         }
         let node = self.node.clone();
@@ -213,31 +222,34 @@ impl Keeper {
             }
             Ok::<_, replica::Error>(())
         };
-        let checked = on_disk(step).await;
-        if let (Err(error), false) = (&checked, self.is_check_failing) {
+        let checked = run_blocking(step).await;
+        if let Err(error) = &checked
+            && !self.is_check_failing
+        {
             log::warn!(error:%; "cannot check which blobs are missing; trying again each minute");
         }
         self.is_check_failing = checked.is_err();
         let pause = if checked.is_ok() { began.elapsed() * CHECK_PAUSE_FACTOR } else { FAILED_CHECK_PAUSE };
-        self.checks_at = Instant::now() + pause;
+        self.next_check_at = Instant::now() + pause;
     }
 
     fn begin_fetches(&mut self) {
         let applied = self.inventory.missing().applied_through();
-        if applied != self.last_entry.0 {
-            self.last_entry = (applied, Instant::now());
+        if applied != self.applied {
+            self.applied = applied;
+            self.applied_at = Instant::now();
         }
         let downlink = &self.node.blobs.downlink;
         let now = Instant::now();
         if self.node.blobs.is_receiving() || downlink.has_push() {
             self.last_upload = Some(now);
         }
-        let is_writing = self.last_entry.1.elapsed() < WRITING || is_recent(self.last_upload);
-        let fetches_max = fetches_max(is_writing, self.node.disk.waits_ms());
+        let is_writing = self.applied_at.elapsed() < WRITING_WINDOW || is_recent(self.last_upload);
+        let fetches_max = fetches_max(is_writing, Duration::from_millis(self.node.disk.waits_ms()));
         let now_ms = self.now_ms();
         self.awaited.retain(|blob, due| now < *due || downlink.may_bring(blob.size, *due, now));
         while self.fetches.len() < fetches_max.min(downlink.fetches_max())
-            && Instant::now() >= self.fetches_at
+            && Instant::now() >= self.next_fetch_at
             && !self.node.is_stopping()
         {
             let fits = |blob: &BlobRef| self.batches.has_room_for(blob);
@@ -248,7 +260,7 @@ impl Keeper {
             }
             self.batches.reserve(&blob);
             let node = self.node.clone();
-            self.fetches.spawn(async move { (blob, obtain(&node, blob).await) });
+            self.fetches.spawn(async move { (blob, fetch_staged(&node, blob).await) });
         }
     }
 
@@ -259,7 +271,7 @@ impl Keeper {
         self.commits.spawn(async move { (blobs.clone(), commit(&node, blobs, files).await.err()) });
     }
 
-    /// Any write may wait for the card of a voter. That of a learner delays only its own clients.
+    /// A voter's card can delay any write. A learner's card delays only its own clients.
     fn demand(&mut self) -> Demand {
         let Node { blobs, id, .. } = &*self.node;
         let is_voter =
@@ -268,7 +280,7 @@ impl Keeper {
             self.last_demand = Some(Instant::now());
             return Demand::Uploading;
         }
-        let last = self.last_demand.max(is_voter.then_some(self.last_entry.1));
+        let last = self.last_demand.max(is_voter.then_some(self.applied_at));
         if is_recent(last) { Demand::Recent } else { Demand::None }
     }
 
@@ -285,14 +297,14 @@ impl Keeper {
     fn end_fetch(&mut self, blob: BlobRef, pause: Option<Duration>) {
         self.batches.release(&blob);
         self.failures = if pause.is_some() { self.failures.saturating_add(1) } else { 0 };
-        let all_pause = if self.failures > FAILURES_MAX { FAILURE_PAUSE } else { Duration::ZERO };
-        self.fetches_at = Instant::now() + all_pause;
+        let backoff = if self.failures > FAILURES_MAX { FAILURE_PAUSE } else { Duration::ZERO };
+        self.next_fetch_at = Instant::now() + backoff;
         let retry = pause.map(|pause| self.now_ms() + pause.as_millis() as u64);
         self.inventory.missing().end_fetch(blob, retry);
     }
 
     /// Publishes what other nodes need to know about the blobs on this disk.
-    async fn report(&mut self) {
+    async fn report_completeness(&mut self) {
         let (count, complete_through, is_checked) = {
             let mut missing = self.inventory.missing();
             (missing.count(), missing.complete_through(), missing.unchecked().is_empty())
@@ -309,7 +321,7 @@ impl Keeper {
         if let Some(folders) = self.first_check.take_if(|_| is_checked) {
             log::info!(folders, took_ms = self.now_ms(); "checked which blobs are on this disk");
             let node = self.node.clone();
-            if let Err(error) = on_disk(move || forget_pulls(&node)).await {
+            if let Err(error) = run_blocking(move || remove_partial_fetches(&node)).await {
                 log::warn!(error:%; "partially fetched blobs could not be removed");
             }
         }
@@ -317,7 +329,7 @@ impl Keeper {
 }
 
 /// Never returns if the runtime ends first. What was taken from the list must not then count as checked.
-async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match spawn_blocking(work).await {
         Ok(done) => done,
         Err(_) => std::future::pending().await,
@@ -325,24 +337,24 @@ async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 }
 
 fn is_recent(last: Option<Instant>) -> bool {
-    last.is_some_and(|last| last.elapsed() < RECENT_DEMAND)
+    last.is_some_and(|last| last.elapsed() < DEMAND_WINDOW)
 }
 
-/// The log comes first. `sync_ms`: how long its current sync has taken so far.
-fn fetches_max(is_writing: bool, sync_ms: u64) -> usize {
-    match (sync_ms >= SLOW_LOG_MS, is_writing) {
+/// The log comes first. `sync_time`: how long its current sync has taken so far.
+fn fetches_max(is_writing: bool, sync_time: Duration) -> usize {
+    match (sync_time >= SLOW_LOG_SYNC, is_writing) {
         (true, _) => 1,
-        (false, true) => FETCHES_BESIDE_WRITES_MAX,
+        (false, true) => FETCHES_WHILE_WRITING_MAX,
         (false, false) => FETCHES_MAX,
     }
 }
 
-fn find_lacking(node: &Node, blobs: impl IntoIterator<Item = BlobRef>) -> Vec<BlobRef> {
+fn find_missing(node: &Node, blobs: impl IntoIterator<Item = BlobRef>) -> Vec<BlobRef> {
     node.blobs.files.wait_for_removal();
-    blobs.into_iter().filter(|blob| !is_held(&node.blobs.files, blob)).collect()
+    blobs.into_iter().filter(|blob| !is_stored(&node.blobs.files, blob)).collect()
 }
 
-fn note_lacking(node: &Node, blobs: &[BlobRef], due_ms: u64) {
+fn record_missing(node: &Node, blobs: &[BlobRef], due_ms: u64) {
     for blob in blobs {
         node.blobs.inventory.missing().lacks(*blob, due_ms);
     }
@@ -361,16 +373,16 @@ fn check_folder(node: &Node, folder: Folder) -> Result<(), replica::Error> {
         files.remove(&BlobHash(blob.hash));
     }
     files.into_iter().for_each(|hash| node.blobs.inventory.arrived(hash));
-    let lacking = find_lacking(node, referenced);
-    note_lacking(node, &lacking, 0);
-    if !lacking.is_empty() {
+    let missing = find_missing(node, referenced);
+    record_missing(node, &missing, 0);
+    if !missing.is_empty() {
         node.blobs.inventory.missing().withdraw_complete();
     }
     Ok(())
 }
 
 /// Removes unreferenced blobs that an earlier process fetched only partly.
-fn forget_pulls(node: &Node) -> Result<(), replica::Error> {
+fn remove_partial_fetches(node: &Node) -> Result<(), replica::Error> {
     for hash in node.blobs.files.unfinished_pulls()? {
         if !state::refers_to(&*node.state.get(), &hash.0)? {
             node.blobs.files.forget_pull(&hash)?;
