@@ -18,8 +18,8 @@ use crate::{Node, address_book::Address};
 /// The pause between two rounds of probes, however many announcements arrive.
 const ROUND_PAUSE: Duration = Duration::from_secs(5);
 
-/// Notes the addresses that were announced with this node's id, except for its own.
-pub(super) fn note_announcement(node: &Node, addresses: Vec<SocketAddr>) {
+/// Marks for probing the addresses that were announced with this node's id, except for its own.
+pub(super) fn suspect_announced_addresses(node: &Node, addresses: Vec<SocketAddr>) {
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
     for address in addresses {
         let is_local = interfaces.iter().any(|interface| interface.ip() == address.ip());

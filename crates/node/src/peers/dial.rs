@@ -14,9 +14,9 @@ use crate::{
     Node, address_book::Address, holdings::push_links::PushLink, net::traffic::Traffic, shared::tls::Tls,
 };
 
-const CONNECT_TIMEOUT_MS: u64 = 1_000;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A peer whose cable is pulled sends no reset, so a connection is pinged after this much silence.
-const KEEPALIVE_INTERVAL_MS: u64 = 2_000;
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a ping may wait behind data. [`PeerSocket`] notices a dead peer long before.
 const PING_TIMEOUT: Duration = Duration::from_secs(600);
 /// One message between nodes: an append of 512 KiB, or a single larger entry, with a margin.
@@ -37,33 +37,34 @@ pub struct DialError {
 pub struct Dialed {
     pub client: RaftClient<Channel>,
     /// The node named in its certificate; `None` in an open cluster, where nodes have no certificates.
-    pub proven: Option<NodeId>,
+    pub proven_id: Option<NodeId>,
     pub traffic: Traffic,
 }
 
 /// Connects for messages.
 pub async fn dial(tls: &Tls, address: &Address) -> Result<Dialed, DialError> {
-    let tune = |endpoint: Endpoint| {
+    let configure = |endpoint: Endpoint| {
         endpoint
-            .http2_keep_alive_interval(Duration::from_millis(KEEPALIVE_INTERVAL_MS))
+            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_while_idle(true)
             .keep_alive_timeout(PING_TIMEOUT)
             .initial_stream_window_size(WINDOW_BYTES)
     };
     let traffic = Traffic::default();
     let counted = traffic.clone();
-    let (channel, proven) = connect(tls, address, tune, |socket| PeerSocket::new(socket, counted)).await?;
+    let (channel, proven_id) =
+        connect(tls, address, configure, |socket| PeerSocket::new(socket, counted)).await?;
     let client = RaftClient::new(channel)
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
-    Ok(Dialed { client, proven, traffic })
+    Ok(Dialed { client, proven_id, traffic })
 }
 
 /// Connects to this node only, for blobs. They have a separate connection, so that a heartbeat never waits behind
 /// a blob.
 pub async fn dial_for_blobs(tls: &Tls, address: &Address, id: NodeId) -> Result<PushLink, DialError> {
     let dialed = dial(tls, address).await?;
-    match dialed.proven {
+    match dialed.proven_id {
         Some(other) if other != id => Err(DialError {
             address: address.to_string(),
             reason: format!("node {other} answers there, not {id}"),
@@ -76,14 +77,14 @@ pub async fn dial_for_blobs(tls: &Tls, address: &Address, id: NodeId) -> Result<
 /// Connects to a node for blobs, at the first of its known addresses where it answers. The error is that of the
 /// last address; `None` if none is known.
 pub async fn dial_link(node: &Node, id: NodeId) -> Result<PushLink, Option<DialError>> {
-    let mut last = None;
+    let mut last_error = None;
     for address in node.book.addresses_of(id) {
         match dial_for_blobs(&node.tls, &address, id).await {
             Ok(link) => return Ok(link),
-            Err(error) => last = Some(error),
+            Err(error) => last_error = Some(error),
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// Like [`dial_link`], for single requests.
@@ -100,8 +101,8 @@ pub(super) async fn dial_admin(node: &Node, id: NodeId) -> Option<AdminClient<Ch
 pub async fn dial_services(node: &Node, id: NodeId) -> Option<Channel> {
     for address in node.book.addresses_of(id) {
         let connected = connect(&node.tls, &address, identity, identity).await;
-        if let Ok((channel, proven)) = connected
-            && proven.is_none_or(|proven| proven == id)
+        if let Ok((channel, proven_id)) = connected
+            && proven_id.is_none_or(|proven_id| proven_id == id)
         {
             return Some(channel);
         }
@@ -113,22 +114,22 @@ pub async fn dial_services(node: &Node, id: NodeId) -> Option<Channel> {
 async fn connect<S: dial::Socket>(
     tls: &Tls,
     address: &Address,
-    tune: impl FnOnce(Endpoint) -> Endpoint,
+    configure: impl FnOnce(Endpoint) -> Endpoint,
     wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
 ) -> Result<(Channel, Option<NodeId>), DialError> {
     let failed = |error: &(dyn Error + 'static)| DialError {
         address: address.to_string(),
         reason: dial::cause(error).to_string(),
-        is_untrusted: is_of_tls(error),
+        is_untrusted: is_tls_failure(error),
     };
     let endpoint = Endpoint::from_shared(address.uri())
         .map_err(|error| failed(&error))?
-        .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS));
+        .connect_timeout(CONNECT_TIMEOUT);
     Ok(match tls.current() {
-        None => (dial::plain_wrapped(tune(endpoint), wrap).await.map_err(|error| failed(&error))?, None),
+        None => (dial::plain_wrapped(configure(endpoint), wrap).await.map_err(|error| failed(&error))?, None),
         Some(secured) => {
             let name = trust::server_name(&secured.cluster_id);
-            let connected = dial::tls_wrapped(tune(endpoint), secured.client.clone(), name, wrap).await;
+            let connected = dial::tls_wrapped(configure(endpoint), secured.client.clone(), name, wrap).await;
             let (channel, proof) = connected
                 .inspect_err(|error| tls.refused_at(address, &dial::cause(error)))
                 .map_err(|error| failed(&error))?;
@@ -145,7 +146,7 @@ async fn connect<S: dial::Socket>(
 
 /// Whether the other side did not speak TLS, or failed to prove the expected identity. A closed connection
 /// does not count, because a node that is too busy closes connections as well.
-fn is_of_tls(error: &(dyn Error + 'static)) -> bool {
+fn is_tls_failure(error: &(dyn Error + 'static)) -> bool {
     successors(Some(error), |error| (*error).source())
         .filter_map(|cause| cause.downcast_ref::<io::Error>())
         .any(|error| error.kind() == io::ErrorKind::InvalidData)

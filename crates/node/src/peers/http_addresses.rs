@@ -24,9 +24,10 @@ pub fn http_addresses(node: &Node) -> Vec<String> {
 
 /// `host:port` to enter in a camera for one of this node's listeners.
 pub fn public_address(node: &Node, listener: SocketAddr) -> String {
-    match listener.ip().is_unspecified() {
-        true => Peer { host: public_host(node), port: listener.port() }.to_string(),
-        false => listener.to_string(),
+    if listener.ip().is_unspecified() {
+        Peer { host: public_host(node), port: listener.port() }.to_string()
+    } else {
+        listener.to_string()
     }
 }
 
@@ -48,7 +49,8 @@ fn shared_host(node: &Node) -> Option<String> {
 
 /// The host at which other machines reach this board.
 fn own_host(node: &Node) -> String {
-    best(own_hosts(shared_address(node))).unwrap_or_else(|| format!("{}.local", node.config.node_name))
+    preferred_host(own_hosts(shared_address(node)))
+        .unwrap_or_else(|| format!("{}.local", node.config.node_name))
 }
 
 /// This board's addresses in networks that may have other machines.
@@ -83,12 +85,12 @@ fn hosts_of_others(node: &Node) -> Vec<String> {
 
 fn host_of(node: &Node, id: NodeId) -> Option<String> {
     let host = |address: String| Some(address.parse::<Peer>().ok()?.host);
-    best(node.book.addresses_of(id).into_iter().filter_map(|at| host(at.to_string())))
+    preferred_host(node.book.addresses_of(id).into_iter().filter_map(|at| host(at.to_string())))
 }
 
 /// Picks the host to show for a node: one that is valid from every machine, and preferably usable in a URL as is.
-fn best(hosts: impl Iterator<Item = String>) -> Option<String> {
-    let is_meant_everywhere = |host: &String| match host.parse::<IpAddr>() {
+fn preferred_host(hosts: impl Iterator<Item = String>) -> Option<String> {
+    let is_routable = |host: &String| match host.parse::<IpAddr>() {
         Ok(IpAddr::V6(ip)) => !ip.is_loopback() && !ip.is_unicast_link_local(),
         Ok(IpAddr::V4(ip)) => !ip.is_loopback() && !ip.is_link_local(),
         // A link-local address with its interface means something only on one machine.
@@ -96,7 +98,7 @@ fn best(hosts: impl Iterator<Item = String>) -> Option<String> {
     };
     // Certificates for https cover only private addresses.
     let is_certified = |host: &String| host.parse().is_ok_and(trust::is_private_address);
-    hosts.filter(is_meant_everywhere).min_by_key(|host| (host.contains(':'), !is_certified(host)))
+    hosts.filter(is_routable).min_by_key(|host| (host.contains(':'), !is_certified(host)))
 }
 
 #[cfg(test)]
@@ -105,11 +107,11 @@ mod tests {
 
     #[test]
     fn the_host_shown_works_from_another_machine() {
-        let best = |hosts: &[&str]| best(hosts.iter().map(ToString::to_string));
-        assert_eq!(best(&["fd00::5", "192.168.1.5", "pi2"]).as_deref(), Some("192.168.1.5"));
-        assert_eq!(best(&["fe80::5", "fd00::5"]).as_deref(), Some("fd00::5"));
-        assert_eq!(best(&["127.0.0.1", "::1", "fe80::5%2", "169.254.7.7"]), None);
-        assert_eq!(best(&["pi2.local", "100.64.0.5", "10.0.0.5"]).as_deref(), Some("10.0.0.5"));
-        assert_eq!(best(&[]), None);
+        let preferred_host = |hosts: &[&str]| preferred_host(hosts.iter().map(ToString::to_string));
+        assert_eq!(preferred_host(&["fd00::5", "192.168.1.5", "pi2"]).as_deref(), Some("192.168.1.5"));
+        assert_eq!(preferred_host(&["fe80::5", "fd00::5"]).as_deref(), Some("fd00::5"));
+        assert_eq!(preferred_host(&["127.0.0.1", "::1", "fe80::5%2", "169.254.7.7"]), None);
+        assert_eq!(preferred_host(&["pi2.local", "100.64.0.5", "10.0.0.5"]).as_deref(), Some("10.0.0.5"));
+        assert_eq!(preferred_host(&[]), None);
     }
 }

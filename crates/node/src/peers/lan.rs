@@ -13,17 +13,17 @@ use discovery::{Discovery, Event, PROTOCOL_VERSION, Record, Scope, Sighting, Sta
 
 use super::{
     clones,
-    shared_name::{self, moving_address},
+    shared_name::{self, floating_address},
 };
 use crate::{
     Node,
     address_book::{Address, Origin},
 };
 
-const START_RETRY_MS: u64 = 30_000;
-const STATE_POLL_MS: u64 = 200;
+const START_RETRY_PAUSE: Duration = Duration::from_secs(30);
+const STATE_POLL_PERIOD: Duration = Duration::from_millis(200);
 /// Pause between two checks for tunnels: one may come up after the node has started.
-const TUNNELS_PERIOD_MS: u64 = 10_000;
+const TUNNEL_CHECK_PERIOD: Duration = Duration::from_secs(10);
 
 /// Advice for the operator, shown with the names of the interfaces concerned.
 pub const WITHOUT_MDNS: &str = "mDNS does not work on point-to-point interfaces, such as those of WireGuard; \
@@ -36,34 +36,34 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
     let mut is_logged = false;
     let mut credentials = node.tls.watch();
     loop {
-        let closed = credentials.borrow_and_update().is_some();
-        let scope = if closed { &node.config.network.mdns_when_closed } else { &node.config.network.mdns };
-        let moves = async {
-            let _ = credentials.wait_for(|secured| secured.is_some() != closed).await;
+        let is_closed = credentials.borrow_and_update().is_some();
+        let scope = if is_closed { &node.config.network.mdns_when_closed } else { &node.config.network.mdns };
+        let scope_changed = async {
+            let _ = credentials.wait_for(|secured| secured.is_some() != is_closed).await;
         };
         let Some(scope) = scope.clone() else {
             tokio::select! {
-                () = moves => continue,
+                () = scope_changed => continue,
                 () = node.stopped() => return,
             }
         };
-        let hidden = moving_address(&node);
+        let hidden = floating_address(&node);
         match Discovery::start_without(scope.clone(), hidden) {
             Ok(discovery) => {
-                let moved = tokio::select! {
+                let should_restart = tokio::select! {
                     never = warn_of_tunnels(&node, &scope) => match never {},
                     never = shared_name::announce(&node, &discovery, &scope) => match never {},
-                    ended = take_part(&node, &discovery, here(&node, listen)) => {
+                    ended = announce_and_browse(&node, &discovery, announced_address(&node, listen)) => {
                         if let Err(error) = ended {
                             log::warn!(error:%; "mDNS stopped working; trying again");
                         }
                         false
                     }
-                    () = moves => true,
-                    () = shared_name::moving_address_changed(&node, hidden) => true,
+                    () = scope_changed => true,
+                    () = shared_name::floating_address_changed(&node, hidden) => true,
                 };
                 discovery.shutdown().await;
-                if moved {
+                if should_restart {
                     continue;
                 }
             }
@@ -75,7 +75,7 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
             Err(_) => {}
         }
         tokio::select! {
-            () = tokio::time::sleep(Duration::from_millis(START_RETRY_MS)) => {}
+            () = tokio::time::sleep(START_RETRY_PAUSE) => {}
             () = node.stopped() => return,
         }
     }
@@ -84,9 +84,9 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
 /// Warns the operator if mDNS does not work on an interface that the configuration names. The node would wait
 /// there for others in vain.
 async fn warn_of_tunnels(node: &Node, scope: &Scope) -> Infallible {
-    let mut looks = tokio::time::interval(Duration::from_millis(TUNNELS_PERIOD_MS));
+    let mut checks = tokio::time::interval(TUNNEL_CHECK_PERIOD);
     while let Scope::Named(_) = scope {
-        looks.tick().await;
+        checks.tick().await;
         let tunnels = scope.tunnels();
         if node.unformed.note_tunnels(&tunnels) && !tunnels.is_empty() {
             log::warn!(interfaces = tunnels.as_str(); "{WITHOUT_MDNS}");
@@ -96,22 +96,22 @@ async fn warn_of_tunnels(node: &Node, scope: &Scope) -> Infallible {
 }
 
 /// The address where others reach this node.
-fn here(node: &Node, listen: SocketAddr) -> SocketAddr {
+fn announced_address(node: &Node, listen: SocketAddr) -> SocketAddr {
     match node.listen() {
         Listen::Loopback => listen,
         Listen::Any => SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), listen.port()),
     }
 }
 
-async fn take_part(
+async fn announce_and_browse(
     node: &Arc<Node>,
     discovery: &Discovery,
     listen: SocketAddr,
 ) -> Result<(), discovery::Error> {
     let mut browser = discovery.browse().including_own_id();
-    let mut announced = record(node);
+    let mut announced = own_record(node);
     discovery.announce(&announced, listen)?;
-    let mut poll = tokio::time::interval(Duration::from_millis(STATE_POLL_MS));
+    let mut poll = tokio::time::interval(STATE_POLL_PERIOD);
     let mut formed = node.formed();
     loop {
         tokio::select! {
@@ -119,7 +119,7 @@ async fn take_part(
                 // Nodes of other clusters are ignored.
                 Some(Event::Seen(Sighting { record, .. })) if node.is_apart_from(record.cluster_name.as_str(), record.cluster_id) => {}
                 Some(Event::Seen(sighting)) if sighting.record.node_id == node.id.0 => {
-                    clones::note_announcement(node, sighting.addresses);
+                    clones::suspect_announced_addresses(node, sighting.addresses);
                 }
                 Some(Event::Seen(sighting)) => {
                     for address in sighting.addresses {
@@ -131,14 +131,14 @@ async fn take_part(
                 None => return Ok(()),
             },
             _ = poll.tick(), if node.member().is_none() => {
-                let now = record(node);
-                if now != announced {
-                    discovery.update(&now)?;
-                    announced = now;
+                let current = own_record(node);
+                if current != announced {
+                    discovery.update(&current)?;
+                    announced = current;
                 }
             }
             _ = formed.changed() => {
-                announced = record(node);
+                announced = own_record(node);
                 discovery.update(&announced)?;
             }
             () = node.stopped() => return Ok(()),
@@ -146,7 +146,7 @@ async fn take_part(
     }
 }
 
-fn record(node: &Node) -> Record {
+fn own_record(node: &Node) -> Record {
     let state = match (node.member().is_some(), node.unformed.has_promised()) {
         (true, _) => State::Formed,
         (false, true) => State::Promised,

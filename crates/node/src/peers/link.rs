@@ -28,8 +28,8 @@ use crate::{
     net::traffic::{Traffic, unless_stalled},
 };
 
-const RETRY_PAUSE_MS: u64 = 100;
-const HELLO_TIMEOUT_MS: u64 = 2_000;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// A stream is closed if frames wait for it and it carries nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const FRAMES_QUEUED: usize = 4;
@@ -48,16 +48,16 @@ impl Link {
     /// Runs as long as the engine has a queue for this peer.
     pub async fn run(self, mut outbound: mpsc::Receiver<Envelope>) {
         let mut changes = self.node.book.changes();
-        let mut up = false;
+        let mut is_up = false;
         while !outbound.is_closed() {
             let known = self.node.book.addresses_of(self.peer);
             for address in &known {
-                match self.converse(address, &mut outbound, &mut up).await {
+                match self.run_stream(address, &mut outbound, &mut is_up).await {
                     Ok(()) => return,
                     Err(reason) => {
                         // The address is not marked as asked, so that `locate` soon finds out which node
                         // listens there now. It may be the same board under a new id.
-                        if std::mem::take(&mut up) {
+                        if std::mem::take(&mut is_up) {
                             log::warn!(message_id = events::PEER_LOST, peer:% = self.peer, address:%, reason = reason.as_str(); "lost the stream to a peer");
                         }
                         // Skips the remaining addresses if the peer was found elsewhere meanwhile. Where
@@ -69,27 +69,28 @@ impl Link {
                 }
             }
             tokio::select! {
-                () = sleep(Duration::from_millis(RETRY_PAUSE_MS)) => {}
+                () = sleep(RETRY_PAUSE) => {}
                 _ = changes.changed() => {}
             }
             while outbound.try_recv().is_ok() {}
         }
     }
 
-    /// Returns `Ok` when the engine has stopped.
-    async fn converse(
+    /// Opens a stream at this address, and sends on it until it breaks. Returns `Ok` when the engine has
+    /// stopped.
+    async fn run_stream(
         &self,
         address: &Address,
         outbound: &mut mpsc::Receiver<Envelope>,
-        up: &mut bool,
+        is_up: &mut bool,
     ) -> Result<(), String> {
         let (frames, stream) = mpsc::channel(FRAMES_QUEUED);
         let hello = wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(self.hello())) };
         frames.try_send(hello).expect("the queue is new");
-        let (mut welcomes, level, traffic) = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), async {
-            let Dialed { mut client, proven, traffic } =
+        let (mut welcomes, level, traffic) = timeout(HELLO_TIMEOUT, async {
+            let Dialed { mut client, proven_id, traffic } =
                 dial(&self.node.tls, address).await.map_err(|error| error.to_string())?;
-            if proven.is_some_and(|proven| proven != self.peer) {
+            if proven_id.is_some_and(|proven_id| proven_id != self.peer) {
                 return Err("another node answers there now".to_owned());
             }
             let answer = client
@@ -101,11 +102,12 @@ impl Link {
             let identity = welcome.and_then(|welcome| welcome.me).ok_or("no welcome")?;
             let identity =
                 crate::convert::identity_from_wire(identity).map_err(|malformed| malformed.to_string())?;
-            let (other, level) = (identity.id != self.peer, identity.level);
-            if proven.is_none_or(|proven| proven == identity.id) {
+            let is_other_node = identity.id != self.peer;
+            let level = identity.level;
+            if proven_id.is_none_or(|proven_id| proven_id == identity.id) {
                 self.node.book.answered(address, identity);
             }
-            if other {
+            if is_other_node {
                 Err("another node answers there now".to_owned())
             } else {
                 Ok((welcomes, level, traffic))
@@ -114,7 +116,7 @@ impl Link {
         .await
         .map_err(|_| "no welcome in time".to_owned())??;
         while outbound.try_recv().is_ok() {}
-        *up = true;
+        *is_up = true;
         let _reached = self.node.book.streams.open(self.peer, level);
         self.inbox.complete([Input::Connected(self.peer)]);
         log::info!(peer:% = self.peer, address:%; "stream to a peer is up");

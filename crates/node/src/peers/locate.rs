@@ -19,37 +19,34 @@ use tokio::{task::JoinSet, time::timeout};
 use super::{Dialed, dial};
 use crate::{Node, address_book::Address, convert::Identity};
 
-const UNFORMED_PERIOD_MS: u64 = 200;
-const FORMED_PERIOD_MS: u64 = 250;
+const UNFORMED_PERIOD: Duration = Duration::from_millis(200);
+const FORMED_PERIOD: Duration = Duration::from_millis(250);
 /// Pause between two requests to an address that does not lead to a missing member.
-const FORMED_TIMEOUT_MS: u64 = 500;
-const QUESTION_TIMEOUT_MS: u64 = 1_500;
+const REPROBE_PAUSE: Duration = Duration::from_millis(500);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of addresses probed to identify one node.
 const ADDRESSES_MAX: usize = 4;
 /// A member that is silent for this long is searched for.
-const MISSING_AFTER_MS: u64 = 1_000;
+const MISSING_AFTER: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub async fn locate(node: Arc<Node>) {
     loop {
-        let formed = node.member().is_some();
-        let due = if formed {
-            due_when_formed(&node)
-        } else {
-            node.book.to_ask(Duration::from_millis(UNFORMED_PERIOD_MS), |_| true)
-        };
-        let mut questions = JoinSet::new();
+        let is_formed = node.member().is_some();
+        let due =
+            if is_formed { addresses_to_search(&node) } else { node.book.to_ask(UNFORMED_PERIOD, |_| true) };
+        let mut probes = JoinSet::new();
         for address in due {
-            questions.spawn(ask(node.clone(), address));
+            probes.spawn(probe_and_record(node.clone(), address));
         }
-        if formed {
-            questions.join_all().await;
+        if is_formed {
+            probes.join_all().await;
         } else {
             // An address that does not answer must not delay the formation with other nodes.
-            questions.detach_all();
+            probes.detach_all();
         }
-        tokio::time::sleep(Duration::from_millis(if formed { FORMED_PERIOD_MS } else { UNFORMED_PERIOD_MS }))
-            .await;
+        let period = if is_formed { FORMED_PERIOD } else { UNFORMED_PERIOD };
+        tokio::time::sleep(period).await;
     }
 }
 
@@ -72,36 +69,34 @@ pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option
 
 /// The node of this cluster that answers at an address now.
 pub(super) async fn probe(node: &Node, address: &Address) -> Option<Identity> {
-    match timeout(Duration::from_millis(QUESTION_TIMEOUT_MS), meet(node, address)).await {
-        Ok(Met::Node(identity)) => Some(identity),
+    match timeout(PROBE_TIMEOUT, exchange_identities(node, address)).await {
+        Ok(ProbeResult::Node(identity)) => Some(identity),
         _ => None,
     }
 }
 
 /// The result of probing an address.
-enum Met {
-    Nobody,
+enum ProbeResult {
+    NoAnswer,
     /// Belongs to another cluster, as far as this node knows.
     Untrusted,
     Node(Identity),
 }
 
-async fn ask(node: Arc<Node>, address: Address) {
-    match timeout(Duration::from_millis(QUESTION_TIMEOUT_MS), meet(&node, &address))
-        .await
-        .unwrap_or(Met::Nobody)
+async fn probe_and_record(node: Arc<Node>, address: Address) {
+    match timeout(PROBE_TIMEOUT, exchange_identities(&node, &address)).await.unwrap_or(ProbeResult::NoAnswer)
     {
-        Met::Nobody => node.book.silent(&address),
-        Met::Untrusted => node.book.apart(&address),
-        Met::Node(identity) => node.book.answered(&address, identity),
+        ProbeResult::NoAnswer => node.book.silent(&address),
+        ProbeResult::Untrusted => node.book.apart(&address),
+        ProbeResult::Node(identity) => node.book.answered(&address, identity),
     }
 }
 
-async fn meet(node: &Node, address: &Address) -> Met {
-    let Dialed { mut client, proven, .. } = match dial(&node.tls, address).await {
+async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
+    let Dialed { mut client, proven_id, .. } = match dial(&node.tls, address).await {
         Ok(dialed) => dialed,
-        Err(error) if error.is_untrusted => return Met::Untrusted,
-        Err(_) => return Met::Nobody,
+        Err(error) if error.is_untrusted => return ProbeResult::Untrusted,
+        Err(_) => return ProbeResult::NoAnswer,
     };
     let me = crate::convert::identity_to_wire(&node.identity());
     let answer = match client.identify(wire::IdentifyRequest { me: Some(me) }).await {
@@ -109,48 +104,50 @@ async fn meet(node: &Node, address: &Address) -> Met {
             answer.into_inner().me.and_then(|identity| crate::convert::identity_from_wire(identity).ok())
         }
         // A node that belongs to no cluster connects without TLS, and a closed cluster refuses that.
-        Err(_) if node.member().is_none() => return Met::Untrusted,
+        Err(_) if node.member().is_none() => return ProbeResult::Untrusted,
         Err(refusal) => {
             // This counts only from a proven node; in an open cluster anybody could claim it.
-            if proven.is_some()
+            if proven_id.is_some()
                 && details::read(refusal.details()).is_some_and(|detail| detail.reason() == Reason::Removed)
             {
                 node.removal.note_disowned(node.is_led());
             }
-            return Met::Nobody;
+            return ProbeResult::NoAnswer;
         }
     };
-    match answer.filter(|identity| proven.is_none_or(|proven| proven == identity.id)) {
-        Some(identity) if node.is_apart_from(&identity.cluster_name, identity.cluster_id) => Met::Untrusted,
-        Some(identity) => Met::Node(identity),
-        None => Met::Nobody,
+    match answer.filter(|identity| proven_id.is_none_or(|proven_id| proven_id == identity.id)) {
+        Some(identity) if node.is_apart_from(&identity.cluster_name, identity.cluster_id) => {
+            ProbeResult::Untrusted
+        }
+        Some(identity) => ProbeResult::Node(identity),
+        None => ProbeResult::NoAnswer,
     }
 }
 
-fn due_when_formed(node: &Node) -> Vec<Address> {
+fn addresses_to_search(node: &Node) -> Vec<Address> {
     let Some(member) = node.member() else { return Vec::new() };
     let status = member.engine.status();
-    let silent =
-        |id| node.book.since_contact(id).is_none_or(|since| since > Duration::from_millis(MISSING_AFTER_MS));
+    let is_silent = |id| node.book.since_contact(id).is_none_or(|since| since > MISSING_AFTER);
     // Two followers do not exchange messages, so silence between them is normal.
-    let talks = |id| status.leader == Some(node.id) || status.leader == Some(id);
-    let missing = |id| !node.book.is_reached(id) || talks(id) && silent(id);
+    let expects_messages = |id| status.leader == Some(node.id) || status.leader == Some(id);
+    let is_missing = |id| !node.book.is_reached(id) || expects_messages(id) && is_silent(id);
     // A new node that was first contacted by a follower knows neither the members nor the leader. The leader
     // learns of it only if the new node asks it. And a new node that was first contacted by the leader does
     // not know where the leader listens, although it may have to fetch the whole state from there.
     let without_address = |leader: NodeId| leader != node.id && node.book.addresses_of(leader).is_empty();
     if status.leader.is_none_or(without_address) {
-        return node.book.to_ask(Duration::from_millis(FORMED_TIMEOUT_MS), |identity| {
-            identity.is_none_or(|identity| identity.id != node.id)
-        });
+        return node
+            .book
+            .to_ask(REPROBE_PAUSE, |identity| identity.is_none_or(|identity| identity.id != node.id));
     }
-    let lost: Vec<_> = status.membership.members().filter(|id| *id != node.id && missing(*id)).collect();
-    if lost.is_empty() {
+    let missing: Vec<_> =
+        status.membership.members().filter(|id| *id != node.id && is_missing(*id)).collect();
+    if missing.is_empty() {
         return Vec::new();
     }
     // An address of a member that is in contact is unlikely to lead to a missing one.
-    let well = |id| status.membership.contains(id) && !lost.contains(&id);
-    node.book.to_ask(Duration::from_millis(FORMED_TIMEOUT_MS), |identity| {
-        identity.is_none_or(|identity| identity.id != node.id && !well(identity.id))
+    let is_in_contact = |id| status.membership.contains(id) && !missing.contains(&id);
+    node.book.to_ask(REPROBE_PAUSE, |identity| {
+        identity.is_none_or(|identity| identity.id != node.id && !is_in_contact(identity.id))
     })
 }

@@ -12,13 +12,14 @@ use std::{
 };
 
 /// Interval between two checks for another host with the name.
-const CHECK_PERIOD_S: u64 = 60;
+const CHECK_PERIOD: Duration = Duration::from_secs(60);
 /// The same while there is no leader, or while no check has succeeded.
-const URGENT_CHECK_PERIOD_S: u64 = 10;
+const URGENT_CHECK_PERIOD: Duration = Duration::from_secs(10);
 /// A conflict ends after this many checks in a row without it, because Wi-Fi loses multicast.
 const CLEAR_CHECKS: u32 = 3;
 /// Pauses between announcements, for the same reason. The last one repeats.
-const ANNOUNCE_PAUSES_S: [u64; 3] = [5, 10, 60];
+const ANNOUNCE_PAUSES: [Duration; 3] =
+    [Duration::from_secs(5), Duration::from_secs(10), Duration::from_secs(60)];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
@@ -33,7 +34,7 @@ pub enum Role {
 
 /// Who answered for the name in one check.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Answers {
+pub struct CheckResult {
     pub other_member: bool,
     pub other_host: Option<IpAddr>,
 }
@@ -52,7 +53,7 @@ pub struct Claim {
     is_vacant: bool,
     announced: Vec<IpAddr>,
     /// The time of the last announcement, and how many repetitions there have been.
-    sent: Option<(Instant, usize)>,
+    last_announcement: Option<(Instant, usize)>,
 }
 
 impl Claim {
@@ -65,12 +66,14 @@ impl Claim {
         self.is_vacant &= role == Role::StandIn;
     }
 
-    /// Notes this board's addresses. Returns whether they changed: it may be in another network then, and a
+    /// Sets this board's addresses. Returns whether they changed: it may be in another network then, and a
     /// check in flight does not count.
     pub fn set_addresses(&mut self, own: &[IpAddr]) -> bool {
         let is_changed = self.own != own;
         if is_changed {
-            (self.own, self.is_checked, self.check_started) = (own.to_vec(), false, None);
+            self.own = own.to_vec();
+            self.is_checked = false;
+            self.check_started = None;
         }
         is_changed
     }
@@ -78,7 +81,7 @@ impl Claim {
     /// Whether to start a check now.
     pub fn start_check(&mut self, now: Instant) -> bool {
         let is_urgent = !self.is_checked || (self.role == Role::StandIn && self.shared_address.is_none());
-        let period = Duration::from_secs(if is_urgent { URGENT_CHECK_PERIOD_S } else { CHECK_PERIOD_S });
+        let period = if is_urgent { URGENT_CHECK_PERIOD } else { CHECK_PERIOD };
         let is_due = !self.own.is_empty() && self.check_started.is_none_or(|started| now - started >= period);
         if is_due {
             self.check_started = Some(now);
@@ -86,31 +89,35 @@ impl Claim {
         is_due
     }
 
-    pub fn finish_check(&mut self, answers: Answers) {
+    pub fn finish_check(&mut self, result: CheckResult) {
         self.is_checked = true;
-        self.is_vacant = self.role == Role::StandIn && !answers.other_member;
+        self.is_vacant = self.role == Role::StandIn && !result.other_member;
         let earlier = self.conflict.map(|(host, clear)| (host, clear + 1));
         self.conflict =
-            answers.other_host.map(|host| (host, 0)).or(earlier).filter(|(_, clear)| *clear < CLEAR_CHECKS);
+            result.other_host.map(|host| (host, 0)).or(earlier).filter(|(_, clear)| *clear < CLEAR_CHECKS);
     }
 
-    /// The addresses to announce now, if an announcement is due. None at all withdraws the name.
-    pub fn due(&self, now: Instant) -> Option<Vec<IpAddr>> {
+    /// The addresses to announce now, if an announcement is due. An empty list withdraws the name.
+    pub fn due_announcement(&self, now: Instant) -> Option<Vec<IpAddr>> {
         let wanted = self.wanted();
-        let is_repeated = self.sent.is_some_and(|(at, repeats)| {
-            now - at >= Duration::from_secs(ANNOUNCE_PAUSES_S[repeats.min(ANNOUNCE_PAUSES_S.len() - 1)])
-        });
-        (wanted != self.announced || (is_repeated && !wanted.is_empty())).then_some(wanted)
+        let is_repeat_due = self
+            .last_announcement
+            .is_some_and(|(at, repeats)| now - at >= ANNOUNCE_PAUSES[repeats.min(ANNOUNCE_PAUSES.len() - 1)]);
+        (wanted != self.announced || (is_repeat_due && !wanted.is_empty())).then_some(wanted)
     }
 
-    pub fn note_announced(&mut self, addresses: Vec<IpAddr>, now: Instant) {
+    pub fn record_announcement(&mut self, addresses: Vec<IpAddr>, now: Instant) {
         // The engine announces an IPv4 address only over IPv4, but answers over IPv6 too, and avahi has a cache
         // for each. The answers to a check flush the predecessor's address from the second one.
         if !addresses.is_empty() && self.shared_address.is_none() {
             self.check_started = None;
         }
-        let repeats = self.sent.filter(|_| addresses == self.announced).map_or(0, |(_, repeats)| repeats + 1);
-        (self.announced, self.sent) = (addresses, Some((now, repeats)));
+        let repeats = self
+            .last_announcement
+            .filter(|_| addresses == self.announced)
+            .map_or(0, |(_, repeats)| repeats + 1);
+        self.announced = addresses;
+        self.last_announcement = Some((now, repeats));
     }
 
     pub fn is_announced(&self) -> bool {
@@ -145,7 +152,7 @@ mod tests {
     fn checked(shared_address: Option<IpAddr>, role: Role) -> Claim {
         let mut claim = Claim::new(shared_address);
         claim.set_addresses(&[ip(1)]);
-        claim.finish_check(Answers::default());
+        claim.finish_check(CheckResult::default());
         claim.set_role(role);
         claim
     }
@@ -173,7 +180,12 @@ mod tests {
     fn announcements_repeat_until_the_leader_is_deposed() {
         let mut claim = checked(None, Role::Leader);
         let announce = |claim: &mut Claim| {
-            seconds(|now| claim.due(now).map(|addresses| claim.note_announced(addresses, now)).is_some())
+            seconds(|now| {
+                claim
+                    .due_announcement(now)
+                    .map(|addresses| claim.record_announcement(addresses, now))
+                    .is_some()
+            })
         };
         assert_eq!(announce(&mut claim), [0, 5, 15, 75, 135]);
         assert!(claim.is_announced());
@@ -186,9 +198,10 @@ mod tests {
 
     #[test]
     fn check_follows_an_announcement() {
-        let (mut claim, now) = (checked(None, Role::Leader), Instant::now());
+        let mut claim = checked(None, Role::Leader);
+        let now = Instant::now();
         assert!(claim.start_check(now) && !claim.start_check(now));
-        claim.note_announced(vec![ip(1)], now);
+        claim.record_announcement(vec![ip(1)], now);
         assert!(claim.start_check(now));
     }
 
@@ -200,7 +213,7 @@ mod tests {
         for own in [ip(1), ip(2)] {
             assert!(claim.set_addresses(&[own]) && !claim.set_addresses(&[own]));
             assert!(claim.wanted().is_empty() && claim.start_check(Instant::now()));
-            claim.finish_check(Answers::default());
+            claim.finish_check(CheckResult::default());
             assert_eq!(claim.wanted(), [own]);
         }
         let mut claim = checked(None, Role::Follower);
@@ -212,10 +225,10 @@ mod tests {
         for shared_address in [None, Some(ip(50))] {
             let mut claim = checked(shared_address, Role::Leader);
             for other_host in [Some(ip(9)), None, None, Some(ip(9)), None, None] {
-                claim.finish_check(Answers { other_host, other_member: false });
+                claim.finish_check(CheckResult { other_host, other_member: false });
                 assert_eq!((claim.wanted(), claim.conflict()), (vec![], Some(ip(9))));
             }
-            claim.finish_check(Answers::default());
+            claim.finish_check(CheckResult::default());
             assert_eq!((claim.wanted().len(), claim.conflict()), (1, None));
         }
     }
@@ -224,11 +237,11 @@ mod tests {
     fn stand_in_announces_only_while_nobody_else_does() {
         let mut claim = checked(None, Role::StandIn);
         assert_eq!(seconds(|now| claim.start_check(now))[..3], [0, 10, 20]);
-        claim.finish_check(Answers::default());
+        claim.finish_check(CheckResult::default());
         assert_eq!(claim.wanted(), [ip(1)]);
-        claim.finish_check(Answers { other_member: true, other_host: None });
+        claim.finish_check(CheckResult { other_member: true, other_host: None });
         assert!(claim.wanted().is_empty(), "the others have a leader that it cannot reach");
-        claim.finish_check(Answers::default());
+        claim.finish_check(CheckResult::default());
         claim.set_role(Role::Follower);
         claim.set_role(Role::StandIn);
         assert!(claim.wanted().is_empty(), "each election needs a new check");

@@ -15,13 +15,13 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::name_claim::{Answers, Claim, Role};
+use super::name_claim::{CheckResult, Claim, Role};
 use crate::{Node, net::subnet, shared::settings::NameStatus};
 
-/// Interval between two looks at this node's role and addresses.
-const POLL_MS: u64 = 200;
+/// Interval between two checks of this node's role and addresses.
+const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long a check listens: for three queries and their answers.
-const CHECK_MS: u64 = 3_500;
+const CHECK_DURATION: Duration = Duration::from_millis(3_500);
 /// Interval between two checks whether DHCP has given this board the shared address as its own.
 const OWN_ADDRESS_PERIOD: Duration = Duration::from_secs(10);
 /// keepalived adds the address without a subnet.
@@ -47,10 +47,10 @@ pub fn shared_endpoint(node: &Node) -> wire::SharedEndpoint {
 
 /// Why this board cannot use its settings. A name that another host has is no fault of one board.
 fn problems(node: &Node, shared: &config::Shared) -> Vec<String> {
-    let of_address = shared.address.and_then(|address| {
+    let address_problem = shared.address.and_then(|address| {
         Some(format!("the shared address {address} is unusable: {}", why_unusable(node, address)?))
     });
-    of_address.into_iter().chain(node.settings.ftp_problem()).collect()
+    address_problem.into_iter().chain(node.settings.ftp_problem()).collect()
 }
 
 fn why_unusable(node: &Node, address: Ipv4Addr) -> Option<String> {
@@ -66,9 +66,9 @@ fn why_unusable(node: &Node, address: Ipv4Addr) -> Option<String> {
         return Some("another device has it".into());
     }
     [("HTTP", node.config.network.http), ("FTP", node.ftp_address())].into_iter().find_map(
-        |(what, listener)| {
+        |(protocol, listener)| {
             let listener = listener.filter(|listener| !listener.ip().is_unspecified())?;
-            Some(format!("{what} listens only on {listener}"))
+            Some(format!("{protocol} listens only on {listener}"))
         },
     )
 }
@@ -98,37 +98,39 @@ pub(super) fn shared_address(node: &Node) -> Option<IpAddr> {
     node.settings.shared().address.map(IpAddr::V4)
 }
 
-/// The address that this node must not announce as its own. By mistake it may be its own, and then peers need it.
-pub(super) fn moving_address(node: &Node) -> Option<IpAddr> {
+/// The shared address, which this node must not announce as its own. `None` if it is this board's own address
+/// by mistake, because peers then need it.
+pub(super) fn floating_address(node: &Node) -> Option<IpAddr> {
     shared_address(node).filter(|_| prefix_bits(node).is_none_or(|bits| bits == HOST_PREFIX_BITS))
 }
 
-pub(super) async fn moving_address_changed(node: &Node, before: Option<IpAddr>) {
-    let has_changed = || moving_address(node) != before;
+pub(super) async fn floating_address_changed(node: &Node, before: Option<IpAddr>) {
+    let has_changed = || floating_address(node) != before;
     while timeout(OWN_ADDRESS_PERIOD, node.settings.until(has_changed)).await.is_err() {}
 }
 
-/// Follows the settings. Withdraws the name when it is dropped.
+/// Announces the name, and starts over when the settings change. Dropping the future withdraws the name.
 pub(super) async fn announce(node: &Node, discovery: &Discovery, scope: &Scope) -> Infallible {
     loop {
         let shared = node.settings.shared();
         tokio::select! {
-            never = claim(node, discovery, scope, &shared.name) => match never {},
+            never = run_claim(node, discovery, scope, &shared.name) => match never {},
             () = node.settings.until(|| node.settings.shared() != shared) => {}
         }
     }
 }
 
-async fn claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Option<String>) -> Infallible {
+async fn run_claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Option<String>) -> Infallible {
     let Some(label) = label else { return std::future::pending().await };
     let name = HostName::new(discovery, label, node.id.0, node.config.port);
     let reporter = Reporter { node, label };
     let mut claim = Claim::new(shared_address(node));
     let mut check = JoinSet::new();
     loop {
-        let (now, own) = (Instant::now(), scope.addresses());
+        let now = Instant::now();
+        let own = scope.addresses();
         claim.set_role(role(node));
-        if claim.set_addresses(&announceable(node, &own)) {
+        if claim.set_addresses(&announceable_addresses(node, &own)) {
             check = JoinSet::new();
         }
         match check.try_join_next() {
@@ -137,32 +139,33 @@ async fn claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Option
             Some(Err(_)) | None => {}
         }
         if claim.start_check(now) {
-            let (scope, label) = (scope.clone(), label.clone());
-            check.spawn(async move { resolve(scope, &label, Duration::from_millis(CHECK_MS)).await });
+            let scope = scope.clone();
+            let label = label.clone();
+            check.spawn(async move { resolve(scope, &label, CHECK_DURATION).await });
         }
-        if let Some(addresses) = claim.due(now)
+        if let Some(addresses) = claim.due_announcement(now)
             && name.announce(&addresses).is_ok()
         {
-            claim.note_announced(addresses, now);
+            claim.record_announcement(addresses, now);
         }
         reporter.report(NameStatus { is_announced: claim.is_announced(), conflict: claim.conflict() });
-        sleep(Duration::from_millis(POLL_MS)).await;
+        sleep(POLL_PERIOD).await;
     }
 }
 
 fn role(node: &Node) -> Role {
     let Some(member) = node.member().filter(|_| !node.is_removed()) else { return Role::Outsider };
     let status = member.engine.status();
-    let yields = || status.membership.members().any(|id| id < node.id && node.book.is_reached(id));
+    let reaches_lower_id = || status.membership.members().any(|id| id < node.id && node.book.is_reached(id));
     match status.leader {
         Some(leader) if leader == node.id => Role::Leader,
-        None if !yields() => Role::StandIn,
+        None if !reaches_lower_id() => Role::StandIn,
         _ => Role::Follower,
     }
 }
 
 /// Only IPv4, because HTTP and FTP usually listen only there, and cameras try one address.
-fn announceable(node: &Node, own: &[IpAddr]) -> Vec<IpAddr> {
+fn announceable_addresses(node: &Node, own: &[IpAddr]) -> Vec<IpAddr> {
     let listener = node.config.network.http.map(|http| http.ip()).filter(|ip| own.contains(ip));
     let is_served = |ip: &IpAddr| listener.is_none_or(|listener| listener == *ip);
     own.iter()
@@ -171,10 +174,10 @@ fn announceable(node: &Node, own: &[IpAddr]) -> Vec<IpAddr> {
         .collect()
 }
 
-fn classify(node: &Node, found: BTreeSet<IpAddr>, own: &[IpAddr]) -> Answers {
+fn classify(node: &Node, found: BTreeSet<IpAddr>, own: &[IpAddr]) -> CheckResult {
     let others = found.into_iter().filter(|ip| !own.contains(ip) && Some(*ip) != shared_address(node));
     let (members, hosts): (Vec<IpAddr>, Vec<IpAddr>) = others.partition(|ip| node.book.has_candidate_at(*ip));
-    Answers { other_member: !members.is_empty(), other_host: hosts.first().copied() }
+    CheckResult { other_member: !members.is_empty(), other_host: hosts.first().copied() }
 }
 
 /// Keeps the node's status current, and logs its changes.

@@ -75,7 +75,7 @@ impl PeerSocket {
     }
 
     /// Stays pending while the peer is alive.
-    fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
+    fn poll_timed_out(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         while self.next_check.as_mut().poll(cx).is_ready() {
             let written_bytes = self.written_bytes;
             let acknowledged_bytes = written_bytes.saturating_sub(unacknowledged_bytes(&self.socket));
@@ -98,7 +98,7 @@ impl PeerSocket {
     ) -> Poll<io::Result<usize>> {
         match written {
             // HTTP/2 may not read while it cannot write.
-            Poll::Pending => return self.poll_gone(cx).map(Err),
+            Poll::Pending => return self.poll_timed_out(cx).map(Err),
             Poll::Ready(Ok(bytes)) => self.written_bytes += bytes as u64,
             Poll::Ready(Err(_)) => {}
         }
@@ -123,7 +123,7 @@ impl AsyncRead for PeerSocket {
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         if Pin::new(&mut self.socket).poll_read(cx, buf)?.is_pending() {
-            return self.poll_gone(cx).map(Err);
+            return self.poll_timed_out(cx).map(Err);
         }
         self.traffic.add((buf.filled().len() - before) as u64);
         self.liveness.alive_at = Instant::now();
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     /// When a peer that sends nothing is given up, if one byte is written in each millisecond.
-    fn gone_after(acknowledged_at_ms: impl Fn(u64) -> u64) -> Option<Duration> {
+    fn timed_out_after(acknowledged_at_ms: impl Fn(u64) -> u64) -> Option<Duration> {
         let start = Instant::now();
         let mut liveness = Liveness::new(start);
         let mut at = start;
@@ -181,10 +181,10 @@ mod tests {
 
     #[test]
     fn only_a_slow_link_excuses_silence() {
-        assert_eq!(gone_after(|ms| ms / 10), None, "a slow link");
-        assert_eq!(gone_after(|_| 0), Some(SILENCE_MAX), "a dead link");
-        assert_eq!(gone_after(|ms| ms.saturating_sub(40)), Some(SILENCE_MAX), "a frozen process");
-        let after_cut = gone_after(|ms| ms.min(20_100) / 10);
+        assert_eq!(timed_out_after(|ms| ms / 10), None, "a slow link");
+        assert_eq!(timed_out_after(|_| 0), Some(SILENCE_MAX), "a dead link");
+        assert_eq!(timed_out_after(|ms| ms.saturating_sub(40)), Some(SILENCE_MAX), "a frozen process");
+        let after_cut = timed_out_after(|ms| ms.min(20_100) / 10);
         assert_eq!(after_cut, Some(Duration::from_secs(20) + SILENCE_MAX), "a slow link that dies");
     }
 

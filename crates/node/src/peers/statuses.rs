@@ -19,12 +19,16 @@ pub struct StatusPoller(BTreeMap<NodeId, AdminClient<Channel>>);
 impl StatusPoller {
     /// The statuses of the other members that respond in time.
     pub async fn poll(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, StatusResponse> {
-        let (mut clients, mut polls) = (std::mem::take(&mut self.0), JoinSet::new());
+        let mut clients = std::mem::take(&mut self.0);
+        let mut polls = JoinSet::new();
         let status = member.engine.status();
         for id in status.membership.members().filter(|id| *id != node.id) {
-            let (node, client) = (node.clone(), clients.remove(&id));
-            polls
-                .spawn(async move { Some((id, timeout(POLL_TIMEOUT, ask(&node, id, client)).await.ok()??)) });
+            let node = node.clone();
+            let client = clients.remove(&id);
+            polls.spawn(async move {
+                let response = timeout(POLL_TIMEOUT, request_status(&node, id, client)).await.ok()??;
+                Some((id, response))
+            });
         }
         let mut statuses = BTreeMap::new();
         while let Some(polled) = polls.join_next().await {
@@ -43,15 +47,15 @@ impl StatusPoller {
 
 /// The status of one member, over a new connection. The caller sets a timeout.
 pub async fn status_of(node: &Node, id: NodeId) -> Option<StatusResponse> {
-    ask(node, id, None).await.map(|(_, status)| status).filter(|status| status.node_id == id.0)
+    request_status(node, id, None).await.map(|(_, status)| status).filter(|status| status.node_id == id.0)
 }
 
-async fn ask(
+async fn request_status(
     node: &Node,
     id: NodeId,
-    known: Option<AdminClient<Channel>>,
+    cached: Option<AdminClient<Channel>>,
 ) -> Option<(AdminClient<Channel>, StatusResponse)> {
-    if let Some(mut client) = known
+    if let Some(mut client) = cached
         && let Ok(status) = client.status(StatusRequest {}).await
     {
         return Some((client, status.into_inner()));
