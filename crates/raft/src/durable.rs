@@ -19,7 +19,7 @@ pub struct Durable {
     index: Index,
     /// How far the log on the disk reached when a snapshot was about to replace it.
     replaced: Index,
-    /// Indices after `index`, ascending and without gaps: `(last index, batch that record_write it)`.
+    /// Indices after `index`, ascending and without gaps: `(last index, batch that wrote it)`.
     writing: VecDeque<(Index, Seq)>,
     /// Every batch up to this one has completed.
     completed: Seq,

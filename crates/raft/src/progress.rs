@@ -144,7 +144,7 @@ impl Progress {
     ///
     /// Answers arrive late and in any order, so a boot not heard before may be older than the current one. It
     /// counts only once it has answered a round that began after it was first heard; a boot that has ended
-    /// cannot do that. If too many new boots were already probed in this heartbeat interval (`interval`), the
+    /// cannot do that. If too many new boots were already probed in this heartbeat `interval`, the
     /// report is ignored. The peer repeats it with the next heartbeat.
     pub fn check_report(&mut self, report: Report, round: u64, latest: u64, interval: u64) -> Validity {
         if self.past_boots.contains(&report.boot) {

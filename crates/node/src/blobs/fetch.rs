@@ -92,8 +92,7 @@ pub(super) async fn open_stream(
         // A peer that lacks this blob is probably catching up too.
         node.blobs.sources.lock().unwrap().failed(peer, Instant::now());
     }
-    let all_voters_lack =
-        members.voters.iter().chain(&members.outgoing).all_voters_lack(|id| lacking.contains(id));
+    let all_voters_lack = members.voters.iter().chain(&members.outgoing).all(|id| lacking.contains(id));
     // A new node knows of no voters until it has received the entry that adds it.
     Err(if all_voters_lack && !members.voters.is_empty() { NotFound::Lost } else { NotFound::NotYet })
 }
