@@ -69,7 +69,10 @@ pub async fn create(store: &Handle, params: &Params<'_>) -> Result<Response<Body
     let Principal::Key(key) = store.principal() else { return Err(PageError::wrong()) };
     let (revision, seconds) = (params.number("revision")?, params.number("seconds")?);
     if !(1..=VALID_MAX_S).contains(&seconds) {
-        return Err(PageError::new(Why::Wrong, "a link is valid for 1 second to 7 days"));
+        return Err(PageError::new(
+            Why::Wrong,
+            "this duration is out of range: a link must be valid for 1 second to 7 days",
+        ));
     }
     if store.head(&params.key()?).await?.meta.modified != revision {
         return Err(super::changes::changed());

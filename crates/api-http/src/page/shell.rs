@@ -48,6 +48,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("select.js", SCRIPT, include_str!("files/select.js")),
     ("share.js", SCRIPT, include_str!("files/share.js")),
     ("start.js", SCRIPT, include_str!("files/start.js")),
+    ("survey.js", SCRIPT, include_str!("files/survey.js")),
     ("times.js", SCRIPT, include_str!("files/times.js")),
     ("tools.js", SCRIPT, include_str!("files/tools.js")),
     ("trash.js", SCRIPT, include_str!("files/trash.js")),
@@ -223,5 +224,17 @@ mod tests {
         let again = Request::builder().uri("/-/page/main.js").header(IF_NONE_MATCH, etag).body(()).unwrap();
         assert_eq!(answer(&again).unwrap().status(), StatusCode::NOT_MODIFIED);
         assert_eq!(get(Method::GET, "/-/page/other.js", "*/*").unwrap().status(), StatusCode::NOT_FOUND);
+    }
+
+    #[test]
+    fn scripts_have_no_import_cycles() {
+        let mut left = FILES.to_vec();
+        let imports = |text: &str, name: &str| text.contains(&format!("'./{name}';"));
+        while let Some(leaf) =
+            left.iter().position(|(_, _, text)| !left.iter().any(|(name, ..)| imports(text, name)))
+        {
+            left.remove(leaf);
+        }
+        assert_eq!(Vec::from_iter(left.iter().map(|(name, ..)| *name)), [""; 0]);
     }
 }

@@ -5,7 +5,7 @@ import { cluster } from './cluster.js';
 import { dismiss, showDialog } from './dialogs.js';
 import { address, announce, counted, el, find, size } from './dom.js';
 import { icon } from './items.js';
-import { known, survey } from './start.js';
+import { known, survey } from './survey.js';
 import { ahead, span } from './times.js';
 import { base } from './upload.js';
 

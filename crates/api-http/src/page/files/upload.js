@@ -4,7 +4,7 @@ import { events } from './calls.js';
 import { cluster } from './cluster.js';
 import { el, find, size } from './dom.js';
 import { enqueue } from './queue.js';
-import { known, survey } from './start.js';
+import { known, survey } from './survey.js';
 
 const FILES_MAX = 2_000;
 const BUCKET = 'photos/';
