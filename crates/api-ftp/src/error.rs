@@ -37,8 +37,8 @@ impl FtpError {
     }
 
     pub fn bad_name() -> FtpError {
-        let why =
-            "a file cannot have this name, or lies in no bucket. Names are UTF-8 without control characters";
+        let why = "a file cannot have this name, or lies in no bucket. Names must be UTF-8 without \
+                   control characters";
         FtpError::new(553, why)
     }
 

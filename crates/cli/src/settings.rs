@@ -63,7 +63,8 @@ impl Settings {
             .transpose()
             .map_err(|why| in_file("timeout", why))?;
         let output = file.output.map(|text| Format::from_str(&text, false)).transpose();
-        let output = output.map_err(|_| in_file("output", "it is text or json".into()))?;
+        let output =
+            output.map_err(|_| in_file("output", "unknown format: it must be text or json".into()))?;
         Ok(Settings {
             peers: peers.map_err(|bad| usage(bad.to_string()))?,
             cluster: given(&global.cluster).or(file.cluster),

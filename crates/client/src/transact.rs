@@ -150,7 +150,7 @@ impl Client {
         };
         let opened = if is_large_file { None } else { Some(source.open().await?) };
         let Some(Opened::Inline(value)) = opened else {
-            let message = "a value with a time to live has at most 64 KiB, and this one has more";
+            let message = "the value is too large: with a time to live, it must have at most 64 KiB";
             let next = "store it without --ttl, or in a bucket whose rules delete old values: `rusty-kv \
                         bucket set NAME --keep TIME`";
             return Err(Error::new(Kind::Rejected, message, next).because(Reason::ValueSize));

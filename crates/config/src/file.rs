@@ -191,7 +191,7 @@ impl Reader<'_> {
                 let advice = match nearest::key("", section) {
                     Some(meant) => format!("did you mean {} under [{}]?", meant.name(), meant.section()),
                     None => format!(
-                        "every key stands under one of the sections {}",
+                        "every key must be under one of the sections {}",
                         SECTIONS.map(|(known, _)| known).join(", ")
                     ),
                 };

@@ -42,7 +42,7 @@ pub fn parse_peers(list: &str) -> Result<Vec<Peer>, BadPeer> {
             return Err(bad(item, "it is named twice"));
         }
         if peers.len() == PEERS_LIMIT {
-            return Err(bad(item, "it is one too many, a list has at most 32"));
+            return Err(bad(item, "the list is too long, and must have at most 32"));
         }
         peers.push(peer);
     }
@@ -123,7 +123,7 @@ fn check_host(host: &str) -> Result<(), &'static str> {
         return Err("the host is longer than 253 bytes");
     }
     if !is_ipv6(host) && !host.chars().all(is_host_char) {
-        return Err("a host has letters, digits, `.`, `-` and `_` only");
+        return Err("the host has a character other than letters, digits, `.`, `-` and `_`");
     }
     Ok(())
 }

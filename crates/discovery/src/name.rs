@@ -21,7 +21,7 @@ pub struct NodeName(String);
 
 /// Why a text is not a valid name.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("a name has 1 to {limit} letters, digits, `.`, `_` or `-`, not `{}`", .text.escape_debug())]
+#[error("`{}` is not valid: a name must have 1 to {limit} letters, digits, `.`, `_` or `-`", .text.escape_debug())]
 pub struct BadName {
     pub text: String,
     pub limit: usize,

@@ -7,27 +7,30 @@ const NAME_MIN_BYTES: usize = 3;
 const RESERVED_START: &str = "xn--";
 const RESERVED_END: &str = "-s3alias";
 
-/// Validates the name of a new bucket. The error says what is wrong with it.
+/// Validates the name of a new bucket. The error continues a sentence that begins with the name.
 pub fn check_bucket_name(name: &str) -> Result<(), &'static str> {
     let is_plain = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = name.as_bytes();
-    if !(NAME_MIN_BYTES..=BUCKET_NAME_MAX_BYTES).contains(&bytes.len()) {
-        return Err("it has 3 to 63 characters");
+    if bytes.len() < NAME_MIN_BYTES {
+        return Err("is too short: a bucket's name must have 3 to 63 characters");
+    }
+    if bytes.len() > BUCKET_NAME_MAX_BYTES {
+        return Err("is too long: a bucket's name must have 3 to 63 characters");
     }
     if !bytes.iter().all(|byte| is_plain(byte) || b".-".contains(byte)) {
-        return Err("it consists of a-z, 0-9, `.` and `-`");
+        return Err("has an invalid character: a bucket's name must consist of a-z, 0-9, `.` and `-`");
     }
     if !bytes.first().is_some_and(is_plain) || !bytes.last().is_some_and(is_plain) {
-        return Err("it begins and ends with a letter or a digit");
+        return Err("has `.` or `-` at one end: a bucket's name must begin and end with a letter or a digit");
     }
     if name.contains("..") {
-        return Err("two dots do not follow each other");
+        return Err("has two dots in a row, which a bucket's name must not have");
     }
     if name.split('.').count() == 4 && bytes.iter().all(|byte| byte.is_ascii_digit() || *byte == b'.') {
-        return Err("it does not look like an IP address");
+        return Err("looks like an IP address, which a bucket's name must not");
     }
     if name.starts_with(RESERVED_START) || name.ends_with(RESERVED_END) {
-        return Err("it neither begins with `xn--` nor ends with `-s3alias`");
+        return Err("is reserved: a bucket's name must not begin with `xn--` or end with `-s3alias`");
     }
     Ok(())
 }
@@ -35,6 +38,12 @@ pub fn check_bucket_name(name: &str) -> Result<(), &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn error_says_whether_the_name_is_too_short_or_too_long() {
+        assert!(check_bucket_name("ab").unwrap_err().starts_with("is too short: "));
+        assert!(check_bucket_name(&"b".repeat(64)).unwrap_err().starts_with("is too long: "));
+    }
 
     #[test]
     fn a_bucket_has_the_names_that_s3_allows() {

@@ -69,7 +69,10 @@ impl RaftService {
             ));
         }
         if from == self.node.id {
-            return Err(rejected(Reason::OtherCluster, "a node does not speak to itself"));
+            return Err(rejected(
+                Reason::OtherCluster,
+                "the caller has this node's own id, but must be another node",
+            ));
         }
         self.not_removed(caller, from).await?;
         Ok(member)
@@ -181,7 +184,7 @@ impl raft_server::Raft for RaftService {
         let first = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), frames.messages.message()).await;
         let hello = match first.map_err(|_| rejected(Reason::TooSlow, "no hello in time"))?? {
             Some(wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(hello)) }) => hello,
-            _ => return Err(malformed("a stream between nodes starts with a hello").into()),
+            _ => return Err(malformed("no hello: a stream between nodes must start with one").into()),
         };
         if let Err(refusal) = self.admit(&proven, &hello).await {
             log::debug!(peer:% = NodeId(hello.from), reason = refusal.message(); "refused a stream");
@@ -210,7 +213,7 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let mut parts = Incoming::of(request);
         let Some(Part::Header(header)) = next_part(&mut parts).await? else {
-            return Err(malformed("a blob transfer starts with a header").into());
+            return Err(malformed("no header: a blob transfer must start with one").into());
         };
         self.member_of(&caller, &header.cluster_id, NodeId(header.from)).await?;
         self.is_addressed(header.to)?;
@@ -255,7 +258,12 @@ impl raft_server::Raft for RaftService {
                     };
                     return Ok(Response::new(have));
                 }
-                Some(_) => return Err(malformed("a blob transfer is one header, chunks, one end").into()),
+                Some(_) => {
+                    return Err(malformed(
+                        "unexpected message: a blob must be one header, chunks, and one end",
+                    )
+                    .into());
+                }
                 None => {
                     return Err(
                         not_executed(Reason::Truncated, "the transfer ended before its end marker").into()

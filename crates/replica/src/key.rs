@@ -11,7 +11,7 @@ pub struct Key<B = Vec<u8>>(B);
 
 /// The error for a key that is empty or too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a key has 1 to {KEY_MAX_BYTES} bytes, this one has {bytes}")]
+#[error("the key has {bytes} bytes, but must have 1 to {KEY_MAX_BYTES} bytes")]
 pub struct KeySize {
     pub bytes: usize,
 }

@@ -12,13 +12,14 @@ const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 pub enum InvalidCors {
     #[error("a CORS rule needs an origin and a method")]
     Incomplete,
-    #[error("the methods of a CORS rule are GET, HEAD, PUT, POST and DELETE, one per element")]
+    #[error("unknown method in a CORS rule: it must be GET, HEAD, PUT, POST or DELETE, one per element")]
     Method,
     #[error(
-        "the origins and headers of a CORS rule are ASCII without spaces or commas, and have at most one *"
+        "invalid origin or header in a CORS rule: it must be ASCII without spaces or commas, and \
+         have at most one *"
     )]
     Pattern,
-    #[error("the CORS rules of a bucket have at most {CORS_MAX_BYTES} bytes of text")]
+    #[error("the bucket's CORS rules are too long: they must have at most {CORS_MAX_BYTES} bytes of text")]
     TooLarge,
 }
 

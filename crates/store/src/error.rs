@@ -32,7 +32,7 @@ pub enum Error {
     #[error("the bucket would be larger than its rules allow")]
     BucketFull,
     /// With the naming rule that it breaks.
-    #[error("a bucket cannot have this name: {0}")]
+    #[error("this name {0}")]
     BucketName(&'static str),
     #[error("the bucket `kept` is for files that users chose to keep; it cannot have deletion rules")]
     KeptBucket,

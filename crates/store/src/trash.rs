@@ -4,7 +4,7 @@ use node::{auth::LOCAL_ID_MAX, media, retention::Limit};
 use proto::v1::{Outcome, Reason};
 use replica::{
     Actor, Condition, Key, Operation, Value, WallTime, levels,
-    state::{self, Bucket, BucketChange, BucketRules, PurgeCause, Transfer, Trash, TrashEntry},
+    state::{self, Bucket, BucketChange, BucketRules, PurgeCause, Transfer, Trash, TrashEntry, Whereabouts},
 };
 use rules::TRASH_DEFAULT_S;
 use tokio::task::JoinSet;
@@ -94,12 +94,19 @@ impl View<'_> {
         page.into_iter().map(|entry| self.shown_entry(entry)).collect()
     }
 
-    /// The value of an entry, for those who may read its key. Its bucket may be gone.
+    /// The value of an entry, for those who may read its key and the place to which it was moved. Its bucket may be gone.
     pub fn trashed_object(self, bucket: &str, id: u64) -> Result<Object> {
         self.principal.check_any(Access::Read)?;
         self.principal.check_bucket(bucket)?;
         let entry = state::trash_entry(self.state, bucket, id)?.ok_or(Error::NotFound)?;
         self.principal.check(Access::Read, &entry.key)?;
+        let place = match state::whereabouts(self.state, &entry)? {
+            Whereabouts::LiveAt(key) | Whereabouts::DeletedFrom(key) => key,
+            Whereabouts::Unknown => format!("{bucket}/").into_bytes(),
+        };
+        if !self.principal.may(Access::Read, &place) {
+            return Err(Error::NotFound);
+        }
         let record = state::trashed_record(self.state, &entry)?;
         let now = state::expiry_time(self.state)?;
         if record.expires.is_some_and(|at| at <= now) {
@@ -202,7 +209,7 @@ impl Handle {
             let known = self.view(move |view| Ok(state::trash(view.state, &name)?)).await?;
             if known.is_some_and(|trash| trash.keep_s > keep_s) {
                 return Err(Error::Denied(format!(
-                    "only an admin shortens a trash or turns it off; {denied}"
+                    "only an admin may shorten a trash or turn it off; {denied}"
                 )));
             }
         }

@@ -35,7 +35,7 @@ pub async fn add_key(store: &Handle, asked: wire::NewAccessKeyRequest) -> Result
         Ok(false) => Err(not_executed(Reason::Busy, "another access key has this id; try again")),
         Err(store::Error::TooMany) => {
             let message = format!(
-                "a cluster has at most {ACCESS_KEYS_MAX} access keys; revoke one first: `rusty-kv key list`"
+                "the cluster has its maximum of {ACCESS_KEYS_MAX} access keys; revoke one first: `rusty-kv key list`"
             );
             Err(rejected(Reason::Overloaded, message))
         }
@@ -92,17 +92,23 @@ pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
         Err(_) => return Err(malformed("this node does not know that role; update it")),
     };
     if !(1..=KEY_NAME_MAX_BYTES).contains(&asked.name.len()) {
-        return Err(malformed(format!("an access key's name has 1 to {KEY_NAME_MAX_BYTES} bytes")));
+        return Err(malformed(format!(
+            "the access key's name has {} bytes, but must have 1 to {KEY_NAME_MAX_BYTES}",
+            asked.name.len()
+        )));
     }
     if asked.prefix.len() > PREFIX_MAX_BYTES {
-        return Err(malformed(format!("an access key's prefix has at most {PREFIX_MAX_BYTES} bytes")));
+        return Err(malformed(format!(
+            "the access key's prefix has {} bytes, but must have at most {PREFIX_MAX_BYTES}",
+            asked.prefix.len()
+        )));
     }
     let bucket = asked.prefix.iter().position(|byte| *byte == b'/').map(|end| &asked.prefix[..end]);
     if let Some(bucket) = bucket
         && !str::from_utf8(bucket).is_ok_and(|name| check_bucket_name(name).is_ok())
     {
         return Err(malformed(format!(
-            "an access key's prefix begins with a bucket, and \"{}\" cannot be a bucket's name",
+            "an access key's prefix must begin with a bucket, but \"{}\" cannot be a bucket's name",
             bucket.escape_ascii()
         )));
     }

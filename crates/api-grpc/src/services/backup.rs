@@ -128,7 +128,8 @@ impl backup_server::Backup for Services {
     ) -> Reply<wire::RestoreValueResponse> {
         use wire::restore_value_request::Part;
         self.admit_backup(&request).await?;
-        let out_of_order = || rejected(Reason::Malformed, "a value comes as one header, then chunks");
+        let out_of_order =
+            || rejected(Reason::Malformed, "unexpected message: a value must be one header, then chunks");
         let mut parts = request.into_inner();
         let Some(Part::Header(header)) = parts.message().await?.and_then(|message| message.part) else {
             return Err(out_of_order().into());

@@ -121,8 +121,8 @@ fn failure(error: store::Error) -> Error {
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::TooMany => {
             let message = format!(
-                "a cluster has at most {CAMERAS_MAX} cameras, {ACCESS_KEYS_MAX} access keys and {BUCKETS_MAX} \
-                 buckets; remove one first: `rusty-kv camera list`, `key list`, `bucket list`"
+                "the cluster has its maximum of {CAMERAS_MAX} cameras, {ACCESS_KEYS_MAX} access keys or \
+                 {BUCKETS_MAX} buckets; remove one first: `rusty-kv camera list`, `key list`, `bucket list`"
             );
             rejected(Reason::Overloaded, message)
         }

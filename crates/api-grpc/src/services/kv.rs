@@ -168,7 +168,7 @@ async fn receive(
     deadline: Option<Instant>,
 ) -> Result<wire::UploadResponse, Status> {
     use wire::upload_request::Part;
-    let out_of_order = || malformed("an upload is one header, chunks, one end");
+    let out_of_order = || malformed("unexpected message: an upload must be one header, chunks, and one end");
     let Part::Header(header) = next_part(&mut parts).await? else { return Err(out_of_order().into()) };
     let Put { key, condition, session } = Put::parse(&header.key, header.condition, header.session)?;
     let store = store.for_call(session, deadline);

@@ -34,7 +34,10 @@ impl Services {
     /// Checks that the name is valid, that the caller may change this lock, and that the cluster supports locks.
     async fn admit_to_lock(&self, caller: &Caller, name: &str) -> Result<(), Error> {
         if !(1..=LOCK_NAME_MAX_BYTES).contains(&name.len()) {
-            return Err(malformed(format!("a lock's name has 1 to {LOCK_NAME_MAX_BYTES} bytes")));
+            return Err(malformed(format!(
+                "the lock's name has {} bytes, but must have 1 to {LOCK_NAME_MAX_BYTES}",
+                name.len()
+            )));
         }
         caller.may(Role::Write, Some(name.as_bytes()))?;
         require_level(&self.node, levels::LOCKS).await
@@ -85,15 +88,21 @@ impl locks_server::Locks for Services {
 }
 
 fn wanted(request: wire::TakeLockRequest) -> Result<Lock, Error> {
-    let holder = <[u8; 16]>::try_from(&request.holder[..])
-        .map_err(|_| malformed("the holder of a lock is named by 16 random bytes"))?;
+    let holder = <[u8; 16]>::try_from(&request.holder[..]).map_err(|_| {
+        malformed(format!("the holder's id has {} bytes, but must be 16 random bytes", request.holder.len()))
+    })?;
     if request.who.len() > LOCK_WHO_MAX_BYTES {
-        let message = format!("the description of a lock's holder has at most {LOCK_WHO_MAX_BYTES} bytes");
+        let message = format!(
+            "the holder's description has {} bytes, but must have at most {LOCK_WHO_MAX_BYTES}",
+            request.who.len()
+        );
         return Err(malformed(message));
     }
     let silence_s = if request.lease_s == 0 { LEASE_DEFAULT_S } else { request.lease_s };
     if !(LEASE_MIN_S..=LEASE_MAX_S).contains(&silence_s) {
-        return Err(malformed(format!("a lock's lease is {LEASE_MIN_S} s to {LEASE_MAX_S} s")));
+        return Err(malformed(format!(
+            "the lock's lease is {silence_s} s, but must be {LEASE_MIN_S} s to {LEASE_MAX_S} s"
+        )));
     }
     Ok(Lock { name: request.name, holder, who: request.who, silence_s, since: clock::now(), fence: 0 })
 }

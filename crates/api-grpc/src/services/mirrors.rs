@@ -113,7 +113,8 @@ fn checked(name: String) -> Result<String, Error> {
     match is_plain && (1..=NAME_MAX_BYTES).contains(&name.len()) {
         true => Ok(name),
         false => Err(malformed(format!(
-            "a mirror's name has up to {NAME_MAX_BYTES} letters, digits, dots, dashes and underscores"
+            "the mirror's name is not valid: it must have 1 to {NAME_MAX_BYTES} letters, digits, dots, \
+             dashes or underscores"
         ))),
     }
 }

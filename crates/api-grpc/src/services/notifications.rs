@@ -89,8 +89,8 @@ fn settings(
 ) -> Result<ReceiverSettings, Error> {
     let is_heartbeat = format == Some(ReceiverFormat::Heartbeat);
     if known.is_some_and(|known| is_heartbeat != (known.format == ReceiverFormat::Heartbeat)) {
-        let message =
-            "a URL gets either alerts or heartbeats; to change that, run `rusty-kv notify remove` first";
+        let message = "this URL is in use, and cannot get both alerts and heartbeats; to change what it gets, \
+                       run `rusty-kv notify remove` first";
         return Err(malformed(message));
     }
     let format = format_for(&url, format.or(known.map(|known| known.format)).unwrap_or(ReceiverFormat::Json));
@@ -104,7 +104,7 @@ fn failure(error: store::Error) -> Error {
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::TooMany => {
             let message = format!(
-                "a cluster has at most {RECEIVERS_MAX} receivers; `rusty-kv notify remove` removes one"
+                "the cluster has its maximum of {RECEIVERS_MAX} receivers; `rusty-kv notify remove` removes one"
             );
             rejected(Reason::Overloaded, message)
         }

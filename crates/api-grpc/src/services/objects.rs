@@ -37,13 +37,12 @@ impl objects_server::Objects for Services {
             false => store.create_bucket(&name).await,
         };
         let created = created.map_err(|error| match error {
-            store::Error::BucketName(rule) => {
-                malformed(format!("\"{}\" cannot be a bucket's name: {rule}", name.escape_debug()))
-            }
+            store::Error::BucketName(fault) => malformed(format!("\"{}\" {fault}", name.escape_debug())),
             store::Error::TooMany => rejected(
                 Reason::Overloaded,
                 format!(
-                    "a cluster has at most {BUCKETS_MAX} buckets; delete one first: `rusty-kv bucket list`"
+                    "the cluster has its maximum of {BUCKETS_MAX} buckets; delete one first: \
+                     `rusty-kv bucket list`"
                 ),
             ),
             other => failure(other),

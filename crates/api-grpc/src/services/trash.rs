@@ -94,7 +94,7 @@ fn at_most(ids: &[u64], max: usize) -> Result<&[u64], Error> {
     if ids.len() <= max {
         Ok(ids)
     } else {
-        Err(malformed(format!("one request names at most {max} entries")))
+        Err(malformed(format!("the request names {} entries, but must name at most {max}", ids.len())))
     }
 }
 

@@ -27,7 +27,7 @@ const WITH_TEXT: [&str; 15] = [
 pub enum Unreadable {
     #[error("Days must be a whole number")]
     Days,
-    #[error("a configuration contains only Rule elements")]
+    #[error("unexpected element: a configuration must contain only Rule elements")]
     NoRule,
     #[error("there is text where an element belongs; a filter is written <Filter><Prefix>...")]
     StrayText,

@@ -87,7 +87,8 @@ fn folder(path: &str) -> Result<String, S3Error> {
     let folder = folder.filter(|folder| !folder.starts_with('/')).ok_or_else(|| {
         s3_error!(
             InvalidRequest,
-            "a picture is posted to a folder: /BUCKET/PATH/ with a slash at the end. PUT stores it by name"
+            "this is not a folder: a picture must be posted to /BUCKET/PATH/ with a slash at the end. \
+             PUT stores it by name"
         )
     })?;
     let (_, path) = folder.split_once('/').expect("it ends with a slash");
@@ -163,7 +164,7 @@ async fn receive(
         if files.len() == FILES_MAX {
             return Err(s3_error!(
                 InvalidRequest,
-                "a form has at most {FILES_MAX} files; nothing was stored"
+                "too many files: a form must have at most {FILES_MAX}; nothing was stored"
             ));
         }
         let extension = extension(content_type.as_deref(), file_name.as_deref(), &first);

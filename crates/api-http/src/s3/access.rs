@@ -76,7 +76,7 @@ impl S3Access for Gate {
         if request.s3_op().name() == "PostObject" {
             return Err(s3_error!(
                 InvalidRequest,
-                "a form is signed by its fields, not in its URL or headers"
+                "the form is signed in its URL or headers, but must be signed by its fields"
             ));
         }
         check_headers(request.headers())
@@ -127,7 +127,10 @@ pub fn object_key(bucket: &str, name: &str) -> S3Result<Key> {
         return Err(s3_error!(InvalidArgument, "the key of an object must not be empty"));
     }
     if name.len() > OBJECT_KEY_MAX_BYTES {
-        return Err(s3_error!(KeyTooLongError, "a key has at most {OBJECT_KEY_MAX_BYTES} bytes"));
+        return Err(s3_error!(
+            KeyTooLongError,
+            "the key is too long: it must have at most {OBJECT_KEY_MAX_BYTES} bytes"
+        ));
     }
     Key::new(format!("{bucket}/{name}")).map_err(|_| s3_error!(KeyTooLongError))
 }

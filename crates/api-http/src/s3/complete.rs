@@ -178,10 +178,11 @@ fn chosen(wanted: &[CompletedPart], uploaded: &[Part]) -> S3Result<Vec<Part>> {
         }
     }
     match chosen.split_last() {
-        None => Err(s3_error!(InvalidRequest, "an upload has at least one part")),
-        Some((_, others)) if others.iter().any(|part| part.size < PART_MIN_BYTES) => {
-            Err(s3_error!(EntityTooSmall, "every part but the last has at least {PART_MIN_BYTES} bytes"))
-        }
+        None => Err(s3_error!(InvalidRequest, "no part is listed: an upload must have at least one")),
+        Some((_, others)) if others.iter().any(|part| part.size < PART_MIN_BYTES) => Err(s3_error!(
+            EntityTooSmall,
+            "a part is too small: all but the last must have at least {PART_MIN_BYTES} bytes"
+        )),
         Some(_) => Ok(chosen),
     }
 }

@@ -65,7 +65,7 @@ fn about(source: &Record, new: Option<&Vec<(String, String)>>) -> Metadata {
 /// The key of the object to copy. Fails if the client may not read it.
 pub fn source_key(store: &Handle, source: &CopySource) -> S3Result<Key> {
     let CopySource::Bucket { bucket, key, version_id } = source else {
-        return Err(s3_error!(NotImplemented, "the source of a copy is a bucket and a key"));
+        return Err(s3_error!(NotImplemented, "this source is not supported: it must be a bucket and a key"));
     };
     no_version(version_id.as_deref())?;
     let key = object_key(bucket, key)?;

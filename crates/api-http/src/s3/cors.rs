@@ -25,7 +25,7 @@ pub async fn put(store: &Handle, request: S3Request<PutBucketCorsInput>) -> Repl
     let PutBucketCorsInput { bucket, cors_configuration, .. } = request.input;
     let rules = cors_configuration.cors_rules.into_iter().map(stored).collect::<S3Result<Vec<_>>>()?;
     if rules.is_empty() {
-        return Err(s3_error!(MalformedXML, "a configuration has at least one rule"));
+        return Err(s3_error!(MalformedXML, "the configuration is empty: it must have at least one rule"));
     }
     check_cors(&rules).map_err(|invalid| s3_error!(InvalidRequest, "{invalid}. Nothing was changed"))?;
     store.set_cors(&bucket, rules).await.map_err(to_s3)?;

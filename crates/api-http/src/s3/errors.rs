@@ -11,7 +11,10 @@ const ERROR_MAX_BYTES: usize = 4 << 10;
 const MEANINGS: [(&str, &str); 11] = [
     ("SignatureDoesNotMatch", "the secret is wrong, or the request was changed on its way"),
     ("InvalidRange", "the range is outside the object"),
-    ("InvalidBucketName", "a bucket cannot have this name: it has 3 to 63 characters of a-z, 0-9, . and -"),
+    (
+        "InvalidBucketName",
+        "the bucket's name is not valid: it must have 3 to 63 characters of a-z, 0-9, . and -",
+    ),
     ("InvalidURI", "the URL cannot be read"),
     ("KeyTooLongError", "the key of the object is too long"),
     ("IncompleteBody", "the body is not as long as announced"),

@@ -229,7 +229,7 @@ fn too_large(sizes: &RangeInclusive<u64>) -> S3Error {
 fn not_one_file() -> S3Error {
     s3_error!(
         IncorrectNumberOfFilesInPostRequest,
-        "a signed form has exactly one field `file`; nothing was stored"
+        "the form has no field `file`, or several, but must have exactly one; nothing was stored"
     )
 }
 

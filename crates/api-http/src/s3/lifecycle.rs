@@ -84,7 +84,7 @@ pub async fn put(
     store.check_bucket_owner(&name).map_err(to_s3)?;
     let asked = request.input.lifecycle_configuration.unwrap_or_default().rules;
     if asked.is_empty() {
-        return Err(s3_error!(MalformedXML, "a configuration has at least one rule"));
+        return Err(s3_error!(MalformedXML, "the configuration is empty: it must have at least one rule"));
     }
     store.set_retention(&name, shortest_keep_s(&asked)?).await.map_err(to_s3)?;
     Ok(S3Response::new(PutBucketLifecycleConfigurationOutput::default()))
@@ -135,7 +135,7 @@ fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
         match rule.status.as_str() {
             ExpirationStatus::ENABLED => {}
             ExpirationStatus::DISABLED => continue,
-            _ => return Err(s3_error!(MalformedXML, "the Status of a rule is Enabled or Disabled")),
+            _ => return Err(s3_error!(MalformedXML, "unknown Status: it must be Enabled or Disabled")),
         }
         if let Some(what) = unsupported(rule) {
             return Err(s3_error!(
@@ -152,7 +152,7 @@ fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
         }
         let keep_s = days.map(|days| match u64::try_from(days) {
             Ok(days @ 1..) => Ok(days * DAY_S),
-            _ => Err(s3_error!(InvalidArgument, "an expiration is after one day or more")),
+            _ => Err(s3_error!(InvalidArgument, "Days is {days}, but must be at least 1")),
         });
         shortest = shortest.into_iter().chain(keep_s.transpose()?).min();
     }
@@ -220,7 +220,7 @@ mod tests {
         assert!(refusal(moves).contains("storage classes"));
         let marker = LifecycleExpiration { expired_object_delete_marker: Some(true), ..Default::default() };
         assert!(refusal(LifecycleRule { expiration: Some(marker), ..days(1) }).contains("versions"));
-        assert!(refusal(days(0)).contains("one day"));
+        assert!(refusal(days(0)).contains("Days is 0, but must be at least 1"));
     }
 
     #[test]

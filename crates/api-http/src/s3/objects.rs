@@ -112,7 +112,7 @@ pub async fn delete_many(
 ) -> Reply<DeleteObjectsOutput> {
     let DeleteObjectsInput { bucket, delete, .. } = request.input.clone();
     if delete.objects.len() > DELETED_MAX {
-        return Err(s3_error!(MalformedXML, "a request deletes at most {DELETED_MAX} objects"));
+        return Err(s3_error!(MalformedXML, "too many objects: a request must name at most {DELETED_MAX}"));
     }
     known(store, &bucket).await?;
     let (mut deleted, mut errors) = (Vec::new(), Vec::new());

@@ -116,7 +116,9 @@ async fn add(store: &Handle, upload: &Multipart, number: u16, part: Uploaded) ->
 
 fn number(number: i32) -> S3Result<u16> {
     let known = u16::try_from(number).ok().filter(|number| (1..=PARTS_MAX).contains(number));
-    known.ok_or_else(|| s3_error!(InvalidArgument, "the number of a part is from 1 to {PARTS_MAX}"))
+    known.ok_or_else(|| {
+        s3_error!(InvalidArgument, "the part's number is {number}, but must be from 1 to {PARTS_MAX}")
+    })
 }
 
 /// First byte and length of what is copied. Unlike the range of a download, this one must lie in the object.
@@ -125,7 +127,9 @@ fn copied(range: Option<&str>, size: u64) -> S3Result<(u64, u64)> {
         None => Ok((0, size)),
         Some(Ok(Range::Int { first, last: Some(last) })) if last < size => Ok((first, last - first + 1)),
         Some(Ok(_)) => Err(s3_error!(InvalidRange, "the range to copy is not in the object")),
-        Some(Err(_)) => Err(s3_error!(InvalidArgument, "the range to copy has the form bytes=FIRST-LAST")),
+        Some(Err(_)) => {
+            Err(s3_error!(InvalidArgument, "the range to copy is malformed: it must be bytes=FIRST-LAST"))
+        }
     }
 }
 

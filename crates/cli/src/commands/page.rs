@@ -85,8 +85,8 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
 /// Creates an access key that has this name alone, so that the name is enough to revoke it.
 async fn link_for_device(client: &Client, name: &str, is_read_only: bool) -> Result<NewLinkResponse, Error> {
     if name != name.trim() || name.starts_with('-') || name.contains(char::is_control) {
-        let message =
-            "a device's name has no control characters, no spaces around it, and no hyphen at its start";
+        let message = "the device's name is not valid: it must have no control characters, no spaces \
+                       around it, and no hyphen at its start";
         return Err(Error::new(
             Kind::Usage,
             message,

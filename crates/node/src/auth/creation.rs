@@ -46,7 +46,11 @@ pub async fn create(
     let voters = match voters {
         0 => VOTERS_DEFAULT,
         1..=VOTERS_MAX => voters as u8,
-        _ => return Err(malformed(format!("a cluster has 1 to {VOTERS_MAX} voters"))),
+        _ => {
+            return Err(malformed(format!(
+                "{voters} voters are too many: a cluster must have 1 to {VOTERS_MAX}"
+            )));
+        }
     };
     if let (Some(earlier), Some(secured)) = (&earlier, node.tls.current())
         && !secured.credentials.tls.authorities.contains(&earlier.signs.cert)

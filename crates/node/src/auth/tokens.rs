@@ -27,7 +27,7 @@ pub async fn new_token(
 ) -> Result<wire::NewTokenResponse, Error> {
     let role = crate::convert::token_role(asked.role).map_err(malformed)?;
     if role.is_none() && !asked.prefix.is_empty() {
-        return Err(malformed("a prefix is for a client's token"));
+        return Err(malformed("this token is for boards, but only a client's token can have a prefix"));
     }
     if role == Some(2) && !asked.prefix.is_empty() {
         return Err(malformed("an administrator acts for all keys: the role admin takes no prefix"));
@@ -35,16 +35,21 @@ pub async fn new_token(
     if asked.prefix.len() > trust::PREFIX_MAX_BYTES {
         return Err(rejected(
             Reason::KeySize,
-            format!("a prefix of a login has at most {} bytes", trust::PREFIX_MAX_BYTES),
+            format!("the login's prefix is too long: it must have at most {} bytes", trust::PREFIX_MAX_BYTES),
         ));
     }
     let prefix = asked.prefix.to_vec();
     let grants = match (role, name) {
         (None, None) => TokenGrant::Node,
-        (None, Some(_)) => return Err(malformed("a name is for a client's token")),
+        (None, Some(_)) => {
+            return Err(malformed("this token is for boards, but only a client's token can have a name"));
+        }
         (Some(role), None) => TokenGrant::Client { role, prefix },
         (Some(_), Some(name)) if name.is_empty() || name.len() > LOGIN_NAME_MAX_BYTES => {
-            let message = format!("the name of a login has 1 to {LOGIN_NAME_MAX_BYTES} bytes");
+            let message = format!(
+                "the login's name has {} bytes, but must have 1 to {LOGIN_NAME_MAX_BYTES}",
+                name.len()
+            );
             return Err(malformed(message));
         }
         (Some(role), Some(name)) => {
@@ -112,7 +117,9 @@ pub async fn list_tokens(node: &Arc<Node>) -> Result<wire::ListTokensResponse, E
 }
 
 pub async fn revoke_token(node: &Arc<Node>, id: &[u8]) -> Result<wire::RevokeTokenResponse, Error> {
-    let id = id.try_into().map_err(|_| malformed("a token's id is 8 bytes"))?;
+    let id = id
+        .try_into()
+        .map_err(|_| malformed(format!("the token's id has {} bytes, but must have 8", id.len())))?;
     let outcome = change(node, TrustChange::RevokeToken { id }).await?;
     Ok(wire::RevokeTokenResponse { revoked: outcome == TrustOutcome::Changed })
 }

@@ -21,8 +21,10 @@ const FOLDERS_MAX_BYTES: usize = 256;
 pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest) -> Result<bool, Error> {
     let ReportProtectedRequest { directory, backups, folders, damaged_files } = request;
     if directory.len() > DIRECTORY_MAX_BYTES || directory.contains(char::is_control) {
-        let message =
-            format!("a directory has at most {DIRECTORY_MAX_BYTES} bytes, and no control characters");
+        let message = format!(
+            "the directory's name is not valid: it must have at most {DIRECTORY_MAX_BYTES} bytes, and \
+             no control characters"
+        );
         return Err(rejected(Reason::Malformed, message));
     }
     if !is_active(node, levels::PROTECTED_BACKUPS).await? {

@@ -120,7 +120,7 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
         Outcome::Object(ObjectOutcome::TooMany) => Err(rejected(
             Reason::Overloaded,
             format!(
-                "a cluster has at most {} access keys; revoke one first: `rusty-kv key list`",
+                "the cluster has its maximum of {} access keys; revoke one first: `rusty-kv key list`",
                 state::ACCESS_KEYS_MAX
             ),
         )),

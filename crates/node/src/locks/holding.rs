@@ -128,7 +128,7 @@ async fn change_lock(node: &Arc<Node>, change: LockChange) -> Result<LockOutcome
         .await?
     {
         Outcome::Lock(LockOutcome::TooMany) => {
-            Err(rejected(Reason::Overloaded, format!("a cluster has at most {LOCKS_MAX} locks at a time")))
+            Err(rejected(Reason::Overloaded, format!("the cluster has its maximum of {LOCKS_MAX} locks")))
         }
         Outcome::Lock(outcome) => Ok(outcome),
         _ => Err(fate_unknown()),

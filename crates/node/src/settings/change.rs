@@ -51,10 +51,11 @@ fn check_syntax(settings: &SharedSettings) -> Result<(), Error> {
         ),
         (
             is_shared_name(settings.name()),
-            "a shared name has up to 63 of a-z, 0-9 and '-', no '-' at either end, and no .local",
+            "the shared name is not valid: it must have up to 63 of a-z, 0-9 and '-', no '-' at either \
+             end, and no .local",
         ),
-        (u16::try_from(settings.ftp_port()).is_ok(), "a port is at most 65535"),
-        (u8::try_from(settings.router_id()).is_ok(), "a router id is at most 255"),
+        (u16::try_from(settings.ftp_port()).is_ok(), "the port is too high: it must be at most 65535"),
+        (u8::try_from(settings.router_id()).is_ok(), "the router id is too high: it must be at most 255"),
     ];
     rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, rule)| Err(malformed(rule)))
 }

@@ -50,15 +50,19 @@ pub enum TransactionWrite {
 /// Why something is no transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTransaction {
-    #[error("a transaction writes at least one key")]
+    #[error("the transaction writes nothing, but must write at least one key")]
     Empty,
-    #[error("a transaction has at most {TRANSACTION_KEYS_MAX} conditions and as many writes")]
+    #[error(
+        "the transaction is too long: it must have at most {TRANSACTION_KEYS_MAX} conditions \
+         and as many writes"
+    )]
     TooMany,
-    #[error("the keys and values of a transaction have at most {} MiB together", TRANSACTION_MAX_BYTES >> 20)]
+    #[error("the transaction is too large: its keys and values must have at most {} MiB together",
+            TRANSACTION_MAX_BYTES >> 20)]
     TooLarge,
-    #[error("a value in a transaction has at most {} KiB", INLINE_VALUE_MAX_BYTES >> 10)]
+    #[error("a value is too large: in a transaction, it must have at most {} KiB", INLINE_VALUE_MAX_BYTES >> 10)]
     ValueTooLarge,
-    #[error("a transaction writes each key once")]
+    #[error("a key is written twice, but a transaction must write each key once")]
     KeyTwice,
 }
 

@@ -20,7 +20,7 @@ impl fmt::Debug for BlobHash {
 
 /// The text is not 64 lower-case hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a blob's hash is written as 64 hexadecimal digits")]
+#[error("the blob's hash is malformed: it must be 64 hexadecimal digits")]
 pub struct NotAHash;
 
 impl FromStr for BlobHash {

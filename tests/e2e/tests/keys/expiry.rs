@@ -142,7 +142,7 @@ async fn cli_sets_and_copies_ttl() {
     let large = cluster.path().join("large");
     std::fs::write(&large, vec![7; 65_537]).unwrap();
     let refused = cluster.cli(&["set", "a", "--file", large.to_str().unwrap(), "--ttl", "3s"], 5);
-    assert!(refused.contains("a value with a time to live has at most 64 KiB"), "{refused}");
+    assert!(refused.contains("with a time to live, it must have at most 64 KiB"), "{refused}");
     assert!(cluster.cli(&["set", "a", "1", "--ttl", "30"], 2).contains("unit"));
 
     let output = cluster.cli(&["-o", "json", "set", "a", "1", "--ttl", "10s", "--if-absent"], 0);

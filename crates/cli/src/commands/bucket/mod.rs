@@ -60,8 +60,7 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
         client.create_bucket_with(name, args.trash.is_none()).await.map_err(|error| {
             match own_part(name) {
                 Some(bucket) if error.kind == Kind::Rejected => {
-                    let next =
-                        format!("a bucket's name has no slash: rusty-kv bucket create {}", quote(bucket));
+                    let next = format!("leave out the slash: rusty-kv bucket create {}", quote(bucket));
                     Error { next, ..error }
                 }
                 _ => error,

@@ -48,7 +48,7 @@ pub struct Lock {
 fn parse_lock_name(text: &str) -> Result<String, String> {
     match text.len() {
         1..=LOCK_NAME_MAX_BYTES => Ok(text.into()),
-        _ => Err(format!("a lock's name has 1 to {LOCK_NAME_MAX_BYTES} bytes")),
+        bytes => Err(format!("the lock's name has {bytes} bytes, but must have 1 to {LOCK_NAME_MAX_BYTES}")),
     }
 }
 

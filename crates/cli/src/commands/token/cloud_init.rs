@@ -68,7 +68,9 @@ fn parse_hostname(text: &str) -> Result<String, String> {
         && text.trim_matches('-') == text;
     match is_valid {
         true => Ok(text.into()),
-        false => Err(format!("a host name has 1 to {HOSTNAME_BYTES} letters, digits and inner hyphens")),
+        false => {
+            Err(format!("a host name must have 1 to {HOSTNAME_BYTES} letters, digits and inner hyphens"))
+        }
     }
 }
 

@@ -173,7 +173,13 @@ async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
 }
 
 async fn revoke(args: RevokeToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let bad = || Error::new(Kind::Usage, "a token's id is 16 hex digits", "`rusty-kv token show` lists them");
+    let bad = || {
+        Error::new(
+            Kind::Usage,
+            format!("{:?} is not a token's id, which must be 16 hex digits", args.id),
+            "`rusty-kv token show` lists them",
+        )
+    };
     let id = u64::from_str_radix(&args.id, 16).ok().filter(|_| args.id.len() == 16).ok_or_else(bad)?;
     let client = connect(settings).await?;
     let tokens = client.list_tokens().await?.tokens;

@@ -69,7 +69,7 @@ async fn read(path: &Path) -> Result<Vec<u8>, Error> {
     let text = text.await.map_err(|error| Error::file(format!("cannot read {name}"), error))?;
     if text.len() as u64 > TEXT_MAX_BYTES {
         let message = format!("{name} is too long for a transaction");
-        let next = "a transaction has at most 128 lines, and 1 MiB of keys and values";
+        let next = "a transaction must have at most 128 lines, and 1 MiB of keys and values";
         return Err(Error::new(Kind::Rejected, message, next));
     }
     decode(text).map_err(|why| Error::new(Kind::Usage, format!("{name} {why}"), "save it as UTF-8"))

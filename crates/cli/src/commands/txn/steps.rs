@@ -11,7 +11,7 @@ const LINES_MAX: usize = 128;
 /// Keys and values of one transaction together.
 const BYTES_MAX: usize = 1 << 20;
 
-const GRAMMAR: &str = "a line is `if KEY absent`, `if KEY revision N`, `if KEY value VALUE`, `set KEY \
+const GRAMMAR: &str = "a line must be `if KEY absent`, `if KEY revision N`, `if KEY value VALUE`, `set KEY \
                        VALUE` or `delete KEY`; quote words with blanks";
 
 /// Characters of a wrong word that an error repeats.
@@ -52,12 +52,12 @@ impl Steps {
             let transaction = std::mem::take(&mut steps.transaction);
             steps.transaction = match words[..] {
                 [b"if", ..] if !written.is_empty() => {
-                    return Err(wrong("conditions come first, before whatever is written"));
+                    return Err(wrong("this condition follows a write, but conditions must come first"));
                 }
                 [b"if", _, b"absent"] => transaction.require(key, Check::Absent),
                 [b"if", _, b"revision", revision] => {
                     let revision = str::from_utf8(revision).ok().and_then(|revision| revision.parse().ok());
-                    let revision = revision.ok_or_else(|| wrong("a revision is a number"))?;
+                    let revision = revision.ok_or_else(|| wrong("the revision is not a number"))?;
                     transaction.require(key, Check::Revision(revision))
                 }
                 [b"if", _, b"value", value] => transaction.require(key, Check::Value(value.to_vec().into())),
@@ -149,11 +149,11 @@ mod tests {
             ("set a b c", Kind::Usage, "line 1: it has too few or too many words"),
             ("if a gone", Kind::Usage, "line 1: it has too few or too many words"),
             ("put a b", Kind::Usage, "line 1: \"put\" is not a valid step"),
-            ("if a revision x", Kind::Usage, "line 1: a revision is a number"),
+            ("if a revision x", Kind::Usage, "line 1: the revision is not a number"),
             (
                 "set a b\nif c absent",
                 Kind::Usage,
-                "line 2: conditions come first, before whatever is written",
+                "line 2: this condition follows a write, but conditions must come first",
             ),
             ("set a b\ndelete c\ndelete a", Kind::Usage, "line 3: a is already written in line 1"),
             ("if a absent", Kind::Usage, "the transaction writes nothing"),
