@@ -14,14 +14,14 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use proto::v1::{self as wire, Reason, admit_request::Who as Applicant};
 use replica::state::{self, AuthorityRecord, Login, TokenGrant, TokenRecord, TrustChange, TrustOutcome};
 use tokio::{sync::Mutex, time::Instant};
-use trust::{Authority, CLIENT_LIFE_S, Grant, NODE_LIFE_S, Role, Subject, UnixSecs, Who};
+use trust::{Authority, CLIENT_LIFE_S, Grant, NODE_LIFE_S, Subject, UnixSecs, Who};
 
 use super::{charged::Charged, cluster_time, guesses::Guesses, logins, tokens};
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
     caller::{Caller, Proven},
-    convert::PROTOCOL_VERSION,
+    convert::{PROTOCOL_VERSION, logins::stored_role},
     error::{malformed, not_admitted, not_executed, rejected, unreadable},
     membership::changes::add_learner,
     requests::{leads, member, read_barrier},
@@ -125,9 +125,10 @@ pub async fn admit(
             Some(Applicant::Client(applicant)),
             TokenGrant::Client { role, prefix } | TokenGrant::NamedClient { role, prefix, .. },
         ) => {
+            let role = stored_role(*role).map_err(|error| unreadable(&error))?;
             use_token(node, &mut paid, &token.id, &request.csr).await?;
             let signer = signer(node)?;
-            let grant = Grant { role: role_of(*role), prefix: prefix.clone() };
+            let grant = Grant { role, prefix: prefix.clone() };
             let name = match &token.grants {
                 TokenGrant::NamedClient { name, .. } => name,
                 _ => &applicant.name,
@@ -319,13 +320,5 @@ async fn use_token(node: &Arc<Node>, paid: &mut Charged, id: &[u8; 8], csr: &[u8
             paid.note(id, csr);
             Ok(())
         }
-    }
-}
-
-fn role_of(role: u8) -> Role {
-    match role {
-        0 => Role::Read,
-        1 => Role::Write,
-        _ => Role::Admin,
     }
 }

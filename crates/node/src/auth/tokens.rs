@@ -98,22 +98,24 @@ pub async fn list_tokens(node: &Arc<Node>) -> Result<wire::ListTokensResponse, E
     read_barrier(node).await?;
     let now = cluster_time::now(node);
     let tokens = state::tokens(&*node.state.get()).map_err(|error| unreadable(&error))?;
-    let shown = |token: TokenRecord| {
-        let (role, prefix, name) = match token.grants {
-            TokenGrant::Node => (wire::ClientRole::Unspecified, Vec::new(), String::new()),
-            TokenGrant::Client { role, prefix } => (role_to_wire(role), prefix, String::new()),
-            TokenGrant::NamedClient { role, prefix, name } => (role_to_wire(role), prefix, name),
-        };
-        wire::TokenInfo {
-            id: token.id.to_vec().into(),
-            role: role.into(),
-            prefix: prefix.into(),
-            left_s: token.expires.map(|expires| expires.saturating_sub(now)),
-            uses_left: token.uses_left,
-            name,
-        }
+    let tokens: Result<_, _> = tokens.into_iter().map(|token| token_to_wire(token, now)).collect();
+    Ok(wire::ListTokensResponse { tokens: tokens.map_err(|error| unreadable(&error))? })
+}
+
+fn token_to_wire(token: TokenRecord, now: u64) -> Result<wire::TokenInfo, replica::Error> {
+    let (role, prefix, name) = match token.grants {
+        TokenGrant::Node => (wire::ClientRole::Unspecified, Vec::new(), String::new()),
+        TokenGrant::Client { role, prefix } => (role_to_wire(role)?, prefix, String::new()),
+        TokenGrant::NamedClient { role, prefix, name } => (role_to_wire(role)?, prefix, name),
     };
-    Ok(wire::ListTokensResponse { tokens: tokens.into_iter().map(shown).collect() })
+    Ok(wire::TokenInfo {
+        id: token.id.to_vec().into(),
+        role: role.into(),
+        prefix: prefix.into(),
+        left_s: token.expires.map(|expires| expires.saturating_sub(now)),
+        uses_left: token.uses_left,
+        name,
+    })
 }
 
 pub async fn revoke_token(node: &Arc<Node>, id: &[u8]) -> Result<wire::RevokeTokenResponse, Error> {

@@ -3,6 +3,7 @@
 use proto::v1 as wire;
 use replica::state::{self, Credential, LOGIN_NAME_MAX_BYTES, Login};
 use storage::StateStore;
+use trust::Role;
 
 use super::{Malformed, time_from_wire, time_to_wire, token_role};
 
@@ -24,7 +25,7 @@ pub fn to_wire(state: &dyn StateStore, login: Login) -> Result<wire::Login, repl
     Ok(wire::Login {
         id: login.id,
         name: login.name,
-        role: role_to_wire(login.role).into(),
+        role: role_to_wire(login.role)?.into(),
         prefix: login.prefix.into(),
         created: Some(time_to_wire(login.created)),
         last_use: state::last_use(state, &Credential::Login(login.id))?.map(time_to_wire),
@@ -52,10 +53,44 @@ pub fn from_wire(login: wire::Login) -> Result<Login, Malformed> {
     })
 }
 
-pub fn role_to_wire(role: u8) -> wire::ClientRole {
-    match role {
-        0 => wire::ClientRole::Read,
-        1 => wire::ClientRole::Write,
-        _ => wire::ClientRole::Admin,
+/// Decodes the role of a stored token or login. An unknown number is an error, because a guess could grant
+/// too much.
+pub fn stored_role(stored: u8) -> Result<Role, replica::Error> {
+    match stored {
+        0 => Ok(Role::Read),
+        1 => Ok(Role::Write),
+        2 => Ok(Role::Admin),
+        _ => Err(replica::Malformed("role").into()),
+    }
+}
+
+/// On the wire, each role's number is higher by one, because 0 stands for a board there.
+pub fn role_to_wire(stored: u8) -> Result<wire::ClientRole, replica::Error> {
+    Ok(match stored_role(stored)? {
+        Role::Read => wire::ClientRole::Read,
+        Role::Write => wire::ClientRole::Write,
+        Role::Admin => wire::ClientRole::Admin,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn roles_keep_their_stored_and_wire_numbers() {
+        for (role, stored, on_wire) in [(Role::Read, 0, 1), (Role::Write, 1, 2), (Role::Admin, 2, 3)] {
+            assert_eq!(stored_role(stored).unwrap(), role);
+            assert_eq!(i32::from(role_to_wire(stored).unwrap()), on_wire);
+            assert_eq!(token_role(on_wire), Ok(Some(stored)));
+        }
+    }
+
+    #[test]
+    fn unknown_stored_role_is_refused() {
+        for stored in 3..=u8::MAX {
+            assert!(stored_role(stored).is_err(), "{stored}");
+            assert!(role_to_wire(stored).is_err(), "{stored}");
+        }
     }
 }
