@@ -137,6 +137,12 @@ fn modules_have_no_import_cycles() {
     assert!(report.is_empty(), "{report}");
 }
 
+#[test]
+fn s3_modules_have_no_import_cycles() {
+    let cycles = imports::cycles_below(&root().join("crates/api-http/src/s3"));
+    assert!(cycles.is_empty(), "\n{}", cycles.join("\n"));
+}
+
 /// A build of the workspace unifies features, so a single dependency on `planted` would reach the server.
 #[test]
 fn planted_faults_are_opt_in() {

@@ -21,11 +21,11 @@ use tokio_stream::StreamExt as _;
 
 use super::{
     Reply,
-    access::object_key,
     checksums::Sums,
     conditions::{Precondition, listed_etag},
     endpoint::Endpoint,
     errors::conflict,
+    keys::object_key,
     objects::TRIES_MAX,
 };
 use crate::errors::to_s3;

@@ -19,7 +19,7 @@ use store::{
     dates::is_plausible,
 };
 
-use super::access::may;
+use super::keys::may;
 use crate::errors::to_s3;
 
 /// The last millisecond that dates of four digits can show.

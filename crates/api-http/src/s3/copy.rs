@@ -12,10 +12,10 @@ use store::{Access, Error, Handle, Key, Metadata, Object, Record, now, optional}
 
 use super::{
     Reply,
-    access::{may, no_version, object_key},
     conditions::{ConditionResult, Conditions, Precondition, date, etag, written},
     errors::conflict,
     headers::{checksum, kept},
+    keys::{may, no_version, object_key},
     objects::TRIES_MAX,
 };
 use crate::errors::to_s3;

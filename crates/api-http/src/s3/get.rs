@@ -24,9 +24,9 @@ use tokio_stream::{Stream, StreamExt as _};
 
 use super::{
     Reply,
-    access::{no_version, object_key},
     conditions::{ConditionResult, Conditions, date, etag, written},
     headers::{KEPT, served},
+    keys::{no_version, object_key},
     lifecycle::expiration,
 };
 use crate::errors::to_s3;

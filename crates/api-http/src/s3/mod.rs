@@ -5,7 +5,7 @@
 //!
 //! - `access`: authentication; `aside`: headers that `s3s` would reject; `framing`, `payload`: chunked bodies;
 //!   `checksums`: whether a body arrived as it was sent; `early_response`: responses that begin early;
-//! - `routing`: requests that were meant as another call;
+//! - `routing`: requests that were meant as another call; `keys`: the key that a request names;
 //! - `buckets`, `objects`, `get`, `copy`: calls for buckets and objects; `lifecycle`: expiration rules;
 //! - `cors`: CORS rules; `form`: presigned POST; `endpoint`: the URLs of objects;
 //! - `listing`: one page of a bucket; `lists`: the calls that show it; `text`: keys in XML;
@@ -27,6 +27,7 @@ mod form;
 mod framing;
 mod get;
 mod headers;
+mod keys;
 mod lifecycle;
 mod listing;
 mod lists;
@@ -35,7 +36,6 @@ mod parts;
 mod payload;
 mod routing;
 mod text;
-
 mod uploads;
 
 use std::sync::Arc;

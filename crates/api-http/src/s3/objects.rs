@@ -17,12 +17,12 @@ use tokio::task::JoinSet;
 
 use super::{
     Reply,
-    access::{may, no_version, object_key},
     buckets::known,
     checksums::{ExpectedChecksums, Source, receive},
     conditions::{Precondition, etags},
     errors::conflict,
     headers::{kept, map},
+    keys::{may, no_version, object_key},
     payload::Payload,
     text::readable,
 };

@@ -17,11 +17,11 @@ use tokio_stream::StreamExt as _;
 
 use super::{
     Reply,
-    access::{may, object_key},
     checksums::{ExpectedChecksums, receive},
     conditions::{Conditions, Precondition, date},
     copy::{source, source_key},
     headers::{kept, map},
+    keys::{may, object_key},
     payload::Payload,
     text::Text,
 };

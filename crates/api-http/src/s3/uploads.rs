@@ -11,9 +11,9 @@ use store::{Access, Handle, Multipart, WallTime, keys::common_prefix};
 
 use super::{
     Reply,
-    access::object_key,
     buckets::owner,
     conditions::date,
+    keys::object_key,
     listing::resume,
     lists::items_max,
     text::{Text, readable},

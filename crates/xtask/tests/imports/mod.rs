@@ -1,4 +1,4 @@
-//! Finds import cycles between the top-level modules of a crate.
+//! Finds import cycles between the top-level modules of a crate, or between the children of one of them.
 //!
 //! An import is a path that starts with `crate` or `super`, in a `use` or anywhere else. A name that the crate
 //! root imports from a module counts as that module's. Code under `#[cfg(test)]` does not count. This reads
@@ -15,13 +15,23 @@ type Graph<'a> = BTreeMap<&'a str, BTreeMap<&'a str, BTreeSet<String>>>;
 
 /// Describes a shortest cycle through each module that is on one.
 pub fn cycles(root_file: &Path) -> Vec<String> {
-    let source = Source::read(root_file, false);
+    cycles_in(&Source::read(root_file, None, false))
+}
+
+/// Like [`cycles`], for the children of the top-level module in this folder. Its `mod.rs` counts as the root.
+pub fn cycles_below(folder: &Path) -> Vec<String> {
+    let name = folder.file_name().unwrap().to_string_lossy().into_owned();
+    cycles_in(&Source::read(&folder.join("mod.rs"), Some(name), false))
+}
+
+fn cycles_in(source: &Source) -> Vec<String> {
     let mut graph = Graph::new();
     for Import { file, module, path } in &source.imports {
         if let (Some(from), Some(to)) = (module.first(), source.owner(&path[0]))
             && from != to
         {
-            let file = file.strip_prefix(root_file.parent().unwrap()).unwrap();
+            let file = file.strip_prefix(&source.root_dir).unwrap();
+            let path = [source.root_module.as_slice(), path].concat();
             let import = format!("{} uses crate::{}", file.display(), path.join("::"));
             graph.entry(from).or_default().entry(to).or_default().insert(import);
         }
@@ -37,7 +47,7 @@ pub fn cycles(root_file: &Path) -> Vec<String> {
 
 /// All source files of the crate, including those for tests.
 pub fn files(root_file: &Path) -> Vec<PathBuf> {
-    Source::read(root_file, true).files
+    Source::read(root_file, None, true).files
 }
 
 fn shortest_cycle<'a>(graph: &Graph<'a>, start: &'a str) -> Option<Vec<&'a str>> {
@@ -60,7 +70,7 @@ struct Import {
     file: PathBuf,
     /// The module that contains the import.
     module: Vec<String>,
-    /// Relative to the crate root.
+    /// Relative to the root.
     path: Vec<String>,
 }
 
@@ -68,6 +78,8 @@ struct Import {
 struct Source {
     with_tests: bool,
     root_dir: PathBuf,
+    /// The top-level module that counts as the root; `None` for the whole crate.
+    root_module: Option<String>,
     files: Vec<PathBuf>,
     imports: Vec<Import>,
     /// Each top-level module with the identifiers in it that follow a keyword such as `struct`.
@@ -79,9 +91,13 @@ struct Source {
 }
 
 impl Source {
-    fn read(root_file: &Path, with_tests: bool) -> Source {
-        let mut source =
-            Source { with_tests, root_dir: root_file.parent().unwrap().into(), ..Source::default() };
+    fn read(root_file: &Path, root_module: Option<String>, with_tests: bool) -> Source {
+        let mut source = Source {
+            with_tests,
+            root_module,
+            root_dir: root_file.parent().unwrap().into(),
+            ..Source::default()
+        };
         source.read_file(root_file, &[]);
         source
     }
@@ -131,7 +147,10 @@ impl Source {
                 }
                 (_, [colon, ..]) if (is(token, "crate") || is(token, "super")) && is(colon, ":") => {
                     rest = before;
-                    for path in paths(&mut rest).iter().map(|(path, _)| resolve(path, module)) {
+                    let root = self.root_module.as_slice();
+                    for (path, _) in paths(&mut rest) {
+                        let absolute = resolve(&path, &[root, module].concat());
+                        let path = absolute.strip_prefix(root).unwrap_or_default().to_vec();
                         let import = Import { file: file.into(), module: module.into(), path };
                         self.imports.extend((!import.path.is_empty()).then_some(import));
                     }
@@ -249,6 +268,24 @@ fn reports_a_cycle_with_its_imports() {
         ["a -> b -> a\n    a.rs uses crate::b::B\n    b/inner.rs uses crate::a::A"]
     );
     assert!(cycles_with("use crate::c;")[0].starts_with("a -> b -> c -> a\n"));
+}
+
+#[test]
+fn finds_cycles_between_the_children_of_a_module() {
+    let dir = tempfile::tempdir().unwrap();
+    let folder = dir.path().join("parent");
+    fs::create_dir(&folder).unwrap();
+    fs::write(folder.join("mod.rs"), "mod a { use super::b::B; } mod b; pub use self::a::A;").unwrap();
+    for (text, count) in [
+        ("use super::a::A;", 1),
+        ("use super::A;", 1),
+        ("use crate::parent::a::A;", 1),
+        ("use crate::a::A;", 0),
+        ("use super::super::a::A;", 0),
+    ] {
+        fs::write(folder.join("b.rs"), text).unwrap();
+        assert_eq!(cycles_below(&folder).len(), count, "{text}");
+    }
 }
 
 #[test]
