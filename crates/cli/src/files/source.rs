@@ -10,6 +10,7 @@ use crate::{
     lost,
     settings::Settings,
     terminal::{
+        bar::Bar,
         console::Console,
         text::{clean, timestamp},
     },
@@ -70,6 +71,18 @@ impl Source {
                 Keys::Board { snapshot: snapshot.clone(), prefix: prefix.to_vec(), after: Bytes::new() }
             }
         }
+    }
+
+    /// Writes a value as it arrives, with a progress bar.
+    pub async fn fetch(
+        &self,
+        key: &[u8],
+        sink: &mut Sink<'_>,
+        console: &Console,
+    ) -> Result<Option<Meta>, Error> {
+        let bar = Bar::new(console);
+        let notify = |text: &str| bar.beside(|| console.message(&format!("rusty-kv: {text}")));
+        self.download(key, sink, &mut |done, total| bar.moved(done, total), &notify).await
     }
 
     /// See [`lost::download`].

@@ -27,9 +27,9 @@ use crate::{
     json_output,
     operands::escaped_key::meant,
     settings::Settings,
-    terminal::{bar::Bar, console::Console, escape::escape, files_bar::FilesBar, quote::quote},
+    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
 };
-use client::{Client, Error, Kind, Meta, Sink};
+use client::{Client, Error, Kind, Sink};
 use hints::Asked;
 
 /// How long half-written files may take to be removed after Ctrl+C.
@@ -98,7 +98,7 @@ async fn one(
             (Some(client), false) => stream(client, key, console).await,
             (None, true) => Err(Error::new(Kind::Usage, "stdout is a terminal", "name a file instead of -")),
             (None, false) => {
-                match fetch(source, key, &mut Sink::file(Path::new("/dev/stdout")).await?, console).await? {
+                match source.fetch(key, &mut Sink::file(Path::new("/dev/stdout")).await?, console).await? {
                     Some(_) => Ok(Exit::Done),
                     None => Ok(console.no("absent", &asked.absent().await)),
                 }
@@ -118,7 +118,7 @@ async fn one(
         Ok(sink) => sink.with_mtime(),
         Err(error) => return Err(asked.unwritable(&file, error).await),
     };
-    let Some(meta) = fetch(source, key, &mut sink, console).await? else {
+    let Some(meta) = source.fetch(key, &mut sink, console).await? else {
         return Ok(console.no("absent", &asked.absent().await));
     };
     let file_name = file.to_string_lossy();
@@ -130,18 +130,6 @@ async fn one(
         console.size(meta.size)
     ));
     Ok(Exit::Done)
-}
-
-/// Writes a value as it arrives, with a progress bar.
-async fn fetch(
-    source: &Source,
-    key: &[u8],
-    sink: &mut Sink<'_>,
-    console: &Console,
-) -> Result<Option<Meta>, Error> {
-    let bar = Bar::new(console);
-    let notify = |text: &str| bar.beside(|| console.message(&format!("rusty-kv: {text}")));
-    source.download(key, sink, &mut |done, total| bar.moved(done, total), &notify).await
 }
 
 /// The last part of a key, as the name of its file.

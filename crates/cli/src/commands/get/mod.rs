@@ -16,12 +16,13 @@ use crate::{
     args::{Bytes, bytes},
     connect::connect,
     exit::Exit,
-    json_output, lost,
+    files::source::Source,
+    json_output,
     operands::{escaped_key::meant, missing::no_key},
     settings::Settings,
-    terminal::{bar::Bar, console::Console, escape::escape, text::precise_size},
+    terminal::{console::Console, escape::escape, text::precise_size},
 };
-use client::{Client, Error, Kind, Meta, Sink, Value, standard};
+use client::{Client, Error, Kind, Sink, Value, standard};
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv get [OPTIONS] <KEY>")]
@@ -102,24 +103,12 @@ pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -
 /// Writes a value to stdout, whatever it is.
 pub async fn stream(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
     let mut sink = Sink::stream("stdout", File::from_std(stdout()?));
-    let found = fetch(client, key, &mut sink, console).await?;
+    let found = Source::Cluster(client.clone()).fetch(key, &mut sink, console).await?;
     Ok(if found.is_some() { Exit::Done } else { absent(key, console) })
 }
 
 fn stdout() -> Result<std::fs::File, Error> {
     standard::stdout().map_err(|error| Error::file("cannot write to stdout", error))
-}
-
-/// Writes a value as it arrives, with a progress bar.
-pub async fn fetch(
-    client: &Client,
-    key: &[u8],
-    sink: &mut Sink<'_>,
-    console: &Console,
-) -> Result<Option<Meta>, Error> {
-    let bar = Bar::new(console);
-    let notify = |text: &str| bar.beside(|| console.message(&format!("rusty-kv: {text}")));
-    lost::download(client, key, sink, &mut |done, total| bar.moved(done, total), &notify).await
 }
 
 async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console) -> Result<Exit, Error> {
@@ -133,7 +122,9 @@ async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console
             // completely.
             console.data(b"{\"value_b64\":\"")?;
             let mut base64 = Base64 { stdout: stdout()?, rest: Vec::new() };
-            let meta = fetch(client, key, &mut Sink::stream("stdout", &mut base64), console).await?;
+            let meta = Source::Cluster(client.clone())
+                .fetch(key, &mut Sink::stream("stdout", &mut base64), console)
+                .await?;
             let Some(meta) = meta else { return Ok(absent(key, console)) };
             console.data(STANDARD.encode(&base64.rest).as_bytes())?;
             let entry =
