@@ -11,11 +11,11 @@ use super::{
     args::MirrorAdopt,
     audit::Audit,
     batch::Sender,
-    check::{find_rclone, probe},
     disk::LocalDisk,
+    open::with_mirror,
     proof::Identity,
     record,
-    remote::{Access, Remote, sync_disks},
+    remote::{Access, sync_disks},
     report::remote_fails,
 };
 use crate::{
@@ -28,17 +28,21 @@ pub const TEST_PASSWORD: &str = "A mistyped password looks like an emptied remot
                                  picture back with the one that you wrote down (docs/mirror.md#get-everything-back).";
 
 pub async fn run(args: &MirrorAdopt, client: &Client, console: &Console) -> Result<Exit, Error> {
-    let Some(stored) = record::fetch(client, &args.name).await? else {
-        return Ok(super::no_such_mirror(&args.name, console));
-    };
-    let settings = stored.settings.clone().unwrap_or_default();
-    let rclone = find_rclone(args.to.as_ref(), &settings, console).await?;
-    let remote = Remote::new(&rclone);
-    probe(&remote, console).await?;
-    let audit = Audit { client, remote: &remote, settings: &settings };
+    with_mirror(&args.name, args.to.as_ref(), client, console, async |audit, stored| {
+        confirm_and_adopt(args, audit, stored, console).await
+    })
+    .await
+}
+
+async fn confirm_and_adopt(
+    args: &MirrorAdopt,
+    audit: Audit<'_>,
+    stored: Mirror,
+    console: &Console,
+) -> Result<Exit, Error> {
     let is_new = needs_marker(audit, &stored, audit.identify(&stored).await?);
     if is_new {
-        rclone.check_disk(LocalDisk::check_without_marker).await?;
+        audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
         console.warn(TEST_PASSWORD);
         if !args.yes && stdin().is_terminal() && !ask("Adopt this copy?").await? {
             return Ok(Exit::Done);
@@ -48,7 +52,7 @@ pub async fn run(args: &MirrorAdopt, client: &Client, console: &Console) -> Resu
     console.json(&json!({"result": "done", "name": args.name}))?;
     console.message(&format!(
         "the mirror {} continues with this copy as it is; to send the older files too: {}",
-        settings.name,
+        audit.settings.name,
         audit.repair_command()
     ));
     Ok(Exit::Done)

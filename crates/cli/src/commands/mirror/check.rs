@@ -2,9 +2,7 @@
 //!
 //! It never changes the position, and leaves the files that still wait to the worker, so both can run at once.
 
-use std::{env, path::Path};
-
-use proto::v1::{Mirror, MirrorSettings, Revisions, WrittenFile};
+use proto::v1::{Mirror, Revisions, WrittenFile};
 use serde::Serialize;
 use serde_json::json;
 
@@ -15,14 +13,12 @@ use super::{
     batch::{STAGED_MAX_BYTES, Sender},
     compare::{Found, find},
     disk::LocalDisk,
-    election::fingerprint_of,
     names::is_folder,
+    open::with_mirror,
     position::covers,
     proof::{Identity, is_recent_file, now_ms},
-    rclone::{Rclone, with_retries},
     record,
-    remote::{Access, Remote, sync_disks},
-    report::is_refused,
+    remote::{Access, sync_disks},
     worker::first_batch,
 };
 use crate::{
@@ -31,8 +27,6 @@ use crate::{
     terminal::{console::Console, spinner::Spinner, text::counted},
 };
 use client::{Client, Error, Kind};
-
-const UNIT_SETTINGS: &str = "/etc/rusty-kv/mirror";
 
 /// Numbers of files.
 #[derive(Default, Serialize)]
@@ -55,69 +49,41 @@ struct Check<'a> {
 }
 
 pub async fn run(args: &MirrorCheck, client: &Client, console: &Console) -> Result<Exit, Error> {
-    let Some(stored) = record::fetch(client, &args.name).await? else {
-        return Ok(super::no_such_mirror(&args.name, console));
-    };
-    let settings = stored.settings.clone().unwrap_or_default();
-    let rclone = find_rclone(args.to.as_ref(), &settings, console).await?;
-    let remote = Remote::new(&rclone);
-    probe(&remote, console).await?;
-    if remote.access() != Access::Read && !args.send {
+    with_mirror(&args.name, args.to.as_ref(), client, console, async |audit, stored| {
+        check_copy(args, audit, stored, console).await
+    })
+    .await
+}
+
+async fn check_copy(
+    args: &MirrorCheck,
+    audit: Audit<'_>,
+    stored: Mirror,
+    console: &Console,
+) -> Result<Exit, Error> {
+    if audit.remote.access() != Access::Read && !args.send {
         return Err(Error::new(
             Kind::NotExecuted,
             "the remote's credential may not read, so no file was compared",
             "set RCLONE_CONFIG to a file with one that may, or offer all files again with --send",
         ));
     }
-    let audit = Audit { client, remote: &remote, settings: &settings };
     let identity = audit.identify(&stored).await?;
     if identity == Identity::Other && !args.send {
         let error = audit.other_copy();
         return Ok(console.no("absent", &format!("{}; {}", error.message, error.next)));
     }
     if args.send && needs_marker(audit, &stored, identity) {
-        rclone.check_disk(LocalDisk::check_without_marker).await?;
+        audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
         console.warn(TEST_PASSWORD);
         adopt(audit, &stored).await?;
         console.warn("the mirror's marker is not at this remote, which becomes the mirror's copy now");
     }
-    let sender = args.send.then(|| Sender::new(client, &remote, &settings.prefix));
+    let sender = args.send.then(|| Sender::new(audit.client, audit.remote, &audit.settings.prefix));
     let mut check = Check { audit, console, sender, tally: Tally::default(), has_loss: false };
     let stored = audit.stored().await?;
     check.compare_all(&stored).await?;
     check.conclude(&stored).await
-}
-
-/// The boards' own mirrors may just have used up the logins that a firewall allows.
-pub async fn probe(remote: &Remote<'_>, console: &Console) -> Result<(), Error> {
-    let mut is_reported = false;
-    with_retries(async || {
-        remote.probe().await.inspect_err(|error| {
-            if is_refused(error) && !std::mem::replace(&mut is_reported, true) {
-                console.warn(&format!("rusty-kv: {}; trying again for two minutes", error.message));
-            }
-        })
-    })
-    .await
-}
-
-pub async fn find_rclone(
-    to: Option<&String>,
-    settings: &MirrorSettings,
-    console: &Console,
-) -> Result<Rclone, Error> {
-    let to = to.unwrap_or(&settings.remote);
-    if fingerprint_of(&settings.prefix, to) != settings.fingerprint {
-        return Err(Error::new(
-            Kind::Usage,
-            "the mirror's whole destination is needed, and no file was compared",
-            "pass the same --to with which the mirror runs",
-        ));
-    }
-    let folder = Path::new(UNIT_SETTINGS);
-    let has_unit = folder.join(format!("{}.conf", settings.name)).exists();
-    let config = (has_unit && env::var_os("RCLONE_CONFIG").is_none()).then(|| folder.join("rclone.conf"));
-    Rclone::find(to.clone(), None, config, console).await
 }
 
 /// Makes what this machine sees the mirror's copy. The alert lasts until a check has filled it.

@@ -8,7 +8,7 @@
 //! - `rclone`: one run of rclone, with its `config` and its `report`; `stream` feeds it a file that is too large for
 //!   `memory`;
 //! - `sftp`: the same with one login, through a `daemon`; `disk`: whether a local destination is mounted;
-//! - `adopt`, `check` and `list`: the commands of these names.
+//! - `adopt`, `check` and `list`: the commands of these names; `open`: how the first two reach the remote.
 
 mod adopt;
 mod args;
@@ -23,6 +23,7 @@ mod election;
 mod list;
 mod memory;
 mod names;
+mod open;
 mod position;
 mod proof;
 mod rclone;

@@ -1,0 +1,68 @@
+//! Opens an existing mirror for `mirror adopt` and `mirror check`.
+
+use std::{env, path::Path};
+
+use proto::v1::{Mirror, MirrorSettings};
+
+use super::{
+    audit::Audit,
+    election::fingerprint_of,
+    rclone::{Rclone, with_retries},
+    record,
+    remote::Remote,
+    report::is_refused,
+};
+use crate::{exit::Exit, terminal::console::Console};
+use client::{Client, Error, Kind};
+
+const UNIT_SETTINGS: &str = "/etc/rusty-kv/mirror";
+
+/// Runs `command` with the mirror's record once its remote responds, or reports that there is no such mirror.
+pub async fn with_mirror(
+    name: &str,
+    to: Option<&String>,
+    client: &Client,
+    console: &Console,
+    command: impl AsyncFnOnce(Audit<'_>, Mirror) -> Result<Exit, Error>,
+) -> Result<Exit, Error> {
+    let Some(stored) = record::fetch(client, name).await? else {
+        return Ok(super::no_such_mirror(name, console));
+    };
+    let settings = stored.settings.clone().unwrap_or_default();
+    let rclone = find_rclone(to, &settings, console).await?;
+    let remote = Remote::new(&rclone);
+    probe(&remote, console).await?;
+    command(Audit { client, remote: &remote, settings: &settings }, stored).await
+}
+
+/// The boards' own mirrors may just have used up the logins that a firewall allows.
+async fn probe(remote: &Remote<'_>, console: &Console) -> Result<(), Error> {
+    let mut is_reported = false;
+    with_retries(async || {
+        remote.probe().await.inspect_err(|error| {
+            if is_refused(error) && !std::mem::replace(&mut is_reported, true) {
+                console.warn(&format!("rusty-kv: {}; trying again for two minutes", error.message));
+            }
+        })
+    })
+    .await
+}
+
+async fn find_rclone(
+    to: Option<&String>,
+    settings: &MirrorSettings,
+    console: &Console,
+) -> Result<Rclone, Error> {
+    let to = to.unwrap_or(&settings.remote);
+    if fingerprint_of(&settings.prefix, to) != settings.fingerprint {
+        return Err(Error::new(
+            Kind::Usage,
+            "the mirror's whole destination is needed, and no file was compared",
+            "pass the same --to with which the mirror runs",
+        ));
+    }
+    let folder = Path::new(UNIT_SETTINGS);
+    let has_unit = folder.join(format!("{}.conf", settings.name)).exists();
+    let config = (has_unit && env::var_os("RCLONE_CONFIG").is_none()).then(|| folder.join("rclone.conf"));
+    Rclone::find(to.clone(), None, config, console).await
+}
