@@ -1,7 +1,7 @@
 //! `cargo xtask test`: runs stages one after the other within a deadline, and reports the result of each.
 //!
-//! - A stage starts only if its time budget fits into the remaining time. Otherwise it counts as one skipped
-//!   test.
+//! - A default stage always starts, so that a slow machine cannot pass without it. Any other starts only if its
+//!   time budget fits into the remaining time, and otherwise counts as one skipped test.
 //! - A stage that is still running at the deadline is killed and counts as failed.
 //! - A stage fails if it names a test that does not exist.
 //! - With `--no-skips`, the run fails if anything was skipped.
@@ -19,7 +19,7 @@ use crate::failures::Failures;
 use crate::janitor::{self, Janitor};
 use crate::packages;
 use crate::shell;
-use crate::stage::Stage;
+use crate::stage::{self, Stage};
 use crate::step::{Kind, RELEASE_VARIABLE, Step};
 use crate::tally::Tally;
 use crate::times::Times;
@@ -69,7 +69,7 @@ fn run_stage(
 ) -> (Tally, Vec<String>) {
     let profile = args.profile();
     let needed = stage.budget_minutes(profile);
-    if let Some(left) = deadline.map(minutes_left).filter(|left| *left < needed as f64) {
+    if let Some(left) = deadline.map(minutes_left).filter(|left| !should_start(stage.name, needed, *left)) {
         let line = format!("{:<11}skipped: needs {needed} min, {left:.1} min left", stage.name);
         println!("\n== {line}");
         return (Tally::one_skipped(), vec![line]);
@@ -103,6 +103,10 @@ fn run_stage(
     let mut lines = vec![format!("{:<11}{verdict} in {took} ({})", stage.name, tally.tests())];
     lines.extend(notes);
     (tally, lines)
+}
+
+fn should_start(name: &str, minutes_needed: u64, minutes_left: f64) -> bool {
+    stage::DEFAULT.contains(&name) || minutes_needed as f64 <= minutes_left
 }
 
 #[derive(Default)]
@@ -232,6 +236,15 @@ mod tests {
         let mut command = Command::new("printf");
         command.arg("test a::b ... ok <0.1s>\ntest a::c ... ok\ntest result: ok. 2 passed; 0 failed\n");
         run_step(Step { name: "test", command, kind: Kind::Tests(filters) }, None)
+    }
+
+    #[test]
+    fn default_stages_start_however_little_time_is_left() {
+        for name in stage::DEFAULT {
+            assert!(should_start(name, 9, 0.0), "{name}");
+        }
+        assert!(should_start("pictures", 45, 45.0));
+        assert!(!should_start("pictures", 45, 44.9));
     }
 
     #[test]
