@@ -12,10 +12,21 @@ permissions:
 concurrency: release
 
 jobs:
+  # The stages that test the source. The job `stage` runs those that test the release's files.
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [unit, lint, sim, robustness, cluster, keys, http, pictures, alerts, power, lan]
     uses: ./.github/workflows/xtask.yml
     with:
-      xtask: test lint unit sim stories robustness --no-skips --deadline 2h
+      xtask: test ${{ matrix.stage }} --no-skips --deadline 5h
+
+  released:
+    uses: ./.github/workflows/xtask.yml
+    with:
+      build-released: true
+      xtask: test released --no-skips --deadline 2h
 
   deny:
     uses: ./.github/workflows/xtask.yml
@@ -24,7 +35,7 @@ jobs:
 
   # The only job that gets the signing key. So it restores no cache, and runs only GitHub's own actions.
   build:
-    needs: [test, deny]
+    needs: [test, released, deny]
     environment: release
     runs-on: ubuntu-24.04
     timeout-minutes: 330

@@ -9,7 +9,7 @@ use crate::stage;
 use crate::workspace;
 
 /// Needs a build of every released version, which takes too long for each push.
-const WEEKLY_STAGE: &str = "released";
+const NOT_ON_PUSH: &str = "released";
 
 fn read(name: &str) -> String {
     fs::read_to_string(workspace::root().join(".github/workflows").join(name)).unwrap()
@@ -59,17 +59,19 @@ fn stages(calls: &[Command]) -> Vec<&'static str> {
 #[test]
 fn pushes_run_the_default_stages() {
     let mut expected = [&["lint"], &stage::DEFAULT[..]].concat();
-    expected.retain(|name| *name != WEEKLY_STAGE);
+    expected.retain(|name| *name != NOT_ON_PUSH);
     assert_eq!(stages(&calls("test.yml")), expected);
 }
 
 #[test]
-fn weekly_run_has_every_stage() {
-    let all = Command::parse_from(["xtask", "test", "all", "--no-skips"]);
-    let (mut weekly, mut all) = (stages(&calls("weekly.yml")), stages(&[all]));
-    weekly.sort_unstable();
+fn tags_and_weekly_runs_have_every_stage() {
+    let mut all = stages(&[Command::parse_from(["xtask", "test", "all", "--no-skips"])]);
     all.sort_unstable();
-    assert_eq!(weekly, all, "update the matrix in .github/workflows/weekly.yml");
+    for workflow in ["release.yml", "weekly.yml"] {
+        let mut found = stages(&calls(workflow));
+        found.sort_unstable();
+        assert_eq!(found, all, "update the matrix in .github/workflows/{workflow}");
+    }
 }
 
 #[test]
