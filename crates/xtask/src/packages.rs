@@ -45,14 +45,22 @@ const E2FSPROGS: Package = Package {
 };
 
 /// Needed by tests that cut the power of nodes.
-pub const POWER: &[Package] = &[
-    E2FSPROGS,
-    Package {
-        name: "libeatmydata1",
-        why: "drops syncs, to check that the tests detect the loss",
-        present: || has_library("libeatmydata.so"),
-    },
-];
+pub const POWER: &[Package] = &[E2FSPROGS, EATMYDATA];
+
+const EATMYDATA: Package = Package {
+    name: "libeatmydata1",
+    why: "drops syncs, to check that the tests detect the loss",
+    present: || has_library("libeatmydata.so"),
+};
+
+const XZ: Package =
+    Package { name: "xz-utils", why: "unpacks the data of released versions", present: || has_tool("xz") };
+
+/// Needed by tests with the data of released versions.
+pub const CLUSTER: &[Package] = &[CURL, XZ];
+
+/// Needed by the stage `stories`, which has both power cuts and released data.
+pub const STORIES: &[Package] = &[E2FSPROGS, EATMYDATA, CURL, XZ];
 
 /// Needed by the benchmark on models of SD cards.
 pub const CARDS: &[Package] = &[

@@ -65,8 +65,8 @@ pub const ALL: &[Stage] = &[
         name: "stories",
         about: "one end-to-end test for each guarantee, with a short round of power cuts; contained in \
                 the stages that follow",
-        packages: packages::POWER,
-        minutes: 6,
+        packages: packages::STORIES,
+        minutes: 7,
         steps: smoke_tests,
     },
     Stage {
@@ -89,8 +89,8 @@ pub const ALL: &[Stage] = &[
         name: "cluster",
         about: "real processes: kills, restarts, discovery, uploads, membership, snapshots, damaged disks, \
                 bad input",
-        packages: &[],
-        minutes: 6,
+        packages: packages::CLUSTER,
+        minutes: 7,
         steps: cluster,
     },
     Stage {

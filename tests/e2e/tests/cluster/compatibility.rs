@@ -1,36 +1,67 @@
-//! Data of a released version can be opened completely, whether the cluster was stopped, killed or closed.
+//! The data of each released version opens completely, whether the cluster was stopped, killed or closed.
+//!
+//! `tests/released/README.md` describes the archives. Their keys and logins are test keys that protect nothing,
+//! and their photograph is that of `tests/photo`.
 
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use e2e::web::Program;
 use e2e::{
-    Node, Scratch, client, client_command, client_ok, eventually, expect_exit, skip, with_fixed_ports,
+    Node, Scratch, client, client_command, client_ok, eventually, expect_exit, installed, skip,
+    with_fixed_ports,
 };
+use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
 use super::logins::{Background, objects};
 
-const RELEASE: &str = "5be94bf";
+#[derive(Clone, Copy)]
+struct Release {
+    /// The major and minor version, which decide what the archive holds.
+    version: (u32, u32),
+    commit: &'static str,
+}
+
+const FIRST_RELEASE: Release = Release { version: (0, 1), commit: "5be94bf" };
 /// The fields that `list -o json` printed for each key when the data was made. Later versions may add more.
-const FIELDS: [&str; 5] = ["key", "create_revision", "modify_revision", "size", "hash"];
+const KEY_FIELDS: &[&str] = &["key", "create_revision", "modify_revision", "size", "hash"];
 const PICTURE: &str = "photos/astronaut.png";
-/// The ports that are stored in the data.
-const PORTS: RangeInclusive<u16> = 42_051..=42_073;
+/// The ports that are stored in the data, and those on which the nodes serve HTTP.
+const PORTS: RangeInclusive<u16> = 42_051..=42_076;
 /// Longer than a node waits for its port, for machines on which the ports cannot be reserved.
 const FORM_LIMIT: &str = "120s";
 
 #[test]
 #[ignore = "runs the cluster"]
-fn opens_released_open_cluster() {
-    with_fixed_ports(PORTS, open_clusters);
+fn opens_data_of_0_1_0() {
+    check_release(FIRST_RELEASE);
 }
 
 #[test]
 #[ignore = "runs the cluster"]
-fn opens_released_closed_cluster() {
-    with_fixed_ports(PORTS, closed_cluster);
+fn opens_data_of_0_2_0() {
+    check_release(Release { version: (0, 2), commit: "0b6cbaa" });
+}
+
+#[test]
+#[ignore = "runs the cluster"]
+fn opens_data_of_0_3_0() {
+    check_release(Release { version: (0, 3), commit: "7ea5de9" });
+}
+
+#[test]
+#[ignore = "runs the cluster"]
+fn opens_data_of_0_4_0() {
+    check_release(Release { version: (0, 4), commit: "2d19ac6" });
+}
+
+#[test]
+#[ignore = "runs the cluster"]
+fn opens_data_of_0_5_0() {
+    check_release(Release { version: (0, 5), commit: "9015f8b" });
 }
 
 #[test]
@@ -41,33 +72,192 @@ fn released_login_can_be_revoked() {
     });
 }
 
-fn open_clusters() {
-    let Some(scratch) = unpacked("released-open") else { return };
-    let picture = fs::read(tests().join("photo/astronaut.png")).unwrap();
-    for (set, first_port) in [("open", 42_051), ("killed", 42_071)] {
-        let nodes = start(&scratch, set, &["n1", "n2", "n3"], first_port, &[]);
-        let listed = listing(&fs::read(scratch.path().join(format!("{set}.ls"))).unwrap());
-        for node in &nodes {
-            let cli =
-                |args: &[&str]| client_ok(scratch.path(), &[&["--addr", &node.address()], args].concat());
-            cli(&["wait", "--healthy", "--timeout", FORM_LIMIT]);
-            assert_eq!(listing(&cli(&["list", "-o", "json"])), listed, "{set}, {}", node.name);
-            assert!(cli(&["get", PICTURE]) == picture, "{set}, {}: other bytes", node.name);
+fn check_release(release: Release) {
+    if installed("curl").is_none() {
+        return skip("released data needs curl");
+    }
+    let Some(scratch) = unpacked(release) else { return };
+    with_fixed_ports(PORTS, || {
+        OpenCluster::start(&scratch, "open", 42_051).check(release);
+        OpenCluster::start(&scratch, "killed", 42_071).check(release);
+        if release.version >= (0, 2) {
+            check_backup(&scratch);
+        }
+        // This comes last, because a client with a login refuses open clusters.
+        check_closed_cluster(&scratch, release);
+    });
+}
+
+struct OpenCluster<'a> {
+    home: &'a Path,
+    /// The name of its folder in the archive, and of the files that describe it.
+    set: &'a str,
+    nodes: Vec<Node>,
+}
+
+impl<'a> OpenCluster<'a> {
+    fn start(scratch: &'a Scratch, set: &'a str, first_port: u16) -> OpenCluster<'a> {
+        let mut nodes = stopped_nodes(scratch, set, &["n1", "n2", "n3"], first_port, &[]);
+        for node in &mut nodes {
+            node.http = Some(node.port + 3);
+            node.start();
+        }
+        OpenCluster { home: scratch.path(), set, nodes }
+    }
+
+    fn check(&self, release: Release) {
+        self.check_keys();
+        if release.version >= (0, 2) {
+            self.check_objects();
+            self.check_list(
+                "buckets",
+                &["bucket", "list"],
+                &["name", "keep_s", "max_bytes", "when_full", "trash_s"],
+            );
+            self.check_fence();
+            self.post_picture("door", "cams/front/");
+        }
+        if release.version >= (0, 3) {
+            self.check_camera();
+            self.check_list("receivers", &["notify", "list"], &["id", "url", "format", "after_s"]);
+            assert!(self.curl(&self.nodes[0], "key", "photos?cors", &[]).contains("app.example"));
+        }
+        if release.version >= (0, 4) {
+            self.check_trash();
+            self.check_list("mirrors", &["mirror", "list"], &["name", "prefix", "to"]);
+        }
+        if release.version >= (0, 5) {
+            self.check_shared_value();
+            self.check_list("settings", &["cluster", "set"], &["shared_name", "router_id"]);
         }
     }
+
+    fn check_keys(&self) {
+        let expected = listing(self.recorded("ls").as_bytes(), KEY_FIELDS);
+        for node in &self.nodes {
+            cli(self.home, node, &["wait", "--healthy"]);
+            let listed = cli(self.home, node, &["list", "-o", "json"]);
+            assert_eq!(listing(&listed, KEY_FIELDS), expected, "{}, {}", self.set, node.name);
+            assert!(cli(self.home, node, &["get", PICTURE]) == picture(), "{}, {}", self.set, node.name);
+        }
+    }
+
+    /// Each recorded line has a key, the start of its SHA-256, and the sorted headers without quotes.
+    fn check_objects(&self) {
+        const HEADERS: [&str; 6] =
+            ["HTTP/", "etag", "content-type", "content-length", "last-modified", "x-amz-meta"];
+        for node in &self.nodes {
+            for line in self.recorded("objects").lines() {
+                let (key, _) = line.split_once(' ').unwrap();
+                let head = self.curl(node, "key", key, &["--dump-header", "-", "--output", "body"]);
+                let mut headers: Vec<&str> = head.lines().collect();
+                headers.retain(|header| HEADERS.iter().any(|name| header.starts_with(name)));
+                headers.sort_by_key(|header| header.to_lowercase());
+                let headers = headers.join(" ").replace('"', "");
+                let hash = short_hash(&fs::read(self.home.join("body")).unwrap());
+                assert_eq!(format!("{key} {hash} {headers}"), line, "{}, {}", self.set, node.name);
+            }
+        }
+    }
+
+    fn check_fence(&self) {
+        let before: u64 = self.recorded("fence").trim().parse().unwrap();
+        let printed = self.cli(&["lock", "l", "--", "/bin/sh", "-c", "echo $RUSTY_KV_FENCE"]);
+        let now: u64 = String::from_utf8_lossy(&printed).trim().parse().unwrap();
+        assert!(now > before, "{}: the fence went from {before} to {now}", self.set);
+    }
+
+    fn check_camera(&self) {
+        self.check_list("cameras", &["camera", "list"], &["name", "prefix", "id", "silent_after_s"]);
+        let head = self.curl(
+            &self.nodes[0],
+            "key",
+            "cams/drive/latest",
+            &["--dump-header", "-", "--output", "body"],
+        );
+        assert!(head.contains("content-location: /cams/drive/2026/12/21/093812.png"), "{}: {head}", self.set);
+        self.post_picture("camera", "cams/drive/");
+    }
+
+    fn check_trash(&self) {
+        self.check_list("trash", &["trash", "list", "album/"], &["key", "size", "deleted", "by", "hidden"]);
+        self.cli(&["trash", "restore", "album/old/large.png"]);
+        assert!(self.cli(&["get", "album/old/large.png"]) == picture(), "{}", self.set);
+    }
+
+    /// A small value was moved and copied. Its entry in the trash must outlive the last key that has it.
+    fn check_shared_value(&self) {
+        self.cli(&["rm", "album/c.bin"]);
+        self.cli(&["trash", "restore", "album/b.bin"]);
+        assert!(self.cli(&["get", "album/b.bin"]) == picture()[..30_000], "{}", self.set);
+    }
+
+    /// Compares these fields of the command's output with what the release printed.
+    fn check_list(&self, extension: &str, command: &[&str], fields: &[&str]) {
+        let printed = self.cli(&[&["-o", "json"], command].concat());
+        let expected = listing(self.recorded(extension).as_bytes(), fields);
+        assert_eq!(listing(&printed, fields), expected, "{}.{extension}", self.set);
+    }
+
+    fn post_picture(&self, access_key: &str, folder: &str) {
+        let body = format!("@{}", picture_path().display());
+        self.curl(&self.nodes[0], access_key, folder, &["--data-binary", &body]);
+    }
+
+    /// Sends a request that must succeed, with one of the release's access keys, and trusts its authority.
+    fn curl(&self, node: &Node, access_key: &str, path: &str, args: &[&str]) -> String {
+        let key: Value = serde_json::from_str(&self.recorded(access_key)).unwrap();
+        let user = format!("{}:{}", key["id"].as_str().unwrap(), key["secret"].as_str().unwrap());
+        let authority = format!("{}.pem", self.set);
+        let url = format!("https://{}/{path}", node.http_address());
+        Program::at("curl", self.home)
+            .run_ok(&[&["-fsS", "--cacert", &authority, "--user", &user, &url], args].concat())
+    }
+
+    fn cli(&self, args: &[&str]) -> Vec<u8> {
+        cli(self.home, &self.nodes[0], args)
+    }
+
+    fn recorded(&self, extension: &str) -> String {
+        fs::read_to_string(self.home.join(self.set).with_extension(extension)).unwrap()
+    }
+}
+
+/// Restores the backup of the cluster `open` into a new one, where the keys get other revisions.
+fn check_backup(scratch: &Scratch) {
+    let home = scratch.path();
+    let mut node = Node::new(home, "restored", 42_063);
+    node.args = ["--interface", "lo", "--expect", "1"].map(String::from).into();
+    node.start();
+    client_ok(home, &["backup", "--verify", "backup"]);
+    cli(home, &node, &["wait", "--ready"]);
+    cli(home, &node, &["restore", "backup"]);
+
+    let fields = ["key", "size", "hash"];
+    let expected = listing(&fs::read(home.join("open.ls")).unwrap(), &fields);
+    assert_eq!(listing(&cli(home, &node, &["list", "-o", "json"]), &fields), expected);
+    let hash = short_hash(&cli(home, &node, &["get", "photos/parts.bin"]));
+    let recorded = fs::read_to_string(home.join("open.objects")).unwrap();
+    assert!(recorded.contains(&format!("photos/parts.bin {hash}")), "{hash}");
 }
 
 /// Starts the closed cluster, and gives the user its login.
 fn start_closed(scratch: &Scratch) -> Vec<Node> {
-    let logins = scratch.path().join(".config/rusty-kv/logins");
-    fs::create_dir_all(logins.parent().unwrap()).unwrap();
-    fs::rename(scratch.path().join("logins"), &logins).unwrap();
-    start(scratch, "closed", &["c1", "c2"], 42_061, &["--cluster", "attic"])
+    install_logins(&scratch.path().join("logins"), scratch.path());
+    let mut nodes = stopped_nodes(scratch, "closed", &["c1", "c2"], 42_061, &["--cluster", "attic"]);
+    nodes.iter_mut().for_each(Node::start);
+    nodes
+}
+
+fn install_logins(folder: &Path, home: &Path) {
+    let config = home.join(".config/rusty-kv");
+    fs::create_dir_all(&config).unwrap();
+    fs::rename(folder, config.join("logins")).unwrap();
 }
 
 /// The login is in constant use, and the leader changes before and after its revocation.
 async fn revoke_login() {
-    let Some(scratch) = unpacked("released-login") else { return };
+    let Some(scratch) = unpacked(FIRST_RELEASE) else { return };
     let nodes = start_closed(&scratch);
     let get = |node: &Node| {
         client(scratch.path(), &["--addr", &node.address(), "--timeout", FORM_LIMIT, "get", "cam/1"])
@@ -101,29 +291,32 @@ async fn revoke_login() {
     }
 }
 
-fn closed_cluster() {
-    let Some(scratch) = unpacked("released-closed") else { return };
-    let nodes = start_closed(&scratch);
+fn check_closed_cluster(scratch: &Scratch, release: Release) {
+    let nodes = start_closed(scratch);
     for node in &nodes {
         // The login may only use keys that begin with "cam/".
-        let cli = |args: &[&str]| {
-            client(scratch.path(), &[&["--addr", &node.address(), "--timeout", FORM_LIMIT], args].concat())
-        };
-        let value = cli(&["get", "cam/1"]);
-        assert_eq!(String::from_utf8_lossy(&value.stdout).trim(), "one", "{}: {value:?}", node.name);
+        assert_eq!(cli(scratch.path(), node, &["get", "cam/1"]).trim_ascii(), b"one", "{}", node.name);
     }
     let root = nodes[0].local_cli(&["list", "-o", "json"]);
-    assert_eq!(
-        listing(&root.stdout),
-        listing(&fs::read(scratch.path().join("closed.ls")).unwrap()),
-        "{root:?}"
-    );
+    let expected = listing(&fs::read(scratch.path().join("closed.ls")).unwrap(), KEY_FIELDS);
+    assert_eq!(listing(&root.stdout, KEY_FIELDS), expected, "{root:?}");
+
+    if release.version >= (0, 3) {
+        let home = scratch.path().join("other-user");
+        install_logins(&scratch.path().join("revoked"), &home);
+        for node in &nodes {
+            let refused =
+                client(&home, &["--addr", &node.address(), "--timeout", FORM_LIMIT, "get", "cam/1"]);
+            assert!(expect_exit(&refused, 5).contains("this login was revoked"));
+        }
+    }
 }
 
 /// Unpacks the data of the released version. If this machine cannot do that, reports it and returns `None`.
-fn unpacked(test: &str) -> Option<Scratch> {
-    let scratch = Scratch::new(test);
-    let archive = tests().join(format!("released/{RELEASE}.tar.xz"));
+fn unpacked(release: Release) -> Option<Scratch> {
+    let scratch = Scratch::new(release.commit);
+    let archive = tests().join(format!("released/{}.tar.xz", release.commit));
+    assert!(archive.is_file(), "{} is missing", archive.display());
     let tar = Command::new("tar")
         .arg("--extract")
         .arg("--file")
@@ -140,26 +333,42 @@ fn unpacked(test: &str) -> Option<Scratch> {
     }
 }
 
-/// Starts nodes on the ports that are stored in their data.
-fn start(scratch: &Scratch, set: &str, names: &[&str], first_port: u16, args: &[&str]) -> Vec<Node> {
+/// Nodes with the ports that are stored in their data.
+fn stopped_nodes(scratch: &Scratch, set: &str, names: &[&str], first_port: u16, args: &[&str]) -> Vec<Node> {
     let ports = first_port..;
-    let start = |(name, port): (&&str, u16)| {
+    let node = |(name, port): (&&str, u16)| {
         let mut node = Node::new(scratch.path(), name, port);
         node.set_data_dir(&scratch.path().join(set).join(name));
         node.args = ["--interface", "lo"].iter().chain(args).map(ToString::to_string).collect();
-        node.start();
         node
     };
-    names.iter().zip(ports).map(start).collect()
+    names.iter().zip(ports).map(node).collect()
 }
 
-/// The fields that the released version printed, for each line.
-fn listing(lines: &[u8]) -> Vec<Vec<Value>> {
+#[track_caller]
+fn cli(home: &Path, node: &Node, args: &[&str]) -> Vec<u8> {
+    client_ok(home, &[&["--addr", &node.address(), "--timeout", FORM_LIMIT], args].concat())
+}
+
+/// These fields of each line of JSON.
+fn listing(lines: &[u8], fields: &[&str]) -> Vec<Vec<Value>> {
     let line = |line: &[u8]| {
         let entry: Value = serde_json::from_slice(line).expect("each line is an object");
-        FIELDS.iter().map(|field| entry[field].clone()).collect()
+        fields.iter().map(|field| entry[field].clone()).collect()
     };
     lines.split(|byte| *byte == b'\n').filter(|rest| !rest.is_empty()).map(line).collect()
+}
+
+fn short_hash(bytes: &[u8]) -> String {
+    hex::encode(&digest(&SHA256, bytes).as_ref()[..8])
+}
+
+fn picture() -> Vec<u8> {
+    fs::read(picture_path()).unwrap()
+}
+
+fn picture_path() -> PathBuf {
+    tests().join("photo/astronaut.png")
 }
 
 fn tests() -> PathBuf {
