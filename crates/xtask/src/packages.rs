@@ -183,6 +183,7 @@ pub const HTTP: &[Package] = &[
 
 /// Needed by tests of cameras and the web page.
 pub const PICTURES: &[Package] = &[
+    KEEPALIVED,
     CURL,
     PYTHON_VENV,
     E2FSPROGS,

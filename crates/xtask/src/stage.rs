@@ -340,6 +340,7 @@ fn keys(profile: Profile) -> Vec<Step> {
 fn cameras(profile: Profile) -> Vec<Step> {
     // The tests report what is missing as skipped.
     pictures::fetch();
+    npm::fetch("axe", &["axe-core@4.14.1"]);
     npm::fetch("ftp", &["basic-ftp@6.2.8"]);
     vec![build(profile), e2e_tests(profile, &["pictures::"])]
 }
