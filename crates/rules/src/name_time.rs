@@ -11,6 +11,8 @@ pub const NAME_YEARS: RangeInclusive<i64> = 2_001..=2_099;
 const IN_DATE: &[u8] = b"-_./";
 const BEFORE_TIME: &[u8] = b"T_-. /";
 const IN_TIME: &[u8] = b"-_.:/";
+/// Seconds or milliseconds since 1970, whose first digits look like a time of day.
+const UNIX_TIME_DIGITS: [usize; 2] = [10, 13];
 
 /// In milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,11 +27,7 @@ pub enum NameTime {
 impl NameTime {
     /// The first date in a name, with the time of day if that follows.
     pub fn find(name: &str, years: RangeInclusive<i64>) -> Option<NameTime> {
-        let name = name.as_bytes();
-        let mut starts = (0..name.len()).filter(|at| *at == 0 || !name[at - 1].is_ascii_digit());
-        starts.find_map(|at| {
-            let mut rest = Cursor(&name[at..]);
-            let midnight = rest.date(&years)?;
+        dates(name, years).find_map(|(midnight, mut rest)| {
             match rest.time_of_day().or_else(|| rest.dahua_time()) {
                 Some((ms, true)) => Some(NameTime::Utc(midnight + ms)),
                 Some((ms, false)) => Some(NameTime::Local(midnight + ms)),
@@ -38,6 +36,33 @@ impl NameTime {
             }
         })
     }
+
+    /// A date with only the hour and the minute, as in `2026-12-20_0938.jpg`. Counters look the same, so this is weaker
+    /// than [`NameTime::find`], and reads no folder.
+    pub fn find_minute(path: &str) -> Option<NameTime> {
+        dates(path.rsplit('/').next()?, NAME_YEARS).find_map(|(midnight, mut rest)| {
+            rest.separator(BEFORE_TIME);
+            let hour = rest.number(2).filter(|hour| *hour < 24)?;
+            rest.separator(IN_TIME);
+            // A counter's 0060 has to stay between 0059 and 0100.
+            let ms = midnight + (hour * 60 + rest.number(2)?.min(59)) * 60_000;
+            match rest.0.first() {
+                Some(b'Z') => Some(NameTime::Utc(ms)),
+                Some(next) if next.is_ascii_alphanumeric() => None,
+                _ => Some(NameTime::Local(ms)),
+            }
+        })
+    }
+}
+
+/// The midnight of each date in a name, and what follows it.
+fn dates(name: &str, years: RangeInclusive<i64>) -> impl Iterator<Item = (i64, Cursor<'_>)> {
+    let name = name.as_bytes();
+    let starts = (0..name.len()).filter(|at| *at == 0 || !name[at - 1].is_ascii_digit());
+    starts.filter_map(move |at| {
+        let mut rest = Cursor(&name[at..]);
+        Some((rest.date(&years)?, rest))
+    })
 }
 
 /// Whether a path begins with folders that are exactly one date, such as `2026-12-20/` or `2026/12/20/`. The years
@@ -65,7 +90,11 @@ impl Cursor<'_> {
 
     /// Milliseconds since midnight, and whether a `Z` follows.
     fn time_of_day(mut self) -> Option<(i64, bool)> {
-        self.separator(BEFORE_TIME);
+        let begins_number = self.separator(BEFORE_TIME).is_some();
+        let digits = self.0.iter().take_while(|byte| byte.is_ascii_digit()).count();
+        if begins_number && UNIX_TIME_DIGITS.contains(&digits) {
+            return None;
+        }
         let hour = self.number(2).filter(|hour| *hour < 24)?;
         let mut next = || {
             self.separator(IN_TIME);

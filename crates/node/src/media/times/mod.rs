@@ -89,8 +89,9 @@ fn own_time(key: &str, about: &Metadata, kind: Option<Kind>, read: Read<'_>) -> 
     let is_dated = named.is_some_and(|time| !is_day(&time));
     let by_name = match (former_own_time(about), named) {
         (Some(former), _) => stated_time(key, about).or(Some(former)),
-        (None, Some(NameTime::Day(midnight))) => Some(on_day(midnight, about)),
-        (None, named) => named.and_then(with_time_of_day),
+        (None, Some(NameTime::Day(midnight))) => minute_in_name(key, about).or(Some(on_day(midnight, about))),
+        (None, Some(named)) => with_time_of_day(named),
+        (None, None) => minute_in_name(key, about),
     };
     let by_contents = if kind == Some(Kind::Video) {
         // Many cameras write local time into the movie header. A former time has won over it before.
@@ -112,6 +113,10 @@ fn fallback_time(about: &Metadata) -> FileTime {
 
 fn named(key: &str, about: &Metadata) -> Option<NameTime> {
     in_name(key).filter(|time| !is_ahead(name_ms(*time), about)).min_by_key(is_day)
+}
+
+fn minute_in_name(key: &str, about: &Metadata) -> Option<FileTime> {
+    with_time_of_day(NameTime::find_minute(key)?).filter(|time| !is_ahead(time.ms(), about))
 }
 
 /// A date and a time of day that belong together: in one name, or from a date folder on. In
@@ -208,14 +213,12 @@ fn video_time(about: &Metadata, read: Read<'_>) -> Option<FileTime> {
     (is_from_set_clock(ms, about) && !is_after_write).then_some(FileTime::Utc(ms))
 }
 
-/// A camera writes on the day in its names, in whatever time zone that is. A copy may have been made the morning after,
-/// so a modification time has to be on that day in UTC.
+/// A camera writes on the day in its names, in whatever time zone that is. A copy that was made the morning after cannot
+/// be told from that.
 fn on_day(midnight: i64, about: &Metadata) -> FileTime {
+    let time = fallback_time(about);
     let any_zone = midnight - AHEAD_MAX_MS..midnight + DAY_MS + BEHIND_MAX_MS;
-    let (time, day) = match (former_time(about), modified(about)) {
-        (Some(time @ FileTime::Local(_)), _) | (None, Some(time)) => (time, midnight..midnight + DAY_MS),
-        (time, _) => (time.unwrap_or_else(|| written(about)), any_zone),
-    };
+    let day = if time.is_utc() { any_zone } else { midnight..midnight + DAY_MS };
     if day.contains(&time.ms()) { time } else { FileTime::Local(midnight) }
 }
 

@@ -57,11 +57,27 @@ fn utc_name_gives_exif_its_time_zone() {
 
 #[test]
 fn day_in_a_name_gets_a_time_only_from_that_day() {
-    let (next_morning, mtime) = (NOW + DAY_MS, ((NOW + DAY_MS) / 1_000).to_string());
     assert_eq!(time("2026-12-20/7.jpg", &about(NOW, &[])), Utc(NOW));
     assert_eq!(time("2026-12-20/7.jpg", &about(NOW + 2 * DAY_MS, &[])), Local(MIDNIGHT));
-    assert_eq!(time("2026-12-20/7.jpg", &about(next_morning, &[(MTIME, "1797759492")])), Utc(NOW));
-    assert_eq!(time("2026-12-20/7.jpg", &about(next_morning, &[(MTIME, &mtime)])), Local(MIDNIGHT));
+    for (hour, is_on_that_day) in [(-15, false), (-14, true), (9, true), (35, true), (36, false)] {
+        let ms = MIDNIGHT + hour * HOUR_MS;
+        let about = about(NOW + 9 * DAY_MS, &[(MTIME, &(ms / 1_000).to_string())]);
+        assert_eq!(time("2026-12-20/7.jpg", &about), if is_on_that_day { Utc(ms) } else { Local(MIDNIGHT) });
+    }
+}
+
+#[test]
+fn four_digits_are_a_time_only_after_the_date_in_the_own_name_and_ten_never() {
+    let about = about(NOW, &[(MTIME, "1797759492")]);
+    for name in ["2026-12-20_1930.jpg", "202612201930.jpg", "2026-12-19/a 2026-12-20 19.30.jpg"] {
+        assert_eq!(time(name, &about), Local(MIDNIGHT + 19 * HOUR_MS + 30 * MINUTE_MS), "{name}");
+    }
+    for rest in ["/1930", "_1930/7", "_19301", "_2430", "_1920x1080", "/1797759492", "_1797759492000"] {
+        assert_eq!(time(&format!("2026-12-20{rest}.jpg"), &about), Utc(NOW), "{rest}");
+    }
+    assert!((0..2_400).map(|count| time(&format!("2026-12-20_{count:04}.jpg"), &about).ms()).is_sorted());
+    let latest_order = taken("cams/a/2026-12-20_1930.jpg", &about);
+    assert_eq!(latest_order, Taken::Day(MIDNIGHT as u64), "a counter goes on after 2359");
 }
 
 #[test]
