@@ -125,9 +125,9 @@ pub use transactions::{
     Check, InvalidTransaction, TRANSACTION_KEYS_MAX, TRANSACTION_MAX_BYTES, Transaction, TransactionWrite,
 };
 pub use trash::{
-    Departure, PurgeCause, Purged, TRASHES_MAX, Trash, TrashEntry, TrashList, TrashPosition, is_short_lived,
-    live_copy, newest_trash_ids, next_trash_entry, oldest_trash_ids, trash, trash_entries, trash_entry,
-    trashed_record, trashed_revision, trashes,
+    Departure, PurgeCause, Purged, TRASHES_MAX, Trash, TrashEntry, TrashList, TrashPosition, Whereabouts,
+    is_short_lived, live_copy, newest_trash_ids, next_trash_entry, oldest_trash_ids, trash, trash_entries,
+    trash_entry, trashed_record, trashed_revision, trashes, whereabouts,
 };
 use trust::Ledger;
 pub use trust::{

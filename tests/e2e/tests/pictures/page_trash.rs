@@ -215,3 +215,39 @@ async fn rules_of_a_deleted_bucket_are_named() {
     assert_eq!(left["entries"][0].get("rules_warning"), Some(&json!(null)), "the bucket exists again");
     session.ends().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn a_picture_that_was_moved_out_of_sight_has_no_thumbnail() {
+    let cluster = Cluster::new("pictures-trash-moved", 1, Discovery::Alone).serving_http().formed().await;
+    let owner = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
+    let family = cluster.access_key("family", &["--role", "read", "--prefix", "photos/family/"]).await;
+    cluster.bucket("photos").await;
+    // Below and above 64 KiB.
+    for bytes in [plain(4, 3, [90; 3]), view(12, 0)] {
+        for (last, is_deleted, status) in
+            [("private", false, 404), ("private", true, 404), ("family", true, 200)]
+        {
+            let last = format!("photos/{last}/c.png");
+            owner.put("photos/family/a.png", bytes.clone()).await.unwrap().expect("200");
+            cluster.cli(&["mv", "photos/family/a.png", "photos/family/b.png"], 0);
+            cluster.cli(&["mv", "photos/family/b.png", &last], 0);
+            if is_deleted {
+                cluster.cli(&["rm", &last], 0);
+            }
+            let list = owner.request("GET", "-/trash").with_password(&family).send().await.unwrap();
+            let list: serde_json::Value = serde_json::from_slice(&list.body).unwrap();
+            let entries = list["entries"].as_array().unwrap();
+            assert!(!entries.is_empty());
+            for entry in entries {
+                for (key, status) in [(&family, status), (&owner.key, 200)] {
+                    let request = owner.request("GET", "-/trash-thumbnail").query("bucket", "photos");
+                    let request = request.query("id", entry["id"].as_str().unwrap()).with_password(key);
+                    assert_eq!(request.send().await.unwrap().status, status, "{last} {entry}");
+                }
+            }
+            cluster.command(&["rm", &last]);
+            cluster.cli(&["trash", "empty", "--yes"], 0);
+        }
+    }
+}

@@ -144,25 +144,39 @@ pub fn newest_trash_ids(
     store.scan_reverse(&scan)?.iter().map(|(key, _)| Ok(id_of(key)?)).collect()
 }
 
+/// Where the bytes of an entry have ended up, after moves and restores.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Whereabouts {
+    LiveAt(Vec<u8>),
+    DeletedFrom(Vec<u8>),
+    /// They were moved too often, or an entry on their way has been purged.
+    Unknown,
+}
+
+pub fn whereabouts(store: &dyn StateStore, entry: &TrashEntry) -> Result<Whereabouts, Error> {
+    let hash = entry.head.hash();
+    let mut key = entry.key.clone();
+    let mut trashed = Some((entry.id, entry.departure.clone()));
+    for _ in 0..=MOVES_MAX {
+        if head(store, &key)?.is_some_and(|head| head.hash() == hash) {
+            return Ok(Whereabouts::LiveAt(key));
+        }
+        let Some((id, departure)) = trashed else { break };
+        let Some(departure) = departure else { return Ok(Whereabouts::DeletedFrom(key)) };
+        key = departure.key;
+        // The first of them may be the value that the move has replaced.
+        let next = entries_of(store, &key, id, 2)?.into_iter().find(|next| next.head.hash() == hash);
+        trashed = next.map(|next| (next.id, next.departure));
+    }
+    Ok(Whereabouts::Unknown)
+}
+
 /// The key that has the bytes of this entry now: its own, or one to which they were moved or restored.
 pub fn live_copy(store: &dyn StateStore, entry: &TrashEntry) -> Result<Option<Vec<u8>>, Error> {
-    let hash = entry.head.hash();
-    let has_bytes = |key: &[u8]| Ok::<_, Error>(head(store, key)?.is_some_and(|head| head.hash() == hash));
-    if has_bytes(&entry.key)? {
-        return Ok(Some(entry.key.clone()));
-    }
-    let (mut departure, mut id) = (entry.departure.clone(), entry.id);
-    for _ in 0..MOVES_MAX {
-        let Some(Departure { key, .. }) = departure else { break };
-        if has_bytes(&key)? {
-            return Ok(Some(key));
-        }
-        // The first of them may be the value that the move has replaced.
-        let mut later = entries_of(store, &key, id, 2)?.into_iter();
-        let Some(next) = later.find(|next| next.head.hash() == hash) else { break };
-        (departure, id) = (next.departure, next.id);
-    }
-    Ok(None)
+    Ok(match whereabouts(store, entry)? {
+        Whereabouts::LiveAt(key) => Some(key),
+        Whereabouts::DeletedFrom(_) | Whereabouts::Unknown => None,
+    })
 }
 
 /// The record of an entry with its value, which may be damaged.
