@@ -59,8 +59,11 @@ pub struct NewKey {
     pub key: String,
 }
 
-/// Copies a file to where no rule deletes it.
-pub async fn keep(store: &Handle, key: &str) -> Result<NewKey, PageError> {
+/// Copies a file to where no rule deletes it, if it is still the one that the viewer has seen.
+pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageError> {
+    let key = &params.text("key")?;
+    // A page that has been open since before an upgrade names no revision.
+    let shown = params.numbers("revision")?.pop();
     store.principal().check(Access::Read, key.as_bytes())?;
     if key.starts_with(KEPT) {
         return Ok(NewKey { key: key.to_owned() });
@@ -77,6 +80,9 @@ pub async fn keep(store: &Handle, key: &str) -> Result<NewKey, PageError> {
     }
     for _ in 0..TRIES_MAX {
         let source = store.find(&named(key)?).await?;
+        if shown.is_some_and(|revision| revision != source.record.modified) {
+            return Err(changed());
+        }
         let Some((name, is_there)) = free(store, &names, &source.record).await? else {
             return Err(PageError::new(Why::Full, "too many files of this name are kept already"));
         };

@@ -1,7 +1,8 @@
 //! Downloads of several files as one zip archive.
 //!
 //! `in=FOLDER/` alone asks for an album, with `since` and `until` for a day of it, and with `name=PATH&name=PATH` for
-//! these files in it. `/-/download-size` fails as `/-/download` would, so that the page can show the reason.
+//! these files in it. With `revisions=7.9`, the request fails if one of them has been replaced.
+//! `/-/download-size` fails as `/-/download` would, so that the page can show the reason.
 //!
 //! - The files are listed first, so a request beyond a limit fails before any byte is sent.
 //! - A file that is deleted meanwhile, is known to have no intact copy, or has a key that HTTP cannot name, is skipped
@@ -143,10 +144,11 @@ async fn list(store: &Handle, params: &Params<'_>) -> Result<Contents, PageError
     }
     let named = names.iter().map(|name| Key::new(format!("{folder}{name}")).map_err(|_| PageError::wrong()));
     let keys = named.collect::<Result<Vec<_>, _>>()?;
+    let revisions = params.numbers("revisions")?;
     let mut contents = Contents { folder, title, utc_offset_s, ..Contents::default() };
     let listed = store.view(move |view| {
         let added = match span {
-            _ if !keys.is_empty() => contents.add_keys(view, &keys),
+            _ if !keys.is_empty() => contents.add_keys(view, &keys, &revisions),
             Some(span) => contents.add_day(view, &span),
             None => contents.add_album(view),
         };
@@ -191,9 +193,13 @@ impl Contents {
         }
     }
 
-    fn add_keys(&mut self, view: View<'_>, keys: &[Key]) -> Result<(), PageError> {
-        for key in keys {
+    fn add_keys(&mut self, view: View<'_>, keys: &[Key], revisions: &[u64]) -> Result<(), PageError> {
+        for (index, key) in keys.iter().enumerate() {
             match optional(view.head(key))? {
+                Some(head) if revisions.get(index).is_some_and(|shown| *shown != head.meta.modified) => {
+                    let line = format!("{} was replaced meanwhile", String::from_utf8_lossy(key.as_bytes()));
+                    return Err(PageError::new(Why::Changed, line));
+                }
                 Some(head) => {
                     self.add_file(File::of(view, key.as_bytes(), &head)?.ok_or_else(PageError::wrong)?)?
                 }

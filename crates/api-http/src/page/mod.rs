@@ -178,7 +178,7 @@ impl Page {
             }
             (&Method::POST, "/-/move") => changes::move_to_album(store, &params).await,
             (&Method::POST, "/-/share") => share::create(store, &params).await,
-            (&Method::POST, "/-/keep") => Ok(json(&changes::keep(store, &params.text("key")?).await?)),
+            (&Method::POST, "/-/keep") => Ok(json(&changes::keep(store, &params).await?)),
             _ => Err(PageError::wrong()),
         }
     }

@@ -36,6 +36,12 @@ impl<'a> Params<'a> {
         self.text(name)?.parse().map_err(|_| PageError::wrong())
     }
 
+    /// Numbers that are separated by dots; none if it is not given.
+    pub fn numbers(&self, name: &str) -> Result<Vec<u64>, PageError> {
+        let text = self.text(name)?;
+        text.split_terminator('.').map(|number| number.parse().map_err(|_| PageError::wrong())).collect()
+    }
+
     /// A position in a listing, as [`position`] has written it.
     pub fn position(&self, name: &str) -> Result<Option<Vec<u8>>, PageError> {
         let bytes = hex::decode(self.text(name)?).map_err(|_| PageError::wrong())?;

@@ -36,6 +36,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("gestures.js", SCRIPT, include_str!("files/gestures.js")),
     ("hours.js", SCRIPT, include_str!("files/hours.js")),
     ("items.js", SCRIPT, include_str!("files/items.js")),
+    ("list.js", SCRIPT, include_str!("files/list.js")),
     ("login.js", SCRIPT, include_str!("files/login.js")),
     ("main.js", SCRIPT, include_str!("files/main.js")),
     ("overview.css", "text/css; charset=utf-8", include_str!("files/overview.css")),
@@ -196,7 +197,7 @@ mod tests {
     #[test]
     fn the_files_are_small_and_ask_nobody_else() {
         let files = FILES.iter().map(|(_, _, text)| *text).chain([HTML]);
-        assert!(files.clone().map(str::len).sum::<usize>() < 200_000);
+        assert!(files.clone().map(str::len).sum::<usize>() < 250_000);
         for text in files {
             assert!(!text.contains("innerHTML") && !text.contains("eval("));
             for (at, _) in text.match_indices("://") {

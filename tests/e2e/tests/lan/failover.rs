@@ -12,7 +12,7 @@ use e2e::cameras::{Cameras, FTP_PORT};
 use e2e::{Board, Cluster, Lan, Node, SmallDisk, eventually, installed, on_lan, skip};
 use tokio::time::sleep;
 
-const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
+pub const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
 const BOARDS: usize = 3;
 const LIMIT_S: u64 = 40;
 /// Longer than the checks need to move the address, and than the interval at which a holder announces it.
@@ -180,15 +180,15 @@ fn python_example_counts_on_while_the_holder_dies() {
 }
 
 /// A cluster with the packaged timing on the first boards of a LAN. The last board is another device.
-struct Site {
+pub struct Site {
     /// On each board, the process that `rusty-kv-address.service` runs.
     services: Vec<Node>,
-    cluster: Cluster,
+    pub cluster: Cluster,
     lan: Lan,
 }
 
 /// The nodes run, and the services do not yet.
-fn with_site(name: &str, test: impl AsyncFnOnce(Site) + Send) {
+pub fn with_site(name: &str, test: impl AsyncFnOnce(Site) + Send) {
     let configure = |cluster: &mut Cluster| {
         cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", &SHARED.to_string());
         cluster.set("RUSTY_KV_NETWORK_FTP", &format!("0.0.0.0:{FTP_PORT}"));
@@ -224,10 +224,15 @@ impl Site {
         self.cluster.nodes.iter_mut().map(move_node).collect()
     }
 
+    /// Returns the board that has taken the address.
+    pub async fn start_services(&mut self) -> usize {
+        self.services.iter_mut().for_each(Node::start);
+        self.holder().await
+    }
+
     /// Starts the services and the cameras.
     async fn cameras(&mut self) -> Cameras {
-        self.services.iter_mut().for_each(Node::start);
-        self.holder().await;
+        self.start_services().await;
         Cameras::start(self.cluster.path(), SHARED, |args| self.cluster.command(args).stdout).await
     }
 
@@ -261,7 +266,7 @@ impl Site {
     }
 
     /// The cable goes first, because a board without power does not close its connections.
-    fn cut_power(&mut self, index: usize) {
+    pub fn cut_power(&mut self, index: usize) {
         self.lan.boards[index].conditions().unplugged = true;
         self.cluster.nodes[index].kill();
         self.kill_service(index);

@@ -5,7 +5,7 @@ mod addresses;
 mod avahi;
 mod clones;
 mod credentials;
-mod failover;
+pub mod failover;
 mod first_steps;
 mod floods;
 mod formation;

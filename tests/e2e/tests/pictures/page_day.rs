@@ -1,98 +1,21 @@
 //! A camera's day on a phone, with real touch events: the row of hours, dragging, and the time lapse.
 
 use std::fs;
+use std::process::Command;
 
-use e2e::browser::{Browser, PHONE, keys};
-use e2e::web::Endpoint;
-use e2e::{Cluster, Discovery, eventually, skip};
+use e2e::browser::keys;
+use e2e::{installed, skip, target_dir};
 use serde_json::{Value, json};
 
+use super::door::{Door, WATCH, picture};
 use super::page::NO_BROWSER;
 use super::page_lists::OVERRIDE;
-use super::page_session::{ALL_SHOWN, COUNTS, logged_in, screenshots};
-use super::png::plain;
+use super::page_session::{ALL_SHOWN, COUNTS, screenshots};
 
-const PLAY_LIMIT_S: u64 = 120;
-/// Records the minute of each picture that the viewer paints. It reads the pixels, as [`picture`] has set them.
-const WATCH: &str = "
-    window.seen = [];
-    const canvas = new OffscreenCanvas(1, 1).getContext('2d', { willReadFrequently: true });
-    const look = () => {
-        const image = document.querySelector('figure img');
-        if (image?.complete && image.naturalWidth) {
-            canvas.drawImage(image, 0, 0);
-            const digits = canvas.getImageData(0, 0, 1, 1).data.slice(0, 3);
-            const minute = digits.reduce((sum, digit) => sum * 12 + Math.round(digit / 20), 0);
-            if (seen.at(-1) !== minute) seen.push(minute);
-        }
-        requestAnimationFrame(look);
-    };
-    look();
-";
 const IS_AT_THE_SLIDER: &str = "return seen.at(-1) === document.querySelector('.track input').valueAsNumber;";
-const HAS_HOURS: &str = "return [...document.querySelectorAll('.hours [href]')].map(({ text }) => text).join(' ') === arguments[0];";
-const TOP: &str = "return document.querySelector(arguments[0]).getBoundingClientRect().top / innerHeight;";
-
-/// Its colour is the minute of the day in base 12, which survives JPEG.
-fn picture(minute: u64) -> Vec<u8> {
-    plain(32, 18, [minute / 144, minute / 12 % 12, minute % 12].map(|digit| digit as u8 * 20))
-}
-
-/// The camera "door" with pictures of yesterday, and a phone at the start page.
-struct Door {
-    browser: Browser,
-    cluster: Cluster,
-    endpoint: Endpoint,
-    day: String,
-}
-
-impl Door {
-    async fn with(test: &str, minutes: impl IntoIterator<Item = u64>) -> Option<Door> {
-        let cluster = Cluster::new(test, 1, Discovery::Alone).serving_http().formed().await;
-        let browser = Browser::open(cluster.path(), PHONE).await?;
-        let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
-        cluster.cli(&["camera", "add", "door", "--silent-after", "off"], 0);
-        // It is noon there, so yesterday stays yesterday during the test.
-        let hour = browser.run("return new Date().getUTCHours()", &[]).await.as_i64().unwrap();
-        browser.set_time_zone(&format!("Etc/GMT{:+}", hour - 12)).await;
-        let day = browser.run("return new Date(Date.now() - 864e5).toISOString().slice(0, 10)", &[]).await;
-        let day = day.as_str().unwrap().to_owned();
-        let folder = cluster.path().join("door");
-        fs::create_dir(&folder).unwrap();
-        for minute in minutes {
-            let name = format!("{day}_{:02}-{:02}-00.png", minute / 60, minute % 60);
-            fs::write(folder.join(name), picture(minute)).unwrap();
-        }
-        cluster.cli(&["sync", folder.to_str().unwrap(), "cams/door/"], 0);
-        logged_in(&browser, &endpoint).await;
-        Some(Door { browser, cluster, endpoint, day })
-    }
-
-    async fn open_day(&self, more: &str) {
-        let address = &self.endpoint.address;
-        self.browser.go(&format!("http://{address}/?folder=cams/door/&day={}{more}", self.day)).await;
-    }
-
-    async fn seen(&self) -> Vec<u64> {
-        serde_json::from_value(self.browser.run("return seen", &[]).await).unwrap()
-    }
-
-    async fn seen_until(&self, last: u64) -> Vec<u64> {
-        let is_over = |seen: &Vec<u64>| seen.last() >= Some(&last);
-        eventually(PLAY_LIMIT_S, "it has played", || self.seen(), is_over).await
-    }
-
-    async fn rests_at(&self, time: &str) {
-        self.browser.has("[data-mode=resting] h1", time).await;
-        let sharp = [json!("figure img[src*='size=']"), json!(1)];
-        self.browser.wait_until("the picture is sharp", ALL_SHOWN, &sharp).await;
-    }
-
-    async fn ends(self) {
-        assert_eq!(self.browser.errors().await, [""; 0]);
-        self.cluster.assert_no_panics();
-    }
-}
+pub const HAS_HOURS: &str = "return [...document.querySelectorAll('.hours [href]')].map(({ text }) => text).join(' ') === arguments[0];";
+pub const TOP: &str =
+    "return document.querySelector(arguments[0]).getBoundingClientRect().top / innerHeight;";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
@@ -146,7 +69,7 @@ async fn four_taps_play_every_picture_of_an_hour() {
     let can_pan = "return document.querySelector('.stage').scrollLeft > 0";
     assert_eq!(browser.run(can_pan, &[]).await, true);
     browser.press(keys::ESCAPE).await;
-    browser.has(".day [aria-current=true]", "15:00").await;
+    browser.has(".day [data-key] a:focus", "12:04:00").await;
 
     // A link of an earlier version. The hours stay in view, and follow the list.
     door.open_day("&until=09:30").await;
@@ -308,6 +231,83 @@ async fn a_wrong_clock_leads_to_its_pictures() {
         browser.click(".notice a", "1 April 2020").await;
         browser.has(".day [data-key]", "10:01:03").await;
         browser.wait_until("the notice has done its job", COUNTS, &[json!(".notice"), json!(0)]).await;
+    }
+    door.ends().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn play_does_not_wait_for_the_names_of_the_whole_day() {
+    const HOLD_THE_DAY: &str = "
+        const real = fetch;
+        const released = new Promise((resolve) => (window.release = resolve));
+        window.fetch = async (url, options) => {
+            if (/since=[^&]*T00.*most=500/.test(url)) await released;
+            return real(url, options);
+        };
+    ";
+    let Some(door) = Door::with("pictures-early-play", 600..720).await else { return skip(NO_BROWSER) };
+    door.open_day("").await;
+    door.browser.run(WATCH, &[]).await;
+    door.browser.run(HOLD_THE_DAY, &[]).await;
+    door.browser.tap("a", "Play the day").await;
+    door.seen_until(635).await;
+    door.browser.run("release()", &[]).await;
+    assert_eq!(door.seen_until(719).await, Vec::from_iter(600..720));
+    door.browser.has(".track input[max='119']", "").await;
+
+    // The list that it came from has this picture, far down.
+    door.browser.tap(".hours [href]", "11:00").await;
+    door.rests_at("11:00:00").await;
+    door.browser.tap("a", "Back to the list").await;
+    door.browser.has("[data-key] a:focus", "11:00:00").await;
+    let top = door.browser.run(TOP, &[json!(":focus")]).await.as_f64().unwrap();
+    assert!((0.0..1.0).contains(&top), "{top}");
+    door.ends().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn play_below_a_video_plays_that_video() {
+    let Some(ffmpeg) = installed("ffmpeg") else { return skip("ffmpeg is missing: apt-get install ffmpeg") };
+    let Some(door) = Door::with("pictures-play-video", [600, 602]).await else { return skip(NO_BROWSER) };
+    let clip = door.cluster.path().join("clip.webm");
+    let arguments = "-v error -nostdin -f lavfi -i testsrc=d=120:s=64x48:r=1 -c:v libvpx";
+    assert!(Command::new(ffmpeg).args(arguments.split(' ')).arg(&clip).status().unwrap().success());
+    let key = door.key(601).replace(".png", ".webm");
+    door.put(&key, fs::read(clip).unwrap()).await;
+    door.open(&format!("file={key}")).await;
+    for (button, is_paused) in [("Play", false), ("Pause", true)] {
+        door.browser.click(".player button", button).await;
+        let follows = "return document.querySelector('video')?.paused === arguments[0]";
+        door.browser.wait_until("the video follows the button", follows, &[json!(is_paused)]).await;
+    }
+    door.ends().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn the_hours_pass_axe_and_keep_the_focus() {
+    const VIOLATIONS: &str = "
+        const { violations } = await axe.run('.hours', { preload: false });
+        return violations.map(({ nodes }) => nodes[0].failureSummary);
+    ";
+    let Ok(axe) = fs::read_to_string(target_dir().join("npm/axe/node_modules/axe-core/axe.min.js")) else {
+        return skip("axe-core is missing; the stage `pictures` fetches it");
+    };
+    let Some(door) = Door::with("pictures-axe", 580..620).await else { return skip(NO_BROWSER) };
+    let browser = &door.browser;
+    for view in ["", "&lapse=paused"] {
+        door.open_day(view).await;
+        browser.has(".hours [href]", "09:00").await;
+        browser.run("document.querySelector('.hours [href]').focus()", &[]).await;
+        browser.press(&[keys::TAB, keys::ENTER].concat()).await;
+        browser.has(".hours [aria-current=true]:focus", "10:00").await;
+        browser.run(&axe, &[]).await;
+        for is_dark in [false, true] {
+            browser.darken(is_dark).await;
+            assert_eq!(browser.run(VIOLATIONS, &[]).await, json!([]), "{view} {is_dark}");
+        }
     }
     door.ends().await;
 }

@@ -31,7 +31,7 @@ export function bucketList(isShown, changed) {
     changed();
   }
 
-  async function load() {
+  async function load(isReturn = false) {
     if (isLoading) return;
     isLoading = true;
     try {
@@ -39,7 +39,7 @@ export function bucketList(isShown, changed) {
       changed();
       for (const bucket of buckets) {
         // A large bucket is counted once per visit.
-        if (!bucket.size && (counts.get(bucket.name)?.calls ?? 0) <= 1) await count(bucket.name);
+        if (!bucket.size && (isReturn || (counts.get(bucket.name)?.calls ?? 0) <= 1)) await count(bucket.name);
       }
     } catch {
       // The verdict says why, and the next refresh tries again.

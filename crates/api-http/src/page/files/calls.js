@@ -58,9 +58,16 @@ export async function call(method, path, query, { headers = {}, timeout = TIMEOU
 // Why an image has not come, which it does not report by itself. Nothing if it would come now.
 /** @type {(source: string, method?: 'GET' | 'HEAD') => Promise<Failure>} */
 export async function whyNot(source, method = 'GET') {
-  const answer = await fetch(source, { method }).catch(() => null);
+  const answer = await fetch(source, { method, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => null);
   if (!answer) return { why: 'silent' };
   return answer.ok ? {} : answer.json().catch(() => ({ why: answer.status < 500 ? 'gone' : 'away' }));
+}
+
+// Fails if the file's key has other contents now, or none.
+/** @param {StoredFile} shown */
+export async function checkUnchanged({ key, revision }) {
+  const { file } = await call('GET', '/-/file', { key });
+  if (file.revision !== revision) throw new Refused({ why: 'changed', line: 'this file was replaced meanwhile' });
 }
 
 // Once there is an answer to whatever is asked next.
@@ -80,6 +87,7 @@ export async function read(path, query) {
       if (LOGGED_OUT.includes(refused.why)) await loggedIn();
       else if (!LATER.includes(refused.why)) throw refused;
       else await pause(PAUSES_MS[Math.min(tries, PAUSES_MS.length - 1)]);
+      await inSight();
     }
   }
 }
@@ -89,6 +97,14 @@ export const pause = (ms) =>
   new Promise((resolve) => {
     setTimeout(resolve, ms);
   });
+// A hidden tab does not poll.
+export async function inSight() {
+  while (document.visibilityState !== 'visible') {
+    await new Promise((resolve) => {
+      document.addEventListener('visibilitychange', resolve, { once: true });
+    });
+  }
+}
 const loggedIn = () =>
   new Promise((resolve) => {
     events.addEventListener('login', resolve, { once: true });

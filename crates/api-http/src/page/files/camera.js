@@ -1,9 +1,10 @@
 // The days of a camera or an album.
 
-import { read } from './calls.js';
-import { el, endless, lastPart, name, toFolder } from './dom.js';
+import { call, read } from './calls.js';
+import { el, lastPart, name, setContent, toFolder } from './dom.js';
 import { folder as byName } from './folder.js';
-import { icon, item, taken, thumbnail } from './items.js';
+import { entryRow, icon, taken, thumbnail } from './items.js';
+import { descending, grid, PagedList } from './list.js';
 import { listTools } from './select.js';
 import { ahead, dayName, dayOfFile, dayTitle, endOfHour, fullDay, hourOfFile, month, weekday } from './times.js';
 
@@ -24,71 +25,66 @@ export function clockNotice(folder, clock) {
   return el('p', { class: 'notice' }, 'This camera’s clock is wrong. Its new pictures are under ', link, '.');
 }
 
-// Adds items under headings: a new one begins wherever the heading changes.
-/** @type {(root: Element, kind?: string) => (heading: string, item: Node, href?: string) => void} */
-export function headed(root, kind = '') {
-  /** @type {{ heading: string, list: Element } | null} */
-  let last = null;
-  return (heading, item, href) => {
-    if (last?.heading !== heading) {
-      last = { heading, list: el('ul', { class: `grid ${kind}`, role: 'list', 'aria-label': heading }) };
-      root.append(el('h2', {}, href ? el('a', { href }, heading) : heading), last.list);
-    }
-    last.list.append(item);
-  };
-}
+/** @param {Responses['/-/days']} firstPage */
+const hasDays = ({ is_indexing, days, files, next }) => !is_indexing && (days.length + files.length > 0 || next !== null);
 
 /** @param {View} view @param {string} folder */
 export function days(view, folder) {
-  const body = el('div');
-  const below = el('div');
-  view.root.append(el('h1', { tabindex: '-1' }, name(lastPart(folder))), listTools(view, folder, {}), body, below);
-  view.entitle(lastPart(folder));
-  // The node divides days by today's UTC offset. If it was another one then, a day of the node spans two here.
-  /** @type {Set<string>} */
-  const shown = new Set();
-  const [addDay, addFew] = [headed(body, 'days'), headed(body)];
-  /** @type {Next | undefined} */
-  let next;
-
-  /** @param {Day} day */
-  function add({ first, noon, last, others = [] }) {
-    const covers = [noon, last, first, ...others];
-    for (const day of covers.map(dayOfFile).sort().reverse()) {
-      if (shown.has(day)) continue;
-      shown.add(day);
-      const cover = covers.find((file) => dayOfFile(file) === day) ?? noon;
-      const label = el('span', { class: 'label' }, dayTitle(day, weekday));
-      addDay(dayName(day, month), el('li', {}, el('a', { href: toFolder(folder, { day }) }, thumbnail(cover), label)));
-    }
-  }
-
-  async function more() {
-    const found = await read('/-/days', { in: folder, before: next, ahead: ahead() });
-    const isEmpty = next === undefined && !found.days.length && !found.files.length && found.next === null;
-    if (found.is_indexing || isEmpty) {
-      view.root.replaceChildren();
-      byName(view, folder, null, found.is_indexing ? el('p', { class: 'notice' }, INDEXING) : '');
-      return false;
-    }
-    if (next === undefined) body.append(clockNotice(folder, found.wrong_clock));
-    for (const file of found.files) {
-      const day = dayOfFile(file);
-      addFew(dayTitle(day, fullDay), item(file, taken(file)), toFolder(folder, { day }));
-    }
-    found.days.forEach(add);
-    next = found.next;
-    below.append(
-      ...found.folders.map((other) =>
-        el('p', {}, el('a', { href: toFolder(other) }, icon('folder'), name(title(other)))),
-      ),
-      found.has_more_folders ? el('p', { class: 'note' }, MORE_FOLDERS) : '',
-    );
-    return next !== null;
-  }
-  const button = endless(more, 'Earlier days');
-  view.root.append(
-    button,
+  const notice = el('div');
+  const subfolders = el('div');
+  const list = new PagedList(view, { moreLabel: 'Earlier days', read: readPage, hasReached: descending });
+  view.root.replaceChildren(
+    el('h1', { tabindex: '-1' }, name(lastPart(folder))),
+    listTools(view, folder, {}),
+    notice,
+    list.root,
+    subfolders,
     el('p', {}, el('a', { href: toFolder(folder, { order: 'up' }) }, 'All files by name')),
   );
+  view.entitle(lastPart(folder));
+  view.refresh = (isReturn) => list.refresh(isReturn);
+
+  /** @param {Next} [before] */
+  async function readPage(before) {
+    const found = await read('/-/days', { in: folder, before, ahead: ahead() });
+    if (before === undefined) {
+      if (!hasDays(found) && !isInUse(view)) byNameForNow(view, folder, found.is_indexing);
+      setContent(notice, clockNotice(folder, found.wrong_clock));
+      const links = found.folders.map((other) => el('p', {}, el('a', { href: toFolder(other) }, icon('folder'), name(title(other)))));
+      setContent(subfolders, links, found.has_more_folders && el('p', { class: 'note' }, MORE_FOLDERS));
+    }
+    const files = found.files.map((file) => {
+      const day = dayOfFile(file);
+      return entryRow(file, grid(dayTitle(day, fullDay), { href: toFolder(folder, { day }) }), taken);
+    });
+    return { rows: [...files, ...found.days.flatMap((day) => dayRows(folder, day))], next: found.next };
+  }
+}
+
+// The node divides days by today's UTC offset. If it was another one then, a day of the node spans two here.
+/** @param {string} folder @param {Day} day @returns {Row[]} */
+function dayRows(folder, { first, noon, last, others = [] }) {
+  const covers = [noon, last, first, ...others];
+  return [...new Set(covers.map(dayOfFile))].sort().reverse().map((day) => {
+    const cover = covers.find((file) => dayOfFile(file) === day) ?? noon;
+    const label = dayTitle(day, weekday);
+    const render = () =>
+      el('li', {}, el('a', { href: toFolder(folder, { day }) }, thumbnail(cover), el('span', { class: 'label' }, label)));
+    return { id: day, version: `${label} ${cover.revision}`, group: grid(dayName(day, month), { kind: 'days' }), render };
+  });
+}
+
+const isInUse = (/** @type {View} */ view) => view.root.querySelector('.selection') !== null;
+
+// Lists the folder by name, until it has days.
+/** @param {View} view @param {string} folder @param {boolean} [isIndexing] */
+function byNameForNow(view, folder, isIndexing) {
+  view.root.replaceChildren();
+  byName(view, folder, null, isIndexing ? el('p', { class: 'notice' }, INDEXING) : '');
+  const refreshNames = view.refresh;
+  view.refresh = async (isReturn) => {
+    refreshNames?.(isReturn);
+    const found = await call('GET', '/-/days', { in: folder, ahead: ahead() }).catch(() => null);
+    if (found && hasDays(found) && scrollY === 0 && !isInUse(view)) days(view, folder);
+  };
 }

@@ -118,8 +118,8 @@ function stepLink(player, direction, step) {
 function playButton(player, toggle) {
   const root = el('button', { type: 'button', class: 'main', onclick: toggle });
   function update() {
-    const label = player.mode === 'playing' ? 'Pause' : 'Play';
-    root.disabled = player.reel.files.length === 1 && player.isAtEndOfDay;
+    const label = player.mode === 'playing' || player.video?.paused === false ? 'Pause' : 'Play';
+    root.disabled = player.file.kind !== 'video' && player.reel.files.length === 1 && player.isAtEndOfDay;
     if (root.title === label) return;
     root.title = label;
     root.setAttribute('aria-label', label);

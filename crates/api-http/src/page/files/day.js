@@ -1,10 +1,11 @@
 // The pictures of one day, the last one first, below a row of hours that stays in view.
 
 import { read } from './calls.js';
-import { clockNotice, headed } from './camera.js';
-import { el, endless, lastPart, name, toFolder } from './dom.js';
+import { clockNotice } from './camera.js';
+import { el, lastPart, name, setContent, setText, toFolder } from './dom.js';
 import { hourRow, readHours } from './hours.js';
-import { icon, item, taken } from './items.js';
+import { entryRow, icon, taken } from './items.js';
+import { descending, grid, PagedList } from './list.js';
 import { listTools } from './select.js';
 import { dayOf, dayOfFile, dayTitle, endOfHour, hourName, hourOfFile, timeOn, UNKNOWN_DAY, withOffset } from './times.js';
 
@@ -24,21 +25,38 @@ export function day(view, folder, asked, go) {
   const before = el('a', { rel: 'prev', class: 'beside', title: 'Day before' }, icon('left'));
   const after = el('a', { rel: 'next', class: 'beside', title: 'Day after' }, icon('right'));
   const toHour = (/** @type {number} */ hour) => toFolder(folder, { day, until: endOfHour(hour) });
-  const hours = hourRow(toHour, (hour) => go(toHour(hour), { isBeside: true }));
+  const hours = hourRow(toHour, (hour) => {
+    go(toHour(hour), { isBeside: true });
+    const link = document.querySelector('.hours [aria-current=true]');
+    if (link instanceof HTMLElement) link.focus({ preventScroll: true });
+  });
   const playLabel = el('span');
   const play = el('a', { class: 'button main play', hidden: true }, icon('play'), playLabel);
-  const body = el('div', { class: 'tiles' });
+  const title = el('span');
+  const notice = el('div');
+  const list = new PagedList(view, {
+    moreLabel: 'Earlier pictures',
+    read: readPage,
+    hasReached: descending,
+    end: (isEmpty) => isEmpty && el('p', {}, 'There are no pictures of this time.'),
+  });
+  const body = el('div', { class: 'tiles' }, notice, list.root);
   const bar = el(
     'div',
     { class: 'bar' },
     el('a', { href: toFolder(folder), class: 'beside', title: 'All days' }, icon('back')),
-    el('h1', { tabindex: '-1' }, el('small', {}, name(lastPart(folder))), ' ', dayTitle(day)),
+    el('h1', { tabindex: '-1' }, el('small', {}, name(lastPart(folder))), ' ', title),
     el('nav', { 'aria-label': 'Other days' }, before, after),
     listTools(view, folder, whole),
   );
   view.root.classList.add('day');
-  view.root.append(bar, hasTimes ? hours.root : '', play, body, endless(more, 'Earlier pictures'));
-  view.entitle(`${dayTitle(day)}, ${lastPart(folder)}`);
+  view.root.append(bar, hasTimes ? hours.root : '', play, body);
+
+  function showTitle() {
+    setText(title, dayTitle(day));
+    view.entitle(`${dayTitle(day)}, ${lastPart(folder)}`);
+  }
+  showTitle();
 
   /** @param {number | undefined} hour */
   function mark(hour) {
@@ -59,31 +77,36 @@ export function day(view, folder, asked, go) {
     lastHours = { folder, day, found };
     hours.fill(found.firsts);
     play.hidden = !hasTimes || !found.firsts.some(Boolean);
-    if (found.after) after.href = toFolder(folder, { day: dayOfFile(found.after) });
+    linkToDay(after, found.after);
+  }
+  /** @param {HTMLAnchorElement} link @param {StoredFile | null | undefined} file */
+  function linkToDay(link, file) {
+    if (file) link.href = toFolder(folder, { day: dayOfFile(file) });
+    else link.removeAttribute('href');
   }
   if (lastHours?.folder === folder && lastHours.day === day) showHours(lastHours.found);
-  // The list works without the hours, which a board with an older version does not know.
-  readHours(folder, day).then(showHours, () => hours.root.remove());
 
-  const addToHour = headed(body);
-  const all = el('ul', { class: 'grid', role: 'list' });
-  /** @type {Next | undefined} */
-  let from;
+  view.refresh = (isReturn) => {
+    showTitle();
+    // A camera's last day gets its new pictures, whatever the date is here.
+    const showsPresent = !after.href || day === dayOf(new Date());
+    if (isReturn || showsPresent) list.refresh(isReturn);
+  };
 
-  async function more() {
+  let hasHeadings = false;
+  /** @param {Next} [from] */
+  async function readPage(from) {
+    // The list works without the hours, which a board with an older version does not know.
+    if (from === undefined) readHours(folder, day).then(showHours, () => hours.root.remove());
     const found = await read('/-/day', { in: folder, since: whole.since, until, from });
     if (from === undefined) {
-      if (found.before) before.href = toFolder(folder, { day: dayOfFile(found.before) });
-      if (!found.after || day === dayOf(new Date())) body.append(clockNotice(folder, found.wrong_clock));
-      if (!found.entries.length) body.append(el('p', {}, 'There are no pictures of this time.'));
+      linkToDay(before, found.before);
+      setContent(notice, (!found.after || day === dayOf(new Date())) && clockNotice(folder, found.wrong_clock));
       // A short day is seen at a glance, without headings.
-      if (found.next === null || !hasTimes) body.append(all);
+      hasHeadings ||= hasTimes && found.next !== null;
     }
-    for (const file of found.entries.filter((entry) => 'key' in entry)) {
-      if (all.parentNode) all.append(item(file, taken(file)));
-      else addToHour(hourName(hourOfFile(file)), item(file, taken(file)));
-    }
-    from = found.next;
-    return from !== null;
+    const files = found.entries.filter((entry) => 'key' in entry);
+    const rows = files.map((file) => entryRow(file, grid(hasHeadings ? hourName(hourOfFile(file)) : ''), taken));
+    return { rows, next: found.next };
   }
 }

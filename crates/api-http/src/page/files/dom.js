@@ -30,6 +30,13 @@ export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
+// Like `setText`, for elements.
+/** @param {Element} element @param {...Child} children */
+export function setContent(element, ...children) {
+  const wanted = el('div', {}, ...children);
+  if (!element.firstChild?.isEqualNode(wanted)) element.replaceChildren(wanted);
+}
+
 /** @param {number} count @param {string} noun */
 export const counted = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
@@ -102,33 +109,18 @@ export function announce(text) {
   }, 50);
 }
 
-// A button that goes on with a list, and does so by itself whenever the end of the list comes near. `more`
-// returns whether there is still more.
-/** @param {() => Promise<boolean>} more @param {string} label */
-export function endless(more, label) {
-  let isLoading = false;
-  async function load() {
-    if (isLoading) return;
-    isLoading = true;
-    const note = waiting();
-    button.after(note);
-    const goesOn = await more().catch((refused) => {
-      button.before(problem(refused));
-    });
-    note.remove();
-    isLoading = false;
-    watch.unobserve(button);
-    // The observer says at once whether the button is still near.
-    if (goesOn) watch.observe(button);
-    else button.remove();
+// Leaves those children alone that are in place, so that they keep the focus.
+/** @param {Element} element @param {Element[]} children */
+export function setChildren(element, children) {
+  const wanted = new Set(children);
+  for (const child of [...element.children]) if (!wanted.has(child)) child.remove();
+  let next = element.firstElementChild;
+  for (const child of children) {
+    if (child === next) next = child.nextElementSibling;
+    else element.insertBefore(child, next);
   }
-  const button = el('button', { type: 'button', class: 'more', onclick: load }, label);
-  const watch = new IntersectionObserver(
-    ([seen]) => {
-      if (seen.isIntersecting) load();
-    },
-    { rootMargin: '800px' },
-  );
-  watch.observe(button);
-  return button;
 }
+
+// The tile of a file in a list.
+/** @param {Element} root @param {string} key */
+export const itemOf = (root, key) => root.querySelector(`[data-key="${CSS.escape(key)}"]`);

@@ -1,7 +1,7 @@
 // Loads the pictures that the viewer shows while it moves. However fast a finger is, only a few requests are open,
 // and memory is bounded. No request is cancelled for a newer one, because that would cost the board a TLS handshake.
 
-import { answered, whyNot } from './calls.js';
+import { answered, inSight, whyNot } from './calls.js';
 import { el } from './dom.js';
 import { isOutage } from './items.js';
 
@@ -11,6 +11,10 @@ const REQUESTS_MAX = 4;
 const HELD_PIXELS_MAX = 12_000_000;
 // Failures and tiny pictures count as this much, so that their number is bounded too.
 const FRAME_PIXELS_MIN = 60_000;
+// A board that loses power closes no connection, so a request would wait for ever. Each further attempt gets twice the
+// time, which lets a large picture through a slow link.
+const TIMEOUT_MS = 8_000;
+const TIMEOUT_MAX_MS = 256_000;
 
 /** @typedef {{ image?: HTMLImageElement, failure?: Failure }} Frame */
 
@@ -53,15 +57,25 @@ export class Frames {
   /** @param {string} url */
   async #load(url) {
     this.#loading.add(url);
-    let frame = await attempt(url);
+    let frame = await this.#request(url);
     // The node serves it now, so the connection may have broken.
-    if (frame.failure && !frame.failure.why) frame = await attempt(url);
+    if (frame.failure && !frame.failure.why) frame = await this.#request(url);
     if (frame.failure && isOutage(frame.failure)) await answered();
     else if (this.#wanted.length) this.#held.set(url, frame);
     this.#loading.delete(url);
     this.#evict();
     this.#onArrival();
     this.want(this.#wanted);
+  }
+
+  /** @param {string} url @returns {Promise<Frame>} */
+  async #request(url) {
+    for (let timeoutMs = TIMEOUT_MS; ; timeoutMs = Math.min(2 * timeoutMs, TIMEOUT_MAX_MS)) {
+      const frame = await attempt(url, timeoutMs);
+      if (frame) return frame;
+      await inSight();
+      if (!this.#wanted.includes(url)) return { failure: { why: 'silent' } };
+    }
   }
 
   #evict() {
@@ -75,13 +89,14 @@ export class Frames {
   }
 }
 
-/** @type {(url: string) => Promise<Frame>} */
-async function attempt(url) {
+// Resolves to null after the timeout.
+/** @type {(url: string, timeoutMs: number) => Promise<Frame | null>} */
+async function attempt(url, timeoutMs) {
   const image = el('img', { src: url, alt: '' });
-  try {
-    await image.decode();
-    return { image };
-  } catch {
-    return { failure: await whyNot(url, url.startsWith('/-/') ? 'GET' : 'HEAD') };
-  }
+  // That cancels the request, and makes `decode` fail.
+  const timer = setTimeout(() => image.removeAttribute('src'), timeoutMs);
+  const isDecoded = await image.decode().then(() => true, () => false);
+  clearTimeout(timer);
+  if (!image.src) return null;
+  return isDecoded ? { image } : { failure: await whyNot(url, url.startsWith('/-/') ? 'GET' : 'HEAD') };
 }

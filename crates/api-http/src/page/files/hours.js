@@ -19,12 +19,14 @@ export async function readHours(folder, day) {
 /** @param {(hour: number) => string} addressOf @param {(hour: number, first: StoredFile) => void} choose */
 export function hourRow(addressOf, choose) {
   const links = HOURS.map((hour) => el('a', { 'aria-label': hourName(hour), 'aria-hidden': 'true' }, String(hour)));
+  const root = el('nav', { class: 'hours', 'aria-label': 'Hours', tabindex: '-1' }, links);
   return {
-    root: el('nav', { class: 'hours', 'aria-label': 'Hours' }, links),
+    root,
     /** @param {Hours['firsts']} firsts */
     fill(firsts) {
       for (const [hour, link] of links.entries()) {
         const first = firsts[hour];
+        if (!first && link === document.activeElement) root.focus({ preventScroll: true });
         link.setAttribute('aria-hidden', String(!first));
         if (first) link.href = addressOf(hour);
         else link.removeAttribute('href');

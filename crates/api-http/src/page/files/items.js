@@ -1,6 +1,6 @@
 // Files in lists: small pictures, and what stands in for them.
 
-import { answered, whyNot } from './calls.js';
+import { answered, inSight, pause, whyNot } from './calls.js';
 import { address, el, lastPart, name, raw, size, toFile, toFolder } from './dom.js';
 import { clock, clockWithSeconds } from './times.js';
 
@@ -88,9 +88,9 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
       box.replaceChildren(original);
     } else {
       if (why === 'silent') await answered();
-      setTimeout(() => {
-        image.src = src;
-      }, AGAIN_MS);
+      await pause(AGAIN_MS);
+      await inSight();
+      image.src = src;
     }
   });
   image.addEventListener('load', () => fit(box.closest('ul:not(.albums)'), image));
@@ -114,9 +114,15 @@ export function taken(file) {
   return file.is_dated ? clockWithSeconds(date) : [name(lastPart(file.key)), el('small', {}, clock(date))];
 }
 
-// An entry of a list. `label`: what stands below it; otherwise its name and size.
-/** @param {Entry} entry @param {Child} [label] */
-export function item(entry, label) {
+// An entry of a list. `label`: what stands below a file; otherwise its name and size.
+/** @param {Entry} entry @param {Group} group @param {(file: StoredFile) => Child} [label] @returns {Row} */
+export function entryRow(entry, group, label) {
+  const render = () => item(entry, label);
+  return 'key' in entry ? { id: entry.key, version: entry.revision, group, render } : { id: entry.folder, version: 0, group, render };
+}
+
+/** @param {Entry} entry @param {(file: StoredFile) => Child} [label] */
+function item(entry, label) {
   if ('folder' in entry) {
     return el(
       'li',
@@ -129,7 +135,7 @@ export function item(entry, label) {
       ),
     );
   }
-  const below = label ?? [name(lastPart(entry.key)), el('small', {}, size(entry.size))];
+  const below = label?.(entry) ?? [name(lastPart(entry.key)), el('small', {}, size(entry.size))];
   return el(
     'li',
     { 'data-key': entry.key, 'data-revision': entry.revision },

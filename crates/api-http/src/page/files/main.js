@@ -7,13 +7,14 @@
 //   /?file=cams/front/1.jpg                 the viewer, at one file
 //   /?trash                                 what was deleted or replaced; of one bucket, /?trash=cams
 //   /?cluster                               the boards, the alerts, the buckets and the last backup
-// Views that were left are kept for a while, so that going back shows them as they were.
+// Views that were left are kept for a while, so that going back leads to the same place in them.
+// Every view catches up when it comes back into sight, and polls while it shows the present.
 
 import { call, events } from './calls.js';
 import { days } from './camera.js';
 import * as cluster from './cluster.js';
 import { day } from './day.js';
-import { el, find, isPlainClick } from './dom.js';
+import { el, find, isPlainClick, itemOf } from './dom.js';
 import { folder } from './folder.js';
 import { byLink, login } from './login.js';
 import { overview } from './overview.js';
@@ -30,12 +31,15 @@ const content = find(HTMLElement, '#content');
 const views = new Map();
 /** @type {View | null} */
 let current = null;
+let refreshedAtMs = Date.now();
 
 function show({ isBack = false, isFirst = false } = {}) {
+  const reached = current?.shownKey;
   if (current) leave(current);
   const id = history.state?.id ?? 0;
   const before = isBack ? views.get(id) : null;
   current = before?.address === location.search ? before : open();
+  current.reached = reached;
   views.delete(id);
   views.set(id, current);
   if (views.size > KEPT_VIEWS) views.delete([...views.keys()][0]);
@@ -51,7 +55,16 @@ function show({ isBack = false, isFirst = false } = {}) {
   scrollTo(0, current.scroll);
   if (form) find(HTMLElement, 'input, a', form).focus();
   else if (!isFirst) (current.focus ?? current.root.querySelector('h1'))?.focus({ preventScroll: true });
-  if (isBack) current.refresh?.();
+  if (current === before) refresh(true);
+}
+
+/** @param {boolean} isReturn */
+function refresh(isReturn) {
+  if (document.visibilityState !== 'visible') return;
+  // A computer that has slept sends no event.
+  const hasSlept = Math.abs(Date.now() - refreshedAtMs) > 2 * REFRESH_MS;
+  refreshedAtMs = Date.now();
+  current?.refresh?.(isReturn || hasSlept);
 }
 
 // Pictures that are still on their way would keep others waiting.
@@ -85,12 +98,12 @@ function open() {
   const key = asked.get('file');
   const name = asked.get('folder');
   const isDay = !Number.isNaN(midnight(asked.get('day') ?? '').getTime());
-  if (key !== null) viewer(view, asked, { go, forget });
+  if (key !== null) viewer(view, asked, { go, forget, originWith });
   else if (asked.has('cluster')) overview(view);
   else if (asked.has('trash')) trash(view, asked.get('trash') ?? '');
   else if (name === null) start(view);
   else if (name === 'kept/' && !asked.has('order')) kept(view);
-  else if (asked.has('lapse') && isDay) viewer(view, asked, { go, forget });
+  else if (asked.has('lapse') && isDay) viewer(view, asked, { go, forget, originWith });
   else if (isDay) day(view, name, asked, go);
   else if (asked.has('order') || !name) folder(view, name, asked.get('order'));
   else days(view, name);
@@ -115,16 +128,17 @@ function go(address, { isBeside = false } = {}) {
 // Takes a file that was deleted out of all views that show it.
 /** @param {string} key */
 function forget(key) {
-  for (const { root } of views.values()) {
-    for (const item of root.querySelectorAll('[data-key]')) if (item.getAttribute('data-key') === key) item.remove();
-  }
-  for (const [id, view] of views) if (view.address.startsWith('?trash')) views.delete(id);
+  for (const { root } of views.values()) itemOf(root, key)?.remove();
+}
+
+// The URL of the view from which the present one was opened, if that lists this file.
+/** @param {string} key */
+function originWith(key) {
+  const origin = [...views.values()].reverse().find(({ address }) => address === history.state?.from);
+  return origin && itemOf(origin.root, key) ? `/${origin.address}` : undefined;
 }
 
 events.addEventListener('removed', ({ detail }) => forget(detail));
-events.addEventListener('restored', () => {
-  for (const [id, view] of views) if (!view.address.startsWith('?trash')) views.delete(id);
-});
 
 document.addEventListener('click', (event) => {
   const link = event.target instanceof Element ? event.target.closest('a') : null;
@@ -165,27 +179,15 @@ events.addEventListener('login', () => {
   content.querySelector('h1')?.focus();
 });
 
-// Lists of files are read only once, so those that are out of date are opened again.
-events.addEventListener('uploaded', ({ detail: albums }) => {
-  /** @param {View} view */
-  const isStale = ({ address }) => {
-    const asked = new URLSearchParams(address);
-    const name = asked.get('folder');
-    return name !== null && !asked.has('lapse') && [...albums].some((album) => album.startsWith(name));
-  };
-  for (const [id, view] of views) if (isStale(view)) views.delete(id);
-  if (current && isStale(current)) show();
-  else current?.refresh?.();
-});
+events.addEventListener('uploaded', () => refresh(true));
 
 find(HTMLElement, '#leave').addEventListener('click', async () => {
   await call('POST', '/-/logout').catch(() => {});
   location.assign('/');
 });
 
-setInterval(() => {
-  if (document.visibilityState === 'visible') current?.refresh?.();
-}, REFRESH_MS);
+document.addEventListener('visibilitychange', () => refresh(true));
+setInterval(() => refresh(false), REFRESH_MS);
 history.scrollRestoration = 'manual';
 await byLink();
 cluster.watch();

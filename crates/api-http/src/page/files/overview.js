@@ -33,8 +33,8 @@ export function overview(view) {
     render();
     lookNow();
   };
-  view.refresh = () => {
-    if (couldRead) buckets.load();
+  view.refresh = (isReturn) => {
+    if (couldRead) buckets.load(isReturn);
     resume();
   };
   resume();

@@ -164,16 +164,34 @@ interface View {
   readdress(address: string): void;
   scrolled?(): void;
   keys?: Record<string, (() => void) | undefined>;
-  refresh?(): void;
+  /** Catches up with the node. `isReturn`: it has been out of sight, so anything may have changed. */
+  refresh?(isReturn?: boolean): void;
+  /** The file that the viewer shows. The next view gets it as `reached`, and scrolls to it. */
+  shownKey?: string;
+  reached?: string;
   leave?(): void;
 }
 type Go = (address: string, options?: { isBeside?: boolean }) => void;
-type Routes = { go: Go; forget(key: string): void };
+type Routes = { go: Go; forget(key: string): void; originWith(key: string): string | undefined };
+
+/** A heading and whatever else stands above some rows. The last element gets the rows. */
+type Group = { id: string; render(): HTMLElement[] };
+/** It is rendered again only if its version changes. */
+type Row = { id: string; version: string | number; group: Group; render(): HTMLElement };
+type ListPage = { rows: Row[]; next: Next };
+interface ListSource {
+  moreLabel: string;
+  read(from?: Next): Promise<ListPage>;
+  /** Whether a position is at `end`, or further down the list. */
+  hasReached(position: string, end: string): boolean;
+  /** What stands below the complete list. */
+  end?(isEmpty: boolean): Child;
+}
 
 /** The first file of each hour of a day, and the first one after the day. */
 type Hours = { firsts: (StoredFile | undefined)[]; after: StoredFile | null };
 /** Files in the order of time, and their neighbours. */
-type Reel = { files: StoredFile[]; before: StoredFile | null; after: StoredFile | null; isHour?: boolean };
+type Reel = { files: StoredFile[]; before: StoredFile | null; after: StoredFile | null; until?: Date; isHour?: boolean };
 interface PlayerOwner {
   changed(): void;
   /** The owner shows the file sharp. `placeholder`: the URL of the best copy that has arrived. */
@@ -205,10 +223,8 @@ interface EventDetails {
   login: null;
   /** The key of a file that was deleted or moved. */
   removed: string;
-  restored: null;
   state: null;
-  /** The albums that have new files. */
-  uploaded: Set<string>;
+  uploaded: null;
 }
 interface PageEvents {
   addEventListener<T extends keyof EventDetails>(

@@ -1,7 +1,7 @@
 // One file large: a sharp picture, a video, or the reason why the browser cannot show it.
 
-import { answered, whyNot } from './calls.js';
-import { el, lastPart, raw } from './dom.js';
+import { answered, checkUnchanged, refusal, whyNot } from './calls.js';
+import { address, el, lastPart, raw } from './dom.js';
 import { formatOf, icon, isDamaged, isOutage, scaledUrl, thumbnailUrl, windowSide } from './items.js';
 
 // `placeholder`: the URL of a smaller copy that the browser has already.
@@ -11,11 +11,14 @@ export function large(file, alt, caption, { placeholder, isZoomed }) {
   if (file.kind === 'video') return video(file, alt);
   if (file.kind !== 'picture') return instead(file, 'other', 'There is no preview of this file.');
   const image = el('img', { alt });
-  const showOriginal = () => {
+  const showOriginal = async () => {
     if (offer.ariaDisabled) return;
     offer.ariaDisabled = 'true';
     offer.textContent = 'Loading…';
-    image.src = raw(file.key);
+    const refused = await checkUnchanged(file).then(() => null, refusal);
+    if (refused?.why === 'gone' || refused?.why === 'changed') offer.textContent = refused.why === 'gone' ? 'Deleted since' : 'Replaced since';
+    // For the same URL, the browser would reuse the picture that this one has replaced.
+    else image.src = address(raw(file.key), { revision: file.revision });
   };
   const offer = el('button', { type: 'button', class: 'original', onclick: showOriginal }, 'Show original');
   caption.append(offer);

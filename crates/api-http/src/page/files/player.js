@@ -41,6 +41,8 @@ export class Player {
   #stage;
   #owner;
   #timer = 0;
+  // The position of the file that the time lapse is waiting for, or showing.
+  #due = 0;
   // Grows with each change of the mode, which ends a running time lapse.
   #turn = 0;
   #wake = () => {};
@@ -61,6 +63,10 @@ export class Player {
     return this.reel.files[this.at + direction] ?? (direction < 0 ? this.reel.before : this.reel.after);
   }
 
+  get video() {
+    return this.#stage.querySelector('video');
+  }
+
   get isZoomed() {
     return this.#stage.classList.contains('zoomed');
   }
@@ -70,11 +76,16 @@ export class Player {
     return !next || dayOfFile(next) !== dayOfFile(this.file);
   }
 
+  // A running time lapse goes on in the new reel.
   /** @param {Reel} reel @param {string} key */
   load(reel, key) {
     if (this.file && dayOfFile(this.file) !== dayOfFile(reel.files[0])) this.leftOut = { videos: 0, pictures: 0 };
+    const dueKey = this.reel.files[this.#due]?.key;
     this.reel = reel;
     this.at = reel.files.findIndex((file) => file.key === key);
+    const due = reel.files.findIndex((file) => file.key === dueKey);
+    this.#due = due < 0 ? this.at : due;
+    this.#wake();
     if (this.mode === 'resting') this.#wantNeighbours();
     this.#owner.changed();
   }
@@ -111,20 +122,20 @@ export class Player {
     if (this.mode !== 'playing') this.leftOut = { videos: 0, pictures: 0 };
     const turn = this.#enter('playing');
     this.#owner.changed();
-    for (let index = from; ; ) {
+    for (this.#due = from; ; ) {
       const begun = performance.now();
-      const image = await this.#arrival(index, turn);
+      const image = await this.#arrival(turn);
       if (turn !== this.#turn) return;
-      const last = this.reel.files.length - 1;
       // The title and the buttons stay with the picture that is shown, while files after it are left out.
-      if (image || index === last) this.at = index;
+      if (image || this.#due === this.reel.files.length - 1) this.at = this.#due;
       if (image) this.#stage.replaceChildren(image);
-      else this.leftOut[isPicture(this.reel.files[index]) ? 'pictures' : 'videos']++;
+      else this.leftOut[isPicture(this.reel.files[this.#due]) ? 'pictures' : 'videos']++;
       this.#owner.changed();
       if (image) await painted(begun + (1_000 * strideAt(this.speed)) / this.speed);
       if (turn !== this.#turn) return;
-      if (index === last) return this.isAtEndOfDay ? this.rest() : this.#owner.ranOut();
-      index = Math.min(index + strideAt(this.speed), last);
+      const last = this.reel.files.length - 1;
+      if (this.#due === last) return this.isAtEndOfDay ? this.rest() : this.#owner.ranOut();
+      this.#due = Math.min(this.#due + strideAt(this.speed), last);
     }
   }
 
@@ -198,11 +209,12 @@ export class Player {
     return failure?.why === 'picture' && !isDamaged(failure) ? [raw(file.key), scaled] : [scaled];
   }
 
-  // Resolves to the picture at this index, or to nothing if it cannot be played.
-  /** @param {number} index @param {number} turn */
-  async #arrival(index, turn) {
-    const { files } = this.reel;
-    while (turn === this.#turn && isPicture(files[index])) {
+  // Resolves to the picture that is due, or to nothing if it cannot be played.
+  /** @param {number} turn */
+  async #arrival(turn) {
+    while (turn === this.#turn && isPicture(this.reel.files[this.#due])) {
+      const { files } = this.reel;
+      const index = this.#due;
       const coming = Array.from({ length: AHEAD_FILES }, (_, ahead) => files[index + ahead * strideAt(this.speed)]);
       this.frames.want(coming.filter((file) => file && isPicture(file)).flatMap((file) => this.#sources(file)));
       const frame = this.frames.get(this.#sources(files[index])[0]);

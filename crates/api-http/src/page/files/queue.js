@@ -2,7 +2,7 @@
 // stores no file twice, so any upload can be repeated. Uploads wait for the end of an outage, however long it is.
 
 import { call, emit, pause, refusal, Refused } from './calls.js';
-import { address, announce, el, find, lastPart, name, parent, sentence, size, toFolder } from './dom.js';
+import { address, announce, el, find, lastPart, name, sentence, size, toFolder } from './dom.js';
 
 // Browsers open six connections to a host, and the page needs some.
 const PARALLEL_MAX = 3;
@@ -54,8 +54,7 @@ function next() {
   show();
   if (isBusy()) return;
   announce(summary.textContent);
-  const albums = new Set(having('stored').map((job) => parent(job.key)));
-  if (albums.size) emit('uploaded', albums);
+  if (having('stored').length) emit('uploaded');
 }
 
 /** @param {UploadJob} job */

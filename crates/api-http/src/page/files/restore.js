@@ -1,6 +1,6 @@
 // Restores several entries of the trash: those that are selected, or a folder.
 
-import { call, emit, refusal } from './calls.js';
+import { call, refusal } from './calls.js';
 import { dismiss, showDialog } from './dialogs.js';
 import { counted, el, parent } from './dom.js';
 
@@ -73,7 +73,6 @@ export async function restoreFolder(folder, warning) {
   const closed = showDialog('Restore a folder', [status, el('p', { class: 'warning' }, warning)], [close]);
   status.textContent = await restoreAll(choice.value, status);
   close.textContent = 'Close';
-  emit('restored');
   await closed;
   return true;
 }

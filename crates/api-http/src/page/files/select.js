@@ -18,9 +18,11 @@ const URL_MAX_BYTES = 24_000;
 const files = (count) => counted(count, 'file');
 
 // Starts the download of an archive, and returns what to say about it.
-/** @param {string} folder @param {Query} query @param {string[]} keys */
-async function download(folder, query, keys = []) {
-  const all = { in: folder, ahead: ahead(), ...query, name: keys.map((key) => key.slice(folder.length)) };
+/** @param {string} folder @param {Query} query @param {Selected[]} chosen */
+async function download(folder, query, chosen = []) {
+  const name = chosen.map(({ key }) => key.slice(folder.length));
+  const revisions = chosen.map(({ revision }) => revision).join('.') || undefined;
+  const all = { in: folder, ahead: ahead(), ...query, name, revisions };
   const href = address('/-/download', all);
   if (href.length > URL_MAX_BYTES) return 'Not downloaded: select fewer files, or download the whole day or album.';
   try {
@@ -117,12 +119,10 @@ function selecting(view, folder, opener) {
   async function move(chosen) {
     const to = await chooseAlbum(chosen.length, folder);
     if (!to) return undefined;
-    const result = await each(chosen, 'Moved', async (file) => {
+    return each(chosen, 'Moved', async (file) => {
       const { key } = await call('POST', '/-/move', { ...file, to });
       if (key !== file.key) drop(file.key);
     });
-    emit('restored');
-    return result;
   }
 
   /** @param {Selected[]} chosen */
@@ -157,8 +157,7 @@ function selecting(view, folder, opener) {
       }
       announce('Restored.');
       end();
-      emit('restored');
-      emit('uploaded', new Set([folder]));
+      view.refresh?.(true);
     } catch (error) {
       status.textContent = `${files(ids.length)} not restored: ${refusal(error).message}. See Trash.`;
     }
@@ -213,10 +212,10 @@ function selecting(view, folder, opener) {
     el(
       'div',
       {},
-      action('Download', (chosen) => download(folder, {}, chosen.map(({ key }) => key))),
+      action('Download', (chosen) => download(folder, {}, chosen)),
       viewer?.may_keep &&
         !folder.startsWith('kept/') &&
-        action('Keep', (chosen) => each(chosen, 'Kept', ({ key }) => call('POST', '/-/keep', { key }))),
+        action('Keep', (chosen) => each(chosen, 'Kept', (file) => call('POST', '/-/keep', file))),
       viewer?.may_delete && [action('Move', move), action('Delete', remove)],
     ),
   );

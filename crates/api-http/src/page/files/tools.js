@@ -1,8 +1,8 @@
 // The viewer's buttons for the file that it shows: Download, Share, Keep and Delete.
 
-import { call, refusal } from './calls.js';
+import { call, checkUnchanged, refusal } from './calls.js';
 import { cluster } from './cluster.js';
-import { announce, el, find, lastPart, raw, toFile } from './dom.js';
+import { announce, el, find, isPlainClick, lastPart, raw, toFile } from './dom.js';
 import { icon } from './items.js';
 import { share } from './share.js';
 import { span, titleOf } from './times.js';
@@ -17,7 +17,7 @@ export function fileTools(onDeleted) {
   let file;
   let trashSeconds = 0;
   const failure = el('p', { role: 'alert', class: 'problem' });
-  const download = el('a', { class: 'button' }, face('download', 'Download'));
+  const download = el('a', { class: 'button', onclick: save }, face('download', 'Download'));
   const link = el('button', { type: 'button', onclick: () => share(file) }, face('share', 'Share'));
   const star = el('button', { type: 'button', onclick: keep }, face('keep', 'Keep'));
   const kept = el('a', { class: 'button kept' }, face('keep', 'Kept'));
@@ -40,9 +40,22 @@ export function fileTools(onDeleted) {
     }
   }
 
+  /** @param {Event} click */
+  async function save(click) {
+    if (!isPlainClick(click)) return;
+    click.preventDefault();
+    const link = el('a', { href: download.href, download: download.download });
+    try {
+      await checkUnchanged(file);
+      link.click();
+    } catch (error) {
+      failure.textContent = `Not downloaded: ${refusal(error).message}.`;
+    }
+  }
+
   async function keep() {
-    const { key } = file;
-    const copy = await change('/-/keep', { key }, star);
+    const { key, revision } = file;
+    const copy = await change('/-/keep', { key, revision }, star);
     if (!copy?.key || file.key !== key) return;
     kept.href = toFile(copy.key);
     kept.hidden = false;
@@ -61,7 +74,7 @@ export function fileTools(onDeleted) {
 
   /** @param {StoredFile} shown */
   function update(shown, seconds = 0) {
-    if (shown.key !== file?.key) {
+    if (shown.key !== file?.key || shown.revision !== file.revision) {
       kept.hidden = true;
       failure.textContent = '';
     }
@@ -74,7 +87,7 @@ export function fileTools(onDeleted) {
   }
 
   const buttons = [download, link, star, kept, bin];
-  return { root: el('div', { class: 'tools', role: 'group', 'aria-label': 'This file' }, buttons, failure), update, remove };
+  return { root: el('div', { class: 'tools', role: 'group', 'aria-label': 'This file' }, buttons, failure), update, remove, save };
 }
 
 // Resolves to whether somebody has agreed to delete this.

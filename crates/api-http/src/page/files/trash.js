@@ -1,8 +1,9 @@
 // The view of the trash, and Undo after a deletion.
 
-import { call, emit, read, refusal } from './calls.js';
-import { announce, el, endless, find, lastPart, name, parent, size, toFile } from './dom.js';
+import { call, read, refusal } from './calls.js';
+import { announce, el, find, lastPart, name, parent, setText, size, toFile } from './dom.js';
 import { thumbnail } from './items.js';
+import { PagedList } from './list.js';
 import { restoreFolder, selectionBar } from './restore.js';
 import { age, full } from './times.js';
 
@@ -13,16 +14,22 @@ const restorers = new WeakMap();
 // `bucket`: empty for all.
 /** @param {View} view @param {string} bucket */
 export function trash(view, bucket) {
-  const list = el('div');
-  const end = el('p', { class: 'waiting' }, 'Looking for deleted files');
+  const list = new PagedList(view, {
+    moreLabel: 'More',
+    read: readPage,
+    hasReached: (id, endId) => BigInt(id) <= BigInt(endId),
+    end,
+  });
   bar.hidden = true;
   view.root.classList.add('trash');
   const title = el('h1', { tabindex: '-1' }, 'Trash', bucket && [' of ', name(bucket)]);
-  view.root.replaceChildren(title, selectionBar(list, restorers), list, end);
+  view.root.replaceChildren(title, selectionBar(list.root, restorers), list.root);
   view.entitle('Trash');
-  /** @type {Next | undefined} */
-  let before;
-  let lastFolder = '';
+  view.refresh = (isReturn) => {
+    for (const time of list.root.querySelectorAll('time')) setText(time, age(new Date(time.dateTime)));
+    list.refresh(isReturn);
+  };
+  let isOff = false;
 
   /** @param {string} folder @param {string} warning */
   async function offerFolder(folder, warning) {
@@ -32,39 +39,36 @@ export function trash(view, bucket) {
   }
 
   // The entries stay in the order of deletion, with a heading wherever the folder changes.
-  /** @param {TrashEntry} entry */
-  function add(entry) {
+  /** @param {TrashEntry} entry @returns {Group} */
+  function groupOf(entry) {
     const folder = parent(entry.key);
-    if (folder !== lastFolder) {
-      const warning = (entry.may_restore && entry.rules_warning) || '';
+    const warning = (entry.may_restore && entry.rules_warning) || '';
+    function render() {
       const button = el('button', { type: 'button', onclick: () => offerFolder(folder, warning) }, 'Restore folder');
-      list.append(
+      return [
         el('div', { class: 'folder' }, el('h2', {}, name(folder.slice(0, -1))), entry.may_restore && button),
         el('p', { class: 'warning' }, warning),
         el('ul', { role: 'list', 'aria-label': folder }),
-      );
+      ];
     }
-    lastFolder = folder;
-    list.lastElementChild?.append(row(entry));
+    return { id: folder, render };
   }
 
-  async function more() {
-    end.hidden = false;
-    const found = await read('/-/trash', { bucket, before }).finally(() => {
-      end.hidden = true;
-    });
-    found.entries.forEach(add);
-    before = found.next;
-    if (before !== null) return true;
-    const note = el('p', { class: 'note' }, list.children.length ? 'There is nothing older.' : 'The trash is empty.');
-    end.replaceWith(note);
-    const trashes = await read('/-/trashes', {});
-    if (!trashes.some((other) => other.keep_s && (!bucket || other.name === bucket))) {
-      note.append(' The trash is off. Turn it on with ', el('code', {}, 'rusty-kv bucket set NAME --trash 7d'), '.');
+  /** @param {Next} [before] */
+  async function readPage(before) {
+    const { entries, next } = await read('/-/trash', { bucket, before });
+    if (next === null) {
+      const trashes = await read('/-/trashes', {});
+      isOff = !trashes.some((other) => other.keep_s && (!bucket || other.name === bucket));
     }
-    return false;
+    return { rows: entries.map((entry) => ({ id: entry.id, version: 0, group: groupOf(entry), render: () => row(entry) })), next };
   }
-  view.root.append(endless(more, 'More'));
+
+  /** @param {boolean} isEmpty */
+  function end(isEmpty) {
+    const advice = [' The trash is off. Turn it on with ', el('code', {}, 'rusty-kv bucket set NAME --trash 7d'), '.'];
+    return el('p', { class: 'note' }, isEmpty ? 'The trash is empty.' : 'There is nothing older.', isOff && advice);
+  }
 }
 
 /** @param {TrashEntry} entry */
@@ -114,11 +118,12 @@ export function offerUndo(key, id, go) {
 function restoreButton(label, { bucket, id, key: own }, result, done) {
   async function restore() {
     button.setAttribute('aria-busy', 'true');
+    // The list keeps the outcome, although the entry leaves the trash.
+    result.dataset.pinned = '';
     try {
       const { key } = await call('POST', '/-/restore', { bucket, id });
       const link = el('a', { href: toFile(key) }, name(lastPart(key)));
       result.replaceChildren('Restored as ', link, key === own ? '.' : ', because its name is taken.');
-      emit('restored');
       done(key);
       button.remove();
       return null;

@@ -1,18 +1,21 @@
 // The one view for a large file, for dragging through its day, and for the time lapse. It reads the files and puts
 // the parts together; player.js moves. Whenever the player rests, the URL names the file that is shown.
 
-import { call, read, refusal } from './calls.js';
+import { read, refusal } from './calls.js';
 import { controls, omissions } from './controls.js';
-import { el, lastPart, name, parent, problem, setText, size, toFile, toFolder, waiting } from './dom.js';
+import { el, lastPart, name, parent, problem, setContent, setText, size, toFile, toFolder, waiting } from './dom.js';
 import { swipes, toggleZoom } from './gestures.js';
 import { hourRow, readHours } from './hours.js';
 import { icon } from './items.js';
 import { large } from './picture.js';
 import { Player } from './player.js';
-import { Reels } from './reel.js';
-import { ahead, dayOfFile, hourOfFile, moment, titleOf, UNKNOWN_DAY } from './times.js';
+import { extended, including, openingReel, Reels } from './reel.js';
+import { ahead, clock, dayOf, dayOfFile, hourOfFile, moment, titleOf, UNKNOWN_DAY } from './times.js';
 import { fileTools } from './tools.js';
 import { offerUndo } from './trash.js';
+
+// The first page of a day's list has this many files.
+const LIST_PAGE_FILES = 60;
 
 const lookUp = (/** @type {string} */ key) => read('/-/file', { key, ahead: ahead() });
 
@@ -31,6 +34,8 @@ class Viewer {
   #title = name('');
   #stage = el('div', { class: 'stage' }, waiting());
   #caption = el('figcaption');
+  #details = name('');
+  #outdated = el('div', { class: 'problem outdated', role: 'status' });
   #omissions = el('div', { class: 'omissions' });
   #zoom = el('button', { type: 'button', class: 'zoom', title: 'Enlarge', 'aria-pressed': 'false' }, icon('zoom'));
   #status = el('p', { class: 'unseen', role: 'status' });
@@ -52,7 +57,9 @@ class Viewer {
   #found;
   // Grows whenever a file that is being opened is no longer wanted.
   #turn = 0;
-  #isOpening = false;
+  #isReadingReel = false;
+  #isRefreshing = false;
+  #isCatchUpDue = false;
   /** @type {(() => void) | undefined} */
   #resume;
   #view;
@@ -70,16 +77,16 @@ class Viewer {
     view.root.classList.add('viewer');
     view.root.append(
       el('div', { class: 'bar' }, this.#back, heading, this.#status),
-      el('figure', {}, this.#stage, this.#omissions, this.#caption),
+      el('figure', {}, this.#stage, this.#omissions, this.#outdated, this.#caption),
     );
     view.keys = { Escape: () => routes.go(this.#back.href) };
-    view.refresh = () => this.#refresh();
+    view.refresh = (isReturn) => this.#refresh(isReturn);
     view.leave = () => {
       // Its question would be asked above another picture.
       for (const dialog of document.querySelectorAll('dialog')) dialog.close('no');
       this.#turn++;
-      this.#isOpening = false;
-      this.#reels.clear();
+      this.#reels.expire();
+      this.#day = '';
       this.#player.suspend('stepping');
       if (this.#found) this.#resume = () => this.open(this.#player.file.key, false);
     };
@@ -94,6 +101,7 @@ class Viewer {
       const first = firsts.slice(hour).find(Boolean) ?? firsts.filter(Boolean).at(-1);
       if (first) await this.open(first.key, plays && this.#view.root.isConnected);
       else this.#stage.replaceChildren(el('p', {}, 'There are no pictures of this time.'));
+      if (!first) this.#resume = () => this.openDay(day, hour, false);
     } catch (error) {
       this.#stage.replaceChildren(problem(refusal(error)));
     }
@@ -112,24 +120,42 @@ class Viewer {
       if (!this.#found) this.#addControls(found.has_day);
       this.#found = found;
       this.#folder = found.folder;
-      this.#isOpening = true;
       const { file, earlier, later } = found;
       player.suspend(player.mode === 'playing' ? 'playing' : 'stepping');
       player.load({ files: [file], before: earlier, after: later }, key);
       if (player.mode !== 'playing') player.rest();
       // The viewer works without the hours and without a reel, one file at a time.
       if (found.has_day && dayOfFile(file) !== this.#day) this.#showHours(dayOfFile(file)).catch(() => {});
-      const reel = file.kind !== 'other' && (await this.#reels.around(found.folder, file).catch(() => null));
+      this.#isReadingReel = true;
+      if (player.mode === 'playing') {
+        const opening = await openingReel(found.folder, file).catch(() => null);
+        if (this.#found !== found) return;
+        this.#useReel(opening);
+        if (player.mode === 'playing' && turn === this.#turn) player.play();
+      }
+      const reel = await this.#readReel();
       if (this.#found !== found) return;
-      this.#isOpening = false;
-      if (reel) player.load(reel, key);
-      if (player.mode === 'playing' && turn === this.#turn) player.play();
+      this.#isReadingReel = false;
+      this.#useReel(reel);
     } catch (error) {
       if (this.#found && turn !== this.#turn) return;
+      if (!this.#found) this.#resume = () => this.open(key, false);
       if (!this.#found) return this.#stage.replaceChildren(problem(refusal(error)));
       player.rest();
       this.#caption.replaceChildren(problem(refusal(error)));
     }
+  }
+
+  async #readReel() {
+    const { file } = this.#player;
+    if (file.kind === 'other' || !this.#view.root.isConnected) return null;
+    return this.#reels.around(this.#folder, file).catch(() => null);
+  }
+
+  /** @param {Reel | null} reel */
+  #useReel(reel) {
+    const { file } = this.#player;
+    if (reel) this.#player.load(including(reel, file), file.key);
   }
 
   /** @param {boolean} hasHours */
@@ -159,14 +185,18 @@ class Viewer {
     this.#tools.root.addEventListener('click', () => player.rest(), { capture: true });
     this.#stage.addEventListener('click', () => player.rest());
     this.#stage.addEventListener('dblclick', (event) => this.#toggleZoom(event));
+    this.#stage.addEventListener('click', (event) => {
+      if (event.target instanceof HTMLAnchorElement && event.target.download) this.#tools.save(event);
+    });
+    for (const type of ['play', 'pause']) this.#stage.addEventListener(type, () => this.#update(), { capture: true });
     this.#zoom.addEventListener('click', () => this.#toggleZoom());
     this.#controls.root.addEventListener('change', () => this.#update());
   }
 
   /** @param {string} day */
   async #showHours(day) {
+    if (day !== this.#day) this.#hours.fill([]);
     this.#day = day;
-    this.#hours.fill([]);
     const { firsts } = await readHours(this.#folder, day);
     if (day === this.#day && day !== UNKNOWN_DAY) this.#hours.fill(firsts);
     return firsts;
@@ -179,7 +209,7 @@ class Viewer {
     if (index < 0) {
       if (!plays) this.#player.rest();
       this.open(file.key, plays);
-    } else if (!this.#isOpening) {
+    } else {
       this.#turn++;
       if (plays) this.#player.play(index);
       else this.#player.step(index);
@@ -193,9 +223,12 @@ class Viewer {
 
   #toggle() {
     const player = this.#player;
-    if (player.mode === 'playing') player.rest();
-    // `open` starts it once the reel is there.
-    else if (this.#isOpening) player.suspend('playing');
+    const wasPlaying = player.mode === 'playing';
+    if (wasPlaying || player.file.kind === 'video') player.rest();
+    if (wasPlaying) return;
+    // A video that cannot be played says so by itself.
+    if (player.video?.paused) player.video.play().catch(() => {});
+    else if (player.video) player.video.pause();
     else player.play(player.isAtEndOfDay ? 0 : player.at);
     this.#update();
   }
@@ -218,35 +251,81 @@ class Viewer {
     this.#controls.update();
     this.#hours.mark(file.time ? hourOfFile(file) : undefined);
     this.#tools.update(file, this.#found?.trash_s);
-    const list = toFolder(this.#folder, this.#found?.has_day ? { day: dayOfFile(file) } : {});
-    const origin = `/${history.state?.from}`;
-    this.#back.href = origin.startsWith(`${list}&until=`) ? origin : list;
+    this.#view.shownKey = file.key;
+    this.#back.href = this.#routes.originWith(file.key) ?? this.#listAddress();
+  }
+
+  // A list that has the shown file on its first page.
+  #listAddress() {
+    const { file, reel, at } = this.#player;
+    if (!this.#found?.has_day) return toFolder(this.#folder);
+    const day = dayOfFile(file);
+    const isNearEnd = reel.files.length - at <= LIST_PAGE_FILES && (!reel.after || dayOfFile(reel.after) !== day);
+    return toFolder(this.#folder, { day, until: isNearEnd ? null : file.time && clock(new Date(file.time)) });
+  }
+
+  // Returns the title. Both it and the caption may say "Today".
+  #showTime() {
+    const { file } = this.#player;
+    const title = `${titleOf(file)}, ${lastPart(this.#folder)}`;
+    setText(this.#details, file.is_dated ? lastPart(file.key) : moment(file));
+    this.#view.entitle(title);
+    return title;
   }
 
   /** @param {string} [placeholder] */
   #sharpen(placeholder) {
     const { file, isZoomed } = this.#player;
-    const title = `${titleOf(file)}, ${lastPart(this.#folder)}`;
-    const details = file.is_dated ? name(lastPart(file.key)) : moment(file);
-    this.#caption.replaceChildren(el('span', {}, details, ' · ', size(file.size)));
+    const title = this.#showTime();
+    this.#outdated.replaceChildren();
+    this.#caption.replaceChildren(el('span', {}, this.#details, ' · ', size(file.size)));
     this.#stage.replaceChildren(large(file, title, this.#caption, { placeholder, isZoomed }));
-    this.#view.entitle(title);
     this.#status.textContent = `${titleOf(file)}. ${omissions(this.#player)}`;
     this.#view.readdress(toFile(file.key));
   }
 
-  // Resumes after the view was left, and looks for a picture that has arrived after the last one.
-  async #refresh() {
-    this.#resume?.();
+  // Everything catches up but the picture itself.
+  async #refresh(isReturn = false) {
+    const resume = this.#resume;
     this.#resume = undefined;
-    const { file, reel } = this.#player;
-    if (!this.#found || this.#isOpening || this.#player.beside(1)) return;
-    const found = await call('GET', '/-/file', { key: file.key, ahead: ahead() }).catch(() => null);
-    if (!found?.later) return;
-    reel.after = found.later;
-    this.#reels.clear();
-    this.#day = '';
+    if (resume || !this.#found) return resume?.();
     this.#update();
+    this.#showTime();
+    this.#isCatchUpDue ||= isReturn;
+    const isFull = this.#isCatchUpDue;
+    const { reel, file } = this.#player;
+    const showsPresent = !reel.after || dayOfFile(file) === dayOf(new Date());
+    if (this.#isRefreshing || this.#isReadingReel || !(isFull || showsPresent)) return;
+    this.#isCatchUpDue = false;
+    this.#isRefreshing = true;
+    await Promise.allSettled([this.#checkShown(), this.#refreshReel(isFull), this.#day && this.#showHours(this.#day)]);
+    this.#isRefreshing = false;
+    if (this.#isCatchUpDue && this.#view.root.isConnected) this.#refresh();
+  }
+
+  /** @param {boolean} isFull */
+  async #refreshReel(isFull) {
+    const { reel } = this.#player;
+    this.#reels.expire();
+    if (!isFull && reel.after) return;
+    const current = await (isFull ? this.#readReel() : extended(this.#folder, reel));
+    if (this.#player.reel === reel) this.#useReel(current);
+  }
+
+  // Says if the shown file has been replaced or deleted.
+  async #checkShown() {
+    const { file, reel } = this.#player;
+    const found = await lookUp(file.key).catch((error) => (refusal(error).why === 'gone' ? null : Promise.reject(error)));
+    if (this.#player.file.key !== file.key || this.#player.file.revision !== file.revision) return;
+    if (!found) return setContent(this.#outdated, 'This file has been deleted or moved.');
+    const reopen = el('button', { type: 'button', onclick: () => this.open(file.key, false) }, 'Show the new one');
+    if (found.file.revision !== file.revision) return setContent(this.#outdated, 'This file has been replaced. ', reopen);
+    // Without a reel, the viewer knows only a file's neighbours.
+    if (!reel.until && this.#player.reel === reel) {
+      reel.before = found.earlier;
+      reel.after = found.later;
+      this.#update();
+    }
   }
 
   /** @param {string} key @param {string | null | undefined} trashId */
