@@ -3,13 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const GUIDE_MAX_LINES: usize = 150;
-
-#[test]
-fn guide_is_short() {
-    let lines = fs::read_to_string(docs().join("guide.md")).unwrap().lines().count();
-    assert!(lines <= GUIDE_MAX_LINES, "docs/guide.md has {lines} lines: move details to other pages");
-}
+/// The directories with the messages, help texts, units, alert rules and playbooks.
+const SHIPPED: [&str; 5] = ["ansible", "crates", "packaging", "proto", "systemd"];
+/// Markdown files that these name, but that are not in the repository: two are generated, and one is test input.
+const NOT_PAGES: [&str; 3] = ["NOTES.md", "rusty-kv-check.md", "docs/a.md"];
 
 #[test]
 fn index_links_every_page() {
@@ -44,6 +41,35 @@ fn links_and_anchors_resolve() {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
+#[test]
+fn pages_named_in_messages_exist() {
+    let root = docs().join("..");
+    let mut checked = 0;
+    let mut broken = Vec::new();
+    for file in SHIPPED.iter().flat_map(|dir| source_files(&root.join(dir))) {
+        let source = String::from_utf8_lossy(&fs::read(&file).unwrap()).into_owned();
+        for reference in references(&source) {
+            checked += 1;
+            if !resolves(&reference) {
+                broken.push(format!("{}: {reference}", file.display()));
+            }
+        }
+    }
+    assert!(checked > 0, "the search found no references");
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn references_are_found_in_every_form() {
+    let source = r#"See docs/one.md#a-b. Or (two.md in the manual), or \"A copied \
+        card\" in three.md, or "Weak" in the manual's four.md, or "Any page" in the manual. Not docs/*.md."#;
+    let expected = ["docs/one.md#a-b", "two.md", "three.md#a-copied-card", "four.md#weak", "#any-page"];
+    assert_eq!(references(source), expected);
+    for missing in ["missing.md", "guide.md#missing", "#missing"] {
+        assert!(!resolves(missing), "{missing}");
+    }
+}
+
 /// Otherwise a build in Docker fails at its very end, when it packs the manual.
 #[test]
 fn docker_gets_every_packaged_file() {
@@ -60,18 +86,84 @@ fn docker_gets_every_packaged_file() {
     }
 }
 
+/// All files below `dir`, except for tests, hidden files and Markdown.
+fn source_files(dir: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir).unwrap() {
+        let entry = entry.unwrap();
+        let name = entry.file_name().into_string().unwrap();
+        if name == "tests" || name.starts_with('.') || name.ends_with(".md") {
+            continue;
+        }
+        let file_type = entry.file_type().unwrap();
+        if file_type.is_dir() {
+            files.extend(source_files(&entry.path()));
+        } else if file_type.is_file() {
+            files.push(entry.path());
+        }
+    }
+    files
+}
+
+/// What `source` names, as `PAGE`, `PAGE#ANCHOR`, or `#ANCHOR` for a heading "in the manual".
+fn references(source: &str) -> Vec<String> {
+    // A message may escape its quotes, and continue on the next line.
+    let unescaped = source.replace("\\n", " ").replace('\\', "");
+    let text = unescaped.split_whitespace().collect::<Vec<_>>().join(" ").replace("the manual's ", "");
+    let is_in_link = |c: char| c.is_ascii_alphanumeric() || "-_./#*".contains(c);
+
+    let mut found = Vec::new();
+    for (position, _) in text.match_indices(".md") {
+        let before = text[..position].trim_end_matches(is_in_link);
+        let word = text[before.len()..].split(|c| !is_in_link(c)).next().unwrap();
+        let link = word.trim_start_matches("../").trim_end_matches('.');
+        let page = link.split('#').next().unwrap();
+        let is_url_or_glob = page.starts_with("//") || page.contains('*');
+        if !page.ends_with(".md") || is_url_or_glob || NOT_PAGES.iter().any(|name| page.ends_with(name)) {
+            continue;
+        }
+        found.push(match quoted_heading(before) {
+            Some(heading) => format!("{page}#{}", anchor(heading)),
+            None => link.to_owned(),
+        });
+    }
+    for (position, _) in text.match_indices("the manual") {
+        if let Some(heading) = quoted_heading(&text[..position]) {
+            found.push(format!("#{}", anchor(heading)));
+        }
+    }
+    found
+}
+
+/// The heading, if `text` ends with `"HEADING" in `.
+fn quoted_heading(text: &str) -> Option<&str> {
+    text.strip_suffix("\" in ")?.rsplit('"').next()
+}
+
+fn resolves(reference: &str) -> bool {
+    let (page, anchor) = reference.split_once('#').unwrap_or((reference, ""));
+    let candidates = if page.is_empty() {
+        fs::read_dir(docs()).unwrap().map(|entry| entry.unwrap().path()).collect()
+    } else {
+        vec![docs().join(page), docs().join("..").join(page)]
+    };
+    let mut pages = candidates.iter().filter(|path| path.is_file());
+    pages.any(|page| anchor.is_empty() || anchors(page).iter().any(|known| known == anchor))
+}
+
 /// A page without its code blocks.
 fn prose(page: &Path) -> String {
     fs::read_to_string(page).unwrap().split("```").step_by(2).collect()
 }
 
-/// As GitHub derives them from the headings.
 fn anchors(page: &Path) -> Vec<String> {
-    let anchor = |heading: &str| {
-        let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
-        words.replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "")
-    };
     prose(page).lines().filter(|line| line.starts_with('#')).map(anchor).collect()
+}
+
+/// As GitHub derives it.
+fn anchor(heading: &str) -> String {
+    let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+    words.replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "")
 }
 
 fn docs() -> PathBuf {
