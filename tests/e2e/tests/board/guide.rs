@@ -352,7 +352,7 @@ fn blocks() -> VecDeque<Block> {
     for command in SKIPPED.iter().chain(&[REVOKE]) {
         assert!(PAGE.contains(*command), "the guide no longer has {command}");
     }
-    PAGE.split("```").skip(1).step_by(2).map(parse_block).collect()
+    PAGE.split("```").skip(1).step_by(2).filter(|text| !text.starts_with("text\n")).map(parse_block).collect()
 }
 
 fn parse_block(text: &'static str) -> Block {
