@@ -27,6 +27,8 @@ const SKIPPED: &[&str] = &[
     "grep 'weak key'",
     // The page quotes the unit, whose own command is run.
     "rusty-kv mirror cams/ --to",
+    // `three_boards_deliver_behind_ufw_limit` runs it.
+    "mirror check offsite",
 ];
 
 #[test]
