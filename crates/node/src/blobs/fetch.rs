@@ -209,7 +209,9 @@ fn record_repair(node: &Node, blob: BlobRef) {
 /// Whether the blob fits and leaves the disk above its low mark. If not, its partly fetched file is removed,
 /// as that may be what fills the disk.
 async fn has_space_for(node: &Arc<Node>, blob: BlobRef) -> bool {
-    let (space, blobs, hash) = (*node.disk.space.borrow(), node.blobs.files.clone(), BlobHash(blob.hash));
+    let space = *node.disk.space.borrow();
+    let blobs = node.blobs.files.clone();
+    let hash = BlobHash(blob.hash);
     let fits = move || {
         if space.free_bytes + blobs.pulled_bytes(&hash)? >= space.low_mark_bytes + blob.size {
             return Ok(true);

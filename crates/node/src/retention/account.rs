@@ -13,13 +13,13 @@ use replica::{
 use storage::StateStore;
 
 use super::{
-    choice::held_by_giving,
-    deletion::{Claim, ENTRY_BYTES, Evicting},
+    choice::evicting_bucket_bytes,
+    deletion::{Claim, ENTRY_BYTES, EvictingBuckets},
     planted::{Bug, is_planted},
 };
 use crate::holdings::touched::TouchedShards;
 
-/// An update ends after so many holders, and the next one continues.
+/// An update ends after this many holders, and the next one continues.
 pub const UPDATE_HOLDERS_MAX: usize = 20_000;
 /// Adjacent shards that are read together.
 const RUN_SHARDS_MAX: u16 = 64;
@@ -30,7 +30,7 @@ pub const CROWDED_TOLERANCE_BYTES: u64 = 16 << 20;
 
 /// Bytes that deletions for space can reach.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Held {
+pub struct StoredBytes {
     /// Live in buckets with `delete-oldest`, and nowhere else. It includes the part below their limit.
     pub file_bytes: u64,
     /// In trashes, and live nowhere.
@@ -39,11 +39,11 @@ pub struct Held {
     pub record_bytes: u64,
 }
 
-impl Held {
+impl StoredBytes {
     /// As the state counts them, regardless of sharing.
-    pub fn nominal(buckets: &[Bucket], trashes: &[Trash]) -> Held {
-        Held {
-            file_bytes: held_by_giving(buckets),
+    pub fn nominal(buckets: &[Bucket], trashes: &[Trash]) -> StoredBytes {
+        StoredBytes {
+            file_bytes: evicting_bucket_bytes(buckets),
             trash_bytes: trashes.iter().map(|trash| trash.bytes).sum(),
             record_bytes: trashes.iter().map(|trash| trash.entries * ENTRY_BYTES).sum(),
         }
@@ -58,7 +58,7 @@ impl Held {
         self.total_bytes() - protected_bytes.min(self.file_bytes)
     }
 
-    fn distance(&self, other: Held) -> u64 {
+    fn distance(&self, other: StoredBytes) -> u64 {
         self.file_bytes.abs_diff(other.file_bytes) + self.trash_bytes.abs_diff(other.trash_bytes)
     }
 }
@@ -66,7 +66,7 @@ impl Held {
 #[derive(Debug, Default)]
 pub struct Account {
     /// The buckets for which the shards were counted; `None` before the first update.
-    evicting: Option<Evicting>,
+    evicting: Option<EvictingBuckets>,
     /// Only of the shards that have one.
     corrections: BTreeMap<Shard, Correction>,
     stale: BTreeSet<Shard>,
@@ -75,7 +75,7 @@ pub struct Account {
     /// The last shard that was counted. Taking turns lets none of them stay stale.
     last: Option<Shard>,
     /// With the nominal sizes at the time at which they were counted.
-    crowded: BTreeMap<Shard, Held>,
+    crowded: BTreeMap<Shard, StoredBytes>,
 }
 
 /// What has to be added to the nominal sizes.
@@ -103,9 +103,9 @@ impl Account {
         buckets: &[Bucket],
         trashes: &[Trash],
         touched: &TouchedShards,
-    ) -> Result<Held, Error> {
-        let nominal = Held::nominal(buckets, trashes);
-        let evicting = Evicting::among(buckets);
+    ) -> Result<StoredBytes, Error> {
+        let nominal = StoredBytes::nominal(buckets, trashes);
+        let evicting = EvictingBuckets::among(buckets);
         let touched = touched.take();
         if nominal.total_bytes() == 0 {
             // Only what was touched after these sizes were read can need a correction.
@@ -131,14 +131,14 @@ impl Account {
         }
         let file_bytes = self.corrections.values().map(|correction| correction.file_bytes).sum();
         let trash_bytes = self.corrections.values().map(|correction| correction.trash_bytes).sum();
-        Ok(Held {
+        Ok(StoredBytes {
             file_bytes: nominal.file_bytes.saturating_add_signed(file_bytes),
             trash_bytes: nominal.trash_bytes.saturating_add_signed(trash_bytes),
             ..nominal
         })
     }
 
-    /// Otherwise the last update has left shards for the next one, and its result is an estimate.
+    /// False if the last update has left shards for the next one, so that its result is an estimate.
     pub fn is_complete(&self) -> bool {
         self.is_empty || self.stale.is_empty()
     }
@@ -154,10 +154,10 @@ impl Account {
     fn count(
         &mut self,
         state: &dyn StateStore,
-        evicting: &Evicting,
+        evicting: &EvictingBuckets,
         first: Shard,
         last: Shard,
-        nominal: Held,
+        nominal: StoredBytes,
     ) -> Result<usize, Error> {
         let mut tallies: BTreeMap<Content, Tally> = BTreeMap::new();
         state::visit_holders(state, first..=last, |content, holder| {

@@ -1,5 +1,5 @@
 //! Chooses what bucket rules delete next: values that are too old, exceed the bucket's size, or must be evicted
-//! because the disks are nearly full. `trash` and `order` say when the entries of trashes take their turns.
+//! because the disks are nearly full. `trash` and `order` say when the entries of trashes are deleted.
 //!
 //! The state lists the values of such buckets in write order, and deletion always starts at the head of a list.
 //! Dates do not affect the order: a value with an earlier date than its predecessors was still written after
@@ -23,11 +23,11 @@ use storage::StateStore;
 
 use super::{
     deletion::{Choice, DELETED_MAX, Deletion},
-    order::{OldestFiles, Order},
+    order::{EvictionOrder, OldestFiles},
     planted::{Bug, is_planted},
-    seen::Seen,
     space::Quota,
-    trash::Quiet,
+    trash::TrashExpiry,
+    view::StateView,
 };
 use crate::shared::expiry_clock::Clock;
 
@@ -35,77 +35,78 @@ use crate::shared::expiry_clock::Clock;
 /// are shorter.
 const PAGES_MAX: usize = 4;
 
-/// What is known of the lists, so that they need not be read again.
+/// Chooses the next deletion. It remembers its position in each list, so that lists need not be read again.
 #[derive(Debug, Default)]
-pub struct Lists {
-    buckets: BTreeMap<String, Known>,
-    trashes: Quiet,
-    order: Order,
+pub struct Chooser {
+    buckets: BTreeMap<String, ListCursor>,
+    trashes: TrashExpiry,
+    order: EvictionOrder,
 }
 
 #[derive(Debug)]
-struct Known {
+struct ListCursor {
     rules: BucketRules,
     restores: u64,
     /// No value up to this revision is on the list any more.
-    gone: Index,
+    deleted_through: Index,
     /// Before this time, nothing on the list is too old.
-    quiet_until: i64,
+    next_due_at: i64,
 }
 
-impl Lists {
+impl Chooser {
     /// `quota`: what to evict for disk space.
     pub fn next(
         &mut self,
         state: &dyn StateStore,
-        seen: &Seen,
+        view: &StateView,
         clock: &Clock,
         quota: Quota,
     ) -> Result<Option<Choice>, Error> {
-        let listed = || seen.buckets.iter().filter(|bucket| !bucket.is_being_listed && holds_values(bucket));
+        let listed = || view.buckets.iter().filter(|bucket| !bucket.is_being_listed && holds_values(bucket));
         self.buckets.retain(|name, _| listed().any(|bucket| bucket.name == *name));
-        if let Some(choice) = self.trashes.next_due(state, seen, clock)? {
+        if let Some(choice) = self.trashes.next_due(state, view, clock)? {
             return Ok(Some(choice));
         }
         for bucket in listed() {
-            if let Some(choice) = self.by_rules(state, seen, bucket, clock)? {
+            if let Some(choice) = self.next_due(state, view, bucket, clock)? {
                 return Ok(Some(choice));
             }
         }
         self.order.rewind_if_due();
         if quota.wanted_bytes > 0 {
-            let evictable = listed().filter(|bucket| gives_way(bucket) && quota.above_limit_bytes > 0);
+            let evictable = listed().filter(|bucket| evicts_oldest(bucket) && quota.above_limit_bytes > 0);
             let oldest = self.oldest_files(state, evictable.collect())?;
-            if let Some(choice) = self.order.next(state, seen, oldest, quota)? {
+            if let Some(choice) = self.order.next(state, view, oldest, quota)? {
                 return Ok(Some(choice));
             }
         }
-        let Some(unlisted) = seen.buckets.iter().find(|bucket| bucket.is_being_listed) else {
+        let Some(unlisted) = view.buckets.iter().find(|bucket| bucket.is_being_listed) else {
             return Ok(None);
         };
         let changes = vec![BucketChange::ListOlder { name: unlisted.name.clone() }];
         Ok(Some(Choice { changes, ..Choice::default() }))
     }
 
-    fn by_rules(
+    fn next_due(
         &mut self,
         state: &dyn StateStore,
-        seen: &Seen,
+        view: &StateView,
         bucket: &Bucket,
         clock: &Clock,
     ) -> Result<Option<Choice>, Error> {
-        let (excess, keep_s) = (excess(bucket), bucket.rules.keep_s);
-        let known = self.known(bucket);
-        if excess == 0 && (keep_s.is_none() || clock.now() < known.quiet_until) {
+        let excess = excess_bytes(bucket);
+        let keep_s = bucket.rules.keep_s;
+        let cursor = self.cursor(bucket);
+        if excess == 0 && (keep_s.is_none() || clock.now() < cursor.next_due_at) {
             return Ok(None);
         }
-        let page = known.oldest(state, &bucket.name, DELETED_MAX)?;
+        let page = cursor.read_oldest(state, &bucket.name, DELETED_MAX)?;
         let is_too_old = |value: &Aged| {
             let age_s = clock.now().saturating_sub(clock.written_by(value.at));
             keep_s.is_some_and(|keep_s| u64::try_from(age_s).is_ok_and(|age_s| age_s >= keep_s))
         };
-        let newest = newest(bucket, &page);
-        let mut deletion = Deletion::new(state, &seen.buckets, PurgeCause::Due);
+        let newest = newest_revision(bucket, &page);
+        let mut deletion = Deletion::new(state, &view.buckets, PurgeCause::Due);
         let mut bytes = 0;
         for value in &page {
             let is_excess = bytes < excess && value.revision < newest;
@@ -120,7 +121,7 @@ impl Lists {
             // Nothing changes before the clock advances.
             let next = clock.now().saturating_add(1);
             let due = page.first().map(|oldest| oldest.at.saturating_add_unsigned(keep_s.unwrap_or(0)));
-            known.quiet_until = due.map_or(next, |due| due.max(next));
+            cursor.next_due_at = due.map_or(next, |due| due.max(next));
         }
         Ok(choice)
     }
@@ -131,14 +132,14 @@ impl Lists {
         state: &dyn StateStore,
         buckets: Vec<&'a Bucket>,
     ) -> Result<OldestFiles<'a>, Error> {
-        let most = (PAGES_MAX * DELETED_MAX / buckets.len().max(1)).clamp(1, DELETED_MAX);
+        let page_size = (PAGES_MAX * DELETED_MAX / buckets.len().max(1)).clamp(1, DELETED_MAX);
         let mut files = Vec::new();
         let mut ends = Vec::new();
         for bucket in buckets {
-            let page = self.known(bucket).oldest(state, &bucket.name, most)?;
-            let newest = newest(bucket, &page);
+            let page = self.cursor(bucket).read_oldest(state, &bucket.name, page_size)?;
+            let newest = newest_revision(bucket, &page);
             // Beyond a full page, its bucket may have values older than those of the others.
-            if page.len() >= most && newest == Index::MAX {
+            if page.len() >= page_size && newest == Index::MAX {
                 ends.extend(page.last().map(|last| last.revision));
             }
             files.extend(page.into_iter().filter(|file| file.revision < newest).map(|file| (bucket, file)));
@@ -147,49 +148,57 @@ impl Lists {
         Ok(OldestFiles { files: files.into(), end: ends.into_iter().min() })
     }
 
-    fn known(&mut self, bucket: &Bucket) -> &mut Known {
+    fn cursor(&mut self, bucket: &Bucket) -> &mut ListCursor {
         let restores = bucket.trash.as_ref().map_or(0, |trash| trash.restores);
-        let new = || Known { rules: bucket.rules, restores, gone: 0, quiet_until: i64::MIN };
-        let known = self.buckets.entry(bucket.name.clone()).or_insert_with(new);
-        if known.restores != restores {
-            *known = new();
+        let new = || ListCursor { rules: bucket.rules, restores, deleted_through: 0, next_due_at: i64::MIN };
+        let cursor = self.buckets.entry(bucket.name.clone()).or_insert_with(new);
+        if cursor.restores != restores {
+            *cursor = new();
         }
-        if known.rules != bucket.rules {
-            (known.rules, known.quiet_until) = (bucket.rules, i64::MIN);
+        if cursor.rules != bucket.rules {
+            cursor.rules = bucket.rules;
+            cursor.next_due_at = i64::MIN;
         }
-        known
+        cursor
     }
 }
 
-impl Known {
+impl ListCursor {
     /// The first values on the list. The scan starts after those already deleted, because a database is slow to
     /// skip many tombstones.
-    fn oldest(&mut self, state: &dyn StateStore, bucket: &str, most: usize) -> Result<Vec<Aged>, Error> {
-        let page = state::aged(state, bucket, self.gone, most)?;
+    fn read_oldest(
+        &mut self,
+        state: &dyn StateStore,
+        bucket: &str,
+        page_size: usize,
+    ) -> Result<Vec<Aged>, Error> {
+        let page = state::aged(state, bucket, self.deleted_through, page_size)?;
         if let Some(first) = page.first() {
-            self.gone = first.revision - 1;
+            self.deleted_through = first.revision - 1;
         }
         Ok(page)
     }
 }
 
 /// The revision of the bucket's newest value if the first page of its list has it, and otherwise a later one.
-fn newest(bucket: &Bucket, page: &[Aged]) -> Index {
-    let is_all = bucket.usage.is_none_or(|usage| usage.values <= page.len() as u64);
-    page.last().filter(|_| is_all && !is_planted(Bug::NewestGoes)).map_or(Index::MAX, |last| last.revision)
+fn newest_revision(bucket: &Bucket, page: &[Aged]) -> Index {
+    let is_whole_list = bucket.usage.is_none_or(|usage| usage.values <= page.len() as u64);
+    page.last()
+        .filter(|_| is_whole_list && !is_planted(Bug::NewestEvicted))
+        .map_or(Index::MAX, |last| last.revision)
 }
 
 /// The buckets that can currently evict values for disk space.
-pub fn giving(buckets: &[Bucket]) -> impl Iterator<Item = &Bucket> {
-    buckets.iter().filter(|bucket| gives_way(bucket) && !bucket.is_being_listed)
+pub fn evicting_buckets(buckets: &[Bucket]) -> impl Iterator<Item = &Bucket> {
+    buckets.iter().filter(|bucket| evicts_oldest(bucket) && !bucket.is_being_listed)
 }
 
-pub fn held_by_giving(buckets: &[Bucket]) -> u64 {
-    giving(buckets).filter_map(|bucket| bucket.usage).map(|usage| usage.bytes).sum()
+pub fn evicting_bucket_bytes(buckets: &[Bucket]) -> u64 {
+    evicting_buckets(buckets).filter_map(|bucket| bucket.usage).map(|usage| usage.bytes).sum()
 }
 
 /// All bytes ever written to these buckets, less those that users deleted.
-pub fn taken_in<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
+pub fn net_bytes_written<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
     buckets
         .filter_map(|bucket| bucket.usage)
         .map(|usage| usage.bytes.saturating_add(usage.retired_bytes))
@@ -197,7 +206,7 @@ pub fn taken_in<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
 }
 
 /// Whether a bucket evicts its oldest values when the disks are nearly full.
-pub fn gives_way(bucket: &Bucket) -> bool {
+pub fn evicts_oldest(bucket: &Bucket) -> bool {
     bucket.rules.when_full == WhenFull::DeleteOldest
 }
 
@@ -206,7 +215,7 @@ pub fn holds_values(bucket: &Bucket) -> bool {
 }
 
 /// Bytes to delete to bring the bucket back within its size.
-fn excess(bucket: &Bucket) -> u64 {
+fn excess_bytes(bucket: &Bucket) -> u64 {
     let (Some(usage), Some(max)) = (bucket.usage, bucket.rules.deletes_above()) else { return 0 };
     if usage.bytes > max { usage.bytes - (max - rules::eviction_slack_bytes(max)) } else { 0 }
 }

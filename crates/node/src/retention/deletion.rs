@@ -1,7 +1,8 @@
 //! How many bytes a deletion frees.
 //!
-//! Stored bytes take space until their last holder goes, so they belong to the holder with the strongest [`Claim`].
-//! A [`Deletion`] applies that rule to the files and entries that go next, and `account` to all that could go.
+//! Stored bytes take space until their last holder is deleted, so they belong to the holder with the
+//! strongest [`Claim`]. A [`Deletion`] applies that rule to the files and entries that are deleted next, and
+//! `account` to all that could be.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use replica::{
 use storage::StateStore;
 
 use super::{
-    choice::giving,
+    choice::evicting_buckets,
     planted::{Bug, is_planted},
 };
 
@@ -38,11 +39,11 @@ pub enum Claim {
 
 /// The names of the buckets whose files may be evicted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Evicting(BTreeSet<Vec<u8>>);
+pub struct EvictingBuckets(BTreeSet<Vec<u8>>);
 
-impl Evicting {
-    pub fn among(buckets: &[Bucket]) -> Evicting {
-        Evicting(giving(buckets).map(|bucket| bucket.name.clone().into_bytes()).collect())
+impl EvictingBuckets {
+    pub fn among(buckets: &[Bucket]) -> EvictingBuckets {
+        EvictingBuckets(evicting_buckets(buckets).map(|bucket| bucket.name.clone().into_bytes()).collect())
     }
 
     pub fn claim(&self, holder: &Holder) -> Claim {
@@ -71,12 +72,12 @@ pub struct Choice {
     pub is_short_lived: bool,
 }
 
-/// Files and entries that go together, and what that frees.
+/// Files and entries that are deleted together, and what that frees.
 pub struct Deletion<'a> {
     state: &'a dyn StateStore,
-    evicting: Evicting,
+    evicting: EvictingBuckets,
     cause: PurgeCause,
-    /// The holders of the contents that were looked at, including those that go.
+    /// The holders of the contents that were read, including those that are deleted.
     holders: BTreeMap<Content, Vec<Holder>>,
     keys: BTreeSet<Vec<u8>>,
     /// The revisions of these keys, by bucket.
@@ -93,7 +94,7 @@ impl<'a> Deletion<'a> {
     pub fn new(state: &'a dyn StateStore, buckets: &[Bucket], cause: PurgeCause) -> Deletion<'a> {
         Deletion {
             state,
-            evicting: Evicting::among(buckets),
+            evicting: EvictingBuckets::among(buckets),
             cause,
             holders: BTreeMap::new(),
             keys: BTreeSet::new(),
@@ -109,7 +110,8 @@ impl<'a> Deletion<'a> {
         self.len() >= DELETED_MAX
     }
 
-    /// Adds a file. If it is the last live copy and goes for space, the entries that share its bytes go with it.
+    /// Adds a file. If it is the last live copy and is evicted for space, the entries that share its bytes
+    /// are deleted with it.
     pub fn add_file(&mut self, bucket: &Bucket, file: &Aged) -> Result<(), Error> {
         self.keys.insert(file.key.clone());
         self.revisions.entry(bucket.name.clone()).or_default().insert(file.revision);
@@ -119,7 +121,7 @@ impl<'a> Deletion<'a> {
             let hash = state::head(self.state, &file.key)?.map(|head| head.hash());
             self.evicted_bytes += if contents.is_empty() { file.size } else { 0 };
             for content in contents.iter().copied() {
-                if self.claim_left(content)? <= Claim::Trash {
+                if self.remaining_claim(content)? <= Claim::Trash {
                     self.evicted_bytes += content.size;
                     if !goes_to_trash {
                         self.add_entries_of(content, hash)?;
@@ -143,14 +145,15 @@ impl<'a> Deletion<'a> {
     pub fn is_live(&mut self, entry: &TrashEntry) -> Result<bool, Error> {
         let contents = state::contents_of_entry(self.state, entry)?;
         for content in &contents {
-            if self.claim_left(*content)? <= Claim::Trash {
+            if self.remaining_claim(*content)? <= Claim::Trash {
                 return Ok(false);
             }
         }
         Ok(!contents.is_empty())
     }
 
-    /// `None` if nothing was added. Files go first, so that an interruption leaves entries rather than lacks them.
+    /// `None` if nothing was added. Files are deleted first, so that an interruption leaves too many trash
+    /// entries rather than too few.
     pub fn finish(self) -> Option<Choice> {
         let values = self.len();
         let mut changes = Vec::new();
@@ -189,7 +192,7 @@ impl<'a> Deletion<'a> {
             self.freed_bytes += size;
         }
         for content in contents {
-            if self.claim_left(content)? == Claim::None && self.freed.insert(content) {
+            if self.remaining_claim(content)? == Claim::None && self.freed.insert(content) {
                 self.freed_bytes += content.size;
             }
         }
@@ -211,7 +214,7 @@ impl<'a> Deletion<'a> {
     }
 
     /// The strongest claim among the holders that stay.
-    fn claim_left(&mut self, content: Content) -> Result<Claim, Error> {
+    fn remaining_claim(&mut self, content: Content) -> Result<Claim, Error> {
         if !self.holders.contains_key(&content) {
             self.holders.insert(content, state::holders(self.state, content, HOLDERS_MAX + 1)?);
         }
@@ -221,8 +224,8 @@ impl<'a> Deletion<'a> {
             Holder::Entry { id, .. } => !self.entries.contains_key(id),
             Holder::Upload => true,
         });
-        let of_unread = if holders.len() > HOLDERS_MAX { Claim::Trash } else { Claim::None };
-        Ok(staying.map(|holder| self.evicting.claim(holder)).fold(of_unread, Claim::max))
+        let unread_claim = if holders.len() > HOLDERS_MAX { Claim::Trash } else { Claim::None };
+        Ok(staying.map(|holder| self.evicting.claim(holder)).fold(unread_claim, Claim::max))
     }
 }
 

@@ -31,7 +31,7 @@ struct Scenario {
     start: Instant,
     now_ms: u64,
     /// Interval between a node's checks.
-    look_ms: u64,
+    check_period_ms: u64,
     nodes: [Clock; NODES],
     leader: usize,
     term: Term,
@@ -53,7 +53,7 @@ impl Scenario {
         let mut scenario = Scenario {
             start,
             now_ms: 0,
-            look_ms: SECOND_MS,
+            check_period_ms: SECOND_MS,
             nodes: std::array::from_fn(|_| Clock::new(start)),
             leader: 0,
             term: Term(1),
@@ -72,7 +72,7 @@ impl Scenario {
         self.start + Duration::from_millis(self.now_ms)
     }
 
-    fn look(&mut self, node: usize) -> Option<Due> {
+    fn check_clock(&mut self, node: usize) -> Option<Due> {
         let leads = (node == self.leader).then_some(self.term);
         let ends = self.keys.keys().next().copied();
         let view = View { time: self.time, pause_s: self.rules_s, ends, leads };
@@ -97,7 +97,7 @@ impl Scenario {
 
     /// One check by the leader.
     fn lead(&mut self) {
-        while let Some(due) = self.look(self.leader) {
+        while let Some(due) = self.check_clock(self.leader) {
             self.settle();
             self.apply(due.at);
             self.nodes[self.leader].wrote(due, self.term, self.time);
@@ -108,9 +108,9 @@ impl Scenario {
     fn pass(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         while self.now_ms < end {
-            self.now_ms = end.min(self.now_ms + self.look_ms);
+            self.now_ms = end.min(self.now_ms + self.check_period_ms);
             for follower in (0..NODES).filter(|node| *node != self.leader).collect::<Vec<_>>() {
-                assert_eq!(self.look(follower), None);
+                assert_eq!(self.check_clock(follower), None);
             }
             self.lead();
         }
@@ -133,7 +133,8 @@ impl Scenario {
 
     /// Another node leads from now on.
     fn elect(&mut self, node: usize) {
-        (self.leader, self.term) = (node, Term(self.term.0 + 1));
+        self.leader = node;
+        self.term = Term(self.term.0 + 1);
     }
 
     fn restart(&mut self, node: usize) {
@@ -180,7 +181,7 @@ fn a_key_ends_within_two_seconds_of_its_time_and_never_early_under_one_leader() 
 #[test]
 fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
     let mut scenario = Scenario::begin();
-    scenario.look_ms = 60 * SECOND_MS;
+    scenario.check_period_ms = 60 * SECOND_MS;
     scenario.set(30 * DAY_MS);
     scenario.pass(10 * DAY_MS);
     for node in 0..NODES {
@@ -190,8 +191,8 @@ fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
     scenario.pass(21 * DAY_MS);
     assert!(scenario.entries < 1_000, "{}", scenario.entries);
     let [ended] = scenario.ended[..] else { panic!("{:?}", scenario.ended) };
-    assert!(ended.age_ms <= 30 * DAY_MS + HOUR_MS + 2 * scenario.look_ms, "{ended:?}");
-    scenario.look_ms = SECOND_MS;
+    assert!(ended.age_ms <= 30 * DAY_MS + HOUR_MS + 2 * scenario.check_period_ms, "{ended:?}");
+    scenario.check_period_ms = SECOND_MS;
     // The others continue from the leader's time, because they have followed it. A key that is written long after
     // the last entry is no exception.
     scenario.set(30 * DAY_MS);
@@ -209,7 +210,8 @@ fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
 #[test]
 fn no_key_ends_early_whatever_becomes_of_the_leaders() {
     for seed in 0..100 {
-        let (mut scenario, mut numbers) = (Scenario::begin(), Numbers(seed));
+        let mut scenario = Scenario::begin();
+        let mut numbers = Numbers(seed);
         for _ in 0..400 {
             let node = numbers.below(NODES as u64) as usize;
             match numbers.below(12) {
@@ -230,9 +232,9 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
                 3 => scenario.rules_s = [None, Some(60), Some(3_600)][numbers.below(3) as usize],
                 4 | 5 => scenario.set([1, 5, 90, 4_000, 500_000][numbers.below(5) as usize] * SECOND_MS),
                 // A node is too busy to check as often as it should.
-                6 if node != scenario.leader => assert_eq!(scenario.look(node), None),
+                6 if node != scenario.leader => assert_eq!(scenario.check_clock(node), None),
                 7 => {
-                    let due = scenario.look(scenario.leader);
+                    let due = scenario.check_clock(scenario.leader);
                     scenario.pending.extend(due.map(|due| due.at));
                 }
                 8 => scenario.settle(),

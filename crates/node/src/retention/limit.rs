@@ -11,7 +11,7 @@ use replica::{
     state::{self, BucketRules, PARTS_MAX, WhenFull},
 };
 
-use super::{account::Held, space::margin};
+use super::{account::StoredBytes, space::margin};
 use crate::{
     Error, Node,
     error::{exceeds_bucket, not_executed, rejected},
@@ -47,7 +47,7 @@ impl Limit {
     /// Fails if a copy would take the working space of the buckets with `delete-oldest`, and counts it otherwise.
     pub fn charge_copy(node: &Node, from: &[u8], to: &[u8], size: u64, is_shared: bool) -> Result<(), Error> {
         let is_admitted = node.disk.allowance.admits_copy(from, to, size, is_shared, Instant::now());
-        if is_admitted { Ok(()) } else { Err(no_allowance(node)) }
+        if is_admitted { Ok(()) } else { Err(allowance_error(node)) }
     }
 
     /// For a move or a restore that stores `bytes` a second time. Fails if something would be deleted for them.
@@ -117,7 +117,7 @@ impl Limit {
         // Other uploads may have used it up meanwhile.
         let is_used_up = node.disk.allowance.left_bytes().is_some_and(|left| left < 0);
         if is_used_up || allowed.saturating_sub_unsigned(bytes) < 0 {
-            Err(no_allowance(node))
+            Err(allowance_error(node))
         } else {
             Ok(())
         }
@@ -128,8 +128,8 @@ impl Limit {
         let bytes = bytes.saturating_add(self.other_parts_bytes);
         // `replaced_bytes` lets a value shrink in a bucket that refuses, and is 0 in others.
         match self.rules.max_bytes {
-            Some(most) if bytes > most.max(self.replaced_bytes) => {
-                Err(exceeds_bucket(most, self.rules.refuses_above().is_some()))
+            Some(max_bytes) if bytes > max_bytes.max(self.replaced_bytes) => {
+                Err(exceeds_bucket(max_bytes, self.rules.refuses_above().is_some()))
             }
             _ => Ok(()),
         }
@@ -137,7 +137,7 @@ impl Limit {
 }
 
 /// A disk that is full for everybody is the better explanation.
-fn no_allowance(node: &Node) -> Error {
+fn allowance_error(node: &Node) -> Error {
     refused(node, if node.disk.is_full() { Failure::NoSpace } else { Failure::SpaceReserved })
 }
 
@@ -150,7 +150,8 @@ async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     let (buckets, trashes) =
         read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
     let shared_bytes = node.disk.shared_bytes.load(Ordering::Relaxed);
-    let held_bytes = Held::nominal(&buckets, &trashes).total_bytes().saturating_sub_signed(shared_bytes);
+    let held_bytes =
+        StoredBytes::nominal(&buckets, &trashes).total_bytes().saturating_sub_signed(shared_bytes);
     let protected_bytes = node.disk.protected_bytes.load(Ordering::Relaxed);
     let spare_bytes = spare_bytes.saturating_add_unsigned(node.disk.uncollected_bytes());
     if held_bytes <= protected_bytes || fits(size, spare_bytes, held_bytes, protected_bytes) {

@@ -18,16 +18,16 @@ use tokio::{
 use super::space::Disk;
 use crate::{Member, Node, peers::dial_services};
 
-const ANSWER_TIMEOUT_MS: u64 = 1_000;
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs no
 /// space.
-const KNOWN_FOR: Duration = Duration::from_secs(10);
+const REPORT_LIFETIME: Duration = Duration::from_secs(10);
 
 pub type Report = wire::TellRoomResponse;
 
 /// The connections to other members, and what they reported last.
 #[derive(Default)]
-pub struct Members {
+pub struct DiskReports {
     clients: BTreeMap<NodeId, RaftClient<Channel>>,
     reports: BTreeMap<NodeId, (Instant, Report)>,
 }
@@ -72,7 +72,7 @@ fn disk(report: &Report) -> Disk {
         spare_bytes: report.spare_bytes,
         used_bytes: report.used_bytes,
         total_bytes: report.disk_bytes,
-        reclaimed: report.reclaimed_index,
+        reclaimed_index: report.reclaimed_index,
         uncollected_bytes: report.uncollected_bytes,
         is_newcomer: false,
     }
@@ -105,14 +105,14 @@ fn capacity_for_data(report: &Report) -> Option<i64> {
     Some(report.capacity_bytes?.saturating_sub_unsigned(Reserve::bytes_for(disk(report).size_bytes())))
 }
 
-impl Members {
+impl DiskReports {
     /// For the leader: the disks of the voters and the newcomers.
-    pub async fn disks(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, Disk> {
+    pub async fn poll_disks(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, Disk> {
         let status = member.engine.status();
         let membership = &status.membership;
         let counts =
             |id: &NodeId| *id != node.id && (membership.is_voter(*id) || is_newcomer(membership, *id));
-        self.ask(node, member, membership.members().filter(counts).collect()).await;
+        self.poll(node, member, membership.members().filter(counts).collect()).await;
         let own = space_report(node);
         let others = self.reports.iter().filter_map(|(id, (_, report))| {
             Some((*id, counted_disk(report, &own, membership.is_voter(*id))?))
@@ -140,33 +140,36 @@ impl Members {
     }
 
     /// For any other member: the leader's report, if it answers now.
-    pub async fn leader(&mut self, node: &Arc<Node>, member: &Member) -> Option<Report> {
+    pub async fn poll_leader(&mut self, node: &Arc<Node>, member: &Member) -> Option<Report> {
         let leader = member.engine.status().leader.filter(|leader| *leader != node.id)?;
-        self.ask(node, member, vec![leader]).await;
+        self.poll(node, member, vec![leader]).await;
         self.reports.remove(&leader).map(|(_, report)| report)
     }
 
     /// Asks these members at the same time, and forgets all others.
-    async fn ask(&mut self, node: &Arc<Node>, member: &Member, ids: Vec<NodeId>) {
-        let (mut clients, mut asked) = (std::mem::take(&mut self.clients), JoinSet::new());
+    async fn poll(&mut self, node: &Arc<Node>, member: &Member, ids: Vec<NodeId>) {
+        let mut clients = std::mem::take(&mut self.clients);
+        let mut requests = JoinSet::new();
         for id in ids.iter().copied() {
-            let (node, cluster_id, client) = (node.clone(), member.cluster_id, clients.remove(&id));
-            asked.spawn(async move {
-                let answer = ask(&node, cluster_id, id, client);
-                Some((id, timeout(Duration::from_millis(ANSWER_TIMEOUT_MS), answer).await.ok()??))
+            let node = node.clone();
+            let cluster_id = member.cluster_id;
+            let client = clients.remove(&id);
+            requests.spawn(async move {
+                let response = request_report(&node, cluster_id, id, client);
+                Some((id, timeout(REPORT_TIMEOUT, response).await.ok()??))
             });
         }
-        while let Some(answer) = asked.join_next().await {
-            if let Ok(Some((id, (client, report)))) = answer {
+        while let Some(response) = requests.join_next().await {
+            if let Ok(Some((id, (client, report)))) = response {
                 self.clients.insert(id, client);
                 self.reports.insert(id, (Instant::now(), report));
             }
         }
-        self.reports.retain(|id, (reported, _)| ids.contains(id) && reported.elapsed() < KNOWN_FOR);
+        self.reports.retain(|id, (reported, _)| ids.contains(id) && reported.elapsed() < REPORT_LIFETIME);
     }
 }
 
-async fn ask(
+async fn request_report(
     node: &Node,
     cluster_id: [u8; 16],
     id: NodeId,
@@ -176,8 +179,8 @@ async fn ask(
         Some(client) => client,
         None => RaftClient::new(dial_services(node, id).await?),
     };
-    let question = wire::TellRoomRequest { cluster_id: cluster_id.to_vec().into(), from: node.id.0 };
-    let report = client.tell_room(question).await.ok()?.into_inner();
+    let request = wire::TellRoomRequest { cluster_id: cluster_id.to_vec().into(), from: node.id.0 };
+    let report = client.tell_room(request).await.ok()?.into_inner();
     Some((client, report))
 }
 

@@ -1,8 +1,8 @@
-//! The order in which space is taken (safety rule 22). Its first step, what is deleted and not yet collected, is part
-//! of the need (`space`). The others are the [`STEPS`] here.
+//! The order in which space is taken (safety rule 22). Its first step, what is deleted and not yet collected,
+//! is part of the eviction target (`space`). The others are the [`STEPS`] here.
 //!
 //! Invariants:
-//! - a step gives nothing until those before it have nothing left;
+//! - a step deletes nothing until those before it have nothing left;
 //! - files are evicted oldest first across all buckets that allow it, each one whole, while these are above their limit;
 //! - an entry whose bytes are live frees only its records, and may become the only copy. So it stays until its last
 //!   live copy is evicted, unless it is short-lived or nothing else is left.
@@ -17,18 +17,19 @@ use replica::{
 use storage::StateStore;
 
 use super::{
-    choice::giving,
+    choice::evicting_buckets,
     deletion::{Choice, Deletion},
     planted::{Bug, is_planted},
-    seen::Seen,
     space::Quota,
+    view::StateView,
 };
 
 /// Entries that one choice passes over. The next choice continues behind them.
 pub const SKIPPED_MAX: usize = 2_000;
 /// Entries that were passed over may qualify later. Up to this many are simply read again for each choice.
 const REREAD_MAX: usize = SKIPPED_MAX / 2;
-/// More are read again after a pause of one check for each so many, so that a moved archive costs little.
+/// If there are more, reading them again is delayed by one check per this many entries, so that a moved
+/// archive costs little.
 const REREAD_PER_CHECK: usize = 100;
 
 const STEPS: [Step; 6] =
@@ -56,7 +57,7 @@ pub struct OldestFiles<'a> {
 }
 
 #[derive(Debug, Default)]
-pub struct Order(BTreeMap<Step, Cursor>);
+pub struct EvictionOrder(BTreeMap<Step, Cursor>);
 
 /// How far a step has searched the trashes.
 #[derive(Debug, Default)]
@@ -66,7 +67,7 @@ struct Cursor {
     skipped: usize,
 }
 
-impl Order {
+impl EvictionOrder {
     /// Called once before each choice, whether space is short or not.
     pub fn rewind_if_due(&mut self) {
         self.0.retain(|_, cursor| {
@@ -78,13 +79,13 @@ impl Order {
     pub fn next(
         &mut self,
         state: &dyn StateStore,
-        seen: &Seen,
+        view: &StateView,
         mut oldest: OldestFiles<'_>,
         quota: Quota,
     ) -> Result<Option<Choice>, Error> {
         for step in STEPS {
             // The files that are not listed yet come before the rest of the trash.
-            if step > Step::Oldest && seen.buckets.iter().any(|bucket| bucket.is_being_listed) {
+            if step > Step::Oldest && view.buckets.iter().any(|bucket| bucket.is_being_listed) {
                 return Ok(None);
             }
             if step == Step::Records && quota.urgent_bytes == 0 {
@@ -92,13 +93,13 @@ impl Order {
             }
             let files =
                 if step == Step::Oldest { std::mem::take(&mut oldest) } else { OldestFiles::default() };
-            let search = Search::begin(state, seen, step, self.0.entry(step).or_default())?;
+            let search = Search::begin(state, view, step, self.0.entry(step).or_default())?;
             if let Some(choice) = search.choose(files, quota)? {
                 return Ok(Some(Choice { is_short_lived: step == Step::ShortLived, ..choice }));
             }
         }
         // Then an entry that was passed over has become the only copy.
-        if seen.held.trash_bytes > 0 {
+        if view.held.trash_bytes > 0 {
             self.0.clear();
         }
         Ok(None)
@@ -114,11 +115,11 @@ impl Step {
         }
     }
 
-    fn covers(self, trash: &Trash, seen: &Seen) -> bool {
+    fn covers(self, trash: &Trash, view: &StateView) -> bool {
         match self {
             Step::ShortLived => !is_planted(Bug::OldFramesStay),
             Step::SecondCopies => trash.entries > trash.files && trash.bytes > 0,
-            Step::Oldest => giving(&seen.buckets)
+            Step::Oldest => evicting_buckets(&view.buckets)
                 .any(|bucket| bucket.name == trash.name && trash.is_evicted_by_age(bucket.rules)),
             Step::LaterVersions | Step::Remaining | Step::Records => true,
         }
@@ -130,7 +131,7 @@ struct Search<'a> {
     state: &'a dyn StateStore,
     step: Step,
     cursor: &'a mut Cursor,
-    /// The next entry of each trash, with the name of that.
+    /// The next entry of each trash, with the trash's name.
     heads: BTreeMap<TrashPosition, (&'a str, TrashEntry)>,
     deletion: Deletion<'a>,
 }
@@ -138,16 +139,16 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     fn begin(
         state: &'a dyn StateStore,
-        seen: &'a Seen,
+        view: &'a StateView,
         step: Step,
         cursor: &'a mut Cursor,
     ) -> Result<Search<'a>, Error> {
         // Until all members are upgraded, short-lived versions go in the same order, but as any other entry.
         let is_silent = step == Step::ShortLived && state::level(state)? >= levels::TRASH_ORDER;
         let cause = if is_silent { PurgeCause::ShortLived } else { PurgeCause::Space };
-        let deletion = Deletion::new(state, &seen.buckets, cause);
+        let deletion = Deletion::new(state, &view.buckets, cause);
         let mut search = Search { state, step, cursor, heads: BTreeMap::new(), deletion };
-        for trash in seen.filled_trashes().filter(|trash| step.covers(trash, seen)) {
+        for trash in view.filled_trashes().filter(|trash| step.covers(trash, view)) {
             search.read_next(&trash.name)?;
         }
         Ok(search)
@@ -165,7 +166,7 @@ impl<'a> Search<'a> {
             if oldest.end.is_some_and(|end| arrival > end) {
                 break;
             }
-            // The files of a transaction share one revision, and go together.
+            // The files of a transaction share one revision, and are deleted together.
             while let Some((bucket, file)) = oldest.files.pop_front_if(|(_, file)| file.revision == arrival) {
                 self.deletion.add_file(bucket, &file)?;
             }

@@ -11,9 +11,9 @@
 use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
 use super::{
-    choice::{giving, taken_in},
+    choice::{evicting_buckets, net_bytes_written},
     planted::{Bug, is_planted},
-    seen::Seen,
+    view::StateView,
 };
 
 const FILE: &str = "retention";
@@ -28,27 +28,27 @@ pub struct Peak {
     overshoot_bytes: u64,
     /// What the peak was before the deletions that a trash can still undo.
     former_bytes: u64,
-    /// The reading with the highest [`taken_in`] since the peak was last lowered.
+    /// The reading with the highest [`net_bytes_written`] since the peak was last lowered.
     highest: Reading,
     last: Option<Reading>,
-    saved: Saved,
+    saved: SavedPeak,
 }
 
 /// The buckets with `delete-oldest` at one time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reading {
     held_bytes: u64,
-    taken_in_bytes: u64,
+    net_written_bytes: u64,
     restores: u64,
     trashed_files: u64,
 }
 
 impl Reading {
-    fn of(seen: &Seen) -> Reading {
-        let trashes = || giving(&seen.buckets).filter_map(|bucket| bucket.trash.as_ref());
+    fn of(view: &StateView) -> Reading {
+        let trashes = || evicting_buckets(&view.buckets).filter_map(|bucket| bucket.trash.as_ref());
         Reading {
-            held_bytes: seen.held.file_bytes,
-            taken_in_bytes: taken_in(giving(&seen.buckets)),
+            held_bytes: view.held.file_bytes,
+            net_written_bytes: net_bytes_written(evicting_buckets(&view.buckets)),
             restores: trashes().map(|trash| trash.restores).sum(),
             trashed_files: trashes().map(|trash| trash.files).sum(),
         }
@@ -57,7 +57,7 @@ impl Reading {
 
 /// The contents of the file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Saved {
+pub struct SavedPeak {
     bytes: u64,
     /// An upper bound, because it shrinks with every new file.
     overshoot_bytes: u64,
@@ -65,8 +65,8 @@ pub struct Saved {
 }
 
 impl Peak {
-    pub fn resumed(saved: Saved) -> Peak {
-        let Saved { bytes, overshoot_bytes, former_bytes } = saved;
+    pub fn resumed(saved: SavedPeak) -> Peak {
+        let SavedPeak { bytes, overshoot_bytes, former_bytes } = saved;
         Peak { bytes, overshoot_bytes, former_bytes, saved, ..Peak::default() }
     }
 
@@ -77,7 +77,7 @@ impl Peak {
         let bytes = numbers.next().unwrap_or(0);
         let overshoot_bytes = numbers.next().unwrap_or(0);
         let former_bytes = numbers.next().unwrap_or(0);
-        Peak::resumed(Saved { bytes, overshoot_bytes, former_bytes })
+        Peak::resumed(SavedPeak { bytes, overshoot_bytes, former_bytes })
     }
 
     pub fn overshoot_bytes(&self) -> u64 {
@@ -85,17 +85,17 @@ impl Peak {
     }
 
     /// The limit. While the buckets' size is an estimate, half of that is protected too, but is not remembered.
-    pub fn protected_bytes(&self, seen: &Seen) -> u64 {
-        self.bytes.max(seen.held.file_bytes).min(self.cap_bytes.unwrap_or(u64::MAX)) / 2
+    pub fn protected_bytes(&self, view: &StateView) -> u64 {
+        self.bytes.max(view.held.file_bytes).min(self.cap_bytes.unwrap_or(u64::MAX)) / 2
     }
 
     /// The limit that other nodes take over.
-    pub fn lasting_bytes(&self) -> u64 {
+    pub fn persistent_limit_bytes(&self) -> u64 {
         self.bytes / 2
     }
 
     /// Continues with what another node protects.
-    pub fn protect(&mut self, bytes: u64, overshoot_bytes: u64) {
+    pub fn adopt_limit(&mut self, bytes: u64, overshoot_bytes: u64) {
         self.bytes = bytes.saturating_mul(2);
         self.overshoot_bytes = overshoot_bytes;
     }
@@ -110,33 +110,34 @@ impl Peak {
     }
 
     /// Called for an eviction for space, before the next [`Peak::observe`].
-    pub fn note_eviction(&mut self, bytes: u64) {
+    pub fn record_eviction(&mut self, bytes: u64) {
         if !is_planted(Bug::OvershootForgotten) {
             self.overshoot_bytes += bytes;
         }
     }
 
     /// Updates the peak from the buckets' current state. Returns what has to be saved.
-    pub fn observe(&mut self, seen: &Seen) -> Option<Saved> {
-        if seen.is_estimate {
+    pub fn observe(&mut self, view: &StateView) -> Option<SavedPeak> {
+        if view.is_estimate {
             return None;
         }
-        self.follow_users(Reading::of(seen));
-        let held = seen.held.file_bytes;
-        let allowed = giving(&seen.buckets).map(|bucket| bucket.rules.max_bytes.unwrap_or(u64::MAX));
-        let most_bytes = allowed.fold(0, u64::saturating_add).min(self.cap_bytes.unwrap_or(u64::MAX));
-        self.bytes = self.bytes.min(most_bytes).max(held);
+        self.apply_user_changes(Reading::of(view));
+        let held = view.held.file_bytes;
+        let allowed =
+            evicting_buckets(&view.buckets).map(|bucket| bucket.rules.max_bytes.unwrap_or(u64::MAX));
+        let ceiling_bytes = allowed.fold(0, u64::saturating_add).min(self.cap_bytes.unwrap_or(u64::MAX));
+        self.bytes = self.bytes.min(ceiling_bytes).max(held);
         if !is_planted(Bug::ProtectsMoreThanHeld) {
             self.bytes = self.bytes.min(held.saturating_add(self.overshoot_bytes).saturating_mul(2));
         }
         if is_planted(Bug::PeakFollowsDeletions) {
             self.bytes = held;
         }
-        self.overshoot_bytes = self.overshoot_bytes.min(self.lasting_bytes().saturating_sub(held));
+        self.overshoot_bytes = self.overshoot_bytes.min(self.persistent_limit_bytes().saturating_sub(held));
         let has_changed = self.bytes.abs_diff(self.saved.bytes) > self.bytes / STEP_DIVISOR
             || self.overshoot_bytes > self.saved.overshoot_bytes;
         (has_changed && !is_planted(Bug::PeakNotSaved)).then(|| {
-            self.saved = Saved {
+            self.saved = SavedPeak {
                 bytes: self.bytes,
                 overshoot_bytes: self.overshoot_bytes,
                 former_bytes: self.former_bytes,
@@ -146,14 +147,14 @@ impl Peak {
     }
 
     /// Lowers the peak by what users have deleted, and raises it again for what they have restored.
-    fn follow_users(&mut self, now: Reading) {
+    fn apply_user_changes(&mut self, now: Reading) {
         if let Some(last) = self.last.replace(now).filter(|last| last.restores != now.restores) {
             // At the limit, each deleted byte has lowered the peak by two.
             let regained = 2 * now.held_bytes.saturating_sub(last.held_bytes);
             self.bytes += regained.min(self.former_bytes.saturating_sub(self.bytes));
         }
         self.former_bytes = if now.trashed_files > 0 { self.former_bytes.max(self.bytes) } else { 0 };
-        let deleted = self.highest.taken_in_bytes.saturating_sub(now.taken_in_bytes);
+        let deleted = self.highest.net_written_bytes.saturating_sub(now.net_written_bytes);
         if deleted == 0 || deleted >= self.bytes / STEP_DIVISOR {
             // Deleting a file whose copy stays, as a move by an S3 client does, takes nothing from the buckets.
             let lost = deleted.min(self.highest.held_bytes.saturating_sub(now.held_bytes));
@@ -164,9 +165,9 @@ impl Peak {
 }
 
 /// Overwrites the file in place, which also works on a full disk.
-pub fn save(data_dir: &Path, saved: Saved) -> std::io::Result<()> {
+pub fn save(data_dir: &Path, saved: SavedPeak) -> std::io::Result<()> {
     // Earlier versions read the file as long as its second line is blank.
-    let Saved { bytes, overshoot_bytes, former_bytes } = saved;
+    let SavedPeak { bytes, overshoot_bytes, former_bytes } = saved;
     let has_more = overshoot_bytes > 0 || former_bytes > bytes;
     let more = if has_more { format!("{overshoot_bytes} {former_bytes}") } else { String::new() };
     let file = File::options().create(true).truncate(false).write(true).open(data_dir.join(FILE))?;
@@ -178,9 +179,9 @@ mod tests {
     use replica::state::{Bucket, BucketRules, BucketUsage, WhenFull};
 
     use super::*;
-    use crate::retention::account::Held;
+    use crate::retention::account::StoredBytes;
 
-    const PEAK: Saved = Saved { bytes: 1_000, overshoot_bytes: 0, former_bytes: 0 };
+    const PEAK: SavedPeak = SavedPeak { bytes: 1_000, overshoot_bytes: 0, former_bytes: 0 };
 
     fn protected(peak: &mut Peak, bytes: u64, retired_bytes: u64, max_bytes: Option<u64>) -> u64 {
         let buckets = vec![Bucket {
@@ -191,9 +192,9 @@ mod tests {
             is_being_listed: false,
             trash: None,
         }];
-        let seen = Seen { held: Held::nominal(&buckets, &[]), buckets, ..Seen::default() };
-        peak.observe(&seen);
-        peak.protected_bytes(&seen)
+        let view = StateView { held: StoredBytes::nominal(&buckets, &[]), buckets, ..StateView::default() };
+        peak.observe(&view);
+        peak.protected_bytes(&view)
     }
 
     #[test]
@@ -218,7 +219,7 @@ mod tests {
         std::fs::write(dir.path().join(FILE), "00000000000000001000\n").unwrap();
         let peak = &mut Peak::load(dir.path());
         assert_eq!(protected(peak, 510, 490, None), 500);
-        peak.note_eviction(300);
+        peak.record_eviction(300);
         assert_eq!(protected(peak, 210, 790, None), 500);
         save(dir.path(), peak.saved).unwrap();
         let peak = &mut Peak::load(dir.path());
@@ -230,14 +231,14 @@ mod tests {
     #[test]
     fn a_restore_gives_back_what_the_deletion_took_and_deleting_copies_takes_nothing() {
         let mut peak = Peak::resumed(PEAK);
-        for (held_bytes, taken_in_bytes, restores, trashed_files, expected) in [
+        for (held_bytes, net_written_bytes, restores, trashed_files, expected) in [
             (800, 800, 0, 0, 1_000),
             (400, 400, 0, 4, 600),
             (800, 800, 4, 0, 1_000),
             (800, 1_600, 4, 0, 1_000),
             (800, 800, 4, 8, 1_000),
         ] {
-            peak.follow_users(Reading { held_bytes, taken_in_bytes, restores, trashed_files });
+            peak.apply_user_changes(Reading { held_bytes, net_written_bytes, restores, trashed_files });
             assert_eq!(peak.bytes, expected);
         }
     }

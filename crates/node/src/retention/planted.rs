@@ -5,7 +5,7 @@ pub enum Bug {
     /// Values are deleted for a disk that stays full without them.
     DeletesInVain,
     /// The newest value of a bucket is deleted for space.
-    NewestGoes,
+    NewestEvicted,
     /// Each deletion lowers the protected bytes.
     PeakFollowsDeletions,
     /// A restart forgets the protected bytes.

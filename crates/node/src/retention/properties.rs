@@ -1,6 +1,6 @@
 //! Safety rules 20 and 22 under seeded random histories: a camera, files that are too large, an album that grows and
 //! shrinks, other files that fill the disks, slow disks, users who delete, copy and move pictures, and restarts. The
-//! state, the choice, the peak, the need and the allowance are the real ones.
+//! state, the choice, the peak, the eviction target and the allowance are the real ones.
 //!
 //! This module checks that each deletion has a reason, and `history` that enough stays.
 
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use self::leader::{Leader, Random};
 use super::{
     planted::{Bug, PLANTED},
-    space::{Disk, Need},
+    space::{Disk, EvictionTarget},
 };
 
 const SEEDS: u64 = 60;
@@ -77,7 +77,7 @@ struct World {
     blob_bytes: u64,
     /// Deleted values that still take space: the entry, their bytes, and the second in which it is freed.
     garbage: VecDeque<(u64, u64, u64)>,
-    reclaimed: u64,
+    reclaimed_index: u64,
     /// The most that the bucket has held at any check, less what users deleted or copied.
     most_held: u64,
     last_picture_s: u64,
@@ -98,13 +98,14 @@ impl World {
             references: BTreeMap::new(),
             blob_bytes: 0,
             garbage: VecDeque::new(),
-            reclaimed: 0,
+            reclaimed_index: 0,
             most_held: 0,
             last_picture_s: 0,
             leader: Leader::new(LOW_MARK_BYTES),
             counts: Counts::default(),
         };
-        let (name, at) = (String::from("cams"), WallTime::default());
+        let name = String::from("cams");
+        let at = WallTime::default();
         let rules =
             BucketRules { max_bytes: world.max_bytes, when_full: WhenFull::DeleteOldest, keep_s: None };
         world.leader.apply(Operation::Level(LEVEL));
@@ -146,7 +147,7 @@ impl World {
         let disk = |foreign: &i64| Disk {
             spare_bytes: DISK_BYTES - own - foreign,
             used_bytes: (own + foreign) as u64,
-            reclaimed: self.reclaimed,
+            reclaimed_index: self.reclaimed_index,
             ..Disk::default()
         };
         self.foreign.iter().map(disk).collect()
@@ -163,9 +164,11 @@ impl World {
 
     /// Stores a new file if the disks and the leader accept it.
     fn store(&mut self, bucket: &str, size: u64, now: Instant) -> Option<File> {
-        let (key, blob) = (self.new_key(bucket), self.below(u64::MAX));
+        let key = self.new_key(bucket);
+        let blob = self.below(u64::MAX);
         let value = Value::Blob { hash: *blake3::hash(&blob.to_le_bytes()).as_bytes(), size };
-        let (condition, about) = (Condition::Always, Metadata::default());
+        let condition = Condition::Always;
+        let about = Metadata::default();
         let store = Operation::Store { key: key.clone(), value, condition, about, in_bucket: true };
         if !self.has_quorum(|disk| disk.spare_bytes >= size as i64) {
             return None;
@@ -220,13 +223,15 @@ impl World {
             // The copies share the bytes of the pictures, so deleting those frees nothing.
             1..=3 => {
                 for file in self.pictures.clone() {
-                    let (from, key) = (file.key.clone(), self.new_key("album"));
+                    let from = file.key.clone();
+                    let key = self.new_key("album");
                     let allowance = &self.leader.memory.allowance;
                     if allowance.admits_copy(from.as_bytes(), key.as_bytes(), file.size, true, now.into_std())
                     {
                         *self.references.entry(file.blob).or_default() += 1;
                         self.album.push(File { key: key.clone(), ..file });
-                        let (condition, about) = (Condition::Always, Metadata::default());
+                        let condition = Condition::Always;
+                        let about = Metadata::default();
                         self.leader.apply(Operation::Copy {
                             from,
                             revision: file.revision,
@@ -260,9 +265,11 @@ impl World {
                 }
             }
             6..=15 if !self.pictures.is_empty() => {
-                let (at, key) = (self.below(self.pictures.len() as u64) as usize, self.new_key("cams"));
+                let at = self.below(self.pictures.len() as u64) as usize;
+                let key = self.new_key("cams");
                 let File { key: from, revision, .. } = self.pictures[at].clone();
-                let (condition, about) = (Condition::Always, Metadata::default());
+                let condition = Condition::Always;
+                let about = Metadata::default();
                 let (revision, is_moved) =
                     self.leader.apply(Operation::Move { from, revision, key: key.clone(), condition, about });
                 self.counts.moves += u64::from(is_moved);
@@ -271,29 +278,29 @@ impl World {
             _ => {}
         }
         while let Some((index, ..)) = self.garbage.pop_front_if(|(.., due)| *due <= second) {
-            self.reclaimed = index;
+            self.reclaimed_index = index;
         }
     }
 
     /// Does what the leader does, and checks each deletion against the true state of the model.
-    fn look(&mut self, second: u64, now: Instant) -> Result<(), Broken> {
+    fn run_pass(&mut self, second: u64, now: Instant) -> Result<(), Broken> {
         self.most_held = self.most_held.min(self.max_bytes.unwrap_or(u64::MAX)).max(self.held());
         let disks = self.disks();
-        let mut need = self.leader.need(&disks, 12_500, now);
+        let mut target = self.leader.plan(&disks, 12_500, now);
         let largest_file_bytes = self.max_bytes.unwrap_or(PICTURE_BYTES.1);
-        if self.leader.memory.peak.lasting_bytes() > self.held() + largest_file_bytes {
+        if self.leader.memory.peak.persistent_limit_bytes() > self.held() + largest_file_bytes {
             return Err(Broken::ReservedInVain);
         }
-        while self.evict(&mut need, second, now)? {}
+        while self.evict(&mut target, second, now)? {}
         Ok(())
     }
 
     /// Returns whether something was deleted.
-    fn evict(&mut self, need: &mut Need, second: u64, now: Instant) -> Result<bool, Broken> {
+    fn evict(&mut self, target: &mut EvictionTarget, second: u64, now: Instant) -> Result<bool, Broken> {
         let held = self.held();
         let bucket_bytes: u64 = self.pictures.iter().map(|file| file.size).sum();
-        let Some(choice) = self.leader.delete_next(need, now) else { return Ok(false) };
-        let protected = self.leader.memory.peak.lasting_bytes();
+        let Some(choice) = self.leader.delete_next(target, now) else { return Ok(false) };
+        let protected = self.leader.memory.peak.persistent_limit_bytes();
         let freed_at_most = (held + self.garbage_bytes()) as i64;
         let can_help = self.has_quorum(|disk| disk.spare_bytes + freed_at_most > 0);
 
@@ -323,7 +330,8 @@ impl World {
 }
 
 fn run(seed: u64) -> Result<Counts, Broken> {
-    let (mut world, start) = (World::new(seed), Instant::now());
+    let mut world = World::new(seed);
+    let start = Instant::now();
     for second in 0..SECONDS {
         let now = start + Duration::from_secs(second);
         world.camera_sends(second, now)?;
@@ -331,7 +339,7 @@ fn run(seed: u64) -> Result<Counts, Broken> {
             world.album_changes(second, now);
         }
         world.something_happens(second);
-        world.look(second, now)?;
+        world.run_pass(second, now)?;
     }
     Ok(world.counts)
 }
@@ -342,15 +350,15 @@ fn cameras_go_on_and_deletions_have_a_reason() {
         (0..SEEDS).map(|seed| run(seed).unwrap_or_else(|broken| panic!("seed {seed}: {broken:?}"))).collect();
     let mean = |count: fn(&Counts) -> u64| runs.iter().map(count).sum::<u64>() / SEEDS;
     assert!(mean(|run| run.evicted_bytes) > DISK_BYTES as u64, "the disks are filled several times over");
-    let seen = [mean(|run| run.evictions_at_limit), mean(|run| run.album_refusals), mean(|run| run.moves)];
-    assert!(seen.iter().all(|times| *times >= 10), "{seen:?} events of each kind prove little");
+    let means = [mean(|run| run.evictions_at_limit), mean(|run| run.album_refusals), mean(|run| run.moves)];
+    assert!(means.iter().all(|times| *times >= 10), "{means:?} events of each kind prove little");
 }
 
 #[test]
 fn planted_bugs_are_found() {
     for (bug, found_by) in [
         (Bug::DeletesInVain, Broken::InVain),
-        (Bug::NewestGoes, Broken::NewestGone),
+        (Bug::NewestEvicted, Broken::NewestGone),
         (Bug::PeakFollowsDeletions, Broken::BelowHalf),
         (Bug::OvershootForgotten, Broken::BelowHalf),
         (Bug::PeakNotSaved, Broken::BelowHalf),

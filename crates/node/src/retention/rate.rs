@@ -8,7 +8,7 @@ use std::{collections::VecDeque, time::Duration};
 use tokio::time::Instant;
 
 /// Measurement windows. A burst counts as soon as the shortest one sees it, and until it leaves the longest.
-const SPANS: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(10), Duration::from_secs(60)];
+const WINDOWS: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(10), Duration::from_secs(60)];
 
 /// Counters that start anywhere.
 #[derive(Clone, Copy, Debug, Default)]
@@ -16,7 +16,7 @@ pub struct Totals {
     pub blob_bytes: u64,
     pub logged_bytes: u64,
     /// Of the buckets with rules.
-    pub taken_in_bytes: u64,
+    pub net_written_bytes: u64,
     /// From the trashes.
     pub restores: u64,
 }
@@ -30,13 +30,13 @@ pub struct Inflow {
 }
 
 impl Inflow {
-    pub fn note(&mut self, totals: Totals, now: Instant) {
+    pub fn record(&mut self, totals: Totals, now: Instant) {
         let last = self.last.replace(totals).unwrap_or(totals);
-        let grown = |count: fn(&Totals) -> u64| count(&totals).saturating_sub(count(&last));
-        let small = grown(|totals| totals.taken_in_bytes).min(grown(|totals| totals.logged_bytes));
+        let growth = |count: fn(&Totals) -> u64| count(&totals).saturating_sub(count(&last));
+        let small = growth(|totals| totals.net_written_bytes).min(growth(|totals| totals.logged_bytes));
         let small = if totals.restores == last.restores { small } else { 0 };
-        self.bytes += grown(|totals| totals.blob_bytes) + small;
-        self.rate.note(self.bytes, now);
+        self.bytes += growth(|totals| totals.blob_bytes) + small;
+        self.rate.record(self.bytes, now);
     }
 
     /// Takes back up to `bytes` of what has arrived recently, the latest first.
@@ -53,29 +53,29 @@ impl Inflow {
 pub struct Rate(VecDeque<(Instant, u64)>);
 
 impl Rate {
-    fn note(&mut self, total: u64, now: Instant) {
+    fn record(&mut self, total: u64, now: Instant) {
         self.0.push_back((now, total));
-        // One reading from before the longest span stays, so that the whole span is known.
-        while self.0.get(1).is_some_and(|(at, _)| now.duration_since(*at) >= SPANS[SPANS.len() - 1]) {
+        // One reading from before the longest window stays, so that the whole window is known.
+        while self.0.get(1).is_some_and(|(at, _)| now.duration_since(*at) >= WINDOWS[WINDOWS.len() - 1]) {
             self.0.pop_front();
         }
     }
 
-    /// What arrived in the longest span.
+    /// What arrived in the longest window.
     pub fn recent_bytes(&self) -> u64 {
         self.0.front().zip(self.0.back()).map_or(0, |((_, before), (_, total))| total.saturating_sub(*before))
     }
 
-    /// The highest rate over one of the spans; 0 while nothing is known.
+    /// The highest rate over one of the windows; 0 while nothing is known.
     pub fn per_s(&self) -> u64 {
         let Some((now, total)) = self.0.back() else { return 0 };
-        let over = |span: Duration| {
-            let before = self.0.iter().rev().find(|(at, _)| now.duration_since(*at) >= span);
+        let rate_over = |window: Duration| {
+            let before = self.0.iter().rev().find(|(at, _)| now.duration_since(*at) >= window);
             let (at, before) = before.or(self.0.front())?;
-            let passed_ms = u64::try_from(now.duration_since(*at).as_millis()).unwrap_or(u64::MAX);
-            total.saturating_sub(*before).saturating_mul(1_000).checked_div(passed_ms)
+            let elapsed_ms = u64::try_from(now.duration_since(*at).as_millis()).unwrap_or(u64::MAX);
+            total.saturating_sub(*before).saturating_mul(1_000).checked_div(elapsed_ms)
         };
-        SPANS.into_iter().filter_map(over).max().unwrap_or(0)
+        WINDOWS.into_iter().filter_map(rate_over).max().unwrap_or(0)
     }
 }
 
@@ -92,7 +92,7 @@ mod tests {
         let mut pass = |seconds: std::ops::Range<u64>, each: u64| {
             for second in seconds {
                 total += each;
-                rate.note(total, start + Duration::from_secs(second));
+                rate.record(total, start + Duration::from_secs(second));
             }
             rate.per_s()
         };
@@ -104,11 +104,12 @@ mod tests {
 
     #[test]
     fn only_bytes_that_reach_the_disk_count() {
-        let after = |blob_bytes, logged_bytes, taken_in_bytes| {
-            let (start, mut inflow) = (Instant::now(), Inflow::default());
-            inflow.note(Totals::default(), start);
-            inflow.note(
-                Totals { blob_bytes, logged_bytes, taken_in_bytes, restores: 0 },
+        let after = |blob_bytes, logged_bytes, net_written_bytes| {
+            let start = Instant::now();
+            let mut inflow = Inflow::default();
+            inflow.record(Totals::default(), start);
+            inflow.record(
+                Totals { blob_bytes, logged_bytes, net_written_bytes, restores: 0 },
                 start + Duration::from_secs(1),
             );
             (inflow.rate.per_s(), inflow.rate.recent_bytes())
@@ -122,10 +123,10 @@ mod tests {
     fn a_restore_is_no_burst_to_evict_for() {
         let start = Instant::now();
         let mut inflow = Inflow::default();
-        inflow.note(Totals::default(), start);
+        inflow.record(Totals::default(), start);
         let restored =
-            Totals { blob_bytes: 0, logged_bytes: 600_000, taken_in_bytes: 18_000_000, restores: 4_000 };
-        inflow.note(restored, start + Duration::from_secs(1));
+            Totals { blob_bytes: 0, logged_bytes: 600_000, net_written_bytes: 18_000_000, restores: 4_000 };
+        inflow.record(restored, start + Duration::from_secs(1));
         assert_eq!(inflow.rate.recent_bytes(), 0);
     }
 
@@ -134,7 +135,7 @@ mod tests {
         let start = Instant::now();
         let mut inflow = Inflow::default();
         let mut after = |second, blob_bytes, discount_bytes| {
-            inflow.note(Totals { blob_bytes, ..Totals::default() }, start + Duration::from_secs(second));
+            inflow.record(Totals { blob_bytes, ..Totals::default() }, start + Duration::from_secs(second));
             inflow.discount(discount_bytes);
             inflow.rate.recent_bytes()
         };
@@ -146,9 +147,10 @@ mod tests {
 
     #[test]
     fn a_counter_that_falls_is_no_rate() {
-        let (start, mut rate) = (Instant::now(), Rate::default());
-        rate.note(1_000, start);
-        rate.note(10, start + Duration::from_secs(5));
+        let start = Instant::now();
+        let mut rate = Rate::default();
+        rate.record(1_000, start);
+        rate.record(10, start + Duration::from_secs(5));
         assert_eq!(rate.per_s(), 0);
     }
 }

@@ -10,7 +10,7 @@ use replica::{
 use storage::{MemState, StateStore, testing::Counted};
 use tokio::time::Instant;
 
-use super::{account::Account, choice::Lists, deletion::Choice, seen::Seen, space::Quota};
+use super::{account::Account, choice::Chooser, deletion::Choice, space::Quota, view::StateView};
 use crate::{
     holdings::touched::TouchedShards,
     shared::expiry_clock::{Clock, View},
@@ -21,7 +21,7 @@ mod trash;
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
-const LOOK_S: u64 = 5;
+const PASS_PERIOD_S: u64 = 5;
 
 /// A cluster and its leader.
 struct Scenario {
@@ -30,7 +30,7 @@ struct Scenario {
     /// Seconds since the start, as a perfect clock counts them.
     now_s: u64,
     clock: Clock,
-    lists: Lists,
+    chooser: Chooser,
     account: Account,
     touched: TouchedShards,
     /// When each value was written.
@@ -41,13 +41,14 @@ impl Scenario {
     fn begin() -> Scenario {
         let start = Instant::now();
         let state = Counted::new(MemState::new());
-        let (clock, lists) = (Clock::new(start), Lists::default());
+        let clock = Clock::new(start);
+        let chooser = Chooser::default();
         Scenario {
             state,
             start,
             now_s: 0,
             clock,
-            lists,
+            chooser,
             account: Account::default(),
             touched: TouchedShards::default(),
             written: BTreeMap::new(),
@@ -63,8 +64,8 @@ impl Scenario {
         self.touched.add(&state::apply(&self.state, &[entry]).unwrap().touched);
     }
 
-    fn seen(&mut self) -> Seen {
-        Seen::read(&self.state, &mut self.account, &self.touched).unwrap()
+    fn view(&mut self) -> StateView {
+        StateView::read(&self.state, &mut self.account, &self.touched).unwrap()
     }
 
     fn make(&self, name: &str) {
@@ -90,20 +91,20 @@ impl Scenario {
     }
 
     /// One check by the leader: it writes the time if that is due, and makes all changes.
-    fn look(&mut self, mut needed_bytes: u64) -> Vec<Choice> {
-        let pause = self.seen().pause_s();
+    fn run_pass(&mut self, mut needed_bytes: u64) -> Vec<Choice> {
+        let pause = self.view().pause_s();
         let now = self.start + Duration::from_secs(self.now_s);
         let time = state::expiry_time(&self.state).unwrap();
-        let view = View { time, pause_s: pause, ends: None, leads: Some(Term(1)) };
-        if let Some(due) = self.clock.look(&view, now) {
+        let clock_view = View { time, pause_s: pause, ends: None, leads: Some(Term(1)) };
+        if let Some(due) = self.clock.look(&clock_view, now) {
             self.run(Operation::Clock { at: due.at });
             self.clock.wrote(due, Term(1), due.at);
         }
         let mut made = Vec::new();
         loop {
-            let seen = self.seen();
+            let view = self.view();
             let quota = Quota { wanted_bytes: needed_bytes, urgent_bytes: 0, above_limit_bytes: u64::MAX };
-            let next = self.lists.next(&self.state, &seen, &self.clock, quota).unwrap();
+            let next = self.chooser.next(&self.state, &view, &self.clock, quota).unwrap();
             let Some(choice) = next else { return made };
             needed_bytes = needed_bytes.saturating_sub(choice.bytes);
             choice.changes.iter().for_each(|change| self.run(Operation::Bucket(change.clone())));
@@ -116,8 +117,8 @@ impl Scenario {
         let end = self.now_s + seconds;
         let mut ages = Vec::new();
         while self.now_s < end {
-            self.now_s += LOOK_S;
-            if !self.look(0).is_empty() {
+            self.now_s += PASS_PERIOD_S;
+            if !self.run_pass(0).is_empty() {
                 let left = self.names();
                 let now_s = self.now_s;
                 self.written.retain(|name, written| {
@@ -136,7 +137,8 @@ impl Scenario {
     fn restart(&mut self, off_s: u64) {
         self.now_s += off_s;
         let now = self.start + Duration::from_secs(self.now_s);
-        (self.clock, self.lists) = (Clock::new(now), Lists::default());
+        self.clock = Clock::new(now);
+        self.chooser = Chooser::default();
     }
 }
 
@@ -144,7 +146,7 @@ fn keep(keep_s: u64) -> BucketRules {
     BucketRules { keep_s: Some(keep_s), ..BucketRules::default() }
 }
 
-fn give_way(max_bytes: Option<u64>) -> BucketRules {
+fn delete_oldest(max_bytes: Option<u64>) -> BucketRules {
     BucketRules { max_bytes, when_full: WhenFull::DeleteOldest, ..BucketRules::default() }
 }
 
@@ -204,12 +206,12 @@ fn a_bucket_that_is_too_large_loses_its_oldest_values_and_no_others() {
         scenario.make(name);
     }
     scenario.write("docs/old", 9_000, 0);
-    scenario.set_rules("cams", give_way(Some(10_000)));
+    scenario.set_rules("cams", delete_oldest(Some(10_000)));
     scenario.set_rules("docs", BucketRules { max_bytes: Some(100), ..BucketRules::default() });
     for number in 0..40 {
         // A name says nothing about the age.
         scenario.write(&format!("cams/{:02}", 99 - number), 1_000, 0);
-        scenario.look(0);
+        scenario.run_pass(0);
         let used = state::bucket(&scenario.state, "cams").unwrap().unwrap().usage.unwrap();
         assert!(used.bytes <= 10_000, "{used:?}");
     }
@@ -219,7 +221,7 @@ fn a_bucket_that_is_too_large_loses_its_oldest_values_and_no_others() {
 }
 
 #[test]
-fn full_disks_take_the_oldest_values_of_all_buckets_that_give_way() {
+fn full_disks_evict_the_oldest_values_across_buckets() {
     let mut scenario = Scenario::begin();
     for name in ["cams", "docs", "garden"] {
         scenario.make(name);
@@ -229,11 +231,11 @@ fn full_disks_take_the_oldest_values_of_all_buckets_that_give_way() {
             scenario.write(&format!("{name}/{number}"), 1_000, 0);
         }
     }
-    scenario.set_rules("cams", give_way(None));
-    scenario.set_rules("garden", give_way(None));
+    scenario.set_rules("cams", delete_oldest(None));
+    scenario.set_rules("garden", delete_oldest(None));
     scenario.set_rules("docs", keep(DAY_S));
-    assert!(scenario.look(0).iter().all(|choice| choice.bytes == 0), "the lists are made first");
-    assert_eq!(scenario.look(4_500).iter().map(|choice| choice.bytes).sum::<u64>(), 5_000);
+    assert!(scenario.run_pass(0).iter().all(|choice| choice.bytes == 0), "the lists are made first");
+    assert_eq!(scenario.run_pass(4_500).iter().map(|choice| choice.bytes).sum::<u64>(), 5_000);
     let left = scenario.names();
     for gone in ["cams/0", "garden/0", "cams/1", "garden/1", "cams/2"] {
         assert!(!left.contains(&gone.into()), "{left:?}");
@@ -245,17 +247,17 @@ fn full_disks_take_the_oldest_values_of_all_buckets_that_give_way() {
 fn eviction_ends_with_the_file_that_reaches_the_limit() {
     let mut scenario = Scenario::begin();
     scenario.make("cams");
-    scenario.set_rules("cams", give_way(None));
+    scenario.set_rules("cams", delete_oldest(None));
     for (number, bytes) in [900, 100, 100, 100].into_iter().enumerate() {
         scenario.write(&format!("cams/{number}"), bytes, 0);
     }
-    scenario.look(0);
-    let seen = scenario.seen();
+    scenario.run_pass(0);
+    let view = scenario.view();
     let mut evicted = |above_limit_bytes| {
         let quota = Quota { wanted_bytes: 5_000, urgent_bytes: 0, above_limit_bytes };
         scenario
-            .lists
-            .next(&scenario.state, &seen, &scenario.clock, quota)
+            .chooser
+            .next(&scenario.state, &view, &scenario.clock, quota)
             .unwrap()
             .map(|choice| choice.bytes)
     };
@@ -266,15 +268,15 @@ fn eviction_ends_with_the_file_that_reaches_the_limit() {
 fn a_thousand_old_values_go_in_steps_and_each_once() {
     let mut scenario = Scenario::begin();
     scenario.make("cams");
-    scenario.set_rules("cams", give_way(None));
+    scenario.set_rules("cams", delete_oldest(None));
     for number in 0..1_000 {
         scenario.write(&format!("cams/{number:04}"), 10, 0);
     }
-    let made = scenario.look(u64::MAX);
+    let made = scenario.run_pass(u64::MAX);
     assert!(made.len() >= 4 && made.iter().all(|choice| choice.values <= 250), "{}", made.len());
     let used = state::bucket(&scenario.state, "cams").unwrap().unwrap().usage.unwrap();
     assert_eq!((used.values, used.retired_values, used.retired_bytes), (1, 999, 9_990), "the newest stays");
-    assert!(scenario.look(u64::MAX).is_empty());
+    assert!(scenario.run_pass(u64::MAX).is_empty());
 }
 
 #[test]
@@ -286,11 +288,11 @@ fn lists_are_read_only_when_something_may_have_to_go() {
         scenario.write(&format!("cams/{number}"), 10, 0);
     }
     scenario.pass(60);
-    let seen = scenario.seen();
+    let view = scenario.view();
     let before = scenario.state.scans.load(Ordering::Relaxed);
     for _ in 0..100 {
         assert_eq!(
-            scenario.lists.next(&scenario.state, &seen, &scenario.clock, Quota::default()).unwrap(),
+            scenario.chooser.next(&scenario.state, &view, &scenario.clock, Quota::default()).unwrap(),
             None
         );
     }

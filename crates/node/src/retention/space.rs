@@ -8,8 +8,8 @@
 //!   reclaimed. So nothing more is deleted because a disk is slow, or because deleting does not help;
 //! - a board is ignored if it holds more than the others by over a quarter of its disk: something else fills that;
 //! - at least half of what these buckets could hold is kept, however fast data arrives;
-//! - eviction stops once they are down to their protected bytes (`peak`), whatever fills the disks. The last file
-//!   goes whole, and the space that it frees below that limit stays reserved for them;
+//! - eviction stops once they are down to their protected bytes (`peak`), whatever fills the disks. The last
+//!   file is evicted whole, and the space that it frees below that limit stays reserved for them;
 //! - other buckets are refused while these still have their working space, as free space or as values to evict;
 //! - a burst evicts no more ahead of need than a few times its own size;
 //! - nothing is evicted for a disk that would still refuse data afterwards, or if a quorum of the disks would.
@@ -20,7 +20,7 @@ use raft::Index;
 use tokio::time::Instant;
 
 use super::{
-    account::Held,
+    account::StoredBytes,
     planted::{Bug, is_planted},
 };
 
@@ -33,9 +33,9 @@ const NEWCOMER_MARGIN_DIVISOR: u64 = 4;
 /// With less than 1/n of the margin free, writes are about to be refused.
 const URGENT_MARGIN_DIVISOR: u64 = 4;
 /// Initial estimate of a cycle: the time until the space of deleted values is reclaimed.
-const CYCLE: Duration = Duration::from_secs(4);
+const INITIAL_CYCLE: Duration = Duration::from_secs(4);
 /// Added to that time, because both the reports and the reaction to them lag.
-const REPORTS_LATE: Duration = Duration::from_secs(2);
+const REPORT_LAG: Duration = Duration::from_secs(2);
 /// Eviction starts early enough for no more than this many times what arrived in the last minute.
 const BURST_FACTOR: u64 = 3;
 /// Each eviction deletes this many cycles' worth of incoming data, because it costs every board a flush and maybe a
@@ -51,7 +51,7 @@ const EXTRA_USE_DIVISOR: u64 = 4;
 /// A board that takes longer is hung, which says nothing about the next cycle.
 const CYCLE_MAX: Duration = Duration::from_secs(120);
 /// Deletions tracked individually; older ones are merged.
-const GONE_MAX: usize = 64;
+const PENDING_RECLAIMS_MAX: usize = 64;
 
 /// What a member has reported about its disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub struct Disk {
     /// The size of its file system; 0 if the node is older, or has its data in memory.
     pub total_bytes: u64,
     /// The space of everything deleted up to this entry has been reclaimed there.
-    pub reclaimed: Index,
+    pub reclaimed_index: Index,
     /// What its next collection and compaction will free.
     pub uncollected_bytes: u64,
     /// It belongs to a learner that is to become a voter, and is described as it will be with all values.
@@ -72,7 +72,7 @@ pub struct Disk {
 /// What is known of the buckets that allow eviction, together with the trashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
-    pub held: Held,
+    pub held: StoredBytes,
     /// `held` may be too high.
     pub is_estimate: bool,
     /// The limit down to which files are evicted.
@@ -87,16 +87,17 @@ pub struct Load {
     pub low_mark_bytes: u64,
 }
 
+/// How much to evict now, and how much space is left.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Need {
+pub struct EvictionTarget {
     /// Bytes to evict.
     pub bytes: u64,
     /// The spare space of the fullest disk, once it has reclaimed what was deleted.
-    pub soon_bytes: i64,
+    pub projected_spare_bytes: i64,
     /// The space of deleted values should be reclaimed now.
     pub collect: bool,
     /// Disks are nearly full, so check more often.
-    pub is_near: bool,
+    pub is_nearly_full: bool,
     /// The part of `bytes` without which writes are about to be refused.
     pub urgent_bytes: u64,
     /// What the fullest disk can take before something has to be deleted.
@@ -109,22 +110,22 @@ pub struct Need {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Quota {
     pub wanted_bytes: u64,
-    /// See [`Need::urgent_bytes`].
+    /// See [`EvictionTarget::urgent_bytes`].
     pub urgent_bytes: u64,
     /// No further file is evicted after this much.
     pub above_limit_bytes: u64,
 }
 
-impl Need {
+impl EvictionTarget {
     pub fn quota(&self, file_bytes: u64, protected_bytes: u64) -> Quota {
         let limit_bytes = if is_planted(Bug::EvictsProtected) { 0 } else { protected_bytes };
         let above_limit_bytes = file_bytes.saturating_sub(limit_bytes);
         Quota { wanted_bytes: self.bytes, urgent_bytes: self.urgent_bytes, above_limit_bytes }
     }
 
-    pub fn note_freed(&mut self, bytes: u64) {
+    pub fn record_freed(&mut self, bytes: u64) {
         self.bytes = self.bytes.saturating_sub(bytes);
-        self.soon_bytes = self.soon_bytes.saturating_add_unsigned(bytes);
+        self.projected_spare_bytes = self.projected_spare_bytes.saturating_add_unsigned(bytes);
         self.urgent_bytes = self.urgent_bytes.saturating_sub(bytes);
     }
 }
@@ -187,130 +188,146 @@ pub fn margin(low_mark_bytes: u64) -> u64 {
 
 /// Values that were deleted, and whose space is not free on all boards yet.
 #[derive(Debug)]
-struct Gone {
+struct PendingReclaim {
     /// The state had applied the last of these deletions at this index.
     through: Index,
     bytes: u64,
-    at: Instant,
+    deleted_at: Instant,
 }
 
+/// Computes eviction targets. It remembers recent deletions, so that it never evicts twice for one shortage.
 #[derive(Debug)]
-pub struct Making {
-    gone: VecDeque<Gone>,
+pub struct EvictionPlanner {
+    pending_reclaims: VecDeque<PendingReclaim>,
     /// How long it recently took to reclaim the space of deleted values.
     cycle: Duration,
 }
 
-impl Default for Making {
-    fn default() -> Making {
-        Making { gone: VecDeque::new(), cycle: CYCLE }
+impl Default for EvictionPlanner {
+    fn default() -> EvictionPlanner {
+        EvictionPlanner { pending_reclaims: VecDeque::new(), cycle: INITIAL_CYCLE }
     }
 }
 
-impl Making {
-    pub fn deleted(&mut self, bytes: u64, through: Index, now: Instant) {
-        match self.gone.back_mut() {
+impl EvictionPlanner {
+    pub fn record_deletion(&mut self, bytes: u64, through: Index, now: Instant) {
+        match self.pending_reclaims.back_mut() {
             // The deletions of one check are reclaimed together.
-            Some(last) if last.at == now => (last.bytes, last.through) = (last.bytes + bytes, through),
-            _ => self.gone.push_back(Gone { through, bytes, at: now }),
+            Some(last) if last.deleted_at == now => {
+                last.bytes += bytes;
+                last.through = through;
+            }
+            _ => self.pending_reclaims.push_back(PendingReclaim { through, bytes, deleted_at: now }),
         }
-        if self.gone.len() > GONE_MAX
-            && let Some(first) = self.gone.pop_front()
-            && let Some(next) = self.gone.front_mut()
+        if self.pending_reclaims.len() > PENDING_RECLAIMS_MAX
+            && let Some(first) = self.pending_reclaims.pop_front()
+            && let Some(next) = self.pending_reclaims.front_mut()
         {
             next.bytes += first.bytes;
         }
     }
 
     /// `disks`: of the voters and newcomers that are up. `collect`: the newest `collect` entry in the log.
-    pub fn need(&mut self, disks: &[Disk], load: Load, collect: Index, now: Instant) -> Need {
+    pub fn plan(&mut self, disks: &[Disk], load: Load, collect: Index, now: Instant) -> EvictionTarget {
         let deletable = load.deletable_bytes();
-        let certain = if load.is_estimate { 0 } else { deletable };
+        let surely_deletable = if load.is_estimate { 0 } else { deletable };
         let can_help = |disk: &Disk| {
-            let least =
+            let required_spare =
                 if disk.is_newcomer { margin(load.low_mark_bytes) / NEWCOMER_MARGIN_DIVISOR } else { 0 };
-            self.soon(disk, load).saturating_add_unsigned(certain).saturating_sub_unsigned(least) > 0
-                || is_planted(Bug::DeletesInVain)
+            let best_spare = self.projected_spare(disk, load).saturating_add_unsigned(surely_deletable);
+            best_spare.saturating_sub_unsigned(required_spare) > 0 || is_planted(Bug::DeletesInVain)
         };
         let (newcomers, voters): (Vec<Disk>, Vec<Disk>) =
             disks.iter().copied().filter(can_help).partition(|disk| disk.is_newcomer);
         if voters.len() < load.quorum {
             let voters = disks.iter().filter(|disk| !disk.is_newcomer);
-            let spare_bytes = voters.map(|disk| self.soon(disk, load)).min().unwrap_or(0);
-            return Need {
+            let spare_bytes = voters.map(|disk| self.projected_spare(disk, load)).min().unwrap_or(0);
+            return EvictionTarget {
                 headroom_bytes: spare_bytes,
                 allowance_bytes: load.allowance_bytes(spare_bytes),
-                ..Need::default()
+                ..EvictionTarget::default()
             };
         }
-        let counted = [counted(&voters, load), newcomers].concat();
-        self.forget(&counted, now);
+        let counted = [without_outliers(&voters, load), newcomers].concat();
+        self.drop_reclaimed(&counted, now);
         let spare = counted.iter().map(|disk| disk.spare_bytes).min().expect("a quorum counts");
-        let soon = counted.iter().map(|disk| self.soon(disk, load)).min().unwrap_or(spare);
-        let (mark, portion) = self.marks(load, soon);
+        let projected_spare =
+            counted.iter().map(|disk| self.projected_spare(disk, load)).min().unwrap_or(spare);
+        let (threshold, portion) = self.threshold_and_portion(load, projected_spare);
         // At the limit, an eviction for each new value would wear the cards. So it waits while there is space.
-        let portion_min = (load.low_mark_bytes / PORTION_MIN_DIVISOR).min(soon.max(0).unsigned_abs() / 2);
-        let bytes = match u64::try_from(mark - soon) {
-            Ok(short) if short > 0 && deletable >= portion_min => (short + portion).min(deletable),
+        let portion_min =
+            (load.low_mark_bytes / PORTION_MIN_DIVISOR).min(projected_spare.max(0).unsigned_abs() / 2);
+        let bytes = match u64::try_from(threshold - projected_spare) {
+            Ok(shortfall) if shortfall > 0 && deletable >= portion_min => {
+                (shortfall + portion).min(deletable)
+            }
             _ => 0,
         };
-        let uncollected: u64 =
-            self.gone.iter().filter(|gone| gone.through > collect).map(|gone| gone.bytes).sum();
-        let is_much = uncollected >= load.low_mark_bytes / COLLECTED_MIN_DIVISOR;
+        let uncollected = self.pending_bytes_after(collect);
+        let is_worth_collecting = uncollected >= load.low_mark_bytes / COLLECTED_MIN_DIVISOR;
         let has_garbage = uncollected > 0 || counted.iter().any(|disk| disk.collectable_bytes(load) > 0);
-        let collect = has_garbage && (spare < mark || is_much);
-        Need {
+        let collect = has_garbage && (spare < threshold || is_worth_collecting);
+        EvictionTarget {
             bytes,
-            soon_bytes: soon,
+            projected_spare_bytes: projected_spare,
             collect,
-            is_near: spare < 3 * mark,
-            urgent_bytes: (margin(load.low_mark_bytes) / URGENT_MARGIN_DIVISOR).saturating_sub_signed(soon),
-            headroom_bytes: soon.saturating_sub(mark),
-            allowance_bytes: load.allowance_bytes(soon),
+            is_nearly_full: spare < 3 * threshold,
+            urgent_bytes: (margin(load.low_mark_bytes) / URGENT_MARGIN_DIVISOR)
+                .saturating_sub_signed(projected_spare),
+            headroom_bytes: projected_spare.saturating_sub(threshold),
+            allowance_bytes: load.allowance_bytes(projected_spare),
         }
     }
 
-    /// Lowers a need that is being met to what a smaller `load` calls for.
-    pub fn lower(&self, need: &mut Need, load: Load) {
-        let (mark, portion) = self.marks(load, need.soon_bytes);
-        let wanted_bytes = portion.saturating_add_signed(mark.saturating_sub(need.soon_bytes));
-        need.bytes = need.bytes.min(wanted_bytes);
+    /// Lowers a target that is being met to what a smaller `load` calls for.
+    pub fn lower_target(&self, target: &mut EvictionTarget, load: Load) {
+        let (threshold, portion) = self.threshold_and_portion(load, target.projected_spare_bytes);
+        let wanted_bytes =
+            portion.saturating_add_signed(threshold.saturating_sub(target.projected_spare_bytes));
+        target.bytes = target.bytes.min(wanted_bytes);
     }
 
     /// The spare space below which eviction starts, and how much extra it then evicts.
-    fn marks(&self, load: Load, soon: i64) -> (i64, u64) {
+    fn threshold_and_portion(&self, load: Load, projected_spare: i64) -> (i64, u64) {
         let cycle_s = self.cycle.as_secs().max(1);
-        let reaction_s = (self.cycle + self.cycle / 2 + REPORTS_LATE).as_secs();
+        let reaction_s = (self.cycle + self.cycle / 2 + REPORT_LAG).as_secs();
         let expected =
             load.rate.saturating_mul(reaction_s).min(load.recent_bytes.saturating_mul(BURST_FACTOR));
-        let available = load.held.total_bytes().saturating_add(u64::try_from(soon).unwrap_or(0));
-        let mark = margin(load.low_mark_bytes).saturating_add(expected).min(available / 2);
+        let available = load.held.total_bytes().saturating_add(u64::try_from(projected_spare).unwrap_or(0));
+        let threshold = margin(load.low_mark_bytes).saturating_add(expected).min(available / 2);
         let portion = load.rate.saturating_mul(CYCLES_PER_PORTION * cycle_s).min(load.recent_bytes);
         let portion = portion.max(load.low_mark_bytes / PORTION_MIN_DIVISOR);
-        (i64::try_from(mark).unwrap_or(i64::MAX), portion.min(load.held.total_bytes() / PORTION_MAX_DIVISOR))
+        let portion = portion.min(load.held.total_bytes() / PORTION_MAX_DIVISOR);
+        (i64::try_from(threshold).unwrap_or(i64::MAX), portion)
     }
 
     /// The spare space of a disk once it has reclaimed what was deleted.
-    fn soon(&self, disk: &Disk, load: Load) -> i64 {
-        let owed = self.gone.iter().filter(|gone| gone.through > disk.reclaimed).map(|gone| gone.bytes);
+    fn projected_spare(&self, disk: &Disk, load: Load) -> i64 {
+        let unreclaimed = self.pending_bytes_after(disk.reclaimed_index);
         // The two overlap: the member's own figure has what users have deleted too, but it lags.
-        disk.spare_bytes.saturating_add_unsigned(disk.collectable_bytes(load).max(owed.sum()))
+        disk.spare_bytes.saturating_add_unsigned(disk.collectable_bytes(load).max(unreclaimed))
     }
 
-    fn forget(&mut self, disks: &[Disk], now: Instant) {
-        while let Some(first) = self.gone.front() {
-            if !disks.iter().all(|disk| disk.reclaimed >= first.through) {
+    fn pending_bytes_after(&self, index: Index) -> u64 {
+        let later = self.pending_reclaims.iter().filter(|pending| pending.through > index);
+        later.map(|pending| pending.bytes).sum()
+    }
+
+    /// Drops the deletions that every disk has reclaimed, and updates the estimate of the cycle.
+    fn drop_reclaimed(&mut self, disks: &[Disk], now: Instant) {
+        while let Some(first) = self.pending_reclaims.front() {
+            if !disks.iter().all(|disk| disk.reclaimed_index >= first.through) {
                 return;
             }
             // One fast cycle does not make the next one fast.
-            self.cycle = now.duration_since(first.at).max(self.cycle * 7 / 8).min(CYCLE_MAX);
-            self.gone.pop_front();
+            self.cycle = now.duration_since(first.deleted_at).max(self.cycle * 7 / 8).min(CYCLE_MAX);
+            self.pending_reclaims.pop_front();
         }
     }
 }
 
 /// The disks that count: all but those that something else has filled, and at least a quorum.
-fn counted(disks: &[Disk], load: Load) -> Vec<Disk> {
+fn without_outliers(disks: &[Disk], load: Load) -> Vec<Disk> {
     let mut used: Vec<u64> = disks.iter().map(|disk| disk.used_bytes).collect();
     used.sort_unstable();
     // With two disks, it is unclear which one is the outlier.
@@ -323,7 +340,7 @@ fn counted(disks: &[Disk], load: Load) -> Vec<Disk> {
 /// Whether a voter's disk will be full before any that counts. Other files on a disk with plenty of space do no harm.
 pub fn is_crowded(disk: &Disk, voters: &[Disk], load: Load) -> bool {
     voters.len() >= load.quorum
-        && counted(voters, load).iter().all(|other| disk.spare_bytes < other.spare_bytes)
+        && without_outliers(voters, load).iter().all(|other| disk.spare_bytes < other.spare_bytes)
 }
 
 /// Whether a disk, as it will be with all values, has space once the buckets are down to half of its size.
@@ -357,7 +374,7 @@ mod tests {
         held: u64,
         peak: u64,
         /// The eviction state. The simulated log has one entry per second.
-        making: Making,
+        planner: EvictionPlanner,
         /// Deleted values: when each board reclaims their space, and their bytes.
         garbage: VecDeque<([u64; 3], u64)>,
         refused: u64,
@@ -365,10 +382,12 @@ mod tests {
 
     impl Boards {
         fn new(spare: u64) -> Boards {
-            let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed: 0, ..Disk::default() };
-            let (making, garbage) = (Making::default(), VecDeque::new());
+            let disk =
+                Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed_index: 0, ..Disk::default() };
+            let planner = EvictionPlanner::default();
+            let garbage = VecDeque::new();
             let start = Instant::now();
-            Boards { start, second: 0, disks: [disk; 3], held: 0, peak: 0, making, garbage, refused: 0 }
+            Boards { start, second: 0, disks: [disk; 3], held: 0, peak: 0, planner, garbage, refused: 0 }
         }
 
         /// `delays`: how long each board takes to reclaim space.
@@ -390,7 +409,7 @@ mod tests {
                     if *due == self.second {
                         disk.spare_bytes += *bytes as i64;
                         disk.used_bytes -= *bytes;
-                        disk.reclaimed = disk.reclaimed.max(deleted as u64 + 1);
+                        disk.reclaimed_index = disk.reclaimed_index.max(deleted as u64 + 1);
                     }
                 }
             }
@@ -405,17 +424,17 @@ mod tests {
                 low_mark_bytes,
             };
             let now = self.start + Duration::from_secs(self.second);
-            let need = self.making.need(&reported, load, 0, now);
-            if need.bytes > 0 {
-                self.held -= need.bytes;
-                self.garbage.push_back((delays.map(|delay| self.second + delay), need.bytes));
-                self.making.deleted(need.bytes, self.garbage.len() as u64, now);
+            let target = self.planner.plan(&reported, load, 0, now);
+            if target.bytes > 0 {
+                self.held -= target.bytes;
+                self.garbage.push_back((delays.map(|delay| self.second + delay), target.bytes));
+                self.planner.record_deletion(target.bytes, self.garbage.len() as u64, now);
             }
         }
     }
 
-    fn files(file_bytes: u64) -> Held {
-        Held { file_bytes, ..Held::default() }
+    fn files(file_bytes: u64) -> StoredBytes {
+        StoredBytes { file_bytes, ..StoredBytes::default() }
     }
 
     fn idle(held_bytes: u64) -> Load {
@@ -435,22 +454,27 @@ mod tests {
         let disk = |spare: i64| Disk {
             spare_bytes: spare * MB as i64,
             used_bytes: 0,
-            reclaimed: 0,
+            reclaimed_index: 0,
             ..Disk::default()
         };
         let load = Load { quorum: 2, ..idle(100 * MB) };
-        let need = |disks: &[Disk]| Making::default().need(disks, load, 0, Instant::now()).bytes;
-        assert_eq!(need(&[disk(-10), disk(-60), disk(-60)]), 0);
-        assert_eq!(need(&[disk(900), disk(900), disk(-60)]), 0, "the others need nothing");
-        assert_eq!(need(&[disk(-40), disk(-40), disk(-60)]), 50 * MB);
+        let evicted = |disks: &[Disk]| EvictionPlanner::default().plan(disks, load, 0, Instant::now()).bytes;
+        assert_eq!(evicted(&[disk(-10), disk(-60), disk(-60)]), 0);
+        assert_eq!(evicted(&[disk(900), disk(900), disk(-60)]), 0, "the others need nothing");
+        assert_eq!(evicted(&[disk(-40), disk(-40), disk(-60)]), 50 * MB);
     }
 
     fn disk(spare_mb: i64, used_mb: u64) -> Disk {
-        Disk { spare_bytes: spare_mb * MB as i64, used_bytes: used_mb * MB, reclaimed: 0, ..Disk::default() }
+        Disk {
+            spare_bytes: spare_mb * MB as i64,
+            used_bytes: used_mb * MB,
+            reclaimed_index: 0,
+            ..Disk::default()
+        }
     }
 
-    fn first_need(disks: &[Disk], load: Load) -> Need {
-        Making::default().need(disks, load, 0, Instant::now())
+    fn first_target(disks: &[Disk], load: Load) -> EvictionTarget {
+        EvictionPlanner::default().plan(disks, load, 0, Instant::now())
     }
 
     #[test]
@@ -458,7 +482,7 @@ mod tests {
         for (burst, seconds) in [(30 * MB, 1), (100 * MB, 3), (400 * MB, 10)] {
             let load = Load { rate: burst / seconds, recent_bytes: burst, ..idle(25_000 * MB) };
             // The disk was at its margin before.
-            let evicted = first_need(&[disk(256 - (burst / MB) as i64, 30_000)], load).bytes;
+            let evicted = first_target(&[disk(256 - (burst / MB) as i64, 30_000)], load).bytes;
             assert!((burst..=6 * burst).contains(&evicted), "{evicted} for {burst}");
         }
     }
@@ -467,7 +491,7 @@ mod tests {
     fn a_smaller_newcomer_gets_space_only_if_it_then_fits() {
         let load = Load { quorum: 2, ..idle(10_000 * MB) };
         let with = |voters: &[Disk], spare_mb| {
-            first_need(&[voters, &[Disk { is_newcomer: true, ..disk(spare_mb, 0) }]].concat(), load).bytes
+            first_target(&[voters, &[Disk { is_newcomer: true, ..disk(spare_mb, 0) }]].concat(), load).bytes
         };
         let voters = [disk(300, 12_000); 2];
         assert!((3_256 * MB..3_400 * MB).contains(&with(&voters, -3_000)));
@@ -479,13 +503,13 @@ mod tests {
     #[test]
     fn a_disk_that_the_quorum_needs_counts_whatever_fills_it() {
         let load = Load { quorum: 2, ..idle(10_000 * MB) };
-        assert!(first_need(&[disk(-6_000, 8_000), disk(900, 12_000), disk(-1, 17_000)], load).bytes > 0);
+        assert!(first_target(&[disk(-6_000, 8_000), disk(900, 12_000), disk(-1, 17_000)], load).bytes > 0);
     }
 
     #[test]
     fn other_buckets_leave_the_working_space_on_the_smallest_disk() {
         let load = Load { quorum: 2, ..idle(1_000 * MB) };
-        let allowance = |disks: &[Disk]| first_need(disks, load).allowance_bytes / MB as i64;
+        let allowance = |disks: &[Disk]| first_target(disks, load).allowance_bytes / MB as i64;
         assert_eq!(allowance(&[disk(9_000, 2_000), disk(9_000, 2_000), disk(300, 2_000)]), 300 + 500 - 512);
         assert_eq!(allowance(&[disk(9_000, 2_000), disk(9_000, 2_000), disk(300, 9_000)]), 9_000 + 500 - 512);
         assert_eq!(working_bytes(u64::MAX), 1 << 30);
@@ -495,7 +519,7 @@ mod tests {
     fn at_the_limit_evictions_come_in_portions_while_there_is_space() {
         let evicted = |spare_mb, accepted| {
             let load = Load { held: files(500 * MB + accepted), ..idle(1_000 * MB) };
-            first_need(&[disk(spare_mb, 0)], load).bytes
+            first_target(&[disk(spare_mb, 0)], load).bytes
         };
         assert_eq!([evicted(100, MB), evicted(100, 32 * MB), evicted(1, MB)], [0, 32 * MB, MB]);
     }
@@ -504,14 +528,14 @@ mod tests {
     fn the_space_below_the_limit_stays_reserved() {
         let at_limit = Load { protected_bytes: 1_000 * MB, ..idle(1_000 * MB) };
         let after_a_video = Load { held: files(200 * MB), ..at_limit };
-        assert_eq!(first_need(&[disk(512, 0)], at_limit).allowance_bytes, 0);
-        assert_eq!(first_need(&[disk(512 + 800, 0)], after_a_video).allowance_bytes, 0);
+        assert_eq!(first_target(&[disk(512, 0)], at_limit).allowance_bytes, 0);
+        assert_eq!(first_target(&[disk(512 + 800, 0)], after_a_video).allowance_bytes, 0);
     }
 
     #[test]
     fn garbage_is_collected_before_anything_is_evicted() {
         let with =
-            |uncollected_bytes| first_need(&[Disk { uncollected_bytes, ..disk(250, 0) }], idle(9_000 * MB));
+            |uncollected_bytes| first_target(&[Disk { uncollected_bytes, ..disk(250, 0) }], idle(9_000 * MB));
         assert!(with(32 * MB).bytes == 0 && with(32 * MB).collect);
         assert!(with(31 * MB).bytes > 0, "too little to be worth a collection of its own");
     }
@@ -519,8 +543,8 @@ mod tests {
     #[test]
     fn an_estimate_does_not_prove_that_deleting_helps() {
         let load = Load { is_estimate: true, ..idle(9_000 * MB) };
-        assert_eq!(first_need(&[disk(-1, 0)], load).bytes, 0);
-        assert!(first_need(&[disk(1, 0)], load).bytes > 0);
+        assert_eq!(first_target(&[disk(-1, 0)], load).bytes, 0);
+        assert!(first_target(&[disk(1, 0)], load).bytes > 0);
     }
 
     #[test]
@@ -559,15 +583,15 @@ mod tests {
         let disk = |spare: i64, used: u64| Disk {
             spare_bytes: spare,
             used_bytes: used * MB,
-            reclaimed: 9,
+            reclaimed_index: 9,
             ..Disk::default()
         };
         let load = idle(10_000 * MB);
-        let need = |disks: &[Disk]| Making::default().need(disks, load, 9, Instant::now()).bytes;
+        let evicted = |disks: &[Disk]| EvictionPlanner::default().plan(disks, load, 9, Instant::now()).bytes;
         let usual = disk(5_000 * MB as i64, 12_000);
-        assert_eq!(need(&[usual, usual, disk(-(MB as i64), 17_000)]), 0);
-        assert!(need(&[usual, usual, disk(-(MB as i64), 12_500)]) > 0, "a smaller card does");
-        assert!(need(&[disk(-(MB as i64), 17_000)]) > 0, "one board has nobody to compare with");
+        assert_eq!(evicted(&[usual, usual, disk(-(MB as i64), 17_000)]), 0);
+        assert!(evicted(&[usual, usual, disk(-(MB as i64), 12_500)]) > 0, "a smaller card does");
+        assert!(evicted(&[disk(-(MB as i64), 17_000)]) > 0, "one board has nobody to compare with");
     }
 
     #[test]
@@ -575,10 +599,11 @@ mod tests {
         let start = Instant::now();
         let load = idle(1_000 * MB);
         let collects = |deleted: u64, spare: u64, collect| {
-            let mut making = Making::default();
-            making.deleted(deleted, 7, start);
-            let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed: 3, ..Disk::default() };
-            making.need(&[disk], load, collect, start).collect
+            let mut planner = EvictionPlanner::default();
+            planner.record_deletion(deleted, 7, start);
+            let disk =
+                Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed_index: 3, ..Disk::default() };
+            planner.plan(&[disk], load, collect, start).collect
         };
         assert!(!collects(100 * MB, 900 * MB, 3), "it can wait for the next collection");
         assert!(collects(200 * MB, 900 * MB, 3));
@@ -594,7 +619,7 @@ mod tests {
         {
             let shared = Disk { total_bytes: 32_000 * MB, ..disk(spare_mb, 14_000 + extra_mb) };
             let voters = [disk(8_000, 14_000), disk(8_000, 14_000), shared];
-            assert_eq!(first_need(&voters, load).bytes > 0, evicts);
+            assert_eq!(first_target(&voters, load).bytes > 0, evicts);
             assert_eq!(voters.map(|disk| is_crowded(&disk, &voters, load)), [false, false, crowded]);
         }
     }

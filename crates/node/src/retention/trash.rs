@@ -1,4 +1,5 @@
-//! Chooses the entries of the trashes that are due. Those that go earlier, for space, are chosen by `order`.
+//! Chooses the entries of the trashes that are due. Those that are purged earlier, for space, are chosen by
+//! `order`.
 
 use std::collections::BTreeMap;
 
@@ -10,30 +11,31 @@ use storage::StateStore;
 
 use super::{
     deletion::{Choice, DELETED_MAX, Deletion},
-    seen::Seen,
+    view::StateView,
 };
 use crate::shared::expiry_clock::Clock;
 
-/// The trashes in which nothing was due, with all that this depends on. Their lists are not read again.
+/// The trashes in which nothing was due, with the inputs of that result. Their lists are not read again until
+/// an input changes.
 #[derive(Debug, Default)]
-pub struct Quiet(BTreeMap<String, (Trash, Option<BucketRules>, i64)>);
+pub struct TrashExpiry(BTreeMap<String, (Trash, Option<BucketRules>, i64)>);
 
-impl Quiet {
+impl TrashExpiry {
     pub fn next_due(
         &mut self,
         state: &dyn StateStore,
-        seen: &Seen,
+        view: &StateView,
         clock: &Clock,
     ) -> Result<Option<Choice>, Error> {
-        self.0.retain(|name, _| seen.trashes.iter().any(|trash| trash.name == *name));
-        for trash in seen.filled_trashes() {
-            let rules = seen.rules_of(trash);
-            let facts = (trash.clone(), rules, clock.now());
-            if self.0.get(&trash.name) == Some(&facts) {
+        self.0.retain(|name, _| view.trashes.iter().any(|trash| trash.name == *name));
+        for trash in view.filled_trashes() {
+            let rules = view.rules_of(trash);
+            let inputs = (trash.clone(), rules, clock.now());
+            if self.0.get(&trash.name) == Some(&inputs) {
                 continue;
             }
             for list in [TrashList::All, TrashList::ByAge] {
-                let mut deletion = Deletion::new(state, &seen.buckets, PurgeCause::Due);
+                let mut deletion = Deletion::new(state, &view.buckets, PurgeCause::Due);
                 for id in state::oldest_trash_ids(state, &trash.name, list, DELETED_MAX)? {
                     let entry = state::trash_entry(state, &trash.name, id)?;
                     let Some(entry) = entry.filter(|entry| is_due(trash, entry, rules, clock)) else { break };
@@ -43,7 +45,7 @@ impl Quiet {
                     return Ok(Some(choice));
                 }
             }
-            self.0.insert(trash.name.clone(), facts);
+            self.0.insert(trash.name.clone(), inputs);
         }
         Ok(None)
     }

@@ -23,7 +23,7 @@ use crate::{
     picture_index::build_picture_index,
     recovery::watch_for_damage,
     repair::{PeerFallback, keep_repaired, watch_for_lost_files},
-    retention::{keep_buckets, keep_expiry_time},
+    retention::{enforce_bucket_rules, run_expiry_clock},
     scrub::{BlobChecker, Rounds},
     settings::follow_settings,
     snapshots::{Fetcher, clear_aside_when_short, guard_transfers},
@@ -142,8 +142,8 @@ fn run(
     tokio::spawn(keep_level(node.clone()));
     tokio::spawn(build_picture_index(node.clone()));
     tokio::spawn(expire_uploads(node.clone()));
-    tokio::spawn(keep_buckets(node.clone()));
-    tokio::spawn(keep_expiry_time(node.clone()));
+    tokio::spawn(enforce_bucket_rules(node.clone()));
+    tokio::spawn(run_expiry_clock(node.clone()));
     tokio::spawn(record_uses(node.clone()));
     tokio::spawn(follow_settings(node.clone()));
     tokio::spawn(keep_locks(node.clone(), services.locks));

@@ -56,7 +56,7 @@ struct World {
     /// What the state has, and what it had since the last collection besides.
     stored_bytes: u64,
     garbage_bytes: u64,
-    reclaimed: u64,
+    reclaimed_index: u64,
     checks_account: bool,
     evicted_bytes: u64,
     transferred_files: u64,
@@ -91,7 +91,7 @@ impl World {
             other_bytes: 0,
             stored_bytes: 0,
             garbage_bytes: 0,
-            reclaimed: 0,
+            reclaimed_index: 0,
             checks_account: true,
             evicted_bytes: 0,
             transferred_files: 0,
@@ -137,22 +137,22 @@ impl World {
         Disk {
             spare_bytes: (CARD.bytes - CARD.low_mark_bytes) as i64 - used_bytes as i64,
             used_bytes,
-            reclaimed: self.reclaimed,
+            reclaimed_index: self.reclaimed_index,
             uncollected_bytes: self.garbage_bytes,
             ..Disk::default()
         }
     }
 
     /// One check of the leader, a few seconds later. Garbage is collected only when the leader asks for that.
-    fn look(&mut self) -> Result<(), Broken> {
+    fn run_pass(&mut self) -> Result<(), Broken> {
         let pause = Duration::from_secs(3);
         self.now += pause;
         self.model.pass(pause);
         self.leader.wall_time.ms += pause.as_millis() as u64;
         let disk = self.disk();
-        let mut need = self.leader.need(&[disk], 0, self.now);
-        let collects = need.collect || need.bytes > 0;
-        while let Some(choice) = self.leader.delete_next(&mut need, self.now) {
+        let mut target = self.leader.plan(&[disk], 0, self.now);
+        let collects = target.collect || target.bytes > 0;
+        while let Some(choice) = self.leader.delete_next(&mut target, self.now) {
             let stored_before = self.stored_bytes;
             self.measure(0);
             let purged = choice.changes.iter().map(|change| match change {
@@ -167,7 +167,7 @@ impl World {
         }
         if collects {
             self.garbage_bytes = 0;
-            self.reclaimed = self.leader.applied();
+            self.reclaimed_index = self.leader.applied();
         }
         Ok(())
     }
@@ -197,7 +197,7 @@ impl World {
         }
         self.leader.apply(store);
         self.measure(size);
-        self.look()?;
+        self.run_pass()?;
         Ok(true)
     }
 
@@ -258,7 +258,7 @@ impl World {
         transfer(self)?;
         self.measure(0);
         let has_grown = self.stored_bytes > stored_before;
-        self.look()?;
+        self.run_pass()?;
         let has_lost = self.evicted_bytes > evicted_before || self.stored_bytes < stored_before;
         if has_grown || has_lost && !is_short { Err(Broken::MoveTookSpace) } else { Ok(()) }
     }
@@ -282,7 +282,7 @@ impl World {
     fn delete_and_restore_half(&mut self, bucket: &str) -> Result<(), Broken> {
         let files = self.half_of(bucket);
         files.iter().for_each(|(name, _)| self.delete(name));
-        self.look()?;
+        self.run_pass()?;
         for (name, _) in files {
             if let Some(entry) = self.entries(&name).pop()
                 && self.model.restore(&name)
@@ -340,7 +340,7 @@ impl World {
             }
             _ => _ = self.put(&picture, size)?,
         }
-        self.look()
+        self.run_pass()
     }
 
     fn check(&mut self) -> Result<(), Broken> {

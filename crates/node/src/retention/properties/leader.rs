@@ -1,4 +1,4 @@
-//! The real state, and a leader that decides as `Keeper` does, without a cluster around them.
+//! The real state, and a leader that decides as `RetentionTask` does, without a cluster around them.
 
 use raft::{Entry, Index, LogId, Payload, Term};
 use replica::{
@@ -13,11 +13,11 @@ use crate::{
     holdings::touched::TouchedShards,
     retention::{
         account::Account,
-        choice::Lists,
+        choice::Chooser,
         deletion::Choice,
-        peak::{Peak, Saved},
-        seen::Seen,
-        space::{Disk, Load, Making, Need},
+        peak::{Peak, SavedPeak},
+        space::{Disk, EvictionPlanner, EvictionTarget, Load},
+        view::StateView,
     },
     shared::expiry_clock::Clock,
 };
@@ -26,7 +26,7 @@ pub struct Leader {
     pub state: MemState,
     pub wall_time: WallTime,
     low_mark_bytes: u64,
-    saved_peak: Saved,
+    saved_peak: SavedPeak,
     pub memory: Memory,
 }
 
@@ -35,8 +35,8 @@ pub struct Leader {
 pub struct Memory {
     pub peak: Peak,
     pub allowance: Allowance,
-    making: Making,
-    lists: Lists,
+    planner: EvictionPlanner,
+    chooser: Chooser,
     account: Account,
     touched: TouchedShards,
 }
@@ -48,7 +48,7 @@ impl Leader {
             state: MemState::new(),
             wall_time,
             low_mark_bytes,
-            saved_peak: Saved::default(),
+            saved_peak: SavedPeak::default(),
             memory: Memory::default(),
         }
     }
@@ -71,42 +71,42 @@ impl Leader {
         (id.index, matches!(applied.outcomes[0].1, Some(Outcome::Done(_))))
     }
 
-    pub fn observe(&mut self) -> Seen {
-        let seen = Seen::read(&self.state, &mut self.memory.account, &self.memory.touched).unwrap();
-        self.memory.allowance.reserve(seen.reservation(self.low_mark_bytes));
-        self.saved_peak = self.memory.peak.observe(&seen).unwrap_or(self.saved_peak);
-        seen
+    pub fn observe(&mut self) -> StateView {
+        let view = StateView::read(&self.state, &mut self.memory.account, &self.memory.touched).unwrap();
+        self.memory.allowance.reserve(view.reservation(self.low_mark_bytes));
+        self.saved_peak = self.memory.peak.observe(&view).unwrap_or(self.saved_peak);
+        view
     }
 
     /// `rate`: the incoming bytes per second.
-    pub fn need(&mut self, disks: &[Disk], rate: u64, now: Instant) -> Need {
-        let seen = self.observe();
+    pub fn plan(&mut self, disks: &[Disk], rate: u64, now: Instant) -> EvictionTarget {
+        let view = self.observe();
         let load = Load {
-            held: seen.held,
-            is_estimate: seen.is_estimate,
-            protected_bytes: self.memory.peak.protected_bytes(&seen),
+            held: view.held,
+            is_estimate: view.is_estimate,
+            protected_bytes: self.memory.peak.protected_bytes(&view),
             quorum: disks.len() / 2 + 1,
             rate,
             recent_bytes: 60 * rate,
             low_mark_bytes: self.low_mark_bytes,
         };
-        let need = self.memory.making.need(disks, load, 0, now);
-        self.memory.allowance.measured(need.allowance_bytes, now.into_std());
-        need
+        let target = self.memory.planner.plan(disks, load, 0, now);
+        self.memory.allowance.measured(target.allowance_bytes, now.into_std());
+        target
     }
 
     /// Makes the next choice, and applies it.
-    pub fn delete_next(&mut self, need: &mut Need, now: Instant) -> Option<Choice> {
-        let seen = self.observe();
-        let quota = need.quota(seen.held.file_bytes, self.memory.peak.protected_bytes(&seen));
-        let choice = self.memory.lists.next(&self.state, &seen, &Clock::new(now), quota).unwrap()?;
-        self.memory.peak.note_eviction(choice.evicted_bytes);
+    pub fn delete_next(&mut self, target: &mut EvictionTarget, now: Instant) -> Option<Choice> {
+        let view = self.observe();
+        let quota = target.quota(view.held.file_bytes, self.memory.peak.protected_bytes(&view));
+        let choice = self.memory.chooser.next(&self.state, &view, &Clock::new(now), quota).unwrap()?;
+        self.memory.peak.record_eviction(choice.evicted_bytes);
         for change in &choice.changes {
             self.apply(Operation::Bucket(change.clone()));
         }
         let through = self.applied();
-        self.memory.making.deleted(choice.bytes, through, now);
-        need.note_freed(choice.bytes);
+        self.memory.planner.record_deletion(choice.bytes, through, now);
+        target.record_freed(choice.bytes);
         Some(choice)
     }
 }

@@ -14,10 +14,10 @@ impl Scenario {
     fn at_level(level: u32) -> Scenario {
         let mut scenario = Scenario::begin();
         scenario.run(Operation::Level(level));
-        scenario.make_with_trash("cams", give_way(None), DAY_S);
+        scenario.make_with_trash("cams", delete_oldest(None), DAY_S);
         scenario.make_with_trash("photos", BucketRules::default(), DAY_S);
         scenario.make("plain");
-        scenario.pass(LOOK_S);
+        scenario.pass(PASS_PERIOD_S);
         scenario
     }
 
@@ -47,12 +47,12 @@ fn old_frames_go_before_any_picture_also_from_an_earlier_versions_trash() {
         scenario.write_blob("cams/0", 0);
         scenario.write_blob("cams/1", 1);
         for _ in 0..10 {
-            scenario.write("photos/snapshot", 60_000, LOOK_S);
+            scenario.write("photos/snapshot", 60_000, PASS_PERIOD_S);
         }
         scenario.run(Operation::Level(level));
-        scenario.look(7 * 60_000);
+        scenario.run_pass(7 * 60_000);
         assert_eq!(scenario.names(), ["cams/0", "cams/1", "photos/snapshot"]);
-        scenario.look(1);
+        scenario.run_pass(1);
         assert_eq!(scenario.names(), ["cams/1", "photos/snapshot"]);
         assert_eq!(scenario.trashed().len(), 2, "the earliest and the newest stay");
         assert_eq!(scenario.has_alert("photos"), has_alert);
@@ -65,7 +65,7 @@ fn what_an_earlier_version_has_stored_twice_goes_before_any_picture() {
     scenario.write_blob("cams/0", 0);
     scenario.write_blob("cams/1", 1);
     for (from, to) in [("photos/a", "photos/kept"), ("photos/b", "photos/deleted")] {
-        scenario.write(from, 60_000, LOOK_S);
+        scenario.write(from, 60_000, PASS_PERIOD_S);
         let revision = scenario.state.applied().unwrap().index;
         let [from, key] = [from, to].map(|name| Key::new(name).unwrap());
         scenario.run(Operation::Move {
@@ -78,9 +78,9 @@ fn what_an_earlier_version_has_stored_twice_goes_before_any_picture() {
     }
     scenario.delete("photos/deleted");
     scenario.run(Operation::Level(LEVEL));
-    scenario.look(60_000);
+    scenario.run_pass(60_000);
     assert_eq!(scenario.names(), ["cams/0", "cams/1", "photos/kept"]);
-    scenario.look(1);
+    scenario.run_pass(1);
     assert_eq!(scenario.trashed(), ["photos/b", "photos/deleted"]);
     assert!(!scenario.has_alert("photos"));
 }
@@ -92,7 +92,7 @@ fn entry_goes_with_the_last_live_copy_and_raises_the_alert() {
         scenario.write_moved(&format!("photos/{number}"), &format!("cams/{number}"), number);
     }
     scenario.write_content("plain/copy", 0);
-    scenario.look(MB);
+    scenario.run_pass(MB);
     assert_eq!(scenario.names(), ["cams/2", "cams/3", "plain/copy"]);
     assert_eq!(scenario.trashed(), ["photos/0", "photos/2", "photos/3"]);
     assert!(scenario.has_alert("photos"));
@@ -101,10 +101,10 @@ fn entry_goes_with_the_last_live_copy_and_raises_the_alert() {
 #[test]
 fn a_buckets_size_purges_no_other_trash() {
     let mut scenario = Scenario::at_level(LEVEL);
-    scenario.set_rules("plain", give_way(Some(MB)));
+    scenario.set_rules("plain", delete_oldest(Some(MB)));
     scenario.write_moved("photos/0", "plain/0", 0);
     scenario.write_content("plain/1", 1);
-    scenario.look(0);
+    scenario.run_pass(0);
     assert_eq!(scenario.names(), ["plain/1"]);
     assert_eq!(scenario.trashed(), ["photos/0"]);
 }
@@ -116,14 +116,14 @@ fn entries_of_files_moved_to_a_bucket_without_a_trash_stay_until_writes_would_st
     scenario.write_moved("cams/1", "plain/1", 1);
     scenario.write_content("cams/2", 2);
     scenario.write_content("cams/3", 3);
-    assert_eq!(scenario.seen().held.trash_bytes, 0);
-    scenario.look(u64::MAX);
+    assert_eq!(scenario.view().held.trash_bytes, 0);
+    scenario.run_pass(u64::MAX);
     assert_eq!(scenario.trashed(), ["cams/1", "photos/0"]);
 
     let urgent = Quota { wanted_bytes: MB, urgent_bytes: 1, above_limit_bytes: 0 };
-    let seen = scenario.seen();
-    let choice = scenario.lists.next(&scenario.state, &seen, &scenario.clock, urgent).unwrap();
-    assert_eq!(choice.unwrap().bytes, seen.held.record_bytes);
+    let view = scenario.view();
+    let choice = scenario.chooser.next(&scenario.state, &view, &scenario.clock, urgent).unwrap();
+    assert_eq!(choice.unwrap().bytes, view.held.record_bytes);
 }
 
 #[test]
@@ -134,12 +134,12 @@ fn deleted_file_is_found_behind_a_moved_archive_and_within_it() {
     }
     scenario.write_content("photos/deleted", 0);
     scenario.delete("photos/deleted");
-    let purged: Vec<usize> = scenario.look(MB).iter().map(|choice| choice.values).collect();
+    let purged: Vec<usize> = scenario.run_pass(MB).iter().map(|choice| choice.values).collect();
     assert_eq!(purged, [0, 0, 1]);
     scenario.delete("plain/7");
-    scenario.look(MB);
-    scenario.look(MB);
-    assert_eq!(scenario.seen().held.trash_bytes, 0);
+    scenario.run_pass(MB);
+    scenario.run_pass(MB);
+    assert_eq!(scenario.view().held.trash_bytes, 0);
     assert_eq!(scenario.trashed().len(), 2 * SKIPPED_MAX - 1);
 }
 
@@ -149,13 +149,13 @@ fn a_large_store_is_counted_in_steps_and_then_only_where_it_changes() {
     for number in 0..UPDATE_HOLDERS_MAX * 3 / 2 {
         scenario.write_content(&format!("cams/{number}"), number / 3);
     }
-    assert!(scenario.seen().is_estimate);
-    let seen = scenario.seen();
-    assert!(!seen.is_estimate);
-    assert_eq!(seen.held.file_bytes, UPDATE_HOLDERS_MAX as u64 / 2 * MB);
+    assert!(scenario.view().is_estimate);
+    let view = scenario.view();
+    assert!(!view.is_estimate);
+    assert_eq!(view.held.file_bytes, UPDATE_HOLDERS_MAX as u64 / 2 * MB);
     scenario.write_content("plain/copy", 0);
     scenario.state.scans.store(0, Ordering::Relaxed);
-    assert_eq!(scenario.seen().held.file_bytes, seen.held.file_bytes - MB);
+    assert_eq!(scenario.view().held.file_bytes, view.held.file_bytes - MB);
     assert!(scenario.state.scans.load(Ordering::Relaxed) < 10);
 }
 
@@ -165,13 +165,13 @@ fn one_picture_stored_all_night_counts_once() {
     for number in 0..=CROWDED_HOLDERS.max(HOLDERS_MAX) {
         scenario.write_content(&format!("cams/night/{number}"), 0);
     }
-    assert_eq!(scenario.seen().held.file_bytes, MB);
+    assert_eq!(scenario.view().held.file_bytes, MB);
     for number in 0..2 * CROWDED_TOLERANCE_BYTES / MB {
         scenario.write_content(&format!("cams/dawn/{number}"), 0);
-        assert!(scenario.seen().held.file_bytes < MB + CROWDED_TOLERANCE_BYTES);
+        assert!(scenario.view().held.file_bytes < MB + CROWDED_TOLERANCE_BYTES);
     }
     scenario.write_content("cams/day/1", 1);
     scenario.write_content("cams/day/2", 2);
-    assert_eq!(scenario.look(MB).iter().map(|choice| choice.bytes).sum::<u64>(), MB);
+    assert_eq!(scenario.run_pass(MB).iter().map(|choice| choice.bytes).sum::<u64>(), MB);
     assert_eq!(scenario.names(), ["cams/day/1", "cams/day/2"]);
 }

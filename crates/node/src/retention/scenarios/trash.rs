@@ -52,7 +52,7 @@ fn entry_stays_for_its_time_across_restarts_and_without_its_bucket() {
     scenario.run(Operation::Bucket(BucketChange::Remove { name: "photos".into() }));
     scenario.pass(HOUR_S);
     scenario.restart(30 * DAY_S);
-    scenario.pass(23 * HOUR_S - LOOK_S);
+    scenario.pass(23 * HOUR_S - PASS_PERIOD_S);
     assert_eq!(scenario.trashed(), ["photos/a"]);
     scenario.pass(5 * HOUR_S);
     assert!(scenario.trashed().is_empty() && !scenario.has_alert("photos"));
@@ -63,7 +63,7 @@ fn only_an_admins_keep_limits_the_trash() {
     let mut scenario = Scenario::begin();
     scenario.make_with_trash("cams", keep(4 * HOUR_S), DAY_S);
     scenario.make_with_trash("photos", BucketRules::default(), DAY_S);
-    scenario.look(0);
+    scenario.run_pass(0);
     ["cams/a", "cams/b", "photos/a"].into_iter().for_each(|name| scenario.write(name, 10, 0));
     // These commands are not an admin's.
     scenario.set_rules("photos", keep(1));
@@ -78,13 +78,14 @@ fn only_an_admins_keep_limits_the_trash() {
 #[test]
 fn restored_value_is_evicted_in_its_old_turn() {
     let mut scenario = Scenario::begin();
-    scenario.make_with_trash("cams", BucketRules { keep_s: Some(DAY_S), ..give_way(None) }, DAY_S);
+    scenario.make_with_trash("cams", BucketRules { keep_s: Some(DAY_S), ..delete_oldest(None) }, DAY_S);
     (0..4).for_each(|number| scenario.write_blob(&format!("cams/{number}"), number));
     scenario.delete("cams/0");
     scenario.pass(HOUR_S);
-    let (id, key) = (scenario.entries()[0].id, Key::new("cams/0").unwrap());
+    let id = scenario.entries()[0].id;
+    let key = Key::new("cams/0").unwrap();
     scenario.run(Operation::Undelete { id, key, condition: Condition::Absent });
-    scenario.look(MB);
+    scenario.run_pass(MB);
     assert_eq!(scenario.names(), ["cams/1", "cams/2", "cams/3"]);
     assert_eq!(scenario.blob_bytes(), 3 * MB, "its entry goes with it");
 }
@@ -93,16 +94,16 @@ fn restored_value_is_evicted_in_its_old_turn() {
 fn cameras_lose_entries_and_values_by_age_before_another_trash_loses_any() {
     let mut scenario = Scenario::begin();
     scenario.make_with_trash("photos", BucketRules::default(), DAY_S);
-    scenario.make_with_trash("cams", give_way(None), DAY_S);
+    scenario.make_with_trash("cams", delete_oldest(None), DAY_S);
     scenario.write_blob("photos/a", 9);
     (0..5).for_each(|number| scenario.write_blob(&format!("cams/{number}"), number));
     ["photos/a", "cams/3", "cams/0"].into_iter().for_each(|name| scenario.delete(name));
-    scenario.look(2 * MB);
+    scenario.run_pass(2 * MB);
     assert_eq!(scenario.names(), ["cams/2", "cams/4"]);
     assert_eq!(scenario.trashed(), ["cams/3", "photos/a"]);
-    scenario.look(2 * MB);
+    scenario.run_pass(2 * MB);
     assert_eq!((scenario.trashed(), scenario.has_alert("photos")), (vec!["photos/a".into()], false));
-    scenario.look(MB);
+    scenario.run_pass(MB);
     assert_eq!((scenario.names(), scenario.trashed()), (vec!["cams/4".into()], vec![]));
     assert!(scenario.has_alert("photos") && !scenario.has_alert("cams"));
 }
@@ -125,12 +126,14 @@ fn purge_for_space_frees_what_is_wanted_and_takes_earliest_versions_last() {
             // Few contents, so that keys and entries share blobs.
             if below(4) == 0 { scenario.delete(&name) } else { scenario.write_blob(&name, below(30) as u8) }
         }
-        let (keys, names, bytes) =
-            (BTreeSet::from_iter(scenario.trashed()), scenario.names(), scenario.blob_bytes());
+        let keys = BTreeSet::from_iter(scenario.trashed());
+        let names = scenario.names();
+        let bytes = scenario.blob_bytes();
         let wanted = (1 + below(20)) * MB;
-        scenario.look(wanted);
-        let (left, freed) = (scenario.trashed(), bytes - scenario.blob_bytes());
-        let is_exhausted = scenario.seen().held.trash_bytes == 0;
+        scenario.run_pass(wanted);
+        let left = scenario.trashed();
+        let freed = bytes - scenario.blob_bytes();
+        let is_exhausted = scenario.view().held.trash_bytes == 0;
         assert!(freed == wanted || is_exhausted && freed < wanted, "seed {seed}: {freed} of {wanted}");
         assert_eq!(scenario.names(), names, "seed {seed}");
         let left_keys = BTreeSet::from_iter(left.iter().cloned());

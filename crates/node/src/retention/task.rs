@@ -1,0 +1,402 @@
+//! The task that enforces the rules of buckets.
+//!
+//! In each pass, every member updates its view of the state and the rate of incoming data. The leader then
+//! plans how much to evict, and proposes the deletions. The other members adopt the limits that it reports.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use raft::NodeId;
+use replica::{Actor, Command, Input, Operation, levels};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep, timeout},
+};
+
+use super::{
+    account::{Account, StoredBytes},
+    choice::{Chooser, net_bytes_written},
+    deletion::Choice,
+    members::{DiskReports, disk_of, is_newcomer},
+    peak::{self, Peak},
+    rate::{Inflow, Totals},
+    space::{self, Disk, EvictionPlanner, EvictionTarget, Load, working_bytes},
+    unfinished::UnfinishedUploads,
+    view::StateView,
+};
+use crate::{
+    Error, Member, Node,
+    requests::{blocking, read_barrier, read_state, write},
+};
+
+/// Intervals between checks: until rules are supported, normally, and while disks are nearly full.
+const STARTUP_PERIOD: Duration = Duration::from_secs(1);
+const PERIOD: Duration = Duration::from_secs(5);
+const FAST_PERIOD: Duration = Duration::from_secs(1);
+/// Checks are also frequent while other buckets could use up their allowance within this time.
+const ALLOWANCE_LOOKAHEAD: Duration = Duration::from_secs(20);
+/// While other buckets are close to being refused, the space of deleted values is reclaimed at this interval
+/// at least.
+const REFUSING_COLLECT_PERIOD: Duration = Duration::from_secs(60);
+/// Time limit for the changes of one check. The next check continues.
+const PASS_TIME_MAX: Duration = Duration::from_secs(3);
+/// After each change the leader pauses for this multiple of the time it took, to limit the effect on
+/// requests. It does not pause while disks are nearly full.
+const REST_FACTOR: u32 = 3;
+/// Interval between log lines about values evicted from full disks.
+const LOG_PERIOD: Duration = Duration::from_secs(3_600);
+
+/// Applies the rules of buckets while this node is the leader. Runs as long as the node.
+pub async fn enforce_bucket_rules(node: Arc<Node>) {
+    let Some(member) = node.member() else { return };
+    let data_dir = node.config.data_dir.clone();
+    let Ok(peak) = spawn_blocking(move || Peak::load(&data_dir)).await else { return };
+    let mut task = RetentionTask { peak, ..RetentionTask::default() };
+    while !node.is_stopping() {
+        let mut statuses = member.engine.watch();
+        let was_leader = statuses.borrow_and_update().settled_leader;
+        let pause = task.run_pass(&node, member).await.unwrap_or_else(|status| {
+            log::debug!(reason = status.message(); "bucket rules cannot be applied now");
+            PERIOD
+        });
+        // A new leader checks at once: disks may be nearly full.
+        let elected = statuses.wait_for(|status| status.settled_leader && !was_leader);
+        if let Ok(Err(_)) = timeout(pause, elected).await {
+            return;
+        }
+    }
+}
+
+#[derive(Default)]
+struct RetentionTask {
+    view: StateView,
+    account: Account,
+    unfinished: UnfinishedUploads,
+    peak: Peak,
+    inflow: Inflow,
+    reports: DiskReports,
+    leader: LeaderState,
+}
+
+/// What only a leader needs to know.
+#[derive(Default)]
+struct LeaderState {
+    chooser: Chooser,
+    planner: EvictionPlanner,
+    has_started: bool,
+    /// The peak of the other members has been taken into account.
+    has_adopted_peak: bool,
+    /// When a collection was last requested for the sake of other buckets.
+    collected_at: Option<Instant>,
+    /// Bytes evicted for disk space since `eviction_logged_at`.
+    unlogged_bytes: u64,
+    eviction_logged_at: Option<Instant>,
+}
+
+impl RetentionTask {
+    /// Does what is due, and returns the delay until the next check.
+    async fn run_pass(&mut self, node: &Arc<Node>, member: &Member) -> Result<Duration, Error> {
+        // Below that level there is no expiry clock.
+        let level = node.features.level();
+        if level < levels::OBJECTS {
+            return Ok(STARTUP_PERIOD);
+        }
+        if self.is_view_stale(node, member) {
+            self.refresh_view(node).await?;
+        }
+
+        let status = member.engine.status();
+        let membership = &status.membership;
+        let is_leader = status.settled_leader && level >= levels::BUCKET_RULES;
+        let is_new_leader = is_leader && !self.leader.has_started;
+        if is_new_leader {
+            self.leader.has_started = true;
+            // What this node wrote as a follower may have been catching up.
+            self.inflow = Inflow::default();
+        }
+        self.record_inflow(node);
+
+        let leads_eviction = is_leader && self.view.has_delete_oldest_bucket();
+        let is_joining = is_newcomer(membership, node.id);
+        let has_newcomer = leads_eviction && membership.members().any(|id| is_newcomer(membership, id));
+        let is_capacity_wanted = self.has_outgrown_disk(node, leads_eviction) || is_joining || has_newcomer;
+        node.disk.is_capacity_wanted.store(is_capacity_wanted, Ordering::Relaxed);
+        if !leads_eviction {
+            self.clear_voter_review(node);
+        }
+
+        let is_urgent = if is_leader {
+            let is_busy = self.run_as_leader(node, member).await?;
+            is_busy || has_newcomer || is_new_leader
+        } else {
+            self.run_as_follower(node, member).await;
+            is_joining
+        };
+        Ok(self.next_delay(node, member, is_urgent))
+    }
+
+    /// Deletes what is due, and has its space reclaimed. Returns true if disks are nearly full or work remains.
+    async fn run_as_leader(&mut self, node: &Arc<Node>, member: &Member) -> Result<bool, Error> {
+        let can_free = self.view.has_delete_oldest_bucket() || self.view.held.total_bytes() > 0;
+        let target =
+            if can_free { self.plan_eviction(node, member).await } else { EvictionTarget::default() };
+        node.disk.headroom.measured(can_free.then_some(target.headroom_bytes));
+        // After a failure, the chooser has moved past entries that are still there.
+        let is_done = self
+            .apply_rules(node, member, target)
+            .await
+            .inspect_err(|_| self.leader.chooser = Chooser::default())?;
+        if target.collect || target.bytes > 0 || self.is_collection_due(node) {
+            member.engine.inbox().complete([Input::CollectSoon]);
+        }
+        Ok(target.is_nearly_full || !is_done)
+    }
+
+    async fn run_as_follower(&mut self, node: &Arc<Node>, member: &Member) {
+        self.leader = LeaderState::default();
+        if self.view.has_delete_oldest_bucket() {
+            self.adopt_leader_report(node, member).await;
+        } else {
+            node.disk.headroom.measured(None);
+        }
+    }
+
+    fn next_delay(&self, node: &Node, member: &Member, is_urgent: bool) -> Duration {
+        let load = self.load(node, member);
+        let expected_bytes = load.rate.saturating_mul(ALLOWANCE_LOOKAHEAD.as_secs());
+        let is_low = is_allowance_below(node, working_bytes(load.low_mark_bytes).max(expected_bytes));
+        if is_urgent || is_low || self.view.is_estimate { FAST_PERIOD } else { PERIOD }
+    }
+
+    /// Whether the buckets' peak exceeds this disk, or that of a member for which this node evicts.
+    fn has_outgrown_disk(&self, node: &Node, leads_eviction: bool) -> bool {
+        let peak_bytes = self.peak.bytes();
+        disk_of(node).is_smaller_than(peak_bytes)
+            || (leads_eviction && self.reports.needs_projection(peak_bytes))
+    }
+
+    /// False in an idle cluster, whose state need not be read again.
+    fn is_view_stale(&self, node: &Node, member: &Member) -> bool {
+        let is_uncounted = self.view.is_estimate || !node.blobs.inventory.touched.is_empty();
+        is_uncounted || self.view.applied == 0 || member.engine.status().applied != self.view.applied
+    }
+
+    /// Reads the state, and publishes the figures that the rest of the node takes from it.
+    async fn refresh_view(&mut self, node: &Node) -> Result<(), Error> {
+        let inventory = node.blobs.inventory.clone();
+        let mut account = std::mem::take(&mut self.account);
+        let unfinished = std::mem::take(&mut self.unfinished);
+        (self.view, self.account, self.unfinished) = read_state(node, move |state| {
+            let view = StateView::read(state, &mut account, &inventory.touched)?;
+            Ok((view, account, unfinished.updated(state)?))
+        })
+        .await?;
+        node.disk.findings.lock().unwrap().unfinished_upload_bytes = self.unfinished.bytes();
+        let nominal_bytes = StoredBytes::nominal(&self.view.buckets, &self.view.trashes).total_bytes();
+        let shared_bytes = nominal_bytes.cast_signed() - self.view.held.total_bytes().cast_signed();
+        node.disk.shared_bytes.store(shared_bytes, Ordering::Relaxed);
+        node.counts.set_buckets(&self.view.buckets);
+        node.timekeeper.set_pause(self.view.pause_s());
+        node.disk.is_reclaiming.store(self.view.held.total_bytes() > 0, Ordering::Relaxed);
+        let low_mark_bytes = node.disk.space.borrow().low_mark_bytes;
+        node.disk.allowance.reserve(self.view.reservation(low_mark_bytes));
+        self.update_peak(node).await;
+        Ok(())
+    }
+
+    async fn update_peak(&mut self, node: &Node) {
+        let unsaved = self.peak.observe(&self.view);
+        node.disk.protected_bytes.store(self.peak.persistent_limit_bytes(), Ordering::Relaxed);
+        node.disk.overshoot_bytes.store(self.peak.overshoot_bytes(), Ordering::Relaxed);
+        let data_dir = node.config.data_dir.clone();
+        if let Some(unsaved) = unsaved
+            && let Ok(Err(error)) = spawn_blocking(move || peak::save(&data_dir, unsaved)).await
+        {
+            log::warn!(error:%; "cannot write the file `retention`; after a restart, buckets may keep less");
+        }
+    }
+
+    fn record_inflow(&mut self, node: &Node) {
+        let totals = Totals {
+            blob_bytes: node.blobs.files.added_bytes(),
+            restores: self.view.trashes.iter().map(|trash| trash.restores).sum(),
+            logged_bytes: node.counts.logged_bytes.get(),
+            net_written_bytes: net_bytes_written(self.view.buckets.iter()),
+        };
+        self.inflow.record(totals, Instant::now());
+    }
+
+    fn load(&self, node: &Node, member: &Member) -> Load {
+        Load {
+            held: self.view.held,
+            is_estimate: self.view.is_estimate,
+            protected_bytes: self.peak.protected_bytes(&self.view),
+            quorum: member.engine.status().membership.voters.len() / 2 + 1,
+            rate: self.inflow.rate.per_s(),
+            recent_bytes: self.inflow.rate.recent_bytes(),
+            low_mark_bytes: node.disk.space.borrow().low_mark_bytes,
+        }
+    }
+
+    /// Estimates the allowance from this disk alone, for lack of anything better.
+    fn estimate_allowance(&self, node: &Node, member: &Member) {
+        let bytes = self.load(node, member).allowance_bytes(disk_of(node).spare_bytes);
+        node.disk.allowance.measured(bytes, Instant::now().into_std());
+    }
+
+    /// Takes over the leader's allowance and peak. A leader of an older version reports neither.
+    async fn adopt_leader_report(&mut self, node: &Arc<Node>, member: &Member) {
+        if node.disk.allowance.left_bytes().is_none() {
+            self.estimate_allowance(node, member);
+        }
+        let Some(report) = self.reports.poll_leader(node, member).await else { return };
+        node.disk.headroom.measured(report.headroom_bytes);
+        let Some(bytes) = report.allowance_bytes else { return self.estimate_allowance(node, member) };
+        node.disk.allowance.measured(bytes, Instant::now().into_std());
+        self.peak.adopt_limit(report.protected_bytes, report.overshoot_bytes);
+        self.update_peak(node).await;
+    }
+
+    /// Asks the members how much space their disks need, and updates the allowance.
+    async fn plan_eviction(&mut self, node: &Arc<Node>, member: &Member) -> EvictionTarget {
+        let began = Instant::now();
+        let disks = self.reports.poll_disks(node, member).await;
+        // This board may be new, or may have been down while the buckets were larger.
+        if let Some(report) = self.reports.most_protective().filter(|_| !self.leader.has_adopted_peak) {
+            self.leader.has_adopted_peak = true;
+            if report.protected_bytes > self.peak.persistent_limit_bytes() {
+                self.peak.adopt_limit(report.protected_bytes, report.overshoot_bytes);
+            }
+            self.update_peak(node).await;
+        }
+        if self.view.has_delete_oldest_bucket() {
+            self.review_voters(node, member, disks.clone()).await;
+        }
+        let disks = Vec::from_iter(disks.into_values());
+        let load = self.load(node, member);
+        let collect = member.engine.status().collect.unwrap_or(0);
+        let target = self.leader.planner.plan(&disks, load, collect, Instant::now());
+        node.disk.allowance.measured(target.allowance_bytes, began.into_std());
+        target
+    }
+
+    /// Finds the voters that other files crowd, and caps the peak for those that the buckets have outgrown.
+    async fn review_voters(&mut self, node: &Node, member: &Member, mut voters: BTreeMap<NodeId, Disk>) {
+        voters.retain(|_, disk| !disk.is_newcomer);
+        let load = self.load(node, member);
+        let all = Vec::from_iter(voters.values().copied());
+        let mut crowded = Vec::new();
+        let mut outgrown = Vec::new();
+        for (id, disk) in voters {
+            if space::is_crowded(&disk, &all, load) {
+                crowded.push(id);
+            } else if disk.is_smaller_than(self.peak.bytes())
+                && self
+                    .reports
+                    .projected(node, id)
+                    .is_some_and(|disk| space::fits_at_half_its_size(&disk, load))
+            {
+                outgrown.push((disk.size_bytes(), id));
+            }
+        }
+        node.disk.findings.lock().unwrap().crowded_voters = crowded;
+        let smallest = outgrown.into_iter().min();
+        self.peak.set_cap(smallest.map(|(bytes, _)| bytes));
+        if let Some((_, id)) = smallest {
+            node.disk.findings.lock().unwrap().shortened_by = Some((id, Instant::now()));
+            self.update_peak(node).await;
+        }
+    }
+
+    fn clear_voter_review(&mut self, node: &Node) {
+        node.disk.findings.lock().unwrap().crowded_voters.clear();
+        self.peak.set_cap(None);
+    }
+
+    /// Users who are refused delete something, and should not wait long for the space.
+    fn is_collection_due(&mut self, node: &Node) -> bool {
+        let working_bytes = working_bytes(node.disk.space.borrow().low_mark_bytes);
+        let is_low = is_allowance_below(node, working_bytes);
+        let collected_at = &mut self.leader.collected_at;
+        let is_due = is_low && collected_at.is_none_or(|at| at.elapsed() >= REFUSING_COLLECT_PERIOD);
+        if is_due {
+            *collected_at = Some(Instant::now());
+        }
+        is_due
+    }
+
+    /// Makes the changes that are due. Returns true if none remain.
+    async fn apply_rules(
+        &mut self,
+        node: &Arc<Node>,
+        member: &Member,
+        mut target: EvictionTarget,
+    ) -> Result<bool, Error> {
+        // Choosing for space advances the chooser's cursors, so only other choices can be tried in advance.
+        if target.bytes == 0 && self.choose_next(node, target).await?.is_none() {
+            return Ok(true);
+        }
+        // This node may not have applied a change of the rules yet.
+        read_barrier(node).await?;
+        let pass_started = Instant::now();
+        while pass_started.elapsed() < PASS_TIME_MAX && !node.is_stopping() {
+            self.refresh_view(node).await?;
+            let Some(choice) = self.choose_next(node, target).await? else { return Ok(true) };
+            let started = Instant::now();
+            self.peak.record_eviction(choice.evicted_bytes);
+            for change in choice.changes {
+                let origin = node.features.origin(Actor::Rule, false);
+                write(node, Command { session: None, operation: Operation::Bucket(change), origin }, None)
+                    .await?;
+            }
+            if choice.values > 0 {
+                let through = read_state(node, move |state| Ok(state.applied()?.index)).await?;
+                self.leader.planner.record_deletion(choice.bytes, through, pass_started);
+                log::debug!(values = choice.values, bytes = choice.bytes; "a bucket's rules deleted values");
+            }
+            if target.bytes > 0 {
+                self.log_eviction(choice.bytes.min(target.bytes));
+                target.record_freed(choice.bytes);
+            } else {
+                sleep(started.elapsed() * REST_FACTOR).await;
+            }
+            // Versions that replace each other give their space back, so no picture is evicted ahead for them.
+            if choice.is_short_lived {
+                self.inflow.discount(choice.bytes);
+                self.leader.planner.lower_target(&mut target, self.load(node, member));
+            }
+        }
+        Ok(false)
+    }
+
+    async fn choose_next(&mut self, node: &Node, target: EvictionTarget) -> Result<Option<Choice>, Error> {
+        let quota = target.quota(self.view.held.file_bytes, self.peak.protected_bytes(&self.view));
+        let state = node.state.get();
+        let clock = node.timekeeper.clock();
+        let view = self.view.clone();
+        let mut chooser = std::mem::take(&mut self.leader.chooser);
+        let (chooser, next) = blocking(move || {
+            let next = chooser.next(&*state, &view, &clock, quota)?;
+            Ok((chooser, next))
+        })
+        .await?;
+        self.leader.chooser = chooser;
+        Ok(next)
+    }
+
+    fn log_eviction(&mut self, bytes: u64) {
+        self.leader.unlogged_bytes += bytes;
+        if self.leader.eviction_logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_PERIOD) {
+            log::info!(bytes = self.leader.unlogged_bytes; "the disks are nearly full; short-lived versions in the trashes go first, then the oldest files of buckets that allow it, then other trash entries");
+            self.leader.unlogged_bytes = 0;
+            self.leader.eviction_logged_at = Some(Instant::now());
+        }
+    }
+}
+
+fn is_allowance_below(node: &Node, bytes: u64) -> bool {
+    node.disk.allowance.left_bytes().is_some_and(|left| left.saturating_sub_unsigned(bytes) < 0)
+}
