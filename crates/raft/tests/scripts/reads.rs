@@ -143,7 +143,7 @@ fn read_index_requests_are_limited_per_member() {
 }
 
 #[test]
-fn the_questions_of_all_members_together_are_bounded() {
+fn read_requests_of_all_members_together_are_bounded() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(1);

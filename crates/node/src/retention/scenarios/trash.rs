@@ -17,7 +17,8 @@ impl Scenario {
     }
 
     pub(super) fn write_blob(&self, name: &str, number: u8) {
-        let (key, value) = (Key::new(name).unwrap(), Value::Blob { hash: [number; 32], size: MB });
+        let key = Key::new(name).unwrap();
+        let value = Value::Blob { hash: [number; 32], size: MB };
         self.run(Operation::Put { key, value, condition: Condition::Always, expires: None });
     }
 
