@@ -12,9 +12,10 @@ use super::page::NO_BROWSER;
 use crate::lan::failover::{SHARED, with_site};
 
 const PICTURES: u64 = 240;
-const PLAY_LIMIT_S: u64 = 180;
-/// Chromium's TCP keepalive would end a stalled request after 45 s. The page must not depend on that.
-const STALL_LIMIT_S: u64 = 40;
+const PLAY_LIMIT_S: u64 = 60;
+/// Chromium's TCP keepalive would end a stalled request after 45 s. The page must not depend on that, and
+/// `eventually` waits three times this long.
+const STALL_LIMIT_S: u64 = 14;
 
 #[test]
 #[ignore = "run by the stage `pictures`"]

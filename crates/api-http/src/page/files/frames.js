@@ -1,7 +1,7 @@
 // Loads the pictures that the viewer shows while it moves. However fast a finger is, only a few requests are open,
 // and memory is bounded. No request is cancelled for a newer one, because that would cost the board a TLS handshake.
 
-import { answered, inSight, whyNot } from './calls.js';
+import { answered, inSight, pause, whyNot } from './calls.js';
 import { el } from './dom.js';
 import { isOutage } from './items.js';
 
@@ -15,6 +15,8 @@ const FRAME_PIXELS_MIN = 60_000;
 // time, which lets a large picture through a slow link.
 const TIMEOUT_MS = 8_000;
 const TIMEOUT_MAX_MS = 256_000;
+// Until the browser has cancelled a request, another image with that URL would only join it.
+const CANCEL_PAUSE_MS = 250;
 
 /** @typedef {{ image?: HTMLImageElement, failure?: Failure }} Frame */
 
@@ -93,10 +95,14 @@ export class Frames {
 /** @type {(url: string, timeoutMs: number) => Promise<Frame | null>} */
 async function attempt(url, timeoutMs) {
   const image = el('img', { src: url, alt: '' });
-  // That cancels the request, and makes `decode` fail.
-  const timer = setTimeout(() => image.removeAttribute('src'), timeoutMs);
-  const isDecoded = await image.decode().then(() => true, () => false);
-  clearTimeout(timer);
-  if (!image.src) return null;
+  const isDecoded = await new Promise((resolve) => {
+    const timer = setTimeout(resolve, timeoutMs, null);
+    image.decode().then(() => resolve(true), () => resolve(false)).finally(() => clearTimeout(timer));
+  });
+  if (isDecoded === null) {
+    image.removeAttribute('src');
+    await pause(CANCEL_PAUSE_MS);
+    return null;
+  }
   return isDecoded ? { image } : { failure: await whyNot(url, url.startsWith('/-/') ? 'GET' : 'HEAD') };
 }
