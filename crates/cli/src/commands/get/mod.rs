@@ -30,7 +30,7 @@ pub struct Get {
     /// The key to read
     #[arg(value_parser = bytes())]
     pub key: Bytes,
-    /// Print all keys that begin with KEY, each followed by its value on the next line, as they were at one moment
+    /// Print all keys that begin with KEY, each followed by its value on the next line, as they were at one moment, or else with a warning
     #[arg(long)]
     pub prefix: bool,
     /// Write binary values even to a terminal

@@ -85,6 +85,7 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
 pub struct Extent {
     /// Without the hidden ones, whose contents are live.
     pub total: Total,
+    hidden: u64,
     last_id: Option<u64>,
 }
 
@@ -93,6 +94,7 @@ impl Extent {
         let mut extent = Extent::default();
         while let Some(entry) = entries.next().await? {
             extent.last_id = extent.last_id.max(Some(entry.id));
+            extent.hidden += u64::from(entry.hidden);
             if !entry.hidden && counts(&entry) {
                 extent.total.keys += 1;
                 extent.total.bytes = extent.total.bytes.saturating_add(entry.size);
@@ -121,7 +123,10 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
     let counted = Entries::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
     let (mut entries, scope) = (counted.again(), counted.scope());
     let extent = Extent::of(counted, |_| true).await?;
-    let what = format!("{} in {scope} will be deleted for good", extent.files());
+    let mut what = format!("{} in {scope} will be deleted for good", extent.files());
+    if extent.hidden > 0 {
+        what.push_str(", along with the hidden entries of files that still exist, such as moved ones");
+    }
     if extent.last_id.is_some()
         && !args.yes
         && !confirm(&format!("{what}; continue?"), &format!("{what}, and"), "add --yes to confirm").await?
