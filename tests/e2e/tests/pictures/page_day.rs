@@ -299,7 +299,7 @@ async fn the_hours_pass_axe_and_keep_the_focus() {
     let browser = &door.browser;
     for view in ["", "&lapse=paused"] {
         door.open_day(view).await;
-        browser.has(".hours [href]", "09:00").await;
+        browser.has(".hours [href]", "9:00").await;
         browser.run("document.querySelector('.hours [href]').focus()", &[]).await;
         browser.press(&[keys::TAB, keys::ENTER].concat()).await;
         browser.has(".hours [aria-current=true]:focus", "10:00").await;

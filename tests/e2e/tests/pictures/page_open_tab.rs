@@ -72,6 +72,15 @@ async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
         browser.has(".selection", outcome).await;
     }
 
+    // A file that somebody else has deleted does not stop the rest.
+    for minute in [645, 644] {
+        browser.click(&door.tile(minute), "").await;
+    }
+    door.cluster.cli(&["delete", &door.key(645)], 0);
+    browser.click(".selection button", "Delete").await;
+    browser.click("dialog button", "Delete").await;
+    browser.has(".selection", "Deleted 1 of 3 files").await;
+
     // The camera's last day is the present.
     door.put(&door.key(1_439), picture(1_439)).await;
     tokio::time::sleep(A_POLL).await;
@@ -95,6 +104,12 @@ async fn every_list_catches_up() {
         door.set_visibility("visible").await;
         door.browser.has(selector, after).await;
     }
+    door.open_day("").await;
+    door.browser.has("[data-key]", "").await;
+    door.cluster.cli(&["rm", "-r", "cams/", "--yes"], 0);
+    door.cluster.cli(&["bucket", "delete", "cams"], 0);
+    door.set_visibility("visible").await;
+    door.browser.wait_until("no old tile stays", COUNTS, &[json!("[data-key]"), json!(0)]).await;
     door.ends().await;
 }
 
@@ -186,5 +201,10 @@ async fn the_viewer_keeps_its_picture_and_says_that_it_was_replaced() {
     door.put(&door.key(1_321), picture(1_321)).await;
     tokio::time::sleep(A_POLL).await;
     browser.has(".track input[max='41']", "").await;
+
+    door.cluster.cli(&["mv", &door.key(610), "cams/yard/"], 0);
+    browser.click(".tools button", "Delete").await;
+    browser.click("dialog button", "Delete").await;
+    browser.has(".outdated", "deleted or moved").await;
     door.ends().await;
 }

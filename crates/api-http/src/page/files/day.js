@@ -97,11 +97,16 @@ export function day(view, folder, asked, go) {
   /** @param {Next} [from] */
   async function readPage(from) {
     // The list works without the hours, which a board with an older version does not know.
-    if (from === undefined) readHours(folder, day).then(showHours, () => hours.root.remove());
+    if (from === undefined) readHours(folder, day).then(showHours, () => showHours({ firsts: [], after: null }));
     const found = await read('/-/day', { in: folder, since: whole.since, until, from });
     if (from === undefined) {
       linkToDay(before, found.before);
-      setContent(notice, (!found.after || day === dayOf(new Date())) && clockNotice(folder, found.wrong_clock));
+      const isCutOff = found.after && dayOfFile(found.after) === day && hourOfFile(found.after) === chosen;
+      setContent(
+        notice,
+        (!found.after || day === dayOf(new Date())) && clockNotice(folder, found.wrong_clock),
+        isCutOff && el('p', {}, el('a', { href: toHour(chosen) }, 'Later pictures of this hour')),
+      );
       // A short day is seen at a glance, without headings.
       hasHeadings ||= hasTimes && found.next !== null;
     }

@@ -2,7 +2,7 @@
 
 import { read } from './calls.js';
 import { el, isPlainClick } from './dom.js';
-import { dayOfFile, hourName, hourOfFile, timeOn, withOffset } from './times.js';
+import { dayOfFile, hourOfFile, timeOn, withOffset } from './times.js';
 
 const HOURS = Array.from({ length: 24 }, (_, hour) => hour);
 
@@ -18,7 +18,8 @@ export async function readHours(folder, day) {
 // Hours with pictures are links. A plain click on one calls `choose` with the hour and its first file.
 /** @param {(hour: number) => string} addressOf @param {(hour: number, first: StoredFile) => void} choose */
 export function hourRow(addressOf, choose) {
-  const links = HOURS.map((hour) => el('a', { 'aria-label': hourName(hour), 'aria-hidden': 'true' }, String(hour)));
+  // The name contains the visible text, so that voice control finds the link.
+  const links = HOURS.map((hour) => el('a', { 'aria-label': `${hour}:00`, 'aria-hidden': 'true' }, String(hour)));
   const root = el('nav', { class: 'hours', 'aria-label': 'Hours', tabindex: '-1' }, links);
   return {
     root,

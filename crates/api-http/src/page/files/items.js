@@ -2,7 +2,7 @@
 
 import { answered, inSight, pause, whyNot } from './calls.js';
 import { address, el, lastPart, name, raw, size, toFile, toFolder } from './dom.js';
-import { clock, clockWithSeconds } from './times.js';
+import { ahead, clock, clockWithSeconds } from './times.js';
 
 const AGAIN_MS = 3_000;
 // A picture without a thumbnail is its own tile up to this size, which is enough for the HEIC files of phones.
@@ -74,7 +74,9 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
     image.removeAttribute('src');
     const failure = await whyNot(src);
     const { why } = failure;
-    if (why === 'gone' || why === 'changed') {
+    if (why === 'gone' && 'id' in file) {
+      sign('picture', 'No preview');
+    } else if (why === 'gone' || why === 'changed') {
       sign('broken', why === 'gone' ? 'Deleted' : 'Replaced');
     } else if (isDamaged(failure)) {
       sign('broken', 'Damaged');
@@ -118,7 +120,7 @@ export function taken(file) {
 /** @param {Entry} entry @param {Group} group @param {(file: StoredFile) => Child} [label] @returns {Row} */
 export function entryRow(entry, group, label) {
   const render = () => item(entry, label);
-  return 'key' in entry ? { id: entry.key, version: entry.revision, group, render } : { id: entry.folder, version: 0, group, render };
+  return 'key' in entry ? { id: entry.key, version: `${entry.revision} ${ahead()}`, group, render } : { id: entry.folder, version: 0, group, render };
 }
 
 /** @param {Entry} entry @param {(file: StoredFile) => Child} [label] */

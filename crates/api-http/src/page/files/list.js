@@ -82,7 +82,9 @@ export class PagedList {
       // The observer says at once whether the button is still near.
       this.#observer.observe(this.#button);
     } catch (error) {
-      this.#note.replaceChildren(problem(refusal(error)));
+      const refused = refusal(error);
+      if (refused.why === 'gone' || refused.why === 'forbidden') this.#show([], null);
+      this.#note.replaceChildren(problem(refused));
     }
     this.#isReading = false;
     if (this.#isCatchUpDue) this.refresh();
@@ -175,6 +177,7 @@ export class PagedList {
     const item = this.#view.reached && itemOf(this.#body, this.#view.reached);
     if (!item) return;
     this.#view.reached = undefined;
+    item.classList.add('reached');
     item.scrollIntoView({ block: 'nearest' });
     focusRow(item);
   }

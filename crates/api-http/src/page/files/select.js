@@ -109,6 +109,7 @@ function selecting(view, folder, opener) {
       } catch (error) {
         const { why, message } = refusal(error);
         reason = message;
+        if (why === 'gone') drop(file.key);
         if (why !== 'gone' && why !== 'changed') break;
       }
     }
@@ -127,7 +128,8 @@ function selecting(view, folder, opener) {
 
   /** @param {Selected[]} chosen */
   async function remove(chosen) {
-    const { trash_s } = await call('GET', '/-/file', { key: chosen[0].key });
+    const trashes = await call('GET', '/-/trashes');
+    const trash_s = trashes.find(({ name }) => folder.startsWith(`${name}/`))?.keep_s;
     const consequence = trash_s
       ? `Deleted files stay in the trash for up to ${span(trash_s, { isExact: true })}.`
       : 'Deleted files cannot be brought back.';

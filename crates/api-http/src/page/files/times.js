@@ -9,7 +9,8 @@ const formats = {};
 
 /** @param {Date} date @param {Intl.DateTimeFormatOptions} options */
 function format(date, options) {
-  const key = JSON.stringify(options);
+  // A format keeps the time zone in which it was made, and a phone may travel.
+  const key = JSON.stringify([options, date.getTimezoneOffset()]);
   formats[key] ??= new Intl.DateTimeFormat(LANGUAGE, options);
   return formats[key].format(date);
 }

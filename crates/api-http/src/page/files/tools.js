@@ -11,8 +11,8 @@ import { span, titleOf } from './times.js';
 const face = (which, label) => [icon(which), el('span', {}, label)];
 
 // The buttons stay while the file changes, so that a press during the time lapse is not lost.
-/** @param {(key: string, trashId?: string | null) => void} onDeleted */
-export function fileTools(onDeleted) {
+/** @param {(key: string, trashId?: string | null) => void} onDeleted @param {() => void} onFailure */
+export function fileTools(onDeleted, onFailure) {
   /** @type {StoredFile} */
   let file;
   let trashSeconds = 0;
@@ -23,7 +23,7 @@ export function fileTools(onDeleted) {
   const kept = el('a', { class: 'button kept' }, face('keep', 'Kept'));
   const bin = el('button', { type: 'button', class: 'danger', onclick: remove }, face('delete', 'Delete'));
 
-  // `null` if it failed, and empty if a file to delete was gone already.
+  // `null` if it failed.
   /** @type {(path: '/-/keep' | '/-/delete' | '/-/move-to-trash', query: Query, button: Element) =>
    *   Promise<{ key?: string, id?: string | null } | null>} */
   async function change(path, query, button) {
@@ -32,8 +32,8 @@ export function fileTools(onDeleted) {
       return (await call('POST', path, query)) ?? {};
     } catch (error) {
       const { why, message } = refusal(error);
-      if (why === 'gone' && path !== '/-/keep') return {};
-      failure.textContent = `Not done: ${message}.`;
+      failure.textContent = `${why === 'silent' || why === 'unknown' ? 'It may or may not be done' : 'Not done'}: ${message}.`;
+      onFailure();
       return null;
     } finally {
       button.removeAttribute('aria-busy');
@@ -50,6 +50,7 @@ export function fileTools(onDeleted) {
       link.click();
     } catch (error) {
       failure.textContent = `Not downloaded: ${refusal(error).message}.`;
+      onFailure();
     }
   }
 

@@ -50,7 +50,10 @@ class Viewer {
     (hour) => toFolder(this.#folder, { day: this.#day, lapse: 'paused', hour }),
     (_, first) => this.#goTo(first, this.#player.mode === 'playing'),
   );
-  #tools = fileTools((key, trashId) => this.#leaveDeleted(key, trashId));
+  #tools = fileTools(
+    (key, trashId) => this.#leaveDeleted(key, trashId),
+    () => this.#refresh(true),
+  );
   // The day whose hours are shown.
   #day = '';
   /** @type {Responses['/-/file'] | undefined} */
@@ -101,10 +104,10 @@ class Viewer {
       const first = firsts.slice(hour).find(Boolean) ?? firsts.filter(Boolean).at(-1);
       if (first) await this.open(first.key, plays && this.#view.root.isConnected);
       else this.#stage.replaceChildren(el('p', {}, 'There are no pictures of this time.'));
-      if (!first) this.#resume = () => this.openDay(day, hour, false);
     } catch (error) {
       this.#stage.replaceChildren(problem(refusal(error)));
     }
+    if (!this.#found) this.#resume = () => this.openDay(day, hour, false);
   }
 
   // Shows a file at once, and then reads its reel.
@@ -188,6 +191,7 @@ class Viewer {
     this.#stage.addEventListener('click', (event) => {
       if (event.target instanceof HTMLAnchorElement && event.target.download) this.#tools.save(event);
     });
+    this.#stage.addEventListener('error', () => this.#checkShown().catch(() => {}), { capture: true });
     for (const type of ['play', 'pause']) this.#stage.addEventListener(type, () => this.#update(), { capture: true });
     this.#zoom.addEventListener('click', () => this.#toggleZoom());
     this.#controls.root.addEventListener('change', () => this.#update());
@@ -237,7 +241,8 @@ class Viewer {
   #toggleZoom(point) {
     toggleZoom(this.#stage, point);
     this.#zoom.setAttribute('aria-pressed', String(this.#player.isZoomed));
-    if (this.#player.file.kind === 'picture' && this.#player.mode === 'resting') {
+    // The node has no sharper copy of a picture that has been replaced.
+    if (this.#player.file.kind === 'picture' && this.#player.mode === 'resting' && !this.#outdated.firstChild) {
       this.#sharpen(this.#stage.querySelector('img')?.currentSrc);
     }
   }
@@ -307,7 +312,6 @@ class Viewer {
   async #refreshReel(isFull) {
     const { reel } = this.#player;
     this.#reels.expire();
-    if (!isFull && reel.after) return;
     const current = await (isFull ? this.#readReel() : extended(this.#folder, reel));
     if (this.#player.reel === reel) this.#useReel(current);
   }
@@ -318,7 +322,7 @@ class Viewer {
     const found = await lookUp(file.key).catch((error) => (refusal(error).why === 'gone' ? null : Promise.reject(error)));
     if (this.#player.file.key !== file.key || this.#player.file.revision !== file.revision) return;
     if (!found) return setContent(this.#outdated, 'This file has been deleted or moved.');
-    const reopen = el('button', { type: 'button', onclick: () => this.open(file.key, false) }, 'Show the new one');
+    const reopen = el('button', { type: 'button', class: 'main', onclick: () => this.open(file.key, false) }, 'Show the new one');
     if (found.file.revision !== file.revision) return setContent(this.#outdated, 'This file has been replaced. ', reopen);
     // Without a reel, the viewer knows only a file's neighbours.
     if (!reel.until && this.#player.reel === reel) {
@@ -329,12 +333,15 @@ class Viewer {
   }
 
   /** @param {string} key @param {string | null | undefined} trashId */
-  #leaveDeleted(key, trashId) {
+  async #leaveDeleted(key, trashId) {
     const player = this.#player;
     const { go, forget } = this.#routes;
     forget(key);
     offerUndo(key, trashId, go);
-    const other = player.file.key === key ? (player.beside(-1) ?? player.beside(1)) : player.file;
+    const candidates = player.file.key === key ? [player.beside(-1), player.beside(1)] : [player.file];
+    // Retention may have deleted a neighbour since the reel was read.
+    const found = await Promise.all(candidates.map((file) => file && lookUp(file.key).catch(() => null)));
+    const other = found.find(Boolean)?.file;
     if (this.#view.root.isConnected) go(other ? toFile(other.key) : this.#back.href, { isBeside: true });
   }
 }
