@@ -49,7 +49,9 @@ async fn four_taps_play_every_picture_of_an_hour() {
     browser.has("[data-mode=dragging] h1", "Yesterday, 09:").await;
     browser.wait_until("the picture is that under the finger", IS_AT_THE_SLIDER, &[]).await;
     let asked = browser.asked().await;
-    assert!(!asked.iter().any(|url| url.contains("size=") || url.contains("/-/day")), "{asked:?}");
+    // A poll for new pictures may fall into this time.
+    let reads_names = |url: &str| url.contains("/-/day") && !url.contains("T23%3A59");
+    assert!(!asked.iter().any(|url| url.contains("size=") || reads_names(url)), "{asked:?}");
     browser.lift().await;
     door.rests_at("Yesterday, 09:").await;
 
