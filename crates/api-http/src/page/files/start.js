@@ -4,7 +4,7 @@
 import { events, read } from './calls.js';
 import { clockNotice, toWrongTime } from './camera.js';
 import { cluster } from './cluster.js';
-import { el, find, name, problem, toFile, toFolder, waiting } from './dom.js';
+import { el, find, name, problem, setChildren, toFile, toFolder, waiting } from './dom.js';
 import { icon, thumbnail } from './items.js';
 import { survey } from './survey.js';
 import { age, ahead, full, UNKNOWN_DATE } from './times.js';
@@ -96,8 +96,7 @@ function tiles(label, isAlbum = false) {
     shown = new Map(entries.map((entry) => [id(entry), shown.get(id(entry)) ?? tileOf(entry, isAlbum)]));
     for (const entry of entries) shown.get(id(entry))?.update(entry);
     const sorted = [...shown.values()].map((tile) => tile.root);
-    const isSame = sorted.length === root.children.length && sorted.every((tile, at) => root.children[at] === tile);
-    if (!isSame) root.replaceChildren(...sorted);
+    setChildren(root, sorted);
     root.hidden = !sorted.length;
   };
   return { root, update };
