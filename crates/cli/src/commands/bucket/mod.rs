@@ -89,7 +89,21 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
             span(trash_s)
         ));
     }
+    if !is_new && args.trash.is_none() {
+        warn_without_trash(&client, name, console).await;
+    }
     Ok(Exit::Done)
+}
+
+/// The user expects the trash of a new bucket, but one that an S3 client has created has none.
+async fn warn_without_trash(client: &Client, name: &str, console: &Console) {
+    // The command has succeeded, even if this request fails.
+    let buckets = client.list_buckets().await.unwrap_or_default();
+    if buckets.iter().any(|bucket| bucket.name == name && bucket.trash_s == 0) {
+        console.message(&format!(
+            "it has no trash, so deletions there are final; `rusty-kv bucket set {name} --trash 7d` adds one"
+        ));
+    }
 }
 
 async fn set(

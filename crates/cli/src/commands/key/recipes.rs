@@ -190,8 +190,10 @@ fn rclone(made: &NewAccessKey, address: &str, scope: &Scope, role: AccessRole) -
         AccessRole::Read => ("list the objects", format!("ls {there}")),
         _ => ("copy a folder", format!("copy photos {there}")),
     };
+    // Without `no_check_bucket`, rclone creates a missing bucket, which then has no trash.
     let lines = format!(
-        "rclone config create {} s3 provider=Minio access_key_id={} secret_access_key={} endpoint={}\n\
+        "rclone config create {} s3 provider=Minio access_key_id={} secret_access_key={} endpoint={} \
+         no_check_bucket=true\n\
          rclone {action}\n",
         quote(&remote),
         quote(&made.key.id),
@@ -270,7 +272,7 @@ mod tests {
     fn a_key_that_may_write_is_ready_for_every_program() {
         let expected = "\
 curl --fail-with-body --cacert rusty-kv-ca.pem -u RKID:S3cret -T picture.jpg https://192.168.1.5:50080/cams/front/
-rclone config create my_laptop s3 provider=Minio access_key_id=RKID secret_access_key=S3cret endpoint=http://192.168.1.5:50080
+rclone config create my_laptop s3 provider=Minio access_key_id=RKID secret_access_key=S3cret endpoint=http://192.168.1.5:50080 no_check_bucket=true
 rclone copy photos my_laptop:cams/front/
 export AWS_ACCESS_KEY_ID=RKID AWS_SECRET_ACCESS_KEY=S3cret AWS_DEFAULT_REGION=us-east-1
 aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
