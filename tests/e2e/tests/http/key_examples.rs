@@ -55,3 +55,27 @@ async fn printed_commands_work() {
     cluster.cli(&["get", "restic/laptop/config"], 0);
     cluster.assert_no_panics();
 }
+
+/// In a bucket that rclone has created, a later `rclone sync` would delete for good.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `http`"]
+async fn no_bucket_lacks_its_trash_unnoticed() {
+    let cluster = Cluster::new("http-recipe-trash", 1, Discovery::Peers).serving_http().formed().await;
+    let home = cluster.path().join("user");
+    write(&home.join("photos/1.jpg"), 1, 1_000);
+    let Some(rclone) = Program::find("rclone", &home) else { return skip("rclone could not be fetched") };
+    cluster.bucket("other").await;
+    let printed = cluster.cli(&["key", "new", "laptop", "--prefix", "photos/"], 0);
+    let lines: Vec<&str> = printed.lines().filter(|line| line.starts_with("rclone c")).collect();
+    let script = ["-ec", &lines.join("\n")];
+    let shell = Program::at("sh", &home).with("PATH", &format!("{}:/usr/bin:/bin", rclone.folder()));
+    let create = || cluster.cli(&["bucket", "create", "photos"], 0);
+
+    shell.run(&script).assert_failure("NoSuchBucket");
+    assert!(create().contains("stays in the trash"));
+    shell.run_ok(&script);
+    assert!(!create().contains("no trash"));
+
+    cluster.cli(&["bucket", "set", "photos", "--trash", "off", "--yes"], 0);
+    assert!(create().contains("it has no trash"));
+}
