@@ -17,11 +17,11 @@ fn deleted_and_overwritten_files_come_back() {
         board.follow("--trash 30d");
 
         let holiday = board.store("photos/holiday/", 0);
-        board.store("photos/private/", 10);
+        board.store("photos/family/", 10);
         board.run("rusty-kv rm -r photos/ --yes");
-        assert!(board.follow("trash list").contains("photos/private/"));
+        assert!(board.follow("trash list").contains("photos/family/"));
         board.follow_with("trash empty", "--yes");
-        assert!(!board.follow("trash list").contains("photos/private/"));
+        assert!(!board.follow("trash list").contains("photos/family/"));
         board.follow("trash restore photos/");
         assert_eq!(board.stored("photos/holiday/"), holiday);
 
