@@ -102,7 +102,7 @@ fn a_lost_answer_is_asked_for_again_but_never_at_the_price_of_a_second_access_ke
     let (user, node) = (User::new("lost-key"), Fake::start());
     node.order([Order::LoseAnswer]);
     run(&user, &node, &["bucket", "create", "cams"], 0);
-    assert_eq!(node.calls(), ["create_bucket", "create_bucket"]);
+    assert_eq!(node.calls(), ["create_bucket", "create_bucket", "list_buckets"]);
 
     node.order([Order::Obey, Order::LoseAnswer]);
     let (stdout, stderr) = run(&user, &node, &["key", "new", "camera"], 4);
