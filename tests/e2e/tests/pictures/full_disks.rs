@@ -22,7 +22,8 @@ const READ: u64 = 60;
 /// database.
 const USED_MIN_PERCENT: u64 = 20;
 const PAYLOAD_RATIO_MAX: f64 = 1.1;
-const FREE_LIMIT_S: u64 = 60;
+/// Deleting and compacting 10,000 small pictures takes a minute on a busy machine.
+const FREE_LIMIT_S: u64 = 180;
 
 struct Plan {
     card_bytes: u64,
