@@ -60,7 +60,7 @@ async fn printed_commands_work() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn no_bucket_lacks_its_trash_unnoticed() {
-    let cluster = Cluster::new("http-recipe-trash", 1, Discovery::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("http-recipe-trash", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     write(&home.join("photos/1.jpg"), 1, 1_000);
     let Some(rclone) = Program::find("rclone", &home) else { return skip("rclone could not be fetched") };
