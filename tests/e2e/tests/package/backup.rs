@@ -149,18 +149,20 @@ async fn fail_without_leader(board: &Board<'_>, others: &[Board<'_>]) {
 
 /// An image has other bytes than it had, but the same size. Only programs that ask for `date` see a Sunday.
 fn verify_on_sundays(board: &Board<'_>) {
-    let damage =
-        format!("image=$(find {DIR}/images -type f | head -n 1) && printf x | dd conv=notrunc of=\"$image\"");
+    let damage = format!(
+        "image=$(find {DIR}/images -type f | head -n 1) && printf damage | dd conv=notrunc of=\"$image\""
+    );
     board.exec(&["sh", "-c", &damage], 0);
     for (day, code) in [(6, 0), (7, 1)] {
         board.write("/usr/local/bin/date", format!("#!/bin/sh\necho {day}\n").as_bytes());
         board.exec(&["chmod", "+x", "/usr/local/bin/date"], 0);
         let printed = back_up(board, code);
-        assert_eq!(printed.contains("delete the damaged files"), code != 0, "{printed}");
+        assert_eq!(printed.contains("1 file damaged or missing"), code != 0, "{printed}");
     }
     board.exec(&["rm", "/usr/local/bin/date"], 0);
-    board.exec(&["sh", "-c", &format!("rm -r {DIR}/images")], 0);
+    // The next backup repairs it.
     back_up(board, 0);
+    verify(board);
 }
 
 /// An upgrade leaves the timer as it is. A removal stops it until the package is back, and a purge disables it.
