@@ -145,12 +145,17 @@ impl Node {
         round: u64,
         report: Report,
     ) {
-        if durable > self.log.last().index || matched > self.log.last().index {
+        let last = self.log.last().index;
+        if durable > last || matched > last {
             // Only a member with another history would report this, so it does not count.
             return;
         }
         let mark = self.log.mark().index;
         if let Some(peer) = self.record_response(from, round, report) {
+            if peer.mode == Mode::Snapshot {
+                let backlog = last - matched;
+                peer.catch_up_limit = last.saturating_add(backlog);
+            }
             peer.record_accepted(matched, durable);
             if peer.next_index <= mark {
                 peer.become_snapshot(mark);

@@ -15,6 +15,8 @@ pub struct Progress {
     /// Next index to send (the paper's `nextIndex`).
     pub next_index: Index,
     pub mode: Mode,
+    /// After a snapshot, the entries that the peer lacks are kept until the log reaches this index.
+    pub catch_up_limit: Index,
     /// Entries sent and not yet known to be durable: `(last index, bytes)`.
     inflight: VecDeque<(Index, usize)>,
     inflight_bytes: usize,
@@ -82,6 +84,7 @@ impl Progress {
             match_index: 0,
             next_index,
             mode: Mode::Probe,
+            catch_up_limit: 0,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
             heard_at: None,
@@ -135,6 +138,7 @@ impl Progress {
     /// The peer needs entries that are no longer in the log, which begins after `mark`.
     pub fn become_snapshot(&mut self, mark: Index) {
         self.mode = Mode::Snapshot;
+        self.catch_up_limit = 0;
         self.next_index = mark + 1;
         self.clear_inflight();
     }

@@ -77,6 +77,18 @@ impl Node {
         leader.offer.filter(|_| self.is_any_peer_fetching(silence_max_ticks))
     }
 
+    /// Whether a peer that has installed a snapshot still lacks the entry at `index`. A cut there would make it
+    /// fetch another snapshot, and under steady writes it would never catch up.
+    ///
+    /// To keep the log bounded, the peer counts only until as many entries have been added again as during its
+    /// transfer.
+    pub fn is_needed_to_catch_up(&self, index: Index) -> bool {
+        let last = self.log.last().index;
+        let silence_max_ticks = OFFER_KEPT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
+        self.receiving_peers(silence_max_ticks)
+            .any(|peer| peer.match_index < index && last < peer.catch_up_limit)
+    }
+
     /// Replaces the log up to the snapshot's mark with the staged snapshot. Returns false if the snapshot is
     /// of no use and should be discarded.
     pub fn install(&mut self, snapshot: Snapshot) -> bool {
@@ -126,16 +138,20 @@ impl Node {
         stale && self.is_any_peer_fetching(self.config.election_max_ticks)
     }
 
-    /// Whether some peer is fetching a snapshot. A peer with a full disk fetches nothing, however long the
-    /// disk stays full.
+    /// Whether some peer is fetching a snapshot.
     fn is_any_peer_fetching(&self, silence_max_ticks: u64) -> bool {
-        let Role::Leader(leader) = &self.role else { return false };
-        let fetches = |peer: &Progress| {
-            peer.mode == Mode::Snapshot
-                && peer.disk_space() != DiskSpace::Floor
-                && peer.is_active(self.now, silence_max_ticks)
+        self.receiving_peers(silence_max_ticks).any(|peer| peer.mode == Mode::Snapshot)
+    }
+
+    /// The peers that respond and have space. One with a full disk receives nothing, however long it stays full.
+    fn receiving_peers(&self, silence_max_ticks: u64) -> impl Iterator<Item = &Progress> {
+        let peers = match &self.role {
+            Role::Leader(leader) => leader.peers.values(),
+            _ => Default::default(),
         };
-        leader.peers.values().any(fetches)
+        peers.filter(move |peer| {
+            peer.disk_space() != DiskSpace::Floor && peer.is_active(self.now, silence_max_ticks)
+        })
     }
 
     /// Updates the list of configurations for a log that now begins at `mark`.

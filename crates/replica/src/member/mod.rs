@@ -256,14 +256,7 @@ impl Replica {
         if self.suspect.is_some() {
             output.send.clear();
         }
-        // If a peer's snapshot fetch forbids the cut, a flush would achieve nothing and the next one would
-        // follow at once.
-        let due = self
-            .retention
-            .target()
-            .map(|target| target.min(self.cut_bound()))
-            .filter(|target| *target > self.node.mark().index);
-        let wanted = if self.compacting.is_empty() { due } else { Some(self.applied) };
+        let wanted = if self.compacting.is_empty() { self.due_cut() } else { Some(self.applied) };
         let flush = wanted.filter(|_| !self.flushing && self.installing.is_none());
         self.flushing |= flush.is_some();
         let checkpoint = output.need_snapshot

@@ -16,10 +16,9 @@ impl Replica {
     pub(super) fn cut_log(&mut self, flushed: LogId) {
         self.flushing = false;
         let asked = std::mem::take(&mut self.compacting);
-        let wanted = if asked.is_empty() { self.retention.target() } else { Some(Index::MAX) };
-        let bound = self.cut_bound();
+        let wanted = if asked.is_empty() { self.due_cut() } else { Some(self.cut_bound()) };
         let durable = if is_planted(Bug::CutPastFlushed) { self.applied } else { flushed.index };
-        let target = wanted.map(|index| index.min(durable).min(bound));
+        let target = wanted.map(|index| index.min(durable));
         // While a snapshot is being installed, the log already belongs to the new state.
         if let Some(index) =
             target.filter(|index| self.installing.is_none() && *index > self.node.mark().index)
@@ -51,9 +50,17 @@ impl Replica {
         self.node.snapshot_gone();
     }
 
+    /// Where the log's size calls for a cut, as far as the peers allow one. Each cut costs a flush, so it waits for
+    /// a peer that is catching up, instead of following it entry by entry.
+    pub(super) fn due_cut(&self) -> Option<Index> {
+        let target = self.retention.target()?.min(self.cut_bound());
+        let is_due = target > self.node.mark().index && !self.node.is_needed_to_catch_up(target);
+        is_due.then_some(target)
+    }
+
     /// The last position at which the log may be cut: after a later cut, a peer could not continue from the
     /// snapshot that it is fetching.
-    pub(super) fn cut_bound(&self) -> Index {
+    fn cut_bound(&self) -> Index {
         self.node.offer_in_use().map_or(Index::MAX, |offer| offer.index)
     }
 

@@ -1,6 +1,6 @@
 //! The log is cut up to the flushed state, and a fetched state replaces the member's own.
 
-use raft::{Message, Snapshot, StateHash};
+use raft::{DiskSpace, Index, Message, Snapshot, StateHash};
 use replica::{ApplyJob, Failure, Input, Limits, Reply, state};
 use storage::{MemState, StateStore};
 
@@ -130,13 +130,81 @@ fn no_repeated_flushes_during_a_fetch() {
     }
     assert_eq!(stage.replica.node().mark(), mark, "it can go on from there");
     assert_eq!(stage.flushes, before);
-    stage.silent.clear();
-    let (term, at) = (stage.term(), mark.index);
-    let report = raft::Report { boot: 1, end: at, ..raft::Report::default() };
-    stage.hear(3, term, Message::Accepted { matched: at, durable: at, round: 0, report });
-    assert_eq!(stage.flushes, before + 1, "then it is due");
+}
+
+/// The entries that are written during the transfer, far more than the log usually keeps.
+const BACKLOG: u64 = 100;
+
+/// Member 3 has just installed the snapshot at the returned index.
+fn after_a_long_transfer() -> (Stage, Index) {
+    let mut stage = with_a_laggard(8);
+    let mark = stage.replica.applied();
+    stage.give(Input::Checkpointed(id(stage.term(), mark)));
+    write_some(&mut stage, 1_000, BACKLOG);
+    acknowledge(&mut stage, mark, DiskSpace::Unknown);
+    (stage, mark)
+}
+
+fn acknowledge(stage: &mut Stage, index: Index, disk_space: DiskSpace) {
+    let report = raft::Report { boot: 1, end: index, disk_space, ..raft::Report::default() };
+    stage.hear(3, stage.term(), Message::Accepted { matched: index, durable: index, round: 0, report });
+}
+
+fn mark_after_a_flush(stage: &mut Stage) -> Index {
     stage.flush();
-    assert!(stage.replica.node().mark() > mark);
+    stage.replica.node().mark().index
+}
+
+#[test]
+fn peer_that_outpaces_the_writes_needs_no_second_snapshot() {
+    for entries_per_write in [2, 3, 10, 99] {
+        let (mut stage, mut durable) = after_a_long_transfer();
+        for ticket in 2_000..2_000 + 2 * BACKLOG {
+            assert!(mark_after_a_flush(&mut stage) <= durable, "at {entries_per_write} entries per write");
+            write_some(&mut stage, ticket, 1);
+            durable = (durable + entries_per_write).min(stage.last().index);
+            acknowledge(&mut stage, durable, DiskSpace::Unknown);
+        }
+    }
+}
+
+#[test]
+fn log_is_flushed_and_cut_once_when_the_peer_has_caught_up() {
+    let (mut stage, mark) = after_a_long_transfer();
+    let before = stage.flushes;
+    acknowledge(&mut stage, mark + BACKLOG / 2, DiskSpace::Unknown);
+    assert_eq!(stage.flushes, before);
+    acknowledge(&mut stage, mark + BACKLOG, DiskSpace::Unknown);
+    assert_eq!(stage.flushes, before + 1);
+    assert_eq!(mark_after_a_flush(&mut stage), mark + BACKLOG - 8);
+}
+
+#[test]
+fn stalled_peer_keeps_the_log_until_its_backlog_has_doubled() {
+    let (mut stage, mark) = after_a_long_transfer();
+    write_some(&mut stage, 2_000, BACKLOG - 1);
+    assert_eq!(mark_after_a_flush(&mut stage), mark);
+    write_some(&mut stage, 3_000, 1);
+    assert!(mark_after_a_flush(&mut stage) > mark + BACKLOG);
+}
+
+#[test]
+fn silence_a_full_disk_and_a_requested_cut_end_the_wait() {
+    let silence = |stage: &mut Stage, _| {
+        for _ in 0..1_000 {
+            stage.give(Input::Tick);
+            stage.peers_agree();
+        }
+    };
+    let full_disk = |stage: &mut Stage, mark| acknowledge(stage, mark, DiskSpace::Floor);
+    let request = |stage: &mut Stage, _| stage.give(Input::Compact { ticket: 2_000 });
+    let events: [fn(&mut Stage, Index); 3] = [silence, full_disk, request];
+    for (number, event) in events.into_iter().enumerate() {
+        let (mut stage, mark) = after_a_long_transfer();
+        event(&mut stage, mark);
+        assert!(stage.replica.node().is_leader());
+        assert!(mark_after_a_flush(&mut stage) > mark, "event {number}");
+    }
 }
 
 /// A follower that has applied two entries, and a state that is far ahead of it.
