@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use e2e::Noise;
+use tokio::time::MissedTickBehavior;
 
 use crate::robustness::space::{Boards, FULL_FREE_BYTES, on_boards};
 
@@ -22,9 +23,12 @@ fn transfer_that_outlasts_the_margin_ends_and_refuses_no_picture() {
         }
         boards.restart().await;
         boards.set_other_bytes(boards.free_bytes() - FULL_FREE_BYTES).await;
+        boards.settle().await;
         boards.begin_replacement(MEGABITS_PER_S).await;
 
         let mut camera = tokio::time::interval(CAMERA_PERIOD);
+        // A burst may evict four minutes of uploads ahead of need, and these cards hold only ten.
+        camera.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut sent = 0;
         while !boards.is_replaced().await {
             assert!(sent < NEW_PICTURES_MAX, "the new card does not fill");
@@ -40,6 +44,7 @@ fn transfer_that_outlasts_the_margin_ends_and_refuses_no_picture() {
         );
         assert!(kept > OLD_PICTURES * 2 / 3);
         assert_eq!(leader.count_logged("new data is refused"), 0);
+        assert_eq!(boards.cluster.nodes[2].count_logged("a snapshot is installed"), 1);
         assert!(restarts > 0, "the transfer has not outlasted the margin");
     });
 }

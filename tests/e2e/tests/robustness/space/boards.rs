@@ -109,8 +109,9 @@ impl Boards {
         self.command(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}"), "--no-wait"]);
     }
 
+    /// Asks only the third board, because the first one's response would queue behind the snapshot.
     pub async fn is_replaced(&self) -> bool {
-        let Some(third) = self.cluster.statuses().await.remove(THIRD) else { return false };
+        let Ok(third) = self.cluster.nodes[THIRD].kv().status().await else { return false };
         let votes = third.members.iter().any(|member| member.node_id == third.node_id && member.voter);
         votes && third.members.len() == CARD_BYTES.len()
     }
