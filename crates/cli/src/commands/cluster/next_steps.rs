@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use client::view::{ClusterView, Intent, Standing};
-use client::{Client, Options, Targets, admission};
+use client::{Client, Error, Kind, Options, Targets, admission};
 use tokio::time::{sleep, timeout};
 
 use crate::{
@@ -30,6 +30,8 @@ struct ClusterFacts {
     has_shared_address: bool,
     has_backup: bool,
     mirrors: Vec<String>,
+    /// Why the mirrors could not be listed.
+    mirrors_error: Option<Error>,
     /// For each new card that waits to replace its old one, how to do that now.
     replacements: Vec<String>,
 }
@@ -63,13 +65,16 @@ async fn ask_cluster(socket: &Path) -> Option<ClusterFacts> {
     let leader = view.leader()?.status.as_ref()?;
     let promoted = Standing::Learner(Intent::Promote);
     let mut endpoints = view.members.iter().filter_map(|member| member.status.as_ref()?.shared.as_ref());
-    // An older cluster has no mirrors, and refuses the request.
-    let mirrors = client.list_mirrors().await.unwrap_or_default();
+    let (mirrors, mirrors_error) = match client.list_mirrors().await {
+        Ok(mirrors) => (mirrors, None),
+        Err(error) => (Vec::new(), Some(error)),
+    };
     Some(ClusterFacts {
         voters: view.members.iter().filter(|member| member.voter || member.standing == promoted).count(),
         has_shared_address: endpoints.any(|shared| !shared.address.is_empty()),
         has_backup: leader.backup_age_s.is_some(),
         mirrors: mirrors.into_iter().filter_map(|mirror| Some(clean(&mirror.settings?.name))).collect(),
+        mirrors_error,
         replacements: replacements(&view),
     })
 }
@@ -89,6 +94,10 @@ fn steps(cluster: &ClusterFacts, root: &Path) -> Vec<String> {
     let mut steps = cluster.replacements.clone();
     if cluster.has_shared_address && !root.join(KEEPALIVED).exists() {
         steps.push("this board cannot take the cameras over yet: `sudo apt install keepalived`".into());
+    }
+    // An older cluster has no mirrors, and rejects the request.
+    if cluster.mirrors_error.as_ref().is_some_and(|error| error.kind != Kind::Rejected) {
+        steps.push("to see which mirrors this board still lacks, run this command again".into());
     }
     for name in &cluster.mirrors {
         if !has_unit(&root.join(ENABLED_SERVICES), &format!("rusty-kv-mirror@{name}.service")) {
@@ -129,7 +138,7 @@ mod tests {
             has_shared_address: true,
             has_backup: true,
             mirrors,
-            replacements: Vec::new(),
+            ..ClusterFacts::default()
         };
         for (step, file) in [
             ("install keepalived", KEEPALIVED.to_owned()),
@@ -143,6 +152,16 @@ mod tests {
             fs::write(file, "").unwrap();
         }
         assert_eq!(steps(&cluster, card.path()), [""; 0]);
+    }
+
+    #[test]
+    fn a_timeout_does_not_mean_that_there_are_no_mirrors() {
+        let steps_after = |kind| {
+            let mirrors_error = Some(Error::new(kind, "", ""));
+            steps(&ClusterFacts { mirrors_error, ..ClusterFacts::default() }, Path::new("/")).concat()
+        };
+        assert!(steps_after(Kind::NotExecuted).contains("which mirrors"));
+        assert_eq!(steps_after(Kind::Rejected), "");
     }
 
     #[test]
