@@ -136,7 +136,8 @@ impl Owner<'_> {
         board.follow("create offsite crypt");
         remote.name_albums_at(&mut board);
         // The settings still work after they were copied, as to another board.
-        board.follow("-cf mirror.tar");
+        board.follow(">mirror.tar");
+        assert_eq!(board.run("stat -c %a mirror.tar"), "600\n");
         board.run("rm -r /etc/rusty-kv/mirror");
         board.follow("-xf mirror.tar");
         let mirror = start_mirror(&board);
