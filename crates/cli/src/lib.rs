@@ -37,12 +37,12 @@ mod second_copies;
 mod settings;
 mod shared_endpoint;
 mod shown_address;
+mod shutdown;
 mod survey;
 mod terminal;
 mod undo;
 
 use std::ffi::OsString;
-use std::time::Duration;
 
 use client::{Error, Logins};
 use proto::v1::Reason;
@@ -54,9 +54,6 @@ use interrupt::interrupted;
 use local_node::socket;
 use settings::Settings;
 use terminal::console::Console;
-
-/// How long the exit waits for threads. One may be blocked forever in a read of stdin.
-const EXIT_GRACE_MS: u64 = 100;
 
 /// Runs the command line `argv` (with the program's name first) and returns the exit code.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
@@ -105,8 +102,7 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
             signal = interrupted(), if !ends_itself => signal.map_or_else(|error| console.fail(&error), |()| console.interrupted()),
         }
     });
-    // Not `shutdown_background`: it detaches threads while they exit, which can crash in glibc 2.36.
-    runtime.shutdown_timeout(Duration::from_millis(EXIT_GRACE_MS));
+    shutdown::shut_down(runtime);
     exit.code()
 }
 
