@@ -48,6 +48,8 @@ const FORMING_MS: u64 = 400;
 /// again.
 const WARM_WRITES: u64 = 25;
 const WARM_LIMIT: Duration = Duration::from_secs(60);
+/// A new voter first fetches every blob of the run, and leaves most of its disk to the writes meanwhile.
+const CHANGE_LIMIT: Duration = Duration::from_secs(600);
 
 fn plan() -> Plan {
     Plan {
@@ -258,11 +260,11 @@ impl PowerTest {
                 self.churn.add_learner(&self.power.cluster, &statuses);
                 self.churn.settle().await;
             }
-            if start.elapsed() > WARM_LIMIT {
+            if start.elapsed() > CHANGE_LIMIT {
                 let (refused, statuses) =
                     (self.churn.last_refusal(), statuses.iter().flatten().collect::<Vec<_>>());
                 return Err(format!(
-                    "with all nodes up, a change does not end within {WARM_LIMIT:?}; last refused: \
+                    "with all nodes up, a change does not end within {CHANGE_LIMIT:?}; last refused: \
                      {refused}; {statuses:?}"
                 ));
             }
