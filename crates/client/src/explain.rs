@@ -15,9 +15,8 @@ use crate::view::{ClusterView, quorum};
 /// Most addresses named in one message.
 const NAMED: usize = 8;
 
-const LOG_IN: &str = "log in with a token: `rusty-kv login TOKEN`; on one of the cluster's boards, where \
-                      root needs no login, \
-                      `sudo rusty-kv token new --client` makes one";
+const LOG_IN: &str = "on one of the cluster's boards, repeat the command with sudo. Or log in with a token: \
+                      `rusty-kv login TOKEN`; `sudo rusty-kv token new --client` on a board makes one";
 
 const OPEN_CLUSTER: &str = "add --cluster NAME to use an open cluster; to use the cluster of your login, \
                             name one of its nodes with \
@@ -422,6 +421,13 @@ mod tests {
             let survey = Survey { answers, silent: vec![("pi3".parse().unwrap(), board())] };
             assert_eq!(gave_up(&electing, &survey, TEN).is_cluster_recovered(), is_final, "{answering}");
         }
+    }
+
+    #[test]
+    fn a_user_without_a_login_is_told_about_sudo() {
+        let failures = failures(&[("pi1", NodeError::LockedOut("there is no login".into()))]);
+        let error = locked_out(&failures).unwrap();
+        assert!(error.next.contains("repeat the command with sudo"), "{}", error.next);
     }
 
     #[test]
