@@ -280,7 +280,10 @@ async fn mistyped_password_sends_on_changes_nothing_and_hands_over() {
     let Some(mut home) = Home::new("mirror-stray", 1).await else { return skip(NO_RCLONE) };
     home.configure(&home.rclone, "real", PASSWORD);
     home.store_next().await;
-    stop(home.checked_mirror("secret:").await);
+    let mirror = home.checked_mirror("secret:").await;
+    // A new mirror's `behind_s` is 0 at first, even before it has sent the picture.
+    home.assert_verified().await;
+    stop(mirror);
     let client = ready_client(&home.cluster).await;
     let recorded = async || {
         let stored = client.list_mirrors().await.unwrap().remove(0);
