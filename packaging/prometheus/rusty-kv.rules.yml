@@ -89,7 +89,7 @@ groups:
         annotations:
           summary: "Two boards run copies of the card of {{ $labels.subject }}"
           description: >-
-            Choose one of the two boards, save its pictures, move its data aside, and join it as a new board. "A copied card"
+            Stopping the wrong board can end the quorum, so check what `sudo rusty-kv alerts` says just before. "A copied card"
             in members.md has the commands.
 
       - alert: RustyKvSnapshotNoSpace

@@ -74,8 +74,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              data on a disk. If you want this, set storage.allow_memory."
         }
         Condition::CardCloned => {
-            "Choose one of the two boards, save its pictures, move its data aside, and join it as a new board. \
-             \"A copied card\" in members.md has the commands."
+            "Stopping the wrong board can end the quorum, so check what `sudo rusty-kv alerts` says just before. \
+             \"A copied card\" in members.md has the commands that make a copy a new board."
         }
         Condition::SnapshotNoSpace => {
             "Delete other programs' files there, but nothing in its data directory, and restart its node. If that \

@@ -135,8 +135,7 @@ struct Checked<'a> {
 
 type Check = fn(&Checked<'_>) -> AlertCheck;
 
-const CHECKS: [(Condition, Check); 13] = [
-    (Condition::CardCloned, card_cloned),
+const CHECKS: [(Condition, Check); 12] = [
     (Condition::SnapshotNoSpace, snapshot_no_space),
     (Condition::SnapshotTooSlow, snapshot_too_slow),
     (Condition::DiskCrowded, disk_crowded),
@@ -161,14 +160,6 @@ impl Checked<'_> {
         let margin = if self.is_open { bytes / SPACE_HYSTERESIS_DIVISOR } else { 0 };
         self.status.free_bytes < bytes.saturating_add(margin)
     }
-}
-
-fn card_cloned(board: &Checked<'_>) -> AlertCheck {
-    let Some(clone) = &board.status.cloned_card else { return AlertCheck::Clear };
-    AlertCheck::holds(format!(
-        "the boards at {} and {} run copies of one card, so what one stores may be missing on the other",
-        clone.own_address, clone.other_address
-    ))
 }
 
 fn snapshot_no_space(board: &Checked<'_>) -> AlertCheck {

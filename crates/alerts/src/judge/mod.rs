@@ -5,6 +5,7 @@
 
 mod backups;
 mod boards;
+mod clones;
 mod cluster;
 mod data;
 mod overview;
@@ -23,6 +24,9 @@ use crate::{facts::Facts, report::Report};
 pub fn judge(facts: &Facts) -> Report {
     let mut verdicts = Verdicts::new(facts);
     let boards = boards::judge(&mut verdicts);
+    for board in &boards {
+        clones::judge(&mut verdicts, board.id, &board.name);
+    }
     cluster::judge(&mut verdicts, &boards);
     uploads::judge(&mut verdicts, &boards);
     data::judge(&mut verdicts);

@@ -1,5 +1,6 @@
 //! The verdicts on a cluster of three, as pi1 sees it.
 
+mod clones;
 mod failover;
 mod refusals;
 

@@ -52,7 +52,7 @@ pub async fn belongs(
                 other_cluster = Some(address)
             }
             Err(Reason::Removed) => other_cluster = Some(address),
-            Ok(other) if node.is_cloned_by(&other) => return Err(cloned(node, &address)),
+            Ok(other) if node.is_cloned_by(&other) => return Err(cloned(&address)),
             _ => {}
         }
     }
@@ -126,11 +126,10 @@ async fn identify(node: &Node, address: &Address) -> Result<Identity, Reason> {
     crate::convert::identity_from_wire(other).map_err(|_| Reason::Malformed)
 }
 
-fn cloned(node: &Node, address: &Address) -> Error {
+fn cloned(address: &Address) -> Error {
     let message = format!(
-        "this board and the one at {address} run copies of one card, so they have one id and share no data. Choose one \
-         of them, and save its pictures (\"A copied card\" in members.md). Then {}",
-        node.how_to_rejoin()
+        "this board and the one at {address} run copies of one card, so they have one id and share no data. \
+         Stopping the wrong one can end the quorum: see `sudo rusty-kv alerts`, and follow \"A copied card\" in members.md"
     );
     rejected(Reason::OtherCluster, message)
 }

@@ -1,4 +1,4 @@
-//! Detects a running copy of this node's card. It only reports: which board keeps its data is the owner's choice.
+//! Detects a running copy of this node's card. It only reports: the alert says which board the owner may stop.
 //!
 //! The proof is a response with this node's id and another boot nonce. A moved card and a restarted node leave nobody
 //! to respond, and a second interface leads back to this process.
