@@ -424,3 +424,21 @@ fn delete_keeps_renamed_files_whose_upload_fails() {
     assert_eq!(keys(&node).len(), 2);
     assert!(stderr.contains("1 key not deleted"), "{stderr}");
 }
+
+#[test]
+fn a_download_names_a_disk_that_is_not_mounted() {
+    let user = User::new("download-unmounted");
+    let node = Fake::start();
+    let unshare = "unshare --map-root-user --mount";
+    if !user.shell(&node.addr, &format!("{unshare} test -f /etc/fstab")).status.success() {
+        return println!("SKIPPED: there can be no private /etc/fstab here");
+    }
+    node.insert(b"x/1", b"v");
+    expect(user.shell(&node.addr, "mkdir usb; echo LABEL=usb $PWD/usb ext4 nofail 0 2 > fstab"), 0);
+    for (source, code) in [("x/", 7), ("x/1", 0)] {
+        let script = format!("mount --bind fstab /etc/fstab; rusty-kv download {source} usb");
+        let line = format!("export -f rusty-kv; {unshare} bash -ec '{script}'");
+        let (_, stderr) = expect(user.shell(&node.addr, &line), code);
+        assert!(stderr.contains("is not mounted"), "{stderr}");
+    }
+}

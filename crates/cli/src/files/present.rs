@@ -1,6 +1,6 @@
 //! Whether the cluster has a local file already.
 
-use std::fs::File;
+use std::{fs::File, path::Path};
 
 use client::{Client, Error, Item, hash_of};
 use tokio::task::spawn_blocking;
@@ -13,9 +13,14 @@ pub async fn has_bytes_of(client: &Client, file: &LocalFile, there: &Item) -> Re
     if file.size != there.meta.size {
         return Ok(false);
     }
-    let path = file.path.clone();
-    let own = spawn_blocking(move || File::open(path).and_then(hash_of)).await;
     // The upload will report the error.
-    let Ok(own) = own.expect("reading a file does not panic") else { return Ok(false) };
+    let Some(own) = hash_of_file(&file.path).await else { return Ok(false) };
     has_hash(client, there, own).await
+}
+
+/// `None` if it cannot be read.
+pub async fn hash_of_file(path: &Path) -> Option<[u8; 32]> {
+    let path = path.to_path_buf();
+    let hashed = spawn_blocking(move || File::open(path).and_then(hash_of)).await;
+    hashed.expect("reading a file does not panic").ok()
 }

@@ -20,6 +20,7 @@ use crate::{
         fetch::{Origin, Tasks},
         mounts,
         names::last_part,
+        present::hash_of_file,
         report::{Action, Report},
         source::Source,
     },
@@ -29,7 +30,7 @@ use crate::{
     settings::Settings,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
 };
-use client::{Client, Error, Kind, Sink};
+use client::{Client, Error, Kind, Meta, Sink, standard};
 use hints::Asked;
 
 /// How long half-written files may take to be removed after Ctrl+C.
@@ -113,6 +114,11 @@ async fn one(
     if keeps_existing && file.is_file() {
         return Ok(console.no("condition_false", &format!("{} exists, and is kept", file.display())));
     }
+    // A folder is refused here, because it could fill the system's disk.
+    if let Err(unmounted) = mounts::check_listed(&file) {
+        console.message(&format!("rusty-kv: warning: {}\n  {}", unmounted.message, unmounted.next));
+    }
+    let old = if console.shows_messages() { OldFile::read(&file).await } else { None };
     // The file is opened before the value is asked for, so that an error with it is reported at once.
     let mut sink = match Sink::file(&file).await {
         Ok(sink) => sink.with_mtime(),
@@ -129,7 +135,34 @@ async fn one(
         file.display(),
         console.size(meta.size)
     ));
+    if let Some(old) = old
+        && old.differs_from(&file, &meta).await
+    {
+        console.message(&format!("replaced {}", escape(file.as_os_str().as_bytes())));
+    }
     Ok(Exit::Done)
+}
+
+/// The file that a download is about to overwrite.
+struct OldFile {
+    /// `None` if it cannot be read.
+    hash: Option<[u8; 32]>,
+}
+
+impl OldFile {
+    /// `/dev/stdout` may lead to a file too, but that one is appended to.
+    async fn read(path: &Path) -> Option<OldFile> {
+        if !path.is_file() || standard::descriptor(path).is_some() {
+            return None;
+        }
+        Some(OldFile { hash: hash_of_file(path).await })
+    }
+
+    async fn differs_from(&self, downloaded: &Path, meta: &Meta) -> bool {
+        // Only values above 64 KiB come with their hash.
+        let new = if meta.hash.is_some() { meta.hash } else { hash_of_file(downloaded).await };
+        self.hash.is_none() || self.hash != new
+    }
 }
 
 /// The last part of a key, as the name of its file.
