@@ -11,12 +11,14 @@
 //! - `membership`: the progress of a membership change;
 //! - `folders`: keys seen as a tree of folders; `first_boot`: the `user-data` file for a blank card;
 //! - `undo`: what a command has replaced or deleted, and how to get it back;
+//! - `bucket_hint`: what a command says after it has stored pictures outside a bucket, or under a deletion rule;
 //! - `alerts`: the list that `alerts`, `status` and `doctor` show; `shown_address`: which address a table shows;
 //! - `lost`: blobs without an intact copy; `encoding`: text files as editors save them;
 //! - `terminal`: all output and prompts; `json_output`: the rules of `-o json`, and the objects that commands share.
 
 mod alerts;
 mod args;
+mod bucket_hint;
 mod commands;
 mod connect;
 mod disk_space;

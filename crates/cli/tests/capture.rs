@@ -245,3 +245,13 @@ fn service_removes_comments_after_values() {
     let copy = fs::read_to_string(user.home.join("copy")).unwrap();
     assert_eq!(copy.lines().collect::<Vec<_>>(), lines.map(|(value, _)| value));
 }
+
+#[test]
+fn a_missing_bucket_is_named_once() {
+    let user = User::new("capture-hint");
+    let node = node();
+    let capture = Capture::start(&user, &node, &["--every", "100ms"], "echo GIF89a");
+    until("three pictures are stored", || stored(&node).len() >= 3);
+    let log = capture.stop();
+    assert_eq!(log.matches("rusty-kv bucket create cam").count(), 1, "{log}");
+}

@@ -265,23 +265,77 @@ fn a_watch_excludes_too() {
     watch.kill().unwrap();
     let said = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();
     assert!(said.contains("replaced 1 file with different contents: x/2.jpg"), "{said}");
+    assert_eq!(said.matches("on the web page").count(), 1, "{said}");
     assert_eq!(scene.run("rusty-kv ls x/", 0).0, "x/2.jpg\nx/3.jpg\nx/kept.tmp\nx/last\nx/old.tmp\n");
 }
 
+/// Each stores a picture below `album/`.
+const STORING: [&str; 11] = [
+    "upload ben/ --to album/",
+    "upload album/1 ben/1.jpg",
+    "upload album/1.jpg - < ben/1.jpg",
+    "upload - --to album/ <<< GIF89a",
+    "set album/1 --file ben/1.jpg",
+    "sync ben album",
+    "sync ben album --dry-run",
+    "cp photos/ben/1.jpg album/1",
+    "cp photos/ben/ album/",
+    "mv photos/ben/1.jpg album/",
+    "mv photos/ben/ album/",
+];
+
 #[test]
-fn pictures_under_a_deleting_rule_get_a_warning() {
-    let scene = Scene::new(0);
-    let warns =
-        |words| scene.run(&format!("rusty-kv upload {words}"), 0).1.contains("photos deletes its files");
+fn pictures_outside_a_bucket_or_under_a_deleting_rule_get_a_hint() {
     let evicting = BucketRules { when_full: WhenFull::DeleteOldest.into(), ..Default::default() };
-    for (rules, deletes) in [
-        (BucketRules { max_bytes: 1 << 20, ..Default::default() }, false),
-        (BucketRules { keep_s: 86_400, ..Default::default() }, true),
-        (evicting, true),
-    ] {
-        scene.set_rules(rules);
-        assert_eq!(["ben/ --to photos/ben/", "photos/1.jpg ben/1.jpg"].map(warns), [deletes; 2]);
+    for words in STORING {
+        for (rules, expected) in [
+            (None, [1, 0]),
+            (Some(BucketRules { max_bytes: 1 << 20, ..Default::default() }), [0, 0]),
+            (Some(BucketRules { keep_s: 86_400, ..Default::default() }), [0, 1]),
+            (Some(evicting), [0, 1]),
+        ] {
+            let scene = Scene::new(0);
+            scene
+                .node
+                .state
+                .objects
+                .lock()
+                .unwrap()
+                .buckets
+                .extend(rules.map(|rules| ("album".into(), rules)));
+            let (_, said) = scene.run(&format!("rusty-kv {words}"), 0);
+            let hints = ["rusty-kv bucket create album", "album deletes its files"];
+            assert_eq!(hints.map(|hint| said.matches(hint).count()), expected, "{words}: {said}");
+        }
+        assert_eq!(Scene::new(0).run(&format!("rusty-kv --json {words}"), 0).1, "", "{words}");
     }
-    scene.run("touch notes.txt", 0);
-    assert!(!warns("photos/notes.txt notes.txt"));
+}
+
+#[test]
+fn only_pictures_get_the_hint_wherever_they_are_in_the_folder() {
+    let scene = Scene::new(0);
+    scene.run("mkdir notes; touch notes/{1..200}.txt", 0);
+    for words in ["upload plain/1 notes/1.txt", "sync notes plain/", "cp plain/ other/"] {
+        assert!(!scene.run(&format!("rusty-kv {words}"), 0).1.contains("bucket"), "{words}");
+    }
+    let (_, said) = scene.run("touch notes/last.jpg; rusty-kv upload notes/ --to plain/", 0);
+    assert!(said.contains("bucket create plain"), "{said}");
+}
+
+#[test]
+fn a_download_names_the_file_that_it_replaces() {
+    for bytes in [10, 100_000] {
+        for source in ["album/", "album/1.jpg"] {
+            let scene = Scene::new(0);
+            scene.node.insert(b"album/1.jpg", &vec![1; bytes]);
+            let line = format!("mkdir -p out; rusty-kv download {source} out");
+            let replaces = || scene.run(&line, 0).1.contains("replaced out/1.jpg\n");
+            assert!(!replaces(), "{source}: a new file");
+            assert!(!replaces(), "{source}: the same contents");
+            std::fs::write(scene.user.home.join("out/1.jpg"), vec![2; bytes]).unwrap();
+            assert!(replaces(), "{source}: an edited file");
+        }
+    }
+    let (_, said) = Scene::new(0).run("rusty-kv download photos/ben/1.jpg /dev/stdout >> ben/2.jpg", 0);
+    assert!(!said.contains("replaced"), "{said}");
 }

@@ -10,6 +10,7 @@ use tokio::task::{JoinError, JoinSet};
 
 use crate::{
     args::{Bytes, bytes},
+    bucket_hint,
     connect::connect,
     disk_space,
     exit::Exit,
@@ -105,6 +106,7 @@ struct Tally {
     done: u64,
     kept: u64,
     replaced: Changes,
+    has_media: bool,
 }
 
 pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -181,6 +183,9 @@ async fn single(
             if replaced {
                 let source = (options.action == Action::Move).then_some(&source.key[..]);
                 target.changes().moved_from(source).report_replaced(client, console).await;
+            }
+            if bucket_hint::is_media(&source.key) || bucket_hint::is_media(to) {
+                bucket_hint::show(client, to, console).await;
             }
             printed.map(|()| Some(Exit::Done))
         }
@@ -261,6 +266,9 @@ async fn many(
         .moved_from((options.action == Action::Move).then_some(from))
         .report_replaced(&client, console)
         .await;
+    if tally.has_media {
+        bucket_hint::show(&client, to, console).await;
+    }
     exit
 }
 
@@ -275,6 +283,7 @@ impl Tally {
         match outcome {
             Outcome::Written { replaced, .. } => {
                 self.done += 1;
+                self.has_media |= bucket_hint::is_media(&key);
                 if replaced {
                     self.replaced.add(&key);
                 }

@@ -2,6 +2,7 @@
 
 use std::{
     io::{Seek as _, SeekFrom},
+    os::unix::ffi::OsStrExt as _,
     path::PathBuf,
     time::Duration,
 };
@@ -11,6 +12,7 @@ use tokio::fs::File;
 
 use crate::{
     args::{Bytes, When, bytes, parse_age},
+    bucket_hint,
     connect::connect,
     exit::Exit,
     json_output,
@@ -48,6 +50,9 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     let text = args.value.as_ref().filter(|value| value.0 != b"-");
     let warning = text.and_then(|text| local_path::value_warning(&args.key.0, &text.0));
     let is_file = args.file.is_some();
+    let is_media = args.file.as_ref().is_some_and(|file| {
+        bucket_hint::is_media(file.as_os_str().as_bytes()) || bucket_hint::is_media(&args.key.0)
+    });
     if is_file {
         local_path::warn_of_destination(&args.key.0, console);
     }
@@ -71,6 +76,9 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     }?;
     if let Some(warning) = warning.filter(|_| exit == Exit::Done) {
         console.warn(&warning);
+    }
+    if is_media && exit == Exit::Done {
+        bucket_hint::show(&client, key, console).await;
     }
     Ok(exit)
 }

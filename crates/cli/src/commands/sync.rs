@@ -2,6 +2,7 @@
 
 use std::{
     path::{Path, PathBuf},
+    sync::atomic::AtomicBool,
     time::Duration,
 };
 
@@ -9,6 +10,7 @@ use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
     args::{Bytes, bytes},
+    bucket_hint,
     connect::connect,
     exclude::{Exclude, Pattern},
     exit::Exit,
@@ -54,7 +56,7 @@ pub struct Sync {
     /// Keys stay where the folder looks like an unplugged disk: an empty folder that no earlier run saw as an
     /// ordinary one with files, a mount point without its disk, or a dangling link. They also stay if their files
     /// may have been renamed to files that were not uploaded. The command counts them and exits with 7.
-    /// If a file vanishes during the run, no key is deleted.
+    /// The key of a file that vanishes during the run stays until the next run.
     #[arg(long)]
     pub delete: bool,
     /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk
@@ -85,6 +87,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             deletes: args.delete,
             exclude,
             history,
+            has_hinted: AtomicBool::new(false),
             console,
         };
         // This is the normal end of it.
@@ -108,6 +111,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         is_watching: false,
         is_dry_run: args.dry_run,
         unstored: args.delete.then_some(&history.unstored),
+        inventory: None,
         roots: Some(&roots),
         console,
         bar: &bar,
@@ -128,19 +132,21 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         history.survey(folder).await;
         let mut inventory = None;
         if args.delete {
-            let walk = Walk::within(folder, Vec::new(), exclude);
+            let walk = Walk::within(folder, Vec::new(), exclude).unordered();
             inventory = Some(spawn_blocking(|| Inventory::take(walk)).await.expect("a walk does not panic"));
         }
+        let to = Destination { inventory: inventory.as_ref(), ..to };
         to.send(Walk::within(folder, Vec::new(), exclude), &mut report).await?;
         // An upload can take hours, in which folders are emptied and disks are mounted.
         history.survey(folder).await;
         let Some(inventory) = inventory else { return Ok(()) };
-        mirror.prune_all(evidence, Some(&inventory), &mut report).await?;
+        mirror.prune_all(evidence, Some(&inventory.finish()), &mut report).await?;
         roots.check()
     });
     let mut ended = ended.await?;
     bar.clear();
     let (action, changes) = (Action::stored(&prefix, args.dry_run), std::mem::take(&mut report.changes));
+    let has_media = report.has_media;
     // Keys were held back, or the folder has gone. Only repeating the command would not help.
     let exit = if let Some(Err(refusal)) =
         ended.take_if(|ended| ended.as_ref().is_err_and(|error| error.kind == Kind::File))
@@ -151,6 +157,9 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         conclude(ended, report, &action, console)
     };
     changes.report(&client, console).await;
+    if has_media {
+        bucket_hint::show(&client, &prefix, console).await;
+    }
     exit
 }
 

@@ -34,6 +34,8 @@ pub struct Report {
     pub too_old: u64,
     /// The last of these keys, as an example.
     too_old_last: Vec<u8>,
+    /// Whether a picture or a video is among the files that an upload has stored or found unchanged.
+    pub has_media: bool,
     pub deleted: u64,
     pub failed: u64,
     /// Local files with other contents that a download has replaced.

@@ -23,9 +23,11 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
 use crate::{
+    bucket_hint,
     files::{
         by_age::{ByAge, Candidate},
         present::{Present, has_bytes_of},
+        prune::Inventory,
         report::{Report, is_fatal},
         roots::Roots,
         unstored::Unstored,
@@ -76,6 +78,8 @@ pub struct Destination<'a> {
     pub is_dry_run: bool,
     /// Records the files that are not stored, if keys will be deleted afterwards.
     pub unstored: Option<&'a Unstored>,
+    /// Records which files vanish, if keys will be deleted after a single run.
+    pub inventory: Option<&'a Inventory>,
     /// `None` for a watch, which passes over vanished files, and waits for a folder that is away.
     pub roots: Option<&'a Roots>,
     pub console: &'a Console,
@@ -250,9 +254,7 @@ impl Destination<'_> {
     fn file_of(&self, visited: Visited, report: &mut Report) -> Result<Option<LocalFile>, Error> {
         match visited {
             Visited::File(file) => return Ok(Some(file)),
-            Visited::Vanished { name, path } => {
-                self.vanished(&[self.prefix, &name].concat(), path, report)?
-            }
+            Visited::Vanished { name, path } => self.vanished(&name, None, path, report)?,
             Visited::Skipped(path) => report.skip(path),
             Visited::Failed(path, error) => {
                 if let Some(unstored) = self.unstored {
@@ -264,9 +266,18 @@ impl Destination<'_> {
         Ok(None)
     }
 
-    fn vanished(&self, key: &[u8], path: PathBuf, report: &mut Report) -> Result<(), Error> {
+    fn vanished(
+        &self,
+        name: &[u8],
+        size: Option<u64>,
+        path: PathBuf,
+        report: &mut Report,
+    ) -> Result<(), Error> {
         let Some(roots) = self.roots else { return Ok(()) };
-        report.add_vanished(key, path, self.console);
+        if let Some(inventory) = self.inventory {
+            inventory.mark_vanished(name, size);
+        }
+        report.add_vanished(&[self.prefix, name].concat(), path, self.console);
         // A card with a loose contact may be back by the end of the run.
         roots.check()
     }
@@ -278,6 +289,14 @@ impl Destination<'_> {
                 unstored.remove(&file)
             }
             (Some(unstored), Ok(Sent::Kept | Sent::TooOld) | Err(_)) => unstored.add(&file),
+        }
+        if let Some(inventory) = self.inventory
+            && !matches!(result, Ok(Sent::Gone))
+        {
+            inventory.mark_handled(&file);
+        }
+        if !report.has_media && matches!(result, Ok(Sent::Stored | Sent::Replaced | Sent::Unchanged)) {
+            report.has_media = bucket_hint::is_media(&key);
         }
         let replaced = matches!(result, Ok(Sent::Replaced));
         let outcome = match result {
@@ -308,7 +327,7 @@ impl Destination<'_> {
                 report.skip_old(&key);
                 "too_old"
             }
-            Ok(Sent::Gone) => return self.vanished(&key, file.path, report),
+            Ok(Sent::Gone) => return self.vanished(&file.name, Some(file.size), file.path, report),
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) => {
                 let message = match error.kind {

@@ -81,6 +81,12 @@ impl Unstored {
         self.0.lock().unwrap().overflow.clone()
     }
 
+    /// The same, even if the path has vanished since. Only a watch learns where it went.
+    pub fn recorded_successor_of(&self, key: &[u8], size: u64) -> Option<PathBuf> {
+        let recorded = matches(key, size).into_iter().find_map(|wanted| self.first(wanted));
+        recorded.or_else(|| self.successor_of(key, size))
+    }
+
     fn first(&self, wanted: Matches) -> Option<PathBuf> {
         let mut index = self.0.lock().unwrap();
         let (entries, number) = index.entries(wanted);
@@ -142,6 +148,7 @@ mod tests {
         assert_eq!(held(), [false; 3]);
         unstored.add(&file);
         std::fs::remove_file(&file.path).unwrap();
+        assert_eq!(unstored.recorded_successor_of(b"old/2.jpg", 3), Some(file.path.clone()));
         assert_eq!(held(), [false; 3]);
     }
 

@@ -163,17 +163,21 @@ fn success_means_that_every_file_is_there() {
 
 #[test]
 #[ignore = "run by the stage `keys`"]
-fn a_vanished_file_deletes_no_key_and_a_vanished_disk_fails() {
+fn a_vanished_file_keeps_its_copies_and_a_vanished_disk_fails() {
     in_sandbox(async || {
         let desk = Desk::new("vanished").await;
-        desk.shell("rm files/1/1.jpg");
+        desk.shell(
+            "echo deleted > files/deleted.jpg; echo renamed twice > files/first.jpg; kv sync files all/",
+        );
+        desk.shell("rm files/deleted.jpg; mv files/first.jpg files/3/second.jpg");
         let renamed =
             desk.interrupt("-o json sync files all/ --delete", "mv files/3 files/00").await.assert_success();
         assert!(
             renamed.out.contains(r#""result":"vanished""#) && renamed.err.contains("not deleted"),
             "{renamed:?}"
         );
-        desk.shell("kv stat all/1/1.jpg all/3/3.jpg");
+        desk.shell("kv stat all/first.jpg all/3/3.jpg");
+        desk.start("get all/deleted.jpg").end().assert_failure("there is no key");
         assert!(desk.shell("kv sync files all/ --delete 2>&1").contains("51 deleted"));
 
         let mount = "mkdir -p files/card; mount -t tmpfs card files/card; touch files/card/a.jpg";

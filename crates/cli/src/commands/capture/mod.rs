@@ -37,6 +37,7 @@ use self::{
 };
 use super::lock::signals::Signals;
 use crate::{
+    bucket_hint,
     connect::connect,
     exit::Exit,
     json_output,
@@ -141,6 +142,9 @@ pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Consol
         }
     };
     console.message(&format!("stored {}: {}", escape(&key), console.size(meta.size)));
+    if bucket_hint::is_media(&key) {
+        bucket_hint::show(&client, &key, console).await;
+    }
     console.json(&json_output::file(&key, Path::new("-"), "done"))?;
     Ok(Exit::Done)
 }

@@ -18,6 +18,7 @@ use super::{
     trouble::Trouble,
 };
 use crate::{
+    bucket_hint,
     connect::connect_with,
     explain_stopped_node,
     files::{eviction::max_bytes, with_transfer_timeout},
@@ -56,6 +57,7 @@ pub struct Uploader<'a> {
     unsynchronized: Trouble,
     postponed: Trouble,
     unreadable: Trouble,
+    has_hinted: bool,
 }
 
 impl<'a> Uploader<'a> {
@@ -71,6 +73,7 @@ impl<'a> Uploader<'a> {
             unsynchronized: Trouble::default(),
             postponed: Trouble::default(),
             unreadable: Trouble::default(),
+            has_hinted: false,
         }
     }
 
@@ -201,6 +204,10 @@ impl<'a> Uploader<'a> {
         };
         self.console.message(&format!("stored {}: {}{doubt}", escape(&key), self.console.size(meta.size)));
         self.spool.remove(id);
+        if !self.has_hinted && bucket_hint::is_media(&key) {
+            self.has_hinted = true;
+            bucket_hint::show(client, &key, self.console).await;
+        }
         Ok(())
     }
 }

@@ -1,29 +1,196 @@
-//! The files that a folder had when the command began, in 8 bytes each.
+//! The files that one run of `sync --delete` has seen, in 12 bytes each, to tell which ones vanish during the run.
 //!
-//! One of them that is missing later may have been renamed to a place that the upload had already passed.
+//! A vanished file may have been renamed to a place that the upload had already passed, so its key stays. If it was not
+//! uploaded, the key of an even earlier name may be the cluster's only copy. So keys with its size or file name stay too.
 
-use crate::files::walk::{Visited, Walk};
+use std::{collections::BTreeSet, sync::Mutex};
 
-/// Sorted digests of names. A collision only keeps keys.
-pub struct Inventory(Vec<u64>);
+use crate::{
+    files::{
+        names::last_part,
+        walk::{LocalFile, Visited},
+    },
+    folders::folders_of,
+};
+
+pub struct Inventory(Mutex<Files>);
+
+#[derive(Default)]
+struct Files {
+    /// Those from before the upload, sorted by their ids.
+    initial: Vec<Entry>,
+    /// Those that only the upload has found, and the folders that it has missed.
+    later: Vec<Entry>,
+}
+
+/// What the inventory knows after the upload. It is asked only about keys whose files are missing.
+pub struct VanishedFiles {
+    /// Sorted by their ids.
+    entries: Vec<Entry>,
+    unsent_names: BTreeSet<Fingerprint>,
+    unsent_sizes: BTreeSet<Fingerprint>,
+}
+
+/// Stands for a file name or a size. A collision only keeps a key until the next run.
+type Fingerprint = [u8; 3];
+
+/// The size of a file that vanished before it could be measured.
+const UNKNOWN_SIZE: u64 = u64::MAX;
+
+struct Entry {
+    id: FileId,
+    size: Fingerprint,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FileId {
+    file_name: Fingerprint,
+    path: [u8; 5],
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    NotReached,
+    /// It is stored, or `Unstored` has it.
+    Handled,
+    ReportedVanished,
+}
 
 impl Inventory {
-    pub fn take(walk: Walk) -> Inventory {
-        let mut digests = Vec::new();
-        for visited in walk.unordered() {
+    pub fn take(walk: impl Iterator<Item = Visited>) -> Inventory {
+        let mut files = Files::default();
+        for visited in walk {
             if let Visited::File(file) = visited {
-                digests.push(digest(&file.name));
+                files.initial.push(Entry::new(&file.name, file.size, State::NotReached));
             }
         }
-        digests.sort_unstable();
-        Inventory(digests)
+        files.initial.sort_unstable_by_key(|entry| entry.id);
+        // A walk can list a name twice if its file is replaced meanwhile.
+        files.initial.dedup_by_key(|entry| entry.id);
+        Inventory(Mutex::new(files))
     }
 
-    pub fn contains(&self, name: &[u8]) -> bool {
-        self.0.binary_search(&digest(name)).is_ok()
+    pub fn mark_handled(&self, file: &LocalFile) {
+        self.update(Entry::new(&file.name, file.size, State::Handled));
+    }
+
+    /// The name of a folder ends in a slash.
+    pub fn mark_vanished(&self, name: &[u8], size: Option<u64>) {
+        self.update(Entry::new(name, size.unwrap_or(UNKNOWN_SIZE), State::ReportedVanished));
+    }
+
+    fn update(&self, entry: Entry) {
+        let mut files = self.0.lock().unwrap();
+        match position(&files.initial, entry.id) {
+            Some(index) => files.initial[index].state = entry.state,
+            None => files.later.push(entry),
+        }
+    }
+
+    pub fn finish(self) -> VanishedFiles {
+        let Files { initial: mut entries, later } = self.0.into_inner().unwrap();
+        entries.extend(later);
+        entries.sort_unstable_by_key(|entry| entry.id);
+        let unsent = entries.iter().filter(|entry| entry.state != State::Handled);
+        let (unsent_names, unsent_sizes) = unsent.map(|entry| (entry.id.file_name, entry.size)).unzip();
+        VanishedFiles { entries, unsent_names, unsent_sizes }
     }
 }
 
-fn digest(name: &[u8]) -> u64 {
-    u64::from_le_bytes(*blake3::hash(name).as_bytes().first_chunk().expect("a hash has 32 bytes"))
+impl VanishedFiles {
+    /// Whether this key may be the only copy of a vanished file.
+    pub fn spares(&self, name: &[u8], size: u64) -> bool {
+        self.state_of(name).is_some()
+            || self.unsent_names.contains(&FileId::of(name).file_name)
+            || self.unsent_sizes.contains(&digest(&size.to_le_bytes()))
+    }
+
+    /// Whether the key's own file has vanished, and the upload has not said so.
+    pub fn is_unreported(&self, name: &[u8]) -> bool {
+        self.state_of(name).is_some_and(|state| state != State::ReportedVanished)
+    }
+
+    /// A vanished folder stands for all that was in it.
+    fn state_of(&self, name: &[u8]) -> Option<State> {
+        let mut paths = folders_of(name, b"").chain([name]);
+        let index = paths.find_map(|path| position(&self.entries, FileId::of(path)))?;
+        Some(self.entries[index].state)
+    }
+}
+
+impl Entry {
+    fn new(name: &[u8], size: u64, state: State) -> Entry {
+        Entry { id: FileId::of(name), size: digest(&size.to_le_bytes()), state }
+    }
+}
+
+impl FileId {
+    fn of(name: &[u8]) -> FileId {
+        FileId { file_name: digest(last_part(name)), path: digest(name) }
+    }
+}
+
+fn position(sorted: &[Entry], id: FileId) -> Option<usize> {
+    sorted.binary_search_by_key(&id, |entry| entry.id).ok()
+}
+
+fn digest<const BYTES: usize>(bytes: &[u8]) -> [u8; BYTES] {
+    *blake3::hash(bytes).as_bytes().first_chunk().expect("a hash has 32 bytes")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file() -> LocalFile {
+        LocalFile { name: b"new/1.jpg".into(), path: "".into(), size: 3, modified: std::time::UNIX_EPOCH }
+    }
+
+    fn with_file() -> Inventory {
+        Inventory::take([Visited::File(file())].into_iter())
+    }
+
+    fn empty() -> Inventory {
+        Inventory::take(std::iter::empty())
+    }
+
+    /// The file's own key, one of its name, one of its size, and an unrelated one.
+    fn spared(inventory: Inventory) -> [bool; 4] {
+        let vanished = inventory.finish();
+        [("new/1.jpg", 9), ("old/1.jpg", 9), ("old/2.jpg", 3), ("old/2.jpg", 9)]
+            .map(|(name, size)| vanished.spares(name.as_bytes(), size))
+    }
+
+    #[test]
+    fn an_uploaded_file_spares_only_its_own_key() {
+        for inventory in [with_file(), empty()] {
+            inventory.mark_handled(&file());
+            assert_eq!(spared(inventory), [true, false, false, false]);
+        }
+    }
+
+    #[test]
+    fn a_file_that_was_not_uploaded_spares_its_name_and_size() {
+        assert_eq!(spared(with_file()), [true, true, true, false], "the upload never saw it");
+        for (inventory, size) in [(with_file(), None), (empty(), Some(3))] {
+            inventory.mark_vanished(b"new/1.jpg", size);
+            assert_eq!(spared(inventory), [true, true, true, false]);
+        }
+    }
+
+    #[test]
+    fn a_vanished_folder_stands_for_its_files() {
+        assert!(with_file().finish().is_unreported(b"new/1.jpg"));
+        for inventory in [with_file(), empty()] {
+            inventory.mark_vanished(b"new/", None);
+            let vanished = inventory.finish();
+            assert!(vanished.spares(b"new/1.jpg", 9) && !vanished.is_unreported(b"new/1.jpg"));
+        }
+    }
+
+    #[test]
+    fn a_file_takes_twelve_bytes() {
+        assert_eq!(size_of::<Entry>(), 12);
+    }
 }

@@ -6,7 +6,7 @@
 //! - Keys that were held back for an empty folder stay so while the command runs, even if files appear in it:
 //!   a camera goes on writing to the mount point.
 //! - A key stays if its file may have been renamed to one that was not uploaded ([`Unstored`]).
-//! - Except in a watch, no key is deleted once a file has vanished during the run ([`Inventory`]).
+//! - Except in a watch, a key stays if it may be the only copy of a file that has vanished during the run ([`Inventory`]).
 //! - A key that was written after it was listed stays, and so does one that is excluded.
 
 mod decision;
@@ -37,7 +37,7 @@ use crate::{
 use client::{Client, Condition, Deleted, Error, Item, Kind, home};
 pub use decision::Evidence;
 use decision::{Doubt, PruneAction, decide};
-pub use inventory::Inventory;
+pub use inventory::{Inventory, VanishedFiles};
 use local::Local;
 pub use local::has_files;
 
@@ -82,15 +82,6 @@ pub struct Held {
     successor: Option<PathBuf>,
 }
 
-/// One pass through the keys.
-#[derive(Clone, Copy)]
-struct Pass<'a> {
-    within: &'a [u8],
-    evidence: Evidence,
-    inventory: Option<&'a Inventory>,
-    may_delete: bool,
-}
-
 impl Mirror<'_> {
     /// Deletes the keys at and below `within`, a path in the folder, whose files are missing.
     pub async fn prune(
@@ -100,12 +91,19 @@ impl Mirror<'_> {
         held: &mut Held,
         report: &mut Report,
     ) -> Result<(), Error> {
-        self.run(Pass { within, evidence, inventory: None, may_delete: true }, held, report).await.map(drop)
+        self.run(within, evidence, None, held, report).await.map(drop)
     }
 
-    /// Returns how many keys it would have deleted, and was not allowed to.
-    async fn run(&self, pass: Pass<'_>, held: &mut Held, report: &mut Report) -> Result<u64, Error> {
-        let Pass { within, evidence, inventory, may_delete } = pass;
+    /// Returns how many keys were spared for vanished files. A watch has none of these.
+    async fn run(
+        &self,
+        within: &[u8],
+        evidence: Evidence,
+        vanished: Option<&VanishedFiles>,
+        held: &mut Held,
+        report: &mut Report,
+    ) -> Result<u64, Error> {
+        let is_watching = vanished.is_none();
         let mut spared = 0;
         let start = [self.prefix, within].concat();
         let mut listing = self.client.list(&start, b"", None);
@@ -120,15 +118,20 @@ impl Mirror<'_> {
             report.changes.deleted.listed_at(listing.now());
             let (folder, prefix, history) =
                 (self.folder.to_path_buf(), self.prefix.len(), self.history.clone());
-            let judged = spawn_blocking(move || history.judge(&folder, prefix, page, evidence)).await;
+            let judged =
+                spawn_blocking(move || history.judge(&folder, prefix, page, evidence, is_watching)).await;
             for (item, verdict) in judged.expect("looking at files does not panic") {
                 let name = &item.key[self.prefix.len()..];
-                if verdict != PruneAction::Keep && inventory.is_some_and(|files| files.contains(name)) {
+                if verdict != PruneAction::Keep && vanished.is_some_and(|files| files.is_unreported(name)) {
                     report.add_vanished(&item.key, self.folder.join(OsStr::from_bytes(name)), self.console);
                 }
                 match verdict {
                     PruneAction::Keep => {}
-                    PruneAction::Delete if !may_delete || report.vanished > 0 => spared += 1,
+                    PruneAction::Delete
+                        if vanished.is_some_and(|files| files.spares(name, item.meta.size)) =>
+                    {
+                        spared += 1
+                    }
                     PruneAction::Renamed(path) => {
                         held.renamed += 1;
                         held.successor.get_or_insert(path);
@@ -158,22 +161,17 @@ impl Mirror<'_> {
     pub async fn prune_all(
         &self,
         evidence: Evidence,
-        inventory: Option<&Inventory>,
+        vanished: Option<&VanishedFiles>,
         report: &mut Report,
     ) -> Result<(), Error> {
-        // What the upload has counted as vanished must not be counted again.
-        let inventory = inventory.filter(|_| report.vanished == 0);
-        let trial = Pass { within: b"", evidence, inventory, may_delete: false };
         let mut held = Held::default();
-        let mut spared = self.run(trial, &mut held, report).await?;
-        if spared > 0 && report.vanished == 0 {
-            held = Held::default();
-            spared = self.run(Pass { may_delete: true, ..trial }, &mut held, report).await?;
-        }
+        let spared = self.run(b"", evidence, vanished, &mut held, report).await?;
+        // Not a failure: files vanish from a camera's folder during every run, and there is nothing to fix.
         if spared > 0 {
             let keys = counted(spared, "key");
-            let warning =
-                format!("rusty-kv: warning: {keys} not deleted, because files vanished during this run");
+            let warning = format!(
+                "rusty-kv: warning: {keys} not deleted, because files of the same name or size vanished during this run"
+            );
             self.bar.beside(|| self.console.warn(&warning));
         }
         held.refusal(self.folder, self.prefix, self.exclude).map_or(Ok(()), Err)
@@ -240,6 +238,7 @@ impl History {
         prefix: usize,
         page: Vec<Item>,
         evidence: Evidence,
+        is_watching: bool,
     ) -> Vec<(Item, PruneAction)> {
         let ordinary = self.ordinary.lock().unwrap();
         let mut source = Local::new(folder, &self.mounts, &ordinary);
@@ -249,10 +248,13 @@ impl History {
             if evidence == Evidence::None {
                 verdict = self.recall(Path::new(OsStr::from_bytes(name)), item.meta.modify_revision, verdict);
             }
-            if verdict == PruneAction::Delete
-                && let Some(path) = self.unstored.successor_of(name, item.meta.size)
-            {
-                verdict = PruneAction::Renamed(path);
+            if verdict == PruneAction::Delete {
+                let successor = if is_watching {
+                    self.unstored.successor_of(name, item.meta.size)
+                } else {
+                    self.unstored.recorded_successor_of(name, item.meta.size)
+                };
+                verdict = successor.map_or(verdict, PruneAction::Renamed);
             }
             (item, verdict)
         };

@@ -19,12 +19,14 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::{
+    bucket_hint,
     exclude::Exclude,
     files::{
         mounts::Table,
@@ -53,6 +55,8 @@ pub struct Watch<'a> {
     pub deletes: bool,
     pub exclude: &'a Exclude,
     pub history: &'a Arc<History>,
+    /// The hint about the bucket is given only once.
+    pub has_hinted: AtomicBool,
     pub console: &'a Console,
 }
 
@@ -178,7 +182,7 @@ impl Watch<'_> {
             if !report.is_empty() {
                 self.console.message(&report.summary(&Action::Stored(self.prefix)));
             }
-            report.changes.report(self.client, self.console).await;
+            self.show_notices(&report).await;
             if let Err(error) = looked {
                 let pause = outage.pause(error)?;
                 noted.change(|queue| queue.scan(Instant::now() + pause));
@@ -201,7 +205,7 @@ impl Watch<'_> {
             let due = noted.wait(|queue, now| Some(queue.take_due(now)).filter(|due| !due.is_empty())).await;
             let mut report = Report::default();
             let synced = self.sync_paths(due.clone(), &mut last_files, noted, deletes, &mut report).await;
-            report.changes.report(self.client, self.console).await;
+            self.show_notices(&report).await;
             match synced {
                 Ok(()) => outage.end(),
                 Err(error) => {
@@ -212,6 +216,13 @@ impl Watch<'_> {
                     });
                 }
             }
+        }
+    }
+
+    async fn show_notices(&self, report: &Report) {
+        report.changes.report(self.client, self.console).await;
+        if report.has_media && !self.has_hinted.swap(true, Ordering::Relaxed) {
+            bucket_hint::show(self.client, self.prefix, self.console).await;
         }
     }
 
@@ -325,6 +336,7 @@ impl Watch<'_> {
             is_only_new: false,
             evicts_newer: false,
             is_watching: true,
+            inventory: None,
             roots: None,
             is_dry_run: false,
             unstored: self.deletes.then_some(&self.history.unstored),

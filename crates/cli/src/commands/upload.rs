@@ -1,13 +1,12 @@
 //! `upload`: stores one file under a key, or many below a prefix, each under its own name.
 
-mod hint;
-
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
 use crate::{
     args::{Bytes, When, bytes},
+    bucket_hint,
     commands::{
         capture,
         set::{stdin, store},
@@ -114,8 +113,8 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     let exit = store(&target, value, args.condition.condition(), &client, console).await?;
     if exit == Exit::Done && target.key.ends_with(b"/") {
         console.message(&no_folder(&paths[0], path));
-    } else if exit == Exit::Done && hint::is_media(path) {
-        hint::show(&client, &target.key, console).await;
+    } else if exit == Exit::Done && (bucket_hint::is_media(&file.0) || bucket_hint::is_media(&target.key)) {
+        bucket_hint::show(&client, &target.key, console).await;
     }
     Ok(exit)
 }
@@ -195,18 +194,19 @@ async fn many(
         is_watching: false,
         is_dry_run: args.dry_run,
         unstored: None,
+        inventory: None,
         roots: Some(&roots),
         console,
         bar: &bar,
     };
     let ended = unless_interrupted(to.send(files, &mut report)).await?;
     bar.clear();
-    let is_complete = matches!(ended, Some(Ok(()))) && report.done.files + report.unchanged.files > 0;
+    let has_media = report.has_media;
     let changes = std::mem::take(&mut report.changes);
     let exit = conclude(ended, report, &Action::stored(&prefix, args.dry_run), console);
     changes.report(&client, console).await;
-    if is_complete && walk().is_ok_and(hint::has_media) {
-        hint::show(&client, &prefix, console).await;
+    if has_media {
+        bucket_hint::show(&client, &prefix, console).await;
     }
     exit
 }
