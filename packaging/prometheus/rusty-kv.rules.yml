@@ -116,20 +116,21 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Other files take so much of the disk of {{ $labels.subject }} that nothing is evicted for it"
+          summary: "The disk of {{ $labels.subject }} is too small or too full, and nothing is evicted for it"
           description: >-
-            Move other programs' files off that disk, or give the board a larger one. Otherwise it fills up, and the cameras
-            then stop whenever another board is off.
+            Until that disk holds all files, the cameras stop whenever the cluster needs it, as when another board is off.
+            Check that the board uses the right card, and that its SSD is mounted. Then move other programs' files off
+            that disk, or give the board a larger one.
 
       - alert: RustyKvHistoryShortened
         expr: max by (subject) (rusty_kv_alert{alert="history-shortened"})
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The small disk of {{ $labels.subject }} has shortened the history"
+          summary: "Other files on {{ $labels.subject }} have cost a tenth of the pictures"
           description: >-
-            For a longer history, give that board a larger disk. Otherwise nothing needs to be done, and the alert ends after a
-            day.
+            Find those files with `sudo du -xh -d 2 /` on that board, and delete or move them. If they keep growing, up to
+            half of the pictures are evicted.
 
       - alert: RustyKvMemberSilent
         expr: max by (subject) (rusty_kv_alert{alert="board-down"})

@@ -87,12 +87,13 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              by itself."
         }
         Condition::DiskCrowded => {
-            "Move other programs' files off that disk, or give the board a larger one. Otherwise it fills up, and \
-             the cameras then stop whenever another board is off."
+            "Until that disk holds all files, the cameras stop whenever the cluster needs it, as when another \
+             board is off. Check that the board uses the right card, and that its SSD is mounted. Then move other \
+             programs' files off that disk, or give the board a larger one."
         }
         Condition::HistoryShortened => {
-            "For a longer history, give that board a larger disk. Otherwise nothing needs to be done, and the \
-             alert ends after a day."
+            "Find those files with `sudo du -xh -d 2 /` on that board, and delete or move them. If they keep \
+             growing, up to half of the pictures are evicted."
         }
         Condition::BoardDown => &format!(
             "Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, \

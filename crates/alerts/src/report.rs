@@ -107,7 +107,15 @@ impl Report {
             };
             principal.may(Access::Read, prefix.as_bytes())
         };
-        Report { alerts: self.alerts.iter().filter(is_visible).cloned().collect(), ..self.clone() }
+        let mut alerts: Vec<Alert> = self.alerts.iter().filter(is_visible).cloned().collect();
+        if !principal.may(Access::Read, b"") {
+            // Its ways out name buckets.
+            for alert in alerts.iter_mut().filter(|alert| alert.condition == Condition::DiskCrowded) {
+                alert.message =
+                    format!("the disk of {} is too small or too full for all files", alert.subject);
+            }
+        }
+        Report { alerts, ..self.clone() }
     }
 
     pub(crate) fn published(&self) -> Published {
@@ -192,6 +200,17 @@ mod tests {
         let report = Report { alerts: alerts.into(), ..report() };
         assert_eq!(report.visible_to(&Principal::Key(access_key(AccessRole::Read, "docs/"))).alerts, []);
         assert_eq!(report.published().gauges[0].0, ["camera-refused", "", "warning"]);
+    }
+
+    #[test]
+    fn the_ways_out_for_a_disk_are_private() {
+        let message = "bucket set secret".into();
+        let alerts = vec![Alert { message, ..Alert::sample(Condition::DiskCrowded, "pi2", Some(2), 1) }];
+        let report = Report { alerts, ..report() };
+        for (prefix, is_shown) in [("", true), ("docs/", false)] {
+            let visible = report.visible_to(&Principal::Key(access_key(AccessRole::Read, prefix)));
+            assert_eq!(visible.alerts[0].message.contains("secret"), is_shown);
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 use crate::terminal::text::clean;
 use client::view::{ClusterView, Intent, MemberView, Standing, predecessor, short_id};
+use rules::options::unfit_disk_message;
 
 /// The intended membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +76,14 @@ pub fn catching_up(learner: &MemberView) -> String {
         (_, _, Some(lag)) => format!("{label} catches up ({lag} entries to go)"),
         (_, _, None) => format!("{label} catches up"),
     }
+}
+
+/// The ways out, if the leader has found that a learner's disk cannot hold all files.
+pub fn unfit_learner(view: &ClusterView, node_id: u64) -> Option<String> {
+    let learner = view.member(node_id).filter(|member| matches!(member.standing, Standing::Learner(_)))?;
+    let findings = view.leader()?.status.as_ref()?.space.as_ref()?;
+    let disk = findings.unfit_disks.iter().find(|disk| disk.node_id == node_id)?;
+    Some(unfit_disk_message(&learner.label, disk.needed_bytes, &disk.remedy))
 }
 
 /// What a member is going to become, for the terminal; `None` if it stays what it is.

@@ -322,6 +322,9 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+        if request.wants_capacity {
+            self.node.disk.request_capacity();
+        }
         Ok(Response::new(space_report(&self.node)))
     }
 

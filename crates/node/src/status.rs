@@ -52,12 +52,16 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
     status
         .buckets
         .retain(|bucket| caller.may(Role::Read, Some(format!("{}/", bucket.name).as_bytes())).is_ok());
-    // Another node needs all refusals, for its alerts.
+    // Another node needs all refusals and remedies, for its alerts.
     if !matches!(caller.proven, Proven::Node(_)) {
         status.camera_refusals.retain(|refusals| {
             let folder = format!("{}/{}/", state::CAMERA_BUCKET, refusals.camera);
             caller.may(Role::Read, Some(folder.as_bytes())).is_ok()
         });
+        if caller.may(Role::Read, Some(b"")).is_err() {
+            let unfit_disks = status.space.iter_mut().flat_map(|space| &mut space.unfit_disks);
+            unfit_disks.for_each(|disk| disk.remedy.clear());
+        }
     }
     if !lost.is_empty() || status.values_damaged > 0 {
         let state = node.state.get();

@@ -1,4 +1,4 @@
-//! Values as the command line takes them, for messages that name a command. Nothing is rounded.
+//! Messages that name a command, with values as the command line takes them. No option's value is rounded.
 
 /// The retention rules of a bucket. A limit of 0 is none.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +34,21 @@ pub fn lost_rules_advice(name: &str, last_rules: Option<Retention>) -> String {
             "if it had any, set them again, such as for a camera: rusty-kv bucket set {name} --when-full delete-oldest"
         ),
     }
+}
+
+/// The ways out for a board whose disk cannot hold all files. `remedy` is the leader's, and may be empty.
+pub fn unfit_disk_message(board: &str, needed_bytes: u64, remedy: &str) -> String {
+    let needed = approximate_size(needed_bytes);
+    let found =
+        format!("the disk of {board} needs {needed} more to hold all files, and nothing is evicted for it");
+    let ways_out = format!("{found}: free or replace that disk");
+    if remedy.is_empty() { ways_out } else { format!("{ways_out}, {remedy}") }
+}
+
+/// In decimal units, like the labels of cards.
+pub fn approximate_size(bytes: u64) -> String {
+    let (length, unit) = if bytes >= 1_000_000_000 { (1e9, "GB") } else { (1e6, "MB") };
+    format!("{:.1} {unit}", bytes as f64 / length)
 }
 
 /// A size as it is given on the command line, without rounding: `20GiB`, `500MB`, `1001B`.

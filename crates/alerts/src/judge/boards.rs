@@ -11,6 +11,7 @@ use rules::health::{
         SILENT, SLOW_SYNC_US, SPACE_HYSTERESIS_DIVISOR,
     },
 };
+use rules::options::unfit_disk_message;
 use storage::FLOOR_DIVISOR;
 
 use super::verdicts::{AlertCheck, Subject, Verdicts};
@@ -151,9 +152,16 @@ const CHECKS: [(Condition, Check); 12] = [
 ];
 
 impl Checked<'_> {
-    /// Whether any board has such a finding. The leader makes them, and may have changed since.
-    fn is_found(&self, holds: impl Fn(&SpaceFindings) -> bool) -> bool {
-        self.facts.statuses.values().filter_map(|status| status.space.as_ref()).any(holds)
+    /// Checks a finding of the leader. A new leader's lack of it ends no alert until it has reviewed the disks.
+    fn leader_finding(&self, message: impl Fn(&SpaceFindings) -> Option<String>) -> AlertCheck {
+        let statuses = || self.facts.statuses.values();
+        if let Some(message) = statuses().find_map(|status| message(status.space.as_ref()?)) {
+            return AlertCheck::holds(message);
+        }
+        let mut leaders = statuses().filter(|status| status.role() == Role::Leader);
+        let is_reviewed =
+            leaders.any(|status| status.space.as_ref().is_none_or(|space| !space.disks_unreviewed));
+        if self.is_open && !is_reviewed { AlertCheck::Unknown } else { AlertCheck::Clear }
     }
 
     fn has_less_than(&self, bytes: u64) -> bool {
@@ -189,23 +197,27 @@ fn snapshot_too_slow(board: &Checked<'_>) -> AlertCheck {
 }
 
 fn disk_crowded(board: &Checked<'_>) -> AlertCheck {
-    if board.is_open && board.facts.own().leader_id == 0 {
-        return AlertCheck::Unknown;
-    }
-    AlertCheck::when(board.is_found(|space| space.crowded_voters.contains(&board.status.node_id)), || {
-        format!(
-            "other files take over a quarter of the disk of {}, so no pictures are evicted for it",
-            board.name
-        )
+    let Checked { name, status, .. } = *board;
+    board.leader_finding(|space| {
+        if let Some(disk) = space.unfit_disks.iter().find(|disk| disk.node_id == status.node_id) {
+            return Some(unfit_disk_message(name, disk.needed_bytes, &disk.remedy));
+        }
+        space.crowded_voters.contains(&status.node_id).then(|| {
+            format!(
+                "other files take over a quarter of the disk of {name}, so no pictures are evicted for it"
+            )
+        })
     })
 }
 
 fn history_shortened(board: &Checked<'_>) -> AlertCheck {
-    AlertCheck::when(board.is_found(|space| space.shortened_by == board.status.node_id), || {
-        format!(
-            "the disk of {} is too small for what the cluster has held, so the oldest pictures are evicted",
-            board.name
-        )
+    let Checked { name, status, .. } = *board;
+    board.leader_finding(|space| {
+        (space.shortened_by == status.node_id).then(|| {
+            format!(
+                "other files on the disk of {name} have cost a tenth of the pictures or more, on all boards"
+            )
+        })
     })
 }
 

@@ -183,6 +183,20 @@ fn mirror_is_behind_while_it_is_stuck_or_stopped() {
 }
 
 #[test]
+fn an_unfit_disk_is_reported_until_a_leader_has_found_that_it_fits() {
+    let mut facts = healthy();
+    let disk = proto::v1::UnfitDisk { node_id: 3, needed_bytes: GIB, remedy: "or shrink cams".into() };
+    facts.of(1).space.get_or_insert_default().unfit_disks = vec![disk];
+    facts.previous = judge(&facts).alerts;
+    assert!(facts.previous[0].message.ends_with("free or replace that disk, or shrink cams"));
+
+    facts.of(1).space = Some(proto::v1::SpaceFindings { disks_unreviewed: true, ..Default::default() });
+    assert_eq!(facts.alerts(), ["disk-crowded pi3"]);
+    facts.of(1).space = Some(Default::default());
+    assert_eq!(facts.alerts(), NONE);
+}
+
+#[test]
 fn status_thresholds() {
     type Change = fn(&mut StatusResponse);
     let cases: [(Change, &[&str]); 18] = [

@@ -16,9 +16,8 @@ use std::{
     time::Duration,
 };
 
-use proto::v1::{DiskUsage, SpaceFindings};
+use proto::v1::{self as wire, DiskUsage, SpaceFindings};
 use raft::{Index, NodeId};
-use rules::health::thresholds::SHORTENED_HOLD;
 use storage::{FrozenSize, SpaceReport, SpaceState};
 use tokio::{
     sync::watch,
@@ -32,14 +31,33 @@ pub use usage::keep_usage_measured;
 
 /// How long new data waits for space. Shorter than the time after which the outcome of a write is unknown.
 pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a request for the capacity holds. The leader repeats it with each check.
+const CAPACITY_REQUEST_LIFETIME: Duration = Duration::from_secs(15);
 
 /// What the tasks that manage the space have found, for the status. `SpaceFindings` describes the fields.
 #[derive(Debug, Default)]
 pub struct Findings {
-    pub crowded_voters: Vec<NodeId>,
-    pub shortened_by: Option<(NodeId, Instant)>,
+    pub review: DiskReview,
     pub transfer_does_not_fit: bool,
     pub unfinished_upload_bytes: u64,
+}
+
+/// What this node has found about the members' disks, while it leads.
+#[derive(Debug, Default)]
+pub struct DiskReview {
+    pub crowded_voters: Vec<NodeId>,
+    pub unfit: Vec<UnfitDisk>,
+    pub shortened_by: Option<NodeId>,
+    /// No measurement is outstanding.
+    pub is_complete: bool,
+}
+
+/// A disk that cannot hold all files, and for which nothing is evicted.
+#[derive(Debug)]
+pub struct UnfitDisk {
+    pub id: NodeId,
+    pub needed_bytes: u64,
+    pub remedy: String,
 }
 
 pub struct Disk {
@@ -56,10 +74,9 @@ pub struct Disk {
     pub shared_bytes: AtomicI64,
     pub headroom: Headroom,
     pub allowance: Arc<Allowance>,
-    /// [`Disk::capacity_bytes`] is needed, although the disk may not be short of space.
-    pub is_capacity_wanted: AtomicBool,
     pub transfers: Transfers,
     pub findings: Mutex<Findings>,
+    capacity_requested_at: Mutex<Option<Instant>>,
     frozen: Mutex<FrozenSize>,
     log_bytes: AtomicU64,
     waits_ms: AtomicU64,
@@ -82,7 +99,7 @@ impl Disk {
             shared_bytes: AtomicI64::new(0),
             headroom: Headroom::default(),
             allowance: Arc::default(),
-            is_capacity_wanted: AtomicBool::new(false),
+            capacity_requested_at: Mutex::default(),
             transfers: Transfers::default(),
             findings: Mutex::default(),
             frozen: Mutex::default(),
@@ -159,9 +176,13 @@ impl Disk {
         self.usage.lock().unwrap().map(|(usage, spare)| spare.saturating_add_unsigned(usage.store_bytes))
     }
 
-    pub fn set_usage(&self, usage: Option<DiskUsage>) {
-        let spare = self.space.borrow().spare_bytes();
-        *self.usage.lock().unwrap() = usage.map(|usage| (usage, spare));
+    /// Has [`Disk::capacity_bytes`] measured, although the disk may not be short of space.
+    pub fn request_capacity(&self) {
+        *self.capacity_requested_at.lock().unwrap() = Some(Instant::now());
+    }
+
+    fn is_capacity_requested(&self) -> bool {
+        self.capacity_requested_at.lock().unwrap().is_some_and(|at| at.elapsed() < CAPACITY_REQUEST_LIFETIME)
     }
 
     /// The frozen copies of the state at the time of the current reading.
@@ -175,10 +196,17 @@ impl Disk {
 
     pub fn findings_to_wire(&self) -> SpaceFindings {
         let findings = self.findings.lock().unwrap();
-        let shortened_by = findings.shortened_by.filter(|(_, at)| at.elapsed() < SHORTENED_HOLD);
+        let review = &findings.review;
+        let unfit_disks = review.unfit.iter().map(|disk| wire::UnfitDisk {
+            node_id: disk.id.0,
+            needed_bytes: disk.needed_bytes,
+            remedy: disk.remedy.clone(),
+        });
         SpaceFindings {
-            crowded_voters: findings.crowded_voters.iter().map(|id| id.0).collect(),
-            shortened_by: shortened_by.map_or(0, |(id, _)| id.0),
+            crowded_voters: review.crowded_voters.iter().map(|id| id.0).collect(),
+            shortened_by: review.shortened_by.map_or(0, |id| id.0),
+            unfit_disks: unfit_disks.collect(),
+            disks_unreviewed: !review.is_complete,
             snapshot_does_not_fit: self.is_short_for_snapshot.load(Ordering::Relaxed),
             transfer_does_not_fit: findings.transfer_does_not_fit,
             unfinished_upload_bytes: findings.unfinished_upload_bytes,

@@ -14,13 +14,16 @@
 //! - `view`: what these read of the state;
 //! - `space`: how much to evict before disks are full, and how much other buckets may take (`disk::allowance`);
 //! - `rate`: how fast data arrives;
-//! - `members`: what the other boards report about their disks;
+//! - `members`: what the other boards report about their disks, and `projection`: these disks with all files;
+//! - `fit`: which disks pictures are evicted for;
+//! - `review`: what the owner is told about them, and `remedy`: the `--max` with which one would fit;
 //! - `peak`: how much is never evicted;
 //! - `limit`: values that can never fit.
 
 mod account;
 mod choice;
 mod deletion;
+mod fit;
 #[cfg(test)]
 mod key_scenarios;
 mod limit;
@@ -28,9 +31,12 @@ mod members;
 mod order;
 mod peak;
 mod planted;
+mod projection;
 #[cfg(test)]
 mod properties;
 mod rate;
+mod remedy;
+mod review;
 #[cfg(test)]
 mod scenarios;
 mod space;

@@ -2,8 +2,7 @@
 //!
 //! Every node tracks the peak, takes it over from the leader and saves it in the file `retention`. So neither a new
 //! leader, a restart nor a replaced board allows another half to be evicted. The peak falls by what users delete,
-//! rises again if they restore it, and is capped at the sum of the buckets' size limits. A voter's whole file system
-//! caps it too, because the buckets may have outgrown that while the board was away.
+//! rises again if they restore it, and is capped at the sum of the buckets' size limits.
 //!
 //! No more is protected than the buckets hold, so at the limit new values can replace old ones. The exception is the
 //! *overshoot*: the last file is evicted whole, and the limit stays where it was until new files have made up for that.
@@ -24,7 +23,6 @@ const STEP_DIVISOR: u64 = 16;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Peak {
     bytes: u64,
-    cap_bytes: Option<u64>,
     overshoot_bytes: u64,
     /// What the peak was before the deletions that a trash can still undo.
     former_bytes: u64,
@@ -86,7 +84,7 @@ impl Peak {
 
     /// The limit. While the buckets' size is an estimate, half of that is protected too, but is not remembered.
     pub fn protected_bytes(&self, view: &StateView) -> u64 {
-        self.bytes.max(view.held.file_bytes).min(self.cap_bytes.unwrap_or(u64::MAX)) / 2
+        self.bytes.max(view.held.file_bytes) / 2
     }
 
     /// The limit that other nodes take over.
@@ -98,15 +96,6 @@ impl Peak {
     pub fn adopt_limit(&mut self, bytes: u64, overshoot_bytes: u64) {
         self.bytes = bytes.saturating_mul(2);
         self.overshoot_bytes = overshoot_bytes;
-    }
-
-    pub fn bytes(&self) -> u64 {
-        self.bytes
-    }
-
-    /// The size of the smallest voter's file system, while the buckets have to shrink for it.
-    pub fn set_cap(&mut self, disk_bytes: Option<u64>) {
-        self.cap_bytes = disk_bytes;
     }
 
     /// Called for an eviction for space, before the next [`Peak::observe`].
@@ -125,7 +114,7 @@ impl Peak {
         let held = view.held.file_bytes;
         let allowed =
             evicting_buckets(&view.buckets).map(|bucket| bucket.rules.max_bytes.unwrap_or(u64::MAX));
-        let ceiling_bytes = allowed.fold(0, u64::saturating_add).min(self.cap_bytes.unwrap_or(u64::MAX));
+        let ceiling_bytes = allowed.fold(0, u64::saturating_add);
         self.bytes = self.bytes.min(ceiling_bytes).max(held);
         if !is_planted(Bug::ProtectsMoreThanHeld) {
             self.bytes = self.bytes.min(held.saturating_add(self.overshoot_bytes).saturating_mul(2));
@@ -249,18 +238,5 @@ mod tests {
         for round in 0..1_000 {
             assert_eq!(protected(peak, 600 + round % 2 * 10, 400, None), 500);
         }
-    }
-
-    #[test]
-    fn a_cap_lowers_the_peak_only_as_far_as_the_buckets_have_shrunk() {
-        let peak = &mut Peak::resumed(PEAK);
-        peak.set_cap(Some(300));
-        assert_eq!(protected(peak, 800, 200, None), 150);
-        peak.set_cap(None);
-        assert_eq!(protected(peak, 800, 200, None), 400, "the small board has left again");
-        peak.set_cap(Some(300));
-        assert_eq!(protected(peak, 200, 800, None), 150);
-        peak.set_cap(None);
-        assert_eq!(protected(peak, 200, 800, None), 150);
     }
 }

@@ -26,6 +26,12 @@ pub enum Bug {
     OldFramesStay,
     /// Pictures are evicted while a collection would free enough.
     GarbageIgnored,
+    /// Deleting seems to help a disk that will fill up again with the files that it lacks.
+    MissingFilesIgnored,
+    /// The files that a disk lacks hide the other files on it.
+    CrowdedByCurrentUse,
+    /// A learner may cost as much as a voter.
+    NoLearnerBudget,
 }
 
 #[cfg(test)]

@@ -2,10 +2,11 @@
 //! shrinks, other files that fill the disks, slow disks, users who delete, copy and move pictures, and restarts. The
 //! state, the choice, the peak, the eviction target and the allowance are the real ones.
 //!
-//! This module checks that each deletion has a reason, and `history` that enough stays.
+//! This module checks that each deletion has a reason, `history` that enough stays, and `unequal` which disks count.
 
 mod history;
 mod leader;
+mod unequal;
 
 use std::{
     collections::{BTreeMap, VecDeque},

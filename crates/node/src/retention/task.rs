@@ -4,12 +4,10 @@
 //! plans how much to evict, and proposes the deletions. The other members adopt the limits that it reports.
 
 use std::{
-    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use raft::NodeId;
 use replica::{Actor, Command, Input, Operation, levels};
 use tokio::{
     task::spawn_blocking,
@@ -23,12 +21,14 @@ use super::{
     members::{DiskReports, disk_of, is_newcomer},
     peak::{self, Peak},
     rate::{Inflow, Totals},
-    space::{self, Disk, EvictionPlanner, EvictionTarget, Load, working_bytes},
+    review::{classified, review},
+    space::{EvictionPlanner, EvictionTarget, Load, working_bytes},
     unfinished::UnfinishedUploads,
     view::StateView,
 };
 use crate::{
     Error, Member, Node,
+    disk::DiskReview,
     requests::{blocking, read_barrier, read_state, write},
 };
 
@@ -119,18 +119,15 @@ impl RetentionTask {
         }
         self.record_inflow(node);
 
-        let leads_eviction = is_leader && self.view.has_delete_oldest_bucket();
         let is_joining = is_newcomer(membership, node.id);
-        let has_newcomer = leads_eviction && membership.members().any(|id| is_newcomer(membership, id));
-        let is_capacity_wanted = self.has_outgrown_disk(node, leads_eviction) || is_joining || has_newcomer;
-        node.disk.is_capacity_wanted.store(is_capacity_wanted, Ordering::Relaxed);
-        if !leads_eviction {
-            self.clear_voter_review(node);
+        // An older leader needs it too, and does not ask.
+        if is_joining {
+            node.disk.request_capacity();
         }
 
         let is_urgent = if is_leader {
             let is_busy = self.run_as_leader(node, member).await?;
-            is_busy || has_newcomer || is_new_leader
+            is_busy || is_new_leader
         } else {
             self.run_as_follower(node, member).await;
             is_joining
@@ -141,8 +138,15 @@ impl RetentionTask {
     /// Deletes what is due, and has its space reclaimed. Returns true if disks are nearly full or work remains.
     async fn run_as_leader(&mut self, node: &Arc<Node>, member: &Member) -> Result<bool, Error> {
         let can_free = self.view.has_delete_oldest_bucket() || self.view.held.total_bytes() > 0;
-        let target =
-            if can_free { self.plan_eviction(node, member).await } else { EvictionTarget::default() };
+        let membership = &member.engine.status().membership;
+        let has_newcomer = membership.members().any(|id| is_newcomer(membership, id));
+        let (target, review) = if can_free || has_newcomer {
+            self.plan_eviction(node, member).await
+        } else {
+            (EvictionTarget::default(), DiskReview { is_complete: true, ..DiskReview::default() })
+        };
+        let awaits_measurement = !review.is_complete;
+        node.disk.findings.lock().unwrap().review = review;
         node.disk.headroom.measured(can_free.then_some(target.headroom_bytes));
         // After a failure, the chooser has moved past entries that are still there.
         let is_done = self
@@ -152,11 +156,12 @@ impl RetentionTask {
         if target.collect || target.bytes > 0 || self.is_collection_due(node) {
             member.engine.inbox().complete([Input::CollectSoon]);
         }
-        Ok(target.is_nearly_full || !is_done)
+        Ok(target.is_nearly_full || !is_done || has_newcomer || awaits_measurement)
     }
 
     async fn run_as_follower(&mut self, node: &Arc<Node>, member: &Member) {
         self.leader = LeaderState::default();
+        node.disk.findings.lock().unwrap().review = DiskReview::default();
         if self.view.has_delete_oldest_bucket() {
             self.adopt_leader_report(node, member).await;
         } else {
@@ -169,13 +174,6 @@ impl RetentionTask {
         let expected_bytes = load.rate.saturating_mul(ALLOWANCE_LOOKAHEAD.as_secs());
         let is_low = is_allowance_below(node, working_bytes(load.low_mark_bytes).max(expected_bytes));
         if is_urgent || is_low || self.view.is_estimate { FAST_PERIOD } else { PERIOD }
-    }
-
-    /// Whether the buckets' peak exceeds this disk, or that of a member for which this node evicts.
-    fn has_outgrown_disk(&self, node: &Node, leads_eviction: bool) -> bool {
-        let peak_bytes = self.peak.bytes();
-        disk_of(node).is_smaller_than(peak_bytes)
-            || (leads_eviction && self.reports.needs_projection(peak_bytes))
     }
 
     /// False in an idle cluster, whose state need not be read again.
@@ -261,7 +259,7 @@ impl RetentionTask {
     }
 
     /// Asks the members how much space their disks need, and updates the allowance.
-    async fn plan_eviction(&mut self, node: &Arc<Node>, member: &Member) -> EvictionTarget {
+    async fn plan_eviction(&mut self, node: &Arc<Node>, member: &Member) -> (EvictionTarget, DiskReview) {
         let began = Instant::now();
         let disks = self.reports.poll_disks(node, member).await;
         // This board may be new, or may have been down while the buckets were larger.
@@ -272,48 +270,14 @@ impl RetentionTask {
             }
             self.update_peak(node).await;
         }
-        if self.view.has_delete_oldest_bucket() {
-            self.review_voters(node, member, disks.clone()).await;
-        }
-        let disks = Vec::from_iter(disks.into_values());
         let load = self.load(node, member);
+        let named = node.disk.findings.lock().unwrap().review.shortened_by;
+        let review = review(&classified(&self.leader.planner, &disks, load), load, &self.view.buckets, named);
+        let disks = Vec::from_iter(disks.into_values());
         let collect = member.engine.status().collect.unwrap_or(0);
         let target = self.leader.planner.plan(&disks, load, collect, Instant::now());
         node.disk.allowance.measured(target.allowance_bytes, began.into_std());
-        target
-    }
-
-    /// Finds the voters that other files crowd, and caps the peak for those that the buckets have outgrown.
-    async fn review_voters(&mut self, node: &Node, member: &Member, mut voters: BTreeMap<NodeId, Disk>) {
-        voters.retain(|_, disk| !disk.is_newcomer);
-        let load = self.load(node, member);
-        let all = Vec::from_iter(voters.values().copied());
-        let mut crowded = Vec::new();
-        let mut outgrown = Vec::new();
-        for (id, disk) in voters {
-            if space::is_crowded(&disk, &all, load) {
-                crowded.push(id);
-            } else if disk.is_smaller_than(self.peak.bytes())
-                && self
-                    .reports
-                    .projected(node, id)
-                    .is_some_and(|disk| space::fits_at_half_its_size(&disk, load))
-            {
-                outgrown.push((disk.size_bytes(), id));
-            }
-        }
-        node.disk.findings.lock().unwrap().crowded_voters = crowded;
-        let smallest = outgrown.into_iter().min();
-        self.peak.set_cap(smallest.map(|(bytes, _)| bytes));
-        if let Some((_, id)) = smallest {
-            node.disk.findings.lock().unwrap().shortened_by = Some((id, Instant::now()));
-            self.update_peak(node).await;
-        }
-    }
-
-    fn clear_voter_review(&mut self, node: &Node) {
-        node.disk.findings.lock().unwrap().crowded_voters.clear();
-        self.peak.set_cap(None);
+        (target, review)
     }
 
     /// Users who are refused delete something, and should not wait long for the space.

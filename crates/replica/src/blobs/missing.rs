@@ -27,14 +27,27 @@ pub struct Missing {
     lacking: BTreeMap<BlobRef, Fetch>,
     /// Folders whose files have not been compared with the references.
     unchecked: BTreeSet<Folder>,
-    /// How many missing blobs of a folder did not fit into `lacking`.
-    overflow: BTreeMap<Folder, u64>,
+    /// The missing blobs of a folder that did not fit into `lacking`.
+    overflow: BTreeMap<Folder, Overflow>,
     /// The searches for the next blob and the next overflowed folder continue after these. So blobs that nobody
     /// can provide do not keep the others waiting.
     last_begun: Option<BlobRef>,
     last_listed: Folder,
     applied: Index,
     complete_through: Index,
+}
+
+#[derive(Debug, Default)]
+struct Overflow {
+    blobs: u64,
+    bytes: u64,
+}
+
+impl Overflow {
+    fn add(&mut self, blob: BlobRef) {
+        self.blobs += 1;
+        self.bytes += blob.size;
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +135,7 @@ impl Missing {
             Some(running) => *running = Fetch::Repeat,
             None if has_space => drop(self.lacking.insert(blob, Fetch::Due(due))),
             None if is_planted(Bug::MissingOverflowForgotten) => {}
-            None => *self.overflow.entry(blob.hash[0]).or_default() += 1,
+            None => self.overflow.entry(blob.hash[0]).or_default().add(blob),
         }
     }
 
@@ -143,7 +156,7 @@ impl Missing {
     pub fn end_fetch(&mut self, blob: BlobRef, retry: Option<u64>) {
         let makes_space = !self.overflow.is_empty() && !self.is_half_empty();
         match (self.lacking.remove(&blob), retry) {
-            (_, Some(_)) if makes_space => *self.overflow.entry(blob.hash[0]).or_default() += 1,
+            (_, Some(_)) if makes_space => self.overflow.entry(blob.hash[0]).or_default().add(blob),
             (_, Some(due)) => drop(self.lacking.insert(blob, Fetch::Retry(due))),
             (Some(Fetch::Repeat), None) => drop(self.lacking.insert(blob, Fetch::Due(0))),
             _ => {}
@@ -176,7 +189,13 @@ impl Missing {
 
     /// How many blobs are known to be missing.
     pub fn count(&self) -> u64 {
-        self.lacking.len() as u64 + self.overflow.values().sum::<u64>()
+        self.lacking.len() as u64 + self.overflow.values().map(|folder| folder.blobs).sum::<u64>()
+    }
+
+    /// Their size. It includes blobs that were deleted since, until it is their turn to be fetched.
+    pub fn bytes(&self) -> u64 {
+        let listed = self.lacking.keys().map(|blob| blob.size);
+        listed.chain(self.overflow.values().map(|folder| folder.bytes)).sum()
     }
 
     pub fn unchecked(&self) -> &BTreeSet<Folder> {
@@ -196,6 +215,13 @@ mod tests {
 
     fn blob(byte: u8) -> BlobRef {
         BlobRef { hash: [byte; 32], size: 1 }
+    }
+
+    #[test]
+    fn size_includes_the_blobs_beyond_the_list() {
+        let mut missing = Missing::new(2, 7, &BTreeSet::new());
+        (0..5).for_each(|byte| missing.lacks(BlobRef { size: 100, ..blob(byte) }, 0));
+        assert_eq!((missing.count(), missing.bytes()), (5, 500));
     }
 
     #[test]

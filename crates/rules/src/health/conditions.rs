@@ -116,10 +116,7 @@ conditions! {
     SnapshotNoSpace("snapshot-no-space", Warning, Board, KeepsServing) {}
     SnapshotTooSlow("snapshot-too-slow", Warning, Board, KeepsServing) {}
     DiskCrowded("disk-crowded", Warning, Board, KeepsServing) {}
-    HistoryShortened("history-shortened", Warning, Board, KeepsServing) {
-        /// The owner gets this long to learn of it.
-        pub const SHORTENED_HOLD: Duration = Duration::from_secs(DAY_S);
-    }
+    HistoryShortened("history-shortened", Warning, Board, KeepsServing) {}
     DiskSlow("disk-slow", Warning, Board, DisablesVoter) {
         /// A disk is slow above this 99th percentile, and remains so down to half of it.
         pub const SLOW_SYNC_US: u64 = 1_000_000;

@@ -1,4 +1,5 @@
 //! Cameras that keep the disks full go on when other buckets grow, and when a smaller card replaces a board.
+//! No picture goes for a card that is far too small, unless the owner asks for that.
 
 use std::fs;
 use std::time::Duration;
@@ -8,7 +9,10 @@ use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, skip};
 
 const MIB: u64 = 1 << 20;
 const CARD_BYTES: u64 = 256 * MIB;
-const SMALLER_CARD_BYTES: u64 = 160 * MIB;
+const SMALLER_CARD_BYTES: u64 = 240 * MIB;
+const FAR_SMALLER_CARD_BYTES: u64 = 176 * MIB;
+/// Pictures that the new rule may evict, because the cards were filled up to its mark.
+const SLACK_PICTURES: u64 = 4;
 /// More pictures of 1 MiB than the working space holds.
 const PICTURES: u64 = 80;
 const LIMIT_S: u64 = 90;
@@ -33,7 +37,21 @@ impl Drop for Site {
 impl Site {
     /// Three boards whose cards a camera has filled. Returns the reason if this machine does not allow it.
     async fn full(test: &str) -> Result<Site, String> {
-        let cluster = Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks();
+        Site::fill(Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks()).await
+    }
+
+    /// The same with marks that are as small a part of the card as on a real one.
+    async fn full_with_low_marks(test: &str) -> Result<Site, String> {
+        let mut cluster = Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks();
+        for node in &mut cluster.nodes {
+            for (name, mib) in [("LOW_MARK", "12"), ("WRITE_BUFFER", "1"), ("LOG_KEEP", "2")] {
+                node.env.push((format!("RUSTY_KV_STORAGE_{name}_MIB"), mib.into()));
+            }
+        }
+        Site::fill(cluster).await
+    }
+
+    async fn fill(cluster: Cluster) -> Result<Site, String> {
         let (mut cluster, mut cards) = (cluster.serving_http().serving_ftp(), Vec::new());
         for index in 0..cluster.nodes.len() {
             cards.push(SmallDisk::mount(cluster.path(), &format!("card{index}"), CARD_BYTES)?);
@@ -106,18 +124,39 @@ impl Site {
         text.lines().next()?.parse().ok()
     }
 
-    /// The board comes back with an empty, smaller card.
-    async fn replace(&mut self, index: usize) {
+    /// The board comes back with an empty card. Returns its old and its new id.
+    async fn insert_blank_card(&mut self, index: usize, bytes: u64) -> [u64; 2] {
         let old = self.cluster.kv(index).status().await.unwrap().node_id;
         self.cluster.nodes[index].kill();
         let name = format!("card{}", self.cards.len());
-        let card = SmallDisk::mount(self.cluster.path(), &name, SMALLER_CARD_BYTES).unwrap();
+        let card = SmallDisk::mount(self.cluster.path(), &name, bytes).unwrap();
         self.cluster.nodes[index].set_data_dir(&card.path().join("data"));
         self.cards.push(card);
         self.cluster.nodes[index].start();
-        let new = self.cluster.wait_pending(index).await;
+        [old, self.cluster.wait_pending(index).await]
+    }
+
+    async fn wait_for_alerts(&self, what: &str, holds: impl Fn(&str) -> bool) -> String {
+        let alerts = async || e2e::output_text(&self.cluster.command(&["alerts"]));
+        eventually(LIMIT_S, what, alerts, |text| holds(text)).await
+    }
+
+    /// Runs the `bucket set` that a message advises.
+    fn follow_advice(&self, message: &str) {
+        let command = message.split('`').find(|part| part.contains("--max")).expect(message);
+        let args: Vec<&str> = command.split_whitespace().skip(2).chain(["--yes"]).collect();
+        self.cluster.cli(&args, 0);
+    }
+
+    /// The board comes back with an empty, smaller card.
+    async fn replace(&mut self, index: usize) {
+        let [old, new] = self.insert_blank_card(index, SMALLER_CARD_BYTES).await;
         self.cluster
             .cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}"), "--no-wait"], 0);
+        self.wait_for_voter(new).await;
+    }
+
+    async fn wait_for_voter(&self, new: u64) {
         let members = async || self.cluster.leader_status().await.members;
         eventually(LIMIT_S, "the new card has replaced the old one", members, |members| {
             members.len() == 3 && members.iter().any(|member| member.node_id == new && member.voter)
@@ -173,17 +212,18 @@ async fn album_is_refused_before_the_camera() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn smaller_card_replaces_a_board_and_learns_the_peak() {
-    let mut site = match Site::full("working-card").await {
+    let mut site = match Site::full_with_low_marks("working-card").await {
         Ok(site) => site,
         Err(reason) => return skip(&reason),
     };
     let leader = site.cluster.settled().await;
     let (board, peak) = (site.cluster.followers(leader)[0], site.peak(leader).unwrap());
-    assert!(site.newest_pictures() * MIB >= peak * 7 / 8, "the new rule has evicted what nothing needed");
+    let before = site.newest_pictures();
+    assert!(before * MIB >= peak * 7 / 8, "the new rule has evicted what nothing needed");
     site.replace(board).await;
     // If all pictures fit below its low mark, the card can become a voter before the leader evicts any.
     let kept = async || site.newest_pictures() * MIB;
-    eventually(LIMIT_S, "pictures have made space", kept, |bytes| *bytes < peak * 7 / 8).await;
+    eventually(LIMIT_S, "pictures have made space", kept, |bytes| *bytes < (before - 5) * MIB).await;
     // This one never sees the pictures at their peak.
     site.replace(board).await;
     let learned = async || site.peak(board);
@@ -191,5 +231,79 @@ async fn smaller_card_replaces_a_board_and_learns_the_peak() {
         .await;
     site.record(PICTURES / 2).await;
     assert!(site.newest_pictures() * MIB >= peak * 7 / 16);
+    site.cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn far_smaller_card_joins_only_after_the_advised_command() {
+    let mut site = match Site::full_with_low_marks("working-spare").await {
+        Ok(site) => site,
+        Err(reason) => return skip(&reason),
+    };
+    let board = site.cluster.followers(site.cluster.settled().await)[0];
+    let [old, new] = site.insert_blank_card(board, FAR_SMALLER_CARD_BYTES).await;
+    let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
+    let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
+    site.wait_for_alerts("the card is named", |text| text.contains("disk-crowded")).await;
+    assert!(site.newest_pictures() >= site.pictures - SLACK_PICTURES);
+
+    site.follow_advice(&refusal);
+    site.wait_for_voter(new).await;
+    site.wait_for_alerts("the alert ends", |text| !text.contains("disk-crowded")).await;
+    site.cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
+    let mut site = match Site::full_with_low_marks("working-voter").await {
+        Ok(site) => site,
+        Err(reason) => return skip(&reason),
+    };
+    // Like a forgotten card: the same voter, without the pictures, and with space for a quarter of them.
+    let followers = site.cluster.followers(site.cluster.settled().await);
+    let node = &mut site.cluster.nodes[followers[0]];
+    node.kill();
+    for folder in fs::read_dir(node.data_dir().join("blobs")).unwrap().flatten() {
+        for blob in fs::read_dir(folder.path()).into_iter().flatten().flatten() {
+            fs::remove_file(blob.path()).unwrap();
+        }
+    }
+    site.cards[followers[0]].fill_but(64 * MIB);
+    node.start();
+    site.wait_for_alerts("the card is full", |text| text.contains("disk-full")).await;
+
+    site.cluster.nodes[followers[1]].kill();
+    let is_needed = |text: &str| text.contains("board-down") && text.contains("--max");
+    let alerts = site.wait_for_alerts("the quorum needs the card", is_needed).await;
+    assert!(site.newest_pictures() >= site.pictures - SLACK_PICTURES);
+    site.follow_advice(&alerts);
+    site.endpoints.remove(followers[1]);
+    site.record(5).await;
+    site.wait_for_alerts("the alerts end", |text| {
+        !text.contains("disk-crowded") && !text.contains("disk-full")
+    })
+    .await;
+    site.cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn log_that_costs_a_tenth_of_the_pictures_is_reported() {
+    let site = match Site::full_with_low_marks("working-log").await {
+        Ok(site) => site,
+        Err(reason) => return skip(&reason),
+    };
+    let log = site.cards[2].path().join("log");
+    fs::create_dir(&log).unwrap();
+    for part in 0..7 {
+        let free_bytes = async || site.cards[2].free_bytes();
+        eventually(LIMIT_S, "pictures make space", free_bytes, |bytes| *bytes > 16 * MIB).await;
+        fs::write(log.join(part.to_string()), vec![1; 4 * MIB as usize]).unwrap();
+    }
+    site.wait_for_alerts("the log is reported", |text| text.contains("history-shortened")).await;
+    fs::remove_dir_all(log).unwrap();
+    site.wait_for_alerts("the alert ends", |text| !text.contains("history-shortened")).await;
     site.cluster.assert_no_panics();
 }

@@ -19,7 +19,7 @@ use crate::{
     connect::connect,
     exit::{Exit, rejected},
     json_output,
-    membership::{Goal, Progress},
+    membership::{Goal, Progress, unfit_learner},
     operands::named::{self, Candidate, meant, nobody},
     settings::Settings,
     survey::{PAUSE_MS, left, wait_for_leader},
@@ -35,6 +35,8 @@ use proto::v1::Reason;
 const DEFAULT_MS: u64 = 300_000;
 /// How long an accepted change may not be visible yet, because the list of members may be slightly stale.
 const UNSEEN_MS: u64 = 5_000;
+/// How long a disk may seem too small before the command stops waiting. The space on both boards varies a little.
+const UNFIT_TIME: Duration = Duration::from_secs(15);
 /// With fewer voters, the cluster cannot lose one.
 const SAFE_VOTERS: usize = 3;
 
@@ -318,6 +320,7 @@ impl<'a> Work<'a> {
     ) -> Result<Exit, Error> {
         let spinner = Spinner::new(self.console);
         let mut unseen_since = None;
+        let mut last_fit = Instant::now();
         let label = loop {
             let label = self.label(node_id);
             let past = Instant::now() >= self.deadline;
@@ -339,6 +342,13 @@ impl<'a> Work<'a> {
                     "the leader does not show the change yet".into()
                 }
             };
+            match unfit_learner(&self.view, node_id) {
+                Some(message) if past || last_fit.elapsed() >= UNFIT_TIME => {
+                    return Err(does_not_fit(message));
+                }
+                Some(_) => {}
+                None => last_fit = Instant::now(),
+            }
             if past {
                 return Err(unknown.unwrap_or_else(|| not_yet(&label, state, &how_far, self.time)));
             }
@@ -372,6 +382,12 @@ fn not_yet(label: &str, state: &str, how_far: &str, time: Duration) -> Error {
         format!("timed out after {} s waiting until {label} {state}: {how_far}", time.as_secs_f32());
     let next = "the change continues: `rusty-kv status` shows its progress, and the same command waits \
          for it again";
+    Error::new(Kind::NotExecuted, message, next)
+}
+
+fn does_not_fit(message: String) -> Error {
+    let next = "if that board has an SSD, check that it is mounted; the board stays a learner, and the change \
+         continues once all files fit";
     Error::new(Kind::NotExecuted, message, next)
 }
 

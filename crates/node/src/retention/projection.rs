@@ -1,0 +1,178 @@
+//! Turns the members' reports into their disks as they are, and as they will be with all files. Pure.
+//!
+//! With all files, a disk is like that of a voter which has them, the *reference*, but for its capacity. Measuring a
+//! capacity reads every blob's size. So only the members that may lack much do that, together with the reference.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proto::v1::TellRoomResponse;
+use raft::NodeId;
+use storage::Reserve;
+
+use super::{
+    fit::DiskRole,
+    space::{Backlog, Disk, margin, working_bytes},
+};
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MemberReport {
+    pub space: TellRoomResponse,
+    /// It is a learner that is to become a voter.
+    pub is_learner: bool,
+    /// It lacks much of the log, and so cannot know which files it lacks.
+    pub is_behind: bool,
+}
+
+#[derive(Debug)]
+pub struct DiskProjection {
+    pub disks: BTreeMap<NodeId, Disk>,
+    /// The members whose capacity is needed.
+    pub to_measure: BTreeSet<NodeId>,
+}
+
+impl MemberReport {
+    fn role(&self) -> DiskRole {
+        if self.is_learner {
+            DiskRole::Learner
+        } else if self.space.lacks_snapshot {
+            DiskRole::StalledVoter
+        } else {
+            DiskRole::Voter
+        }
+    }
+
+    fn may_lack_much(&self, low_mark_bytes: u64) -> bool {
+        let Some(missing_bytes) = self.space.missing_bytes else {
+            // An older node decides for itself when to measure.
+            return self.is_learner || self.space.capacity_bytes.is_some();
+        };
+        let is_short = self.space.spare_bytes < margin(low_mark_bytes).cast_signed();
+        self.role() != DiskRole::Voter
+            || self.is_behind
+            || missing_bytes > working_bytes(low_mark_bytes)
+            || (self.space.is_checking_blobs && is_short)
+    }
+}
+
+/// `reports` includes that of the leader.
+pub fn project(
+    reports: &BTreeMap<NodeId, MemberReport>,
+    leader: NodeId,
+    low_mark_bytes: u64,
+) -> DiskProjection {
+    let reference = choose_reference(reports, leader, low_mark_bytes);
+    let mut disks = BTreeMap::new();
+    let mut to_measure = BTreeSet::new();
+    for (id, report) in reports {
+        let backlog = if !report.may_lack_much(low_mark_bytes) {
+            Backlog::Small { bytes: report.space.missing_bytes.unwrap_or(0) }
+        } else if *id == reference {
+            Backlog::default()
+        } else {
+            to_measure.extend([*id, reference]);
+            let complete = complete_disk(&report.space, &reports[&reference].space);
+            complete.map_or(Backlog::Unmeasured, |disk| Backlog::Measured(Box::new(disk)))
+        };
+        disks.insert(*id, Disk { role: report.role(), backlog, ..reported_disk(&report.space) });
+    }
+    DiskProjection { disks, to_measure }
+}
+
+/// The leader, unless it lacks much itself. There always is one, so files that all boards have lost stop no eviction.
+fn choose_reference(reports: &BTreeMap<NodeId, MemberReport>, leader: NodeId, low_mark_bytes: u64) -> NodeId {
+    let eligible = reports.iter().filter(|(_, report)| {
+        report.role() == DiskRole::Voter && !report.is_behind && report.space.missing_bytes.is_some()
+    });
+    let best = eligible.min_by_key(|(id, report)| {
+        let TellRoomResponse { is_checking_blobs, missing_bytes, spare_bytes, .. } = report.space;
+        // A full disk is the most likely to lack files that it has yet to find out about.
+        let doubts = (is_checking_blobs && spare_bytes < 0, missing_bytes);
+        (report.may_lack_much(low_mark_bytes).then_some(doubts), **id != leader)
+    });
+    best.map_or(leader, |(id, _)| *id)
+}
+
+pub fn reported_disk(report: &TellRoomResponse) -> Disk {
+    Disk {
+        spare_bytes: report.spare_bytes,
+        used_bytes: report.used_bytes,
+        total_bytes: report.disk_bytes,
+        reclaimed_index: report.reclaimed_index,
+        uncollected_bytes: report.uncollected_bytes,
+        ..Disk::default()
+    }
+}
+
+/// `None` until both have measured their capacity.
+fn complete_disk(report: &TellRoomResponse, reference: &TellRoomResponse) -> Option<Disk> {
+    let larger_by = capacity_for_data(report)?.saturating_sub(capacity_for_data(reference)?);
+    let spare_bytes = reference.spare_bytes.saturating_add(larger_by);
+    Some(Disk {
+        spare_bytes,
+        used_bytes: report.used_bytes.saturating_add_signed(report.spare_bytes.saturating_sub(spare_bytes)),
+        total_bytes: report.disk_bytes,
+        ..reported_disk(reference)
+    })
+}
+
+/// The reserve file and the cache of thumbnails count as parts of the store, but differ between boards.
+fn capacity_for_data(report: &TellRoomResponse) -> Option<i64> {
+    let reserve_bytes = Reserve::bytes_for(reported_disk(report).size_bytes());
+    Some(report.capacity_bytes?.saturating_sub_unsigned(reserve_bytes.saturating_add(report.cache_bytes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOW_MARK_BYTES: u64 = 100;
+
+    fn lacking(bytes: u64) -> MemberReport {
+        let space = TellRoomResponse { spare_bytes: 50, missing_bytes: Some(bytes), ..Default::default() };
+        MemberReport { space, ..MemberReport::default() }
+    }
+
+    /// The first one leads.
+    fn projection_of(reports: [MemberReport; 3]) -> DiskProjection {
+        project(&(1..).map(NodeId).zip(reports).collect(), NodeId(1), LOW_MARK_BYTES)
+    }
+
+    fn measured(reports: [MemberReport; 3]) -> Vec<u64> {
+        projection_of(reports).to_measure.iter().map(|id| id.0).collect()
+    }
+
+    #[test]
+    fn only_a_member_that_may_lack_much_is_measured_with_the_reference() {
+        let complete = lacking(0);
+        assert!(measured([complete, complete, lacking(100)]).is_empty());
+        assert_eq!(measured([complete, complete, lacking(101)]), [1, 3]);
+        assert_eq!(measured([lacking(101), complete, complete]), [1, 2]);
+        assert_eq!(measured([complete, MemberReport { is_behind: true, ..complete }, complete]), [1, 2]);
+
+        let mut rebooted = complete;
+        rebooted.space.is_checking_blobs = true;
+        assert!(measured([rebooted; 3]).is_empty());
+        rebooted.space.spare_bytes = 49;
+        assert_eq!(measured([complete, complete, rebooted]), [1, 3]);
+    }
+
+    #[test]
+    fn an_older_voter_is_projected_only_if_it_has_measured() {
+        let mut older = MemberReport { is_behind: true, ..MemberReport::default() };
+        assert!(measured([lacking(0), lacking(0), older]).is_empty());
+        older.space.capacity_bytes = Some(1_000);
+        assert_eq!(measured([lacking(0), lacking(0), older]), [1, 3]);
+    }
+
+    #[test]
+    fn files_that_all_boards_lack_leave_a_reference() {
+        assert_eq!(projection_of([lacking(500); 3]).disks[&NodeId(1)].backlog, Backlog::default());
+    }
+
+    #[test]
+    fn the_thumbnails_of_the_reference_are_not_projected() {
+        let report = TellRoomResponse { capacity_bytes: Some(1_000), ..lacking(0).space };
+        let reference = TellRoomResponse { cache_bytes: 30, ..report };
+        assert_eq!(complete_disk(&report, &reference).unwrap().spare_bytes, 80);
+    }
+}
