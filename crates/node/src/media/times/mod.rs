@@ -115,8 +115,12 @@ fn named(key: &str, about: &Metadata) -> Option<NameTime> {
     in_name(key).filter(|time| !is_ahead(name_ms(*time), about)).min_by_key(is_day)
 }
 
+/// Four digits after a date may be a counter, so a modification time on that day wins. The time of the write does not:
+/// a webcam's pictures may all be uploaded in the evening.
 fn minute_in_name(key: &str, about: &Metadata) -> Option<FileTime> {
-    with_time_of_day(NameTime::find_minute(key)?).filter(|time| !is_ahead(time.ms(), about))
+    let minute = with_time_of_day(NameTime::find_minute(key)?).filter(|time| !is_ahead(time.ms(), about))?;
+    let midnight = minute.ms() - minute.ms() % DAY_MS;
+    Some(modified(about).filter(|time| is_on_day(*time, midnight)).unwrap_or(minute))
 }
 
 /// A date and a time of day that belong together: in one name, or from a date folder on. In
@@ -217,9 +221,13 @@ fn video_time(about: &Metadata, read: Read<'_>) -> Option<FileTime> {
 /// be told from that.
 fn on_day(midnight: i64, about: &Metadata) -> FileTime {
     let time = fallback_time(about);
+    if is_on_day(time, midnight) { time } else { FileTime::Local(midnight) }
+}
+
+fn is_on_day(time: FileTime, midnight: i64) -> bool {
     let any_zone = midnight - AHEAD_MAX_MS..midnight + DAY_MS + BEHIND_MAX_MS;
     let day = if time.is_utc() { any_zone } else { midnight..midnight + DAY_MS };
-    if day.contains(&time.ms()) { time } else { FileTime::Local(midnight) }
+    day.contains(&time.ms())
 }
 
 fn former_time(about: &Metadata) -> Option<FileTime> {

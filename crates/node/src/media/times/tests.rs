@@ -68,7 +68,7 @@ fn day_in_a_name_gets_a_time_only_from_that_day() {
 
 #[test]
 fn four_digits_are_a_time_only_after_the_date_in_the_own_name_and_ten_never() {
-    let about = about(NOW, &[(MTIME, "1797759492")]);
+    let about = about(NOW, &[]);
     for name in ["2026-12-20_1930.jpg", "202612201930.jpg", "2026-12-19/a 2026-12-20 19.30.jpg"] {
         assert_eq!(time(name, &about), Local(MIDNIGHT + 19 * HOUR_MS + 30 * MINUTE_MS), "{name}");
     }
@@ -78,6 +78,18 @@ fn four_digits_are_a_time_only_after_the_date_in_the_own_name_and_ten_never() {
     assert!((0..2_400).map(|count| time(&format!("2026-12-20_{count:04}.jpg"), &about).ms()).is_sorted());
     let latest_order = taken("cams/a/2026-12-20_1930.jpg", &about);
     assert_eq!(latest_order, Taken::Day(MIDNIGHT as u64), "a counter goes on after 2359");
+}
+
+#[test]
+fn four_digits_give_way_to_a_modification_time_on_that_day() {
+    for name in ["2026-12-20_0042.jpg", "202612200042.jpg", "2026-12-01/a202612200042.jpg"] {
+        for (hour, is_on_that_day) in [(-15, false), (-14, true), (9, true), (35, true), (36, false)] {
+            let ms = MIDNIGHT + hour * HOUR_MS;
+            let about = about(NOW + 9 * DAY_MS, &[(MTIME, &(ms / 1_000).to_string())]);
+            let expected = if is_on_that_day { Utc(ms) } else { Local(MIDNIGHT + 42 * MINUTE_MS) };
+            assert_eq!(time(name, &about), expected, "{name} at {hour}");
+        }
+    }
 }
 
 #[test]
@@ -130,6 +142,8 @@ fn own_time_survives_any_two_moves() {
         ("cams/a/2026-12-19/23-30-05.jpg", &[][..]),
         ("cams/a/2026-12-20/7.jpg", &[]),
         ("cams/a/2026-12-01/7.jpg", &[]),
+        ("cams/a/2026-12-20_0042.jpg", &[]),
+        ("cams/a/2026-12-20_0042.jpg", &[(MTIME, "1797759400")]),
         ("cams/a/2026-12-19T00-00-00Z.jpg", &[]),
         ("cams/a/2026-12-19T09-38-12Z.jpg", &[(EXIF_TIME, "2026-12-19T10:38:12")]),
         ("cams/a/2026-12-19/23-30-05.mp4", &header),
