@@ -81,13 +81,13 @@ async fn reconnects_after_restart() {
     session.looks_at_a_day(DAYS[0]).await;
     cluster.nodes[asked].kill();
     session.browser.click("[data-key] a", "12:00:00").await;
-    session.browser.shows("does not answer").await;
+    session.browser.shows("No connection since").await;
     session.screenshot("no-answer").await;
     tokio::time::sleep(ABSENCE).await;
     cluster.nodes[asked].start();
     session.browser.wait_until("the picture is shown", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
     session.knows("All 3 boards up").await;
-    assert!(!session.browser.shown().await.contains("does not answer"));
+    assert!(!session.browser.shown().await.contains("No connection since"));
     cluster.assert_no_panics();
 }
 

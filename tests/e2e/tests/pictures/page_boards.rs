@@ -111,7 +111,7 @@ async fn own_board_dies_with_the_quorum() {
     // Like a board without power, a stopped process does not even refuse connections.
     cluster.nodes[0].signal(Signal::STOP);
     cluster.nodes[1].kill();
-    browser.has(".verdict", "does not answer").await;
+    browser.has(".verdict", "No connection since").await;
     screenshot(&browser, "phone-no-answer").await;
 
     // On loopback all nodes share the cookie. Real boards have only the link's pass.

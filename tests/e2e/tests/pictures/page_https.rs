@@ -45,7 +45,7 @@ fn redirects_to_https_and_live_board() {
         browser.shows("All 3 boards up").await;
 
         cluster.nodes[0].kill();
-        browser.shows("does not answer").await;
+        browser.shows("No connection since").await;
         browser.screenshot(&screenshots().join("phone-lan-dead-board.png")).await;
         browser.click("a.elsewhere", "Open").await;
         browser.wait_until("the next board shows it at once", ALL_SHOWN, &[json!(NEWEST), json!(1)]).await;

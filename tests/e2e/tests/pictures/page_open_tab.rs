@@ -90,6 +90,38 @@ async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
+async fn time_goes_on_without_a_connection() {
+    const DISCONNECT: &str = "window.fetch = () => Promise.reject(new TypeError('offline'))";
+    const NAMES_AN_EARLIER_DAY: &str =
+        r"return /No connection since \w{3} \d\d:\d\d/.test(document.querySelector('#trouble').innerText)";
+    const LACKS: &str = "return !document.querySelector('#content').innerText.includes(arguments[0])";
+    let Some(door) = Door::with("pictures-open-offline", 600..640).await else { return skip(NO_BROWSER) };
+    let browser = &door.browser;
+    // A folder with few pictures lists them below headings, and a replaced picture is in the trash.
+    door.put(&door.key(600).replace("/door/", "/yard/"), picture(1)).await;
+    door.put(&door.key(600), picture(1)).await;
+    for (query, selector, words) in [
+        ("", ".cameras time", "ago"),
+        ("folder=cams/door/", ".days .label", "Yesterday"),
+        ("folder=cams/yard/", "#content h2", "Yesterday"),
+        ("trash", "[data-trashed] time", ""),
+    ] {
+        door.open(query).await;
+        browser.has(selector, words).await;
+        let before =
+            browser.run("return document.querySelector(arguments[0]).innerText", &[json!(selector)]).await;
+        browser.run(DISCONNECT, &[]).await;
+        browser.has("#trouble", "No connection since").await;
+        browser.run(PASS_A_DAY, &[]).await;
+        door.set_visibility("visible").await;
+        browser.wait_until("the label has aged", LACKS, &[before]).await;
+        browser.wait_until("the banner keeps its time", NAMES_AN_EARLIER_DAY, &[]).await;
+    }
+    door.ends().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
 async fn every_list_catches_up() {
     let Some(door) = Door::with("pictures-open-lists", 600..640).await else { return skip(NO_BROWSER) };
     for (query, before, key, selector, after) in [

@@ -9,11 +9,11 @@ const STATES = { up: 'Up', down: 'Down', unresponsive: 'Not responding' };
 // A node forecasts its disk once it has run for this long.
 const FORECAST_AFTER_S = 3_600;
 
-// `outage`: its alert `board-down`. `isStale`: the board that serves the page is silent, so all of this is from before.
-/** @param {BoardDetails} board @param {{ details?: Details, outage?: Alert, isStale: boolean }} context */
-export function boardCard(board, { details, outage, isStale }) {
-  const state = isStale && board.is_here ? 'unresponsive' : board.state;
-  const since = state === board.state && (board.since_ms ?? outage?.since_ms);
+// `outage`: its alert `board-down`.
+/** @param {BoardDetails} board @param {{ details?: Details, outage?: Alert }} context */
+export function boardCard(board, { details, outage }) {
+  const { state } = board;
+  const since = board.since_ms ?? outage?.since_ms;
   const role = board.role && (board.role === 'learner' || board.state === 'up') ? ROLES[board.role] : null;
   const tag = role && el('span', { class: `tag ${board.role}` }, role);
   return el(

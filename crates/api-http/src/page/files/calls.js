@@ -42,7 +42,7 @@ export async function call(method, path, query, { headers = {}, timeout = TIMEOU
     text = await answer.json();
   } catch {
     answer = null;
-    text = { why: 'silent', line: 'the board does not answer' };
+    text = { why: 'silent', line: 'there is no connection' };
   } finally {
     clearTimeout(timer);
   }

@@ -1,7 +1,7 @@
 // The days of a camera or an album.
 
 import { call, read } from './calls.js';
-import { el, lastPart, name, setContent, toFolder } from './dom.js';
+import { el, lastPart, name, setContent, toFolder, withLiveText } from './dom.js';
 import { folder as byName } from './folder.js';
 import { entryRow, icon, taken, thumbnail } from './items.js';
 import { descending, grid, PagedList } from './list.js';
@@ -55,7 +55,8 @@ export function days(view, folder) {
     }
     const files = found.files.map((file) => {
       const day = dayOfFile(file);
-      return entryRow(file, grid(dayTitle(day, fullDay), { href: toFolder(folder, { day }) }), taken);
+      const label = withLiveText(el('span'), () => dayTitle(day, fullDay));
+      return entryRow(file, grid(dayName(day), { href: toFolder(folder, { day }), label }), taken);
     });
     return { rows: [...files, ...found.days.flatMap((day) => dayRows(folder, day))], next: found.next };
   }
@@ -67,10 +68,9 @@ function dayRows(folder, { first, noon, last, others = [] }) {
   const covers = [noon, last, first, ...others];
   return [...new Set(covers.map(dayOfFile))].sort().reverse().map((day) => {
     const cover = covers.find((file) => dayOfFile(file) === day) ?? noon;
-    const label = dayTitle(day, weekday);
-    const render = () =>
-      el('li', {}, el('a', { href: toFolder(folder, { day }) }, thumbnail(cover), el('span', { class: 'label' }, label)));
-    return { id: day, version: `${label} ${cover.revision}`, group: grid(dayName(day, month), { kind: 'days' }), render };
+    const label = withLiveText(el('span', { class: 'label' }), () => dayTitle(day, weekday));
+    const render = () => el('li', {}, el('a', { href: toFolder(folder, { day }) }, thumbnail(cover), label));
+    return { id: day, version: cover.revision, group: grid(dayName(day, month), { kind: 'days' }), render };
   });
 }
 

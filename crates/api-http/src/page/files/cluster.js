@@ -21,7 +21,9 @@ const [list, toggle] = [find(HTMLElement, 'div', banner), find(HTMLElement, 'but
 /** @type {ClusterState | null} */
 export let cluster = null;
 export let received = new Date(0);
-// Why the last call failed, if that was the board's fault.
+// When the node last responded to any call. At first, it has just served the page.
+let lastContact = new Date();
+// Why the last call failed, if that was the fault of the board or the network.
 /** @type {{ why?: Why, message: string } | null} */
 export let trouble = null;
 let shown = '';
@@ -32,16 +34,20 @@ const isWatchedClosely = () => new URLSearchParams(location.search).has('cluster
 
 export const lookNow = () => wake();
 export const lacksQuorum = () => !!cluster?.alerts.some(({ alert }) => alert === 'no-quorum');
+// It names no board: the browser cannot tell a dead board from a power cut, or from being away from home.
+export const noConnection = () => `No connection since ${shortTime(lastContact)}`;
 
 // Emits `state` whenever what is exported above may have changed.
 export async function watch() {
   events.addEventListener('answered', () => {
+    lastContact = new Date();
     if (trouble) {
       trouble = null;
       show();
     }
   });
   events.addEventListener('refused', ({ detail }) => {
+    if (detail.why !== 'silent') lastContact = new Date();
     if (detail.why === 'silent' || detail.why === 'away') trouble = detail;
     else if (detail.why === 'login' || detail.why === 'ended') [cluster, trouble] = [null, null];
     else return;
@@ -108,7 +114,7 @@ function show() {
 // Why nothing can be read now, if that is so.
 function obstacle() {
   const then = 'This page goes on by itself';
-  if (trouble?.why === 'silent') return `Nothing can be shown while the board does not answer. ${then} once it is back.`;
+  if (trouble?.why === 'silent') return `Nothing can be shown without a connection. ${then} once it is back.`;
   if (lacksQuorum()) return `Nothing can be shown without a quorum: most boards must be up. ${then} once they are.`;
   return trouble && `Nothing can be shown now. ${sentence(trouble.message)} ${then}.`;
 }
@@ -150,7 +156,7 @@ function summary() {
   if (!cluster) return '';
   const { boards, room: space } = cluster;
   const up = boards.filter((board) => board.is_up).length;
-  if (trouble?.why === 'silent') return 'No answer';
+  if (trouble?.why === 'silent') return 'No connection';
   const count = up === boards.length ? `All ${up} boards up` : `${up} of ${boards.length} boards up`;
   const available = `${diskSize(space.spare_bytes)} available`;
   if (boards.length === 1) return `The board is up · ${available}`;
@@ -164,9 +170,8 @@ function summary() {
 function found() {
   const here = cluster?.boards.find((board) => board.is_here)?.name ?? 'The board';
   if (trouble?.why === 'silent') {
-    return [
-      problem([name(here), ' does not answer.'], 'This page goes on by itself once it is back.', others()),
-    ];
+    const advice = 'Check this device’s network, and the power of the boards. This page goes on by itself.';
+    return [problem([`${noConnection()}.`], advice, others())];
   }
   const alerts = (cluster?.alerts ?? []).map(alertOf);
   if (trouble?.why === 'away' && !lacksQuorum()) {

@@ -30,6 +30,25 @@ export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
+/** @type {WeakMap<Element, () => string>} */
+const liveTexts = new WeakMap();
+
+// For a text that depends on the present time, such as "just now" or "Today". It stays true without a connection.
+/** @param {HTMLElement} element @param {() => string} write */
+export function withLiveText(element, write) {
+  liveTexts.set(element, write);
+  element.toggleAttribute('data-live', true);
+  setText(element, write());
+  return element;
+}
+
+export function updateLiveTexts() {
+  for (const element of document.querySelectorAll('[data-live]')) {
+    const write = liveTexts.get(element);
+    if (write) setText(element, write());
+  }
+}
+
 // Like `setText`, for elements.
 /** @param {Element} element @param {...Child} children */
 export function setContent(element, ...children) {

@@ -18,12 +18,12 @@ export const descending = (position, end) => position <= end;
 /** @param {string} position @param {string} end */
 export const ascending = (position, end) => position >= end;
 
-// A grid of tiles, below a heading unless that is empty.
-/** @param {string} heading @param {{ kind?: string, href?: string }} options @returns {Group} */
-export const grid = (heading = '', { kind = '', href } = {}) => ({
+// A grid of tiles, below a heading unless that is empty. `label` is shown in its place.
+/** @param {string} heading @param {{ kind?: string, href?: string, label?: Leaf }} options @returns {Group} */
+export const grid = (heading = '', { kind = '', href, label = heading } = {}) => ({
   id: heading,
   render: () => [
-    ...(heading ? [el('h2', {}, href ? el('a', { href }, heading) : heading)] : []),
+    ...(heading ? [el('h2', {}, href ? el('a', { href }, label) : label)] : []),
     el('ul', { class: `grid ${kind}`, role: 'list', 'aria-label': heading || undefined }),
   ],
 });

@@ -14,7 +14,7 @@ import { call, events } from './calls.js';
 import { days } from './camera.js';
 import * as cluster from './cluster.js';
 import { day } from './day.js';
-import { el, find, isPlainClick, itemOf } from './dom.js';
+import { el, find, isPlainClick, itemOf, updateLiveTexts } from './dom.js';
 import { folder } from './folder.js';
 import { byLink, login } from './login.js';
 import { overview } from './overview.js';
@@ -64,6 +64,7 @@ function refresh(isReturn) {
   // A computer that has slept sends no event.
   const hasSlept = Math.abs(Date.now() - refreshedAtMs) > 2 * REFRESH_MS;
   refreshedAtMs = Date.now();
+  updateLiveTexts();
   current?.refresh?.(isReturn || hasSlept);
 }
 

@@ -4,9 +4,9 @@
 import { boardCard } from './boards.js';
 import { bucketList } from './buckets.js';
 import { events } from './calls.js';
-import { alertOf, cluster, lacksQuorum, lookNow, others, received, trouble } from './cluster.js';
+import { alertOf, cluster, lacksQuorum, lookNow, noConnection, others, received, trouble } from './cluster.js';
 import { el, name, sentence } from './dom.js';
-import { age, clockWithSeconds, full, span } from './times.js';
+import { age, full, span } from './times.js';
 
 let update = () => {};
 events.addEventListener('state', () => update());
@@ -60,8 +60,8 @@ function verdictOf() {
     el('div', { class: 'verdict', 'data-level': level }, el('strong', {}, title), el('p', {}, ...more));
   const here = name(cluster?.boards.find((board) => board.is_here)?.name ?? 'The board');
   if (isSilent()) {
-    const asOf = cluster && `Below is what it reported at ${clockWithSeconds(received)}. `;
-    return box('critical', [here, ' does not answer'], asOf, el('span', { class: 'links' }, others()));
+    const asOf = cluster && 'Below is the last known state. ';
+    return box('critical', noConnection(), asOf, el('span', { class: 'links' }, others()));
   }
   if (!cluster && trouble) return box('critical', [here, ' cannot answer now'], sentence(trouble.message));
   if (!cluster) return el('p', { class: 'waiting' }, 'Asking the boards');
@@ -94,7 +94,7 @@ function sections(cluster, buckets) {
   /** @param {string} kind @param {string} title @param {...Child} content */
   const section = (kind, title, ...content) => el('section', { class: kind }, el('h2', {}, title), ...content);
   const all = boards(cluster);
-  const cards = all.map((board) => boardCard(board, { details, outage: outageOf(board), isStale: isSilent() }));
+  const cards = all.map((board) => boardCard(board, { details, outage: outageOf(board) }));
   // A board's card has the alert that it is down.
   const alerts = cluster.alerts.filter((alert) => !all.some((board) => outageOf(board) === alert));
   const shown = [

@@ -4,7 +4,7 @@
 import { events, read } from './calls.js';
 import { clockNotice, toWrongTime } from './camera.js';
 import { cluster } from './cluster.js';
-import { el, find, name, problem, setChildren, toFile, toFolder, waiting } from './dom.js';
+import { el, find, name, problem, setChildren, toFile, toFolder, waiting, withLiveText } from './dom.js';
 import { icon, thumbnail } from './items.js';
 import { survey } from './survey.js';
 import { age, ahead, full, UNKNOWN_DATE } from './times.js';
@@ -154,7 +154,7 @@ function tileOf({ title, camera }, isAlbum) {
       link.href = wrong_clock ? toWrongTime(folder, wrong_clock) : toFolder(folder);
       notice.replaceChildren(clockNotice(folder, wrong_clock));
       const date = file?.time && new Date(file.time);
-      when.textContent = date ? age(date) : file ? UNKNOWN_DATE : 'No picture yet';
+      withLiveText(when, () => (date ? age(date) : file ? UNKNOWN_DATE : 'No picture yet'));
       if (date) {
         when.dateTime = date.toISOString();
         when.title = full(date);

@@ -1,7 +1,7 @@
 // The view of the trash, and Undo after a deletion.
 
 import { call, read, refusal } from './calls.js';
-import { announce, el, find, lastPart, name, parent, setText, size, toFile } from './dom.js';
+import { announce, el, find, lastPart, name, parent, size, toFile, withLiveText } from './dom.js';
 import { thumbnail } from './items.js';
 import { PagedList } from './list.js';
 import { restoreFolder, selectionBar } from './restore.js';
@@ -25,10 +25,7 @@ export function trash(view, bucket) {
   const title = el('h1', { tabindex: '-1' }, 'Trash', bucket && [' of ', name(bucket)]);
   view.root.replaceChildren(title, selectionBar(list.root, restorers), list.root);
   view.entitle('Trash');
-  view.refresh = (isReturn) => {
-    for (const time of list.root.querySelectorAll('time')) setText(time, age(new Date(time.dateTime)));
-    list.refresh(isReturn);
-  };
+  view.refresh = (isReturn) => list.refresh(isReturn);
   let isOff = false;
 
   /** @param {string} folder @param {string} warning */
@@ -74,7 +71,9 @@ export function trash(view, bucket) {
 /** @param {TrashEntry} entry */
 function row(entry) {
   const date = entry.deleted_ms === null ? null : new Date(entry.deleted_ms);
-  const when = date ? el('time', { datetime: date.toISOString(), title: full(date) }, age(date)) : 'time unknown';
+  const when = date
+    ? withLiveText(el('time', { datetime: date.toISOString(), title: full(date) }), () => age(date))
+    : 'time unknown';
   const result = el('p', { tabindex: '-1' });
   const box = el('input', { type: 'checkbox', 'aria-label': `Select ${lastPart(entry.key)}` });
   const { button, restore } = restoreButton('Restore', entry, result, () => {
