@@ -16,8 +16,7 @@ fn copied_card_is_reported_and_a_moved_one_is_not() {
         original.start();
         let token = token_in(&succeed(original, &["cluster", "create"]).await);
         original.stop(Signal::TERM);
-        let copied = Command::new("cp").arg("-aT").args([original.data_dir(), copy.data_dir()]).status();
-        assert!(copied.unwrap().success());
+        copy_card(original, copy);
 
         lan.boards[1].network.ip("addr add 10.77.0.22/24 dev eth0\n").unwrap();
         copy.start();
@@ -37,6 +36,33 @@ fn copied_card_is_reported_and_a_moved_one_is_not() {
         copy.kill();
         let alerts = async || output_text(&original.local_cli(&["alerts"]));
         eventually(LIMIT_S, "the alert ends", alerts, |text| !text.contains("card-cloned")).await;
+    });
+}
+
+#[test]
+#[ignore = "runs the cluster"]
+fn idle_copy_of_a_voter_is_named_and_can_be_stopped() {
+    on_lan(3, async |lan| {
+        let mut cluster = Cluster::on_lan("lan-idle-clone", &lan.boards);
+        cluster.close(3).await;
+        cluster.converged().await;
+        let [witness, original, copy] = &mut cluster.nodes[..] else { unreachable!() };
+        original.stop(Signal::TERM);
+        copy.kill();
+        std::fs::remove_dir_all(copy.data_dir()).unwrap();
+        copy_card(original, copy);
+        original.start();
+        succeed(witness, &["set", "the copy", "lacks this"]).await;
+
+        copy.start();
+        for node in [&*witness, &*original, &*copy] {
+            let alerts = async || output_text(&node.local_cli(&["alerts"]));
+            let text =
+                eventually(LIMIT_S, "a copy is named", alerts, |text| text.contains("is idle, so")).await;
+            assert!(text.contains(&format!("the one at {}:", copy.host)), "{text}");
+        }
+        copy.kill();
+        succeed(witness, &["set", "it", "still serves"]).await;
     });
 }
 
@@ -62,6 +88,11 @@ fn token_from_the_other_side_of_a_recovery_is_refused() {
             succeed(&cluster.nodes[issuer], &["cluster", "join", &token]).await;
         }
     });
+}
+
+fn copy_card(original: &Node, copy: &Node) {
+    let copied = Command::new("cp").arg("-aT").args([original.data_dir(), copy.data_dir()]).status();
+    assert!(copied.unwrap().success());
 }
 
 async fn succeed(node: &Node, args: &[&str]) -> String {
