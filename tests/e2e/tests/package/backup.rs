@@ -107,6 +107,8 @@ fn fail_without_disk(board: &Board<'_>) {
     let printed = back_up(board, 1);
     assert!(printed.contains(&format!("the disk of {DIR} cannot be mounted")), "{printed}");
     assert_eq!(board.exec(&["ls", MOUNTED], 0), "");
+    let doctor = String::from_utf8(board.run(&["rusty-kv", "doctor"]).stdout).unwrap();
+    assert!(doctor.contains(&format!("{SERVICE} has failed")), "{doctor}");
 
     board.exec(&["sh", "-c", &format!("rm {DISK} && mv /srv/port/pulled {DISK}")], 0);
     let (_, next) = printed.split_once("Then: ").unwrap_or_else(|| panic!("{printed}"));

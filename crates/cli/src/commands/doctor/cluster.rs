@@ -106,9 +106,9 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
             timeout(time.min(left(deadline)), super::mirrors::unmatched_prefixes(client, &survey));
         cluster.unmatched_mirrors = unmatched.await.unwrap_or_default();
         if let Some(mirrors) = &mirrors {
-            let uncopied =
-                timeout(time.min(left(deadline)), super::mirrors::uncopied_buckets(client, mirrors));
-            cluster.uncopied_buckets = uncopied.await.unwrap_or_default();
+            let search =
+                super::mirrors::find_uncopied_buckets(client, mirrors, &mut cluster.uncopied_buckets);
+            let _may_be_partial = timeout(left(deadline), search).await;
         }
     };
     let (alerts, filtered_ports, ()) = tokio::join!(alerts, filtered_ports(&survey, left(deadline)), details);

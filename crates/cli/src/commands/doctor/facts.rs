@@ -62,8 +62,8 @@ pub struct Machine {
     pub wifi: Vec<Wifi>,
     /// Whether NetworkManager keeps trying to connect to the Wi-Fi; `None` if that does not apply.
     pub reconnects: Option<bool>,
-    /// The units of mirrors that cannot start.
-    pub failing_mirrors: Vec<String>,
+    /// The units of mirrors and backups that fail.
+    pub failing_units: Vec<String>,
     /// Whether its firewall `ufw` is on.
     pub has_firewall: bool,
     /// Its rules, which only root may read.
@@ -204,8 +204,8 @@ pub struct Cluster {
     pub without_trash: Vec<String>,
     /// A sentence for each mirror whose prefix has never matched a file.
     pub unmatched_mirrors: Vec<String>,
-    /// Those of the guide's buckets that have files and no mirror.
-    pub uncopied_buckets: Vec<&'static str>,
+    /// The buckets that have files and no mirror.
+    pub uncopied_buckets: Vec<String>,
     /// Whether it has any key; also `false` if that is unknown.
     pub has_data: bool,
     /// The nodes that do not call their clocks synchronized.

@@ -26,8 +26,8 @@ pub struct MissingStep {
 pub struct Check {
     /// `machine`, `clock`, `system`, `processor`, `page size`, `power`, `wi-fi`, `journal`, `configuration`,
     /// `service`, `port`, `firewall`, `node`, `disk`, `free space`, `inodes`, `uploads`, `login`, `cluster`, `member`, `reach`, `multicast`,
-    /// `versions`, `backup`, `certificates` or `alerts`. `wi-fi`, `firewall`, `reach`, `free space` and `alerts` may be
-    /// present more than once.
+    /// `versions`, `backup`, `mirror`, `certificates` or `alerts`. `wi-fi`, `firewall`, `reach`, `free space`, `backup`,
+    /// `mirror` and `alerts` may be present more than once.
     pub name: &'static str,
     /// `ok`, `unknown` (it could not be examined), `attention` (it works, but not well, or not for long) or
     /// `broken`.

@@ -38,7 +38,7 @@ pub fn look() -> Machine {
         clock: clock(),
         wifi: wifi(),
         reconnects: reconnect::look(),
-        failing_mirrors: super::mirrors::failing_units(),
+        failing_units: super::units::failing(),
         has_firewall: read(FIREWALL).is_some_and(|text| is_set(&text, "ENABLED", "yes")),
         firewall_rules: firewall_rules(),
         subnets: subnets(),

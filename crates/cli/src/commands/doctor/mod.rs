@@ -22,6 +22,7 @@ mod program;
 mod reconnect;
 mod report;
 mod ufw;
+mod units;
 
 use std::{path::PathBuf, time::Duration};
 

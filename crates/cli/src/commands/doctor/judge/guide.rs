@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(names(&facts)[3..], ["notification", "backup", "off-site copy"]);
         facts.cluster.has_mirrors = Some(true);
         assert_eq!(names(&facts)[3..], ["notification", "backup"]);
-        facts.cluster.uncopied_buckets = vec!["photos/", "kept/"];
+        facts.cluster.uncopied_buckets = vec!["photos/".into(), "kept/".into()];
         assert!(missing_steps(&facts)[5].detail.contains("no mirror of photos/ or kept/"));
     }
 

@@ -4,7 +4,7 @@ use crate::{
     commands::doctor::{
         facts::{Clock, Facts, Machine, Wifi},
         finding::{Finding, State},
-        mirrors, reconnect,
+        reconnect, units,
     },
     terminal::text::name_or_id,
 };
@@ -42,7 +42,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
         findings.extend(machine.wifi.iter().map(wifi));
         findings.extend(machine.reconnects.map(reconnect::judge));
     }
-    findings.extend(machine.failing_mirrors.iter().map(|unit| mirrors::judge_unit(unit)));
+    findings.extend(machine.failing_units.iter().map(|unit| units::judge(unit)));
     if facts.node.is_some() {
         findings.extend(machine.journal_is_kept.map(journal));
     }
