@@ -111,19 +111,23 @@ impl Program {
     }
 }
 
+fn kill_tree(root: Pid) {
+    let _may_have_ended = kill_process(root, Signal::STOP);
+    let parent = format!("\nPPid:\t{}\n", root.as_raw_nonzero());
+    for process in fs::read_dir("/proc").unwrap().flatten() {
+        if fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent))
+            && let Some(child) = process.file_name().to_str().and_then(|pid| Pid::from_raw(pid.parse().ok()?))
+        {
+            kill_tree(child);
+        }
+    }
+    let _may_have_ended = kill_process(root, Signal::KILL);
+}
+
 impl Running {
     /// As a power cut would.
     pub fn kill_with_children(self) {
-        self.signal(Signal::STOP);
-        let parent = format!("\nPPid:\t{}\n", self.child.id());
-        for process in fs::read_dir("/proc").unwrap().flatten() {
-            if fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent))
-                && let Some(child) =
-                    process.file_name().to_str().and_then(|pid| Pid::from_raw(pid.parse().ok()?))
-            {
-                let _may_have_ended = kill_process(child, Signal::KILL);
-            }
-        }
+        kill_tree(Pid::from_child(&self.child));
     }
 
     pub fn pid(&self) -> u32 {

@@ -1,20 +1,23 @@
 //! Mirrors with real rclone: to an encrypted folder, and to a second cluster whose access key may only add.
 
+mod albums;
 mod bucket;
+mod parts;
 mod proof;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use e2e::web::{AccessKey, Program, Running};
 use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below, skip};
+use proto::v1::Revisions;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::{LIMIT_S, ready_client};
+use super::{LIMIT_S, TIMEOUT, ready_client};
 
 const NO_RCLONE: &str = "rclone could not be fetched";
 /// More than a batch holds, so it is streamed.
@@ -43,9 +46,15 @@ impl Home {
         let cluster = Cluster::new(test, nodes, discovery).formed().await;
         let rclone = Program::find("rclone", cluster.path())?;
         ready_client(&cluster).await;
-        cluster.cli(&["bucket", "create", "cams"], 0);
+        cluster.cli(&["bucket", "create", "cams", "--keep", "365d"], 0);
         let cli = Program::cli(&cluster, cluster.path()).with("PATH", &rclone.folder());
         Some(Home { cluster, rclone, cli, stored: Vec::new() })
+    }
+
+    fn empty_folder(&self) -> PathBuf {
+        let remote = self.cluster.path().join("remote");
+        fs::create_dir(&remote).unwrap();
+        remote
     }
 
     fn encrypt(&self, remote: &str) {
@@ -88,7 +97,14 @@ impl Home {
         let (folder, start) = (self.cluster.path().join("back"), Instant::now());
         let missing = async || {
             let to = folder.to_str().unwrap();
-            self.rclone.run(&["sync", "--retries=1", "--no-unicode-normalization", from, to]);
+            self.rclone.run(&[
+                "sync",
+                "--retries=1",
+                "--no-unicode-normalization",
+                "--exclude=/.rusty-kv-mirror**",
+                from,
+                to,
+            ]);
             let read = |(path, meta): (_, fs::Metadata)| {
                 (*blake3::hash(&fs::read(&path).unwrap()).as_bytes(), (meta.modified().unwrap(), path))
             };
@@ -105,7 +121,6 @@ impl Home {
         println!("the remote has all files after {:.1?}", start.elapsed());
         let name = |path: &Path| path.strip_prefix(&folder).unwrap().to_str().unwrap().to_owned();
         let mut names: Vec<_> = files_below(&folder).iter().map(|(path, _)| name(path)).collect();
-        names.retain(|name| !name.starts_with(".rusty-kv-mirror"));
         names.sort();
         names
     }
@@ -115,12 +130,24 @@ impl Home {
             .unwrap_or_default()
     }
 
+    /// Whether the saved position covers all files. `behind_s` cannot tell, because it is also 0 during the first second
+    /// of a mirror or a file.
+    async fn is_caught_up(&self) -> bool {
+        let client = self.cluster.client(TIMEOUT).await;
+        let Some(stored) = client.list_mirrors().await.unwrap_or_default().pop() else { return false };
+        let position = stored.position.unwrap_or_default();
+        let after = position.gaps.first().map_or(position.head, |gap| gap.after);
+        let prefix = stored.settings.unwrap().prefix;
+        let unsent = client.list_written_files(&prefix, Revisions { after, through: u64::MAX }).await;
+        unsent.is_ok_and(|page| page.revisions.is_some() && page.files.is_empty())
+    }
+
     async fn assert_caught_up(&self) {
         eventually(
             LIMIT_S,
             "the position is saved",
-            async || self.status(),
-            |status| status["behind_s"] == 0,
+            async || self.is_caught_up().await,
+            |is_saved| *is_saved,
         )
         .await;
     }
@@ -131,6 +158,11 @@ impl Home {
         eventually(ALERT_LIMIT_S, "the alert changes", alerts, |alerts| alerts.contains(name) == is_raised)
             .await;
     }
+}
+
+fn stop(mirror: Running) {
+    mirror.signal(Signal::TERM);
+    mirror.end().assert_success();
 }
 
 async fn assert_prints(mirror: &Running, text: &str) {
@@ -204,8 +236,7 @@ async fn friend_who_only_lets_us_add_goes_away_and_returns() {
     assert_eq!(home.assert_arrives("reading:ours/cams").await, ["a.jpg", "video.mp4"]);
 
     // Without its position, it sends both again.
-    mirror.signal(Signal::TERM);
-    mirror.end().assert_success();
+    stop(mirror);
     home.cluster.cli(&["mirror", "remove", "away"], 0);
     let mirror = home.mirror("friend:ours/cams", &[]);
     home.assert_caught_up().await;
@@ -277,8 +308,7 @@ async fn stop_without_a_cluster_ends_before_systemd_kills() {
 
     home.cluster.nodes[0].kill();
     let signalled = std::time::Instant::now();
-    mirror.signal(Signal::TERM);
-    mirror.end().assert_success();
+    stop(mirror);
     assert!(signalled.elapsed().as_secs() < TIMEOUT_STOP_S);
 }
 
@@ -297,14 +327,14 @@ async fn stop_during_a_takeover_releases_the_lock() {
     fs::write(slow.join("rclone"), script).unwrap();
     fs::set_permissions(slow.join("rclone"), fs::Permissions::from_mode(0o755)).unwrap();
     home.cli = home.cli.with("PATH", slow.to_str().unwrap());
-    home.encrypt(home.cluster.path().join("remote").to_str().unwrap());
+    // Unlike a disk, this remote takes a run of rclone for each request.
+    home.encrypt(":memory:remote");
 
     let mirror = home.mirror("secret:", &[]);
     eventually(LIMIT_S, "it has the lock", async || home.status(), |status| status["worker"].is_string())
         .await;
     fs::remove_file(&called).unwrap();
     eventually(LIMIT_S, "it checks the copy", async || called.exists(), |is_called| *is_called).await;
-    mirror.signal(Signal::TERM);
-    mirror.end().assert_success();
+    stop(mirror);
     home.cluster.cli(&["mirror", "remove", "away"], 0);
 }

@@ -1,6 +1,7 @@
 //! `mirror adopt`: makes what this machine sees the mirror's copy, without filling it.
 //!
-//! Only the owner decides that, because a mistyped password looks like an emptied remote.
+//! Only the owner decides that, because a mistyped password looks like an emptied remote. While another board finds
+//! the copy, the remote is not emptied, so the command refuses.
 
 use std::io::{IsTerminal as _, stdin};
 
@@ -9,8 +10,9 @@ use serde_json::json;
 
 use super::{
     args::MirrorAdopt,
-    audit::Audit,
+    audit::{Audit, board_name},
     batch::Sender,
+    bucket::has_deletion_rule,
     disk::LocalDisk,
     open::with_mirror,
     proof::Identity,
@@ -20,11 +22,11 @@ use super::{
 };
 use crate::{
     exit::Exit,
-    terminal::{ask::ask, console::Console},
+    terminal::{ask::ask, console::Console, text::clean},
 };
-use client::{Client, Error};
+use client::{Client, Error, Kind};
 
-pub const TEST_PASSWORD: &str = "A mistyped password looks like an emptied remote. Test the password first: get a new \
+const TEST_PASSWORD: &str = "A mistyped password looks like an emptied remote. Test the password first: get a new \
                                  picture back with the one that you wrote down (docs/mirror.md#get-everything-back).";
 
 pub async fn run(args: &MirrorAdopt, client: &Client, console: &Console) -> Result<Exit, Error> {
@@ -40,12 +42,16 @@ async fn confirm_and_adopt(
     stored: Mirror,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let is_new = needs_marker(audit, &stored, audit.identify(&stored).await?);
+    let identity = audit.identify(&stored).await?;
+    let is_new = needs_marker(audit, &stored, identity);
     if is_new {
-        audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
-        console.warn(TEST_PASSWORD);
-        if !args.yes && stdin().is_terminal() && !ask("Adopt this copy?").await? {
-            return Ok(Exit::Done);
+        check_new_copy(audit, identity, console).await?;
+        if !args.yes && stdin().is_terminal() {
+            if !ask("Adopt this copy?").await? {
+                return Ok(Exit::Done);
+            }
+            // A board may have come back while the question was open.
+            check_other_boards(audit, identity).await?;
         }
     }
     adopt(audit, stored, is_new).await?;
@@ -62,6 +68,41 @@ pub fn needs_marker(audit: Audit<'_>, stored: &Mirror, identity: Identity) -> bo
     identity != Identity::Same && stored.proof.is_some() && audit.remote.access() != Access::Blind
 }
 
+/// Fails if what this machine sees must not become the copy, and otherwise warns of a mistyped password.
+pub async fn check_new_copy(audit: Audit<'_>, identity: Identity, console: &Console) -> Result<(), Error> {
+    check_other_boards(audit, identity).await?;
+    audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
+    console.warn(TEST_PASSWORD);
+    Ok(())
+}
+
+async fn check_other_boards(audit: Audit<'_>, identity: Identity) -> Result<(), Error> {
+    if identity != Identity::Other {
+        return Ok(());
+    }
+    let stored = audit.stored().await?;
+    let Some(board) = other_board_with_copy(&stored, &board_name()).map(clean) else { return Ok(()) };
+    let name = &audit.settings.name;
+    Err(Error::new(
+        Kind::Rejected,
+        format!(
+            "this machine does not find the copy of the mirror {name}, but {board} did at its last check, so the \
+             password or another setting may be wrong here"
+        ),
+        format!(
+            "copy /etc/rusty-kv/mirror from {board}. If you have changed or emptied the remote deliberately, first \
+             stop the mirror on {board}: sudo systemctl stop rusty-kv-mirror@{name}"
+        ),
+    ))
+}
+
+/// A stray worker hands over to any board that finds the marker, so it is enough to look at the worker.
+fn other_board_with_copy<'a>(stored: &'a Mirror, this_board: &str) -> Option<&'a str> {
+    let worker = &stored.worker;
+    let is_stray = stored.proof.as_ref()?.stray_boards.contains(worker);
+    (!worker.is_empty() && worker != this_board && !is_stray).then_some(worker)
+}
+
 async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new: bool) -> Result<(), Error> {
     if is_new {
         stored.position.get_or_insert_default().gaps.clear();
@@ -73,6 +114,7 @@ async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new: bool) -> Result<(),
         return Err(remote_fails(why));
     }
     sync_disks().await;
+    let holds_albums = !has_deletion_rule(audit.client, &audit.settings.prefix).await?;
     let marked = if is_new { Some(audit.write_marker(0).await?) } else { None };
     record::update(audit.client, &stored, stored.position.clone().filter(|_| is_new), |proof| {
         if let Some(marked) = marked {
@@ -80,10 +122,25 @@ async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new: bool) -> Result<(),
         }
         proof.is_uncertain |= is_new || proof.is_incomplete;
         // Nothing expires among the albums, so their alert lasts until the copy is filled.
-        proof.is_incomplete =
-            (is_new || proof.is_incomplete) && super::is_album_prefix(&audit.settings.prefix);
+        proof.is_incomplete = (is_new || proof.is_incomplete) && holds_albums;
         // This forgets boards that are gone. The others report again.
         proof.stray_boards.clear();
     })
     .await
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::MirrorProof;
+
+    use super::*;
+
+    #[test]
+    fn only_another_board_that_finds_the_marker_prevents_an_adoption() {
+        let proof = Some(MirrorProof { stray_boards: vec!["stray".into()], ..Default::default() });
+        for (worker, expected) in [("other", Some("other")), ("this", None), ("stray", None), ("", None)] {
+            let stored = Mirror { worker: worker.into(), proof: proof.clone(), ..Default::default() };
+            assert_eq!(other_board_with_copy(&stored, "this"), expected);
+        }
+    }
 }

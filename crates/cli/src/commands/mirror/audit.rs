@@ -58,12 +58,14 @@ impl Audit<'_> {
         }
     }
 
-    /// The check of the board that holds the lock. It also renews the marker.
+    /// The check of the board that holds the lock. It also renews the marker, and deletes stale parts.
     pub async fn check_as_worker(&self) -> Result<(), Error> {
         self.remote.probe().await?;
         let stored = self.stored().await?;
         let Some(proof) = &stored.proof else { return Ok(()) };
         let identity = self.require_copy(&stored).await?;
+        // First, because they may have filled the disk.
+        self.remote.rclone.delete_stale_parts().await?;
         let mut marked = (proof.copy_id, proof.marked_ms);
         if self.remote.access() != Access::Blind && (proof.copy_id == 0 || is_marker_due(proof, now_ms())) {
             marked = self.write_marker(proof.copy_id).await?;
@@ -201,8 +203,9 @@ impl Audit<'_> {
             "this machine does not find the mirror's copy: the remote was emptied or exchanged, or the settings lead \
              elsewhere",
             format!(
-                "check the remote, and test the password. If both are right, accept the copy as it is with \
-                 `sudo rusty-kv mirror adopt {}`, or fill it: {}",
+                "if another board finds the copy, take its settings. Otherwise check the remote, and test the \
+                 password. If both are right, accept the copy as it is with `sudo rusty-kv mirror adopt {}`, \
+                 or fill it: {}",
                 self.settings.name,
                 self.repair_command()
             ),

@@ -7,12 +7,11 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    adopt::{TEST_PASSWORD, needs_marker},
+    adopt::{check_new_copy, needs_marker},
     args::MirrorCheck,
     audit::Audit,
     batch::{STAGED_MAX_BYTES, Sender},
     compare::{Found, find},
-    disk::LocalDisk,
     names::is_folder,
     open::with_mirror,
     position::covers,
@@ -74,8 +73,7 @@ async fn check_copy(
         return Ok(console.no("absent", &format!("{}; {}", error.message, error.next)));
     }
     if args.send && needs_marker(audit, &stored, identity) {
-        audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
-        console.warn(TEST_PASSWORD);
+        check_new_copy(audit, identity, console).await?;
         adopt(audit, &stored).await?;
         console.warn("the mirror's marker is not at this remote, which becomes the mirror's copy now");
     }

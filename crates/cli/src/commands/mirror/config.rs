@@ -39,6 +39,7 @@ impl Destination {
             }
             to = match (setting("type"), setting("remote")) {
                 (Some("local"), _) => path.into(),
+                _ if name == ":local" => path.into(),
                 (_, Some(wrapped)) => join(wrapped, path),
                 _ => break,
             };
@@ -108,6 +109,7 @@ mod tests {
         let weak = [22, 31, 32].map(|letters| destination("outer:cams", letters).weak_remote);
         assert_eq!(weak, [Some("secret".into()), Some("secret".into()), None]);
         assert_eq!(destination("outer:cams", 32).local_folder, Some("/mnt/usb/cams".into()));
+        assert_eq!(destination(":local:/mnt/usb", 32).local_folder, Some("/mnt/usb".into()));
         assert_eq!(destination("circle:", 22), Destination::default());
         assert_eq!(destination("unknown:", 22), Destination::default());
     }

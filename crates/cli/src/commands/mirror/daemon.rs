@@ -26,9 +26,11 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const USER: &str = "mirror";
 /// Runs its arguments until its stdin is closed, and then ends its own process group.
 const SUPERVISOR: &str = r#""$@" & exec 2>&-; read -r _; kill 0"#;
-/// rclone's own retries would be further logins. A large file may take days.
+/// rclone's own retries would be further logins. A large file may take days. Preallocation would make a part look
+/// complete.
 const OPTIONS: &str = "rcd --rc-addr=127.0.0.1:0 --rc-serve --rc-server-read-timeout=1000h --rc-server-write-timeout=1000h \
-                       --rc-job-expire-duration=1s --low-level-retries=1 --no-check-dest --stats=0 --log-level=NOTICE";
+                       --rc-job-expire-duration=1s --low-level-retries=1 --no-check-dest --local-no-preallocate \
+                       --stats=0 --log-level=NOTICE";
 
 pub struct Daemon {
     address: SocketAddr,
@@ -48,6 +50,9 @@ impl Daemon {
         command.args(OPTIONS.split_whitespace());
         command.envs(rclone.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.env("RCLONE_RC_USER", USER).env("RCLONE_RC_PASS", &password);
+        // Since 1.63, rclone has temporary names of its own, and fails where it may not rename them. Older versions
+        // would reject the option, but ignore the variable.
+        command.env("RCLONE_INPLACE", "true");
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
         let mut supervisor = command.spawn().map_err(failed)?;
         let log = supervisor.stderr.take().expect("it is piped");

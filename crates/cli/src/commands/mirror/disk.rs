@@ -57,6 +57,19 @@ impl LocalDisk {
         Ok(())
     }
 
+    /// Syncs only this disk, to spare the card.
+    pub fn sync(&self) -> Result<(), Error> {
+        // `crypt` may have given the last folders other names.
+        let opened = mounts::resolve(&self.folder).ancestors().find_map(|path| fs::File::open(path).ok());
+        let Some(folder) = opened else { return Ok(()) };
+        rustix::fs::syncfs(&folder).map_err(|error| {
+            Error::file(format!("cannot sync the disk of {}", self.folder.display()), error.into())
+        })?;
+        // `syncfs` does nothing on ntfs-3g, and sends no flush on FAT.
+        let _network_file_systems_may_reject_it = folder.sync_all();
+        Ok(())
+    }
+
     fn unmounted(&self, next: &str) -> Error {
         Error::new(Kind::File, format!("the disk of {} seems not to be mounted", self.folder.display()), next)
     }

@@ -2,7 +2,7 @@
 //!
 //! Processes that find the copy queue for the lock. A stray one takes it only if nobody is queuing, and offers it to the
 //! queue again and again. No outage of the remote or the cluster ends a mirror that has started. It exits if another
-//! cluster has taken the place of its own.
+//! cluster has taken the place of its own, or if its keys are in no bucket.
 
 use std::{cell::RefCell, pin::Pin, time::Duration};
 
@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     args::Mirror,
-    audit::{Audit, CHECK_PERIOD, board_name, has_files},
+    audit::{Audit, CHECK_PERIOD, board_name},
+    bucket::{is_awaited, is_outside_bucket, lacks_expected_files},
     disk::LocalDisk,
-    is_album_prefix,
     proof::Identity,
     rclone::{Rclone, refused_pause},
     record,
@@ -59,14 +59,17 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
     let audit = Audit { client: &client, remote: &remote, settings: &mirror };
     let candidate = Candidate { audit, console, reported: RefCell::default() };
     // Before the remote is tried, so that a mirror that never works has an alert too.
-    candidate.register().await?;
+    let is_registered = candidate.register().await?;
     console.message(&format!(
         "the mirror {} copies {} to {}",
         mirror.name,
         escape(&mirror.prefix),
         mirror.remote
     ));
-    if !is_album_prefix(&mirror.prefix) && !has_files(&client, &mirror.prefix).await? {
+    if !is_registered {
+        console
+            .message(&format!("{} does not exist yet, so the mirror waits for it", escape(&mirror.prefix)));
+    } else if lacks_expected_files(&client, &mirror.prefix).await? {
         console.warn(&format!("rusty-kv: warning: no file is in {} yet", escape(&mirror.prefix)));
     }
     candidate.run().await.map(|()| Exit::Done)
@@ -114,6 +117,8 @@ impl<'a> Candidate<'a> {
                 Err(error) if matches!(error.reason, Reason::Permission | Reason::OtherCluster) => {
                     return Err(error);
                 }
+                // Without a bucket the mirror has no alert, but `doctor` names a unit that fails.
+                Err(error) if is_outside_bucket(&error) => return Err(error),
                 Err(error) => {
                     self.report(&error);
                     retry_pause(&error, failing_since.get_or_insert_with(Instant::now).elapsed())
@@ -129,14 +134,11 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Returns false while a bucket is missing that the web page creates with its first file.
+    /// Returns false while the mirror waits for its bucket.
     async fn register(&self) -> Result<bool, Error> {
         let Audit { client, settings, .. } = self.audit;
-        if is_album_prefix(&settings.prefix) {
-            let buckets = client.list_buckets().await?;
-            if !buckets.iter().any(|bucket| settings.prefix == format!("{}/", bucket.name)) {
-                return Ok(false);
-            }
+        if is_awaited(client, &settings.prefix).await? {
+            return Ok(false);
         }
         client.start_mirror(settings.clone()).await?;
         Ok(true)
@@ -145,7 +147,7 @@ impl<'a> Candidate<'a> {
     /// Returns the lock, and whether this process is stray.
     async fn elect(&self) -> Result<(Box<Lock>, bool), Error> {
         let Audit { client, settings, .. } = self.audit;
-        if is_album_prefix(&settings.prefix) && record::fetch(client, &settings.name).await?.is_none() {
+        if record::fetch(client, &settings.name).await?.is_none() {
             self.register().await?;
         }
         let mut queue = self.queue()?;

@@ -4,7 +4,7 @@ use proto::v1::{Mirror, MirrorSettings};
 use serde_json::json;
 
 use super::{
-    audit::has_files,
+    bucket::lacks_expected_files,
     proof::{needs_comparison, now_ms, verified_ms},
 };
 use crate::{
@@ -70,11 +70,7 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
 /// A sentence that names the mirror's prefix, if that has never matched a file.
 pub async fn unmatched_prefix(client: &Client, mirror: &Mirror) -> Result<Option<String>, Error> {
     let (Some(settings), Some(proof)) = (&mirror.settings, &mirror.proof) else { return Ok(None) };
-    if super::is_album_prefix(&settings.prefix)
-        || proof.has_matched
-        || mirror.missed > 0
-        || has_files(client, &settings.prefix).await?
-    {
+    if proof.has_matched || mirror.missed > 0 || !lacks_expected_files(client, &settings.prefix).await? {
         return Ok(None);
     }
     let prefix = escape(&settings.prefix);

@@ -1,19 +1,21 @@
 //! `mirror`: keeps copying new files to another site. We decide what to send, and rclone sends it.
 //!
-//! - `election`: which process works;
+//! - `election`: which process works; `bucket`: whether it waits for its first file;
 //! - `worker`: what it sends next, and its position (`position`);
 //! - `batch`: how files get to the remote without replacing any, under which `names`;
 //! - `audit`: whether the copy is still there, by the rules of `proof`; `record` stores its findings;
 //! - `remote`: lookups and markers; `compare` reads files back;
 //! - `rclone`: one run of rclone, with its `config` and its `report`; `stream` feeds it a file that is too large for
 //!   `memory`;
-//! - `sftp`: the same with one login, through a `daemon`; `disk`: whether a local destination is mounted;
+//! - `session`: the same for SFTP and disks, through a `daemon`; `parts`: temporary names there; `disk`: whether a
+//!   local destination is mounted;
 //! - `adopt`, `check` and `list`: the commands of these names; `open`: how the first two reach the remote.
 
 mod adopt;
 mod args;
 mod audit;
 mod batch;
+mod bucket;
 mod check;
 mod compare;
 mod config;
@@ -24,13 +26,14 @@ mod list;
 mod memory;
 mod names;
 mod open;
+mod parts;
 mod position;
 mod proof;
 mod rclone;
 mod record;
 mod remote;
 mod report;
-mod sftp;
+mod session;
 mod stream;
 mod worker;
 
@@ -48,14 +51,6 @@ use crate::{
 pub use audit::has_files;
 use client::Error;
 pub use list::unmatched_prefix;
-
-/// The web page creates these buckets with the first album, and with the first picture that is kept.
-pub const ALBUM_PREFIXES: [&str; 2] = ["photos/", "kept/"];
-
-/// A mirror of such a prefix waits silently for its bucket and its first file.
-fn is_album_prefix(prefix: &[u8]) -> bool {
-    ALBUM_PREFIXES.iter().any(|album| album.as_bytes() == prefix)
-}
 
 pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match &args.command {

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use proto::v1::WrittenFile;
 
-/// Each interrupted transfer can leave a part of the file under one of its names.
+/// Where renames are forbidden, each interrupted transfer can leave a part of the file under one of its names.
 pub const NAMES_MAX: u32 = 100;
 /// File systems take 255, and the hash needs some.
 const PART_MAX_BYTES: usize = 220;

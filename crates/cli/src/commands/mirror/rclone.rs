@@ -1,5 +1,5 @@
 //! Runs of rclone. None of them lists a folder at the remote, so their cost does not grow with the copy.
-//! For an SFTP server, [`Sftp`] takes the place of most runs.
+//! For an SFTP server or a disk, a [`Session`] takes the place of most runs.
 
 use std::{
     collections::HashMap,
@@ -19,8 +19,9 @@ use super::{
     config::{Destination, join, split_remote},
     disk::LocalDisk,
     memory::{cannot_stage, in_memory},
+    parts::{PartWriter, delete_stale_parts},
     report::{Run, is_damage, is_denied, is_refused, is_withheld, remote_fails},
-    sftp::Sftp,
+    session::Session,
 };
 use crate::terminal::{console::Console, text::clean};
 use client::{Error, Kind};
@@ -58,7 +59,8 @@ pub struct Rclone {
     /// `None` leaves the choice of the file to rclone.
     config: Option<PathBuf>,
     disk: Option<Arc<LocalDisk>>,
-    sftp: Option<Sftp>,
+    session: Option<Session>,
+    part_writer: PartWriter,
 }
 
 #[derive(Clone, Copy)]
@@ -92,7 +94,8 @@ impl Rclone {
         config: Option<PathBuf>,
         console: &Console,
     ) -> Result<Rclone, Error> {
-        let rclone = Rclone { to, bwlimit, config, disk: None, sftp: None };
+        let rclone =
+            Rclone { to, bwlimit, config, disk: None, session: None, part_writer: PartWriter::default() };
         rclone.check_program().await?;
         // A configuration that cannot be read fails the first transfer, with rclone's own message.
         let dump = output(rclone.command().args(["config", "dump"])).await?;
@@ -106,13 +109,14 @@ impl Rclone {
             ));
         }
         let disk = destination.local_folder.map(|folder| Arc::new(LocalDisk::new(folder)));
-        let sftp = destination.is_sftp.then(|| Sftp::new(rclone.root(), rclone.command()));
-        Ok(Rclone { disk, sftp, ..rclone })
+        let is_file_system = destination.is_sftp || disk.is_some();
+        let session = is_file_system.then(|| Session::new(rclone.root(), rclone.command(), disk.clone()));
+        Ok(Rclone { disk, session, ..rclone })
     }
 
     /// Whether each request costs a run of rclone, so that it pays to combine them.
     pub fn prefers_batches(&self) -> bool {
-        self.sftp.is_none()
+        self.session.is_none()
     }
 
     /// Succeeds for a destination on another machine.
@@ -154,8 +158,8 @@ impl Rclone {
 
     /// The sizes of those that exist, or why the lookup has failed. At most [`LOOKUP_NAMES_MAX`].
     pub async fn look_up(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
-        if let Some(sftp) = &self.sftp {
-            return Box::pin(sftp.look_up(names)).await;
+        if let Some(session) = self.session().await? {
+            return Box::pin(session.look_up(names)).await;
         }
         let mut command =
             self.remote_command("lsjson --recursive --files-only --no-modtime --no-mimetype").await?;
@@ -178,8 +182,8 @@ impl Rclone {
     }
 
     pub async fn read(&self, name: &str, expected_bytes: u64) -> Result<Content, Error> {
-        if let Some(sftp) = &self.sftp
-            && let Some(hash) = Box::pin(sftp.hash(name, expected_bytes)).await?
+        if let Some(session) = self.session().await?
+            && let Some(hash) = Box::pin(session.hash(name, expected_bytes)).await?
         {
             return Ok(Content::Hash(hash));
         }
@@ -223,12 +227,17 @@ impl Rclone {
         Ok(Run::of(&output(command.arg("--").arg(file).arg(join(&self.to, name))).await?))
     }
 
-    /// Writes without any lookup.
+    /// The caller must have found the names free.
     pub async fn write_unchecked(&self, source: Source<'_>) -> Result<Run, Error> {
-        if let Some(sftp) = &self.sftp {
-            return Box::pin(sftp.write(source)).await;
+        if let Some(session) = self.session().await? {
+            return Box::pin(self.part_writer.write(session, source)).await;
         }
         self.copy("copy --no-check-dest --s3-no-head-object", source).await
+    }
+
+    pub async fn delete_stale_parts(&self) -> Result<(), Error> {
+        let Some(session) = self.session().await? else { return Ok(()) };
+        Box::pin(delete_stale_parts(session)).await
     }
 
     /// For a credential that may not look files up. rclone tries anyway, and takes a failure for a free name.
@@ -262,8 +271,20 @@ impl Rclone {
         join(&self.to, "")
     }
 
-    /// Fails if the destination is on a disk that is not mounted, because rclone would create it on the card.
     async fn remote_command(&self, verb: &str) -> Result<Command, Error> {
+        self.check_destination().await?;
+        let mut command = self.command();
+        command.args(verb.split_whitespace()).args(OPTIONS.split_whitespace());
+        Ok(command)
+    }
+
+    async fn session(&self) -> Result<Option<&Session>, Error> {
+        self.check_destination().await?;
+        Ok(self.session.as_ref())
+    }
+
+    /// Fails if the destination is on a disk that is not mounted, because rclone would create it on the card.
+    async fn check_destination(&self) -> Result<(), Error> {
         self.check_disk(LocalDisk::check).await?;
         if split_remote(&self.to).is_none() && !Path::new(&self.to).is_dir() {
             let message = format!("{} is no folder", clean(&self.to));
@@ -273,9 +294,7 @@ impl Rclone {
                 "mount its disk, or create it; an rclone remote has a colon, as in offsite:cams",
             ));
         }
-        let mut command = self.command();
-        command.args(verb.split_whitespace()).args(OPTIONS.split_whitespace());
-        Ok(command)
+        Ok(())
     }
 }
 

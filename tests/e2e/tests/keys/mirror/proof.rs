@@ -5,9 +5,8 @@ use std::{env, fs, os::unix::fs::MetadataExt as _, path::PathBuf, time::Duration
 use e2e::web::{Program, Running};
 use e2e::{Noise, SmallDisk, eventually, files_below, skip};
 use proto::v1::{MirrorProof, ProveMirrorRequest};
-use rustix::process::Signal;
 
-use super::{Home, LIMIT_S, NO_RCLONE, assert_prints, ready_client};
+use super::{Home, LIMIT_S, NO_RCLONE, assert_prints, ready_client, stop};
 
 const PASSWORD: &str = "swordfish";
 const REFUSAL: &str = "does not find the mirror's copy";
@@ -82,9 +81,9 @@ impl Home {
     /// Starts the mirror, and waits until it has missed its copy or has caught up.
     async fn checked_mirror(&self, to: &str) -> Running {
         let mirror = self.mirror(to, &[]);
-        let look = async || (mirror.printed().concat(), self.status());
-        eventually(LIMIT_S, "the mirror has checked", look, |(printed, status)| {
-            printed.contains(REFUSAL) || printed.contains("sends the files now") && status["behind_s"] == 0
+        let look = async || (mirror.printed().concat(), self.is_caught_up().await);
+        eventually(LIMIT_S, "the mirror has checked", look, |(printed, is_caught_up)| {
+            printed.contains(REFUSAL) || printed.contains("sends the files now") && *is_caught_up
         })
         .await;
         mirror
@@ -100,11 +99,10 @@ impl Home {
         .await;
     }
 
-    /// `behind_s` is 0 during a picture's first second too, so this waits for that to pass.
+    /// Gives a running mirror the time to send the picture, wherever it goes.
     async fn store_next(&mut self) {
         let before = files_below(&self.place("")).len();
         self.store(&format!("{}.jpg", self.stored.len()), [900, 90_000][self.stored.len() % 2]);
-        tokio::time::sleep(Duration::from_secs(1)).await;
         for _ in 0..LOOKS_MAX {
             if files_below(&self.place("")).len() > before || self.status()["worker"].is_null() {
                 break;
@@ -122,18 +120,19 @@ impl Home {
             .with("RCLONE_CONFIG", self.cluster.path().join("owner.conf").to_str().unwrap());
         self.configure(&owner, "real", PASSWORD);
         let _absent_at_first = fs::remove_dir_all(&folder);
-        owner.run(&["copy", "--retries=1", "secret:", folder.to_str().unwrap()]);
+        owner.run(&[
+            "copy",
+            "--retries=1",
+            "--exclude=/.rusty-kv-mirror**",
+            "secret:",
+            folder.to_str().unwrap(),
+        ]);
         let found: Vec<_> =
             files_below(&folder).iter().map(|(path, _)| blake3::hash(&fs::read(path).unwrap())).collect();
         for file in &self.stored[expired..] {
             assert!(found.contains(&file.hash.into()), "{} is lost", file.name);
         }
     }
-}
-
-fn stop(mirror: Running) {
-    mirror.signal(Signal::TERM);
-    mirror.end().assert_success();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -280,10 +279,7 @@ async fn mistyped_password_sends_on_changes_nothing_and_hands_over() {
     let Some(mut home) = Home::new("mirror-stray", 1).await else { return skip(NO_RCLONE) };
     home.configure(&home.rclone, "real", PASSWORD);
     home.store_next().await;
-    let mirror = home.checked_mirror("secret:").await;
-    // A new mirror's `behind_s` is 0 at first, even before it has sent the picture.
-    home.assert_verified().await;
-    stop(mirror);
+    stop(home.checked_mirror("secret:").await);
     let client = ready_client(&home.cluster).await;
     let recorded = async || {
         let stored = client.list_mirrors().await.unwrap().remove(0);
@@ -296,7 +292,7 @@ async fn mistyped_password_sends_on_changes_nothing_and_hands_over() {
     let cli = home.cli.clone().with("RCLONE_CONFIG", "typo.conf");
     let stray = cli.start(&["mirror", "cams", "--to", "secret:", "--name", "away"]);
     home.store("new.jpg", 90_000);
-    let listed = async || typo.run(&["lsf", "secret:"]).out;
+    let listed = async || typo.run(&["lsf", "--files-only", "secret:"]).out;
     eventually(LIMIT_S, "only the new picture is sent", listed, |names| names == "new.jpg\n").await;
     home.assert_alert("mirror-broken", true).await;
     assert_eq!(recorded().await, before);
@@ -344,4 +340,34 @@ async fn emptied_disk_is_adopted_unfilled_and_its_mount_point_stays_bare() {
         assert_prints(&home.mirror(to, &[]), "seems not to be mounted").await;
     }
     assert_eq!(files_below(&remote).len(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn mistyped_password_is_not_adopted_while_another_board_finds_the_copy() {
+    let Some(mut home) = Home::new("mirror-typo", 1).await else { return skip(NO_RCLONE) };
+    home.configure(&home.rclone, "real", PASSWORD);
+    home.store("1.jpg", 100);
+    stop(home.checked_mirror("secret:").await);
+
+    // All processes here have one host name, so the test takes the lock for the other board.
+    let client = ready_client(&home.cluster).await;
+    let lease = Duration::from_secs(60);
+    let answer = client.queue_for_lock("mirror/away", "pi7", lease).unwrap().acquire(lease).await;
+    let Ok(client::Answer::Taken(lock)) = answer else { panic!("the lock is still held") };
+    let commands = [&["mirror", "adopt", "away", "--yes"], &["mirror", "check", "away", "--send"]];
+    for command in commands {
+        home.cli.run_ok(command);
+    }
+
+    home.inflict(Fault::OtherPassword).await;
+    let files = files_below(&home.place("real")).len();
+    for command in commands {
+        home.cli.run(command).assert_failure("stop the mirror on pi7");
+    }
+    assert_eq!(files_below(&home.place("real")).len(), files);
+
+    lock.release().await.unwrap();
+    home.cli.run_ok(commands[0]);
+    home.assert_arrives("secret:").await;
 }

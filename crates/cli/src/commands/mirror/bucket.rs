@@ -1,0 +1,57 @@
+//! What a mirror's bucket means for it. A bucket without a deletion rule holds albums: its first file may be months
+//! away, and its copy must be complete.
+
+use proto::v1::{Bucket, WhenFull};
+
+use super::audit::has_files;
+use crate::terminal::escape::escape;
+use client::{Client, Error, Kind};
+
+const OUTSIDE_BUCKET: &str = "has keys, but is no bucket, so the mirror cannot copy them";
+
+pub async fn has_deletion_rule(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
+    let rules = find(client, prefix).await?.and_then(|bucket| bucket.rules).unwrap_or_default();
+    Ok(rules.keep_s > 0 || rules.when_full() == WhenFull::DeleteOldest)
+}
+
+/// Whether the prefix has no files although it should: it is that of cameras, or of a folder that may be mistyped.
+pub async fn lacks_expected_files(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
+    if has_files(client, prefix).await? {
+        return Ok(false);
+    }
+    Ok(whole_bucket(prefix).is_none() || has_deletion_rule(client, prefix).await?)
+}
+
+/// Whether the prefix names a bucket that is still to come, as `kept` is until a picture is kept. Fails if keys are
+/// there already, because they would have no copy while the mirror waits.
+pub async fn is_awaited(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
+    let Some(name) = whole_bucket(prefix) else { return Ok(false) };
+    // In this order, because a bucket and its first file may appear in between.
+    let has_keys = has_files(client, prefix).await?;
+    if find(client, prefix).await?.is_some() {
+        return Ok(false);
+    }
+    if has_keys {
+        return Err(Error::new(
+            Kind::Rejected,
+            format!("{} {OUTSIDE_BUCKET}", escape(prefix)),
+            format!("make it one, with its keys: sudo rusty-kv bucket create {}", escape(name)),
+        ));
+    }
+    Ok(true)
+}
+
+/// Whether this is the error of [`is_awaited`].
+pub fn is_outside_bucket(error: &Error) -> bool {
+    error.message.ends_with(OUTSIDE_BUCKET)
+}
+
+/// The bucket's name, unless the prefix is a folder in it.
+fn whole_bucket(prefix: &[u8]) -> Option<&[u8]> {
+    prefix.strip_suffix(b"/").filter(|name| !name.is_empty() && !name.contains(&b'/'))
+}
+
+async fn find(client: &Client, prefix: &[u8]) -> Result<Option<Bucket>, Error> {
+    let name = prefix.split(|byte| *byte == b'/').next().unwrap_or_default();
+    Ok(client.list_buckets().await?.into_iter().find(|bucket| bucket.name.as_bytes() == name))
+}

@@ -1,0 +1,201 @@
+//! Writes to SFTP servers and disks, where an interrupted transfer leaves the beginning of a file behind.
+//!
+//! A file is written as a *part* with a unique name, and is renamed when it is complete. Parts are the only files that
+//! a mirror deletes.
+
+use std::{cell::Cell, io, path::Path, time::Duration};
+
+use tokio::time::Instant;
+
+use super::{
+    memory::cannot_stage,
+    proof::now_ms,
+    rclone::Source,
+    report::{Run, Verdict, is_denied},
+    session::{Session, Upload},
+};
+use crate::{
+    exclude::Exclude,
+    files::walk::{Visited, Walk},
+};
+use client::Error;
+
+/// The manual's recovery excludes all names that begin with `.rusty-kv-mirror`.
+const FOLDER: &str = ".rusty-kv-mirror-parts";
+/// Another board or `mirror check` may still be writing a part that has changed within this time.
+const STALE_AFTER: Duration = Duration::from_hours(1);
+/// A broken connection must not pass for a server that forbids renames.
+const RENAME_ATTEMPTS: u32 = 2;
+/// Each attempt costs such a server a second transfer, and a part that it may not let us delete.
+const RENAME_PAUSE: Duration = Duration::from_hours(24);
+
+#[derive(Default)]
+pub struct PartWriter {
+    /// When the server last accepted a file only under its final name.
+    rename_refused_at: Cell<Option<Instant>>,
+}
+
+impl PartWriter {
+    /// The caller must have found the names free.
+    pub async fn write(&self, session: &Session, source: Source<'_>) -> Result<Run, Error> {
+        let uploads = match source {
+            Source::Folder(folder) => uploads_in(folder)?,
+            Source::Stream { url, name } => vec![Upload::of_stream(url, name)],
+        };
+        // A disk is synced once for all files. On a slow link, each file should get its name as soon as it can.
+        let group_size = if session.is_local() { usize::MAX } else { 1 };
+        let mut verdicts = Vec::new();
+        for group in uploads.chunks(group_size) {
+            verdicts.extend(self.write_group(session, group).await?);
+        }
+        Ok(Run::of_verdicts(verdicts))
+    }
+
+    async fn write_group(
+        &self,
+        session: &Session,
+        group: &[Upload],
+    ) -> Result<Vec<(String, Verdict)>, Error> {
+        let mut verdicts = Vec::new();
+        if self.rename_refused_at.get().is_some_and(|time| time.elapsed() < RENAME_PAUSE) {
+            for upload in group {
+                verdicts.push((upload.name.clone(), write_in_place(session, upload).await?));
+            }
+            return Ok(verdicts);
+        }
+        let mut parts = Vec::new();
+        for upload in group {
+            parts.push(write_part(session, upload).await?);
+        }
+        // Otherwise a power cut could keep the new name, and lose the contents.
+        session.sync().await?;
+        for (upload, part) in group.iter().zip(parts) {
+            let verdict = match part {
+                Ok(part) => self.rename(session, &part, upload).await?,
+                Err(why) if is_denied(&why) => write_in_place(session, upload).await?,
+                Err(why) => Verdict::Failed(why),
+            };
+            verdicts.push((upload.name.clone(), verdict));
+        }
+        Ok(verdicts)
+    }
+
+    async fn rename(&self, session: &Session, part: &str, upload: &Upload) -> Result<Verdict, Error> {
+        for _ in 0..RENAME_ATTEMPTS {
+            // rclone's move overwrites, and the transfer may have taken hours.
+            if let Err(why) = check_free(session, &upload.name).await? {
+                discard(session, part).await?;
+                return Ok(Verdict::Failed(why));
+            }
+            match session.rename(part, &upload.name).await? {
+                Ok(()) => return Ok(Verdict::Done),
+                // The part is gone, perhaps with its disk.
+                Err(why) if !matches!(session.size(part).await?, Ok(Some(_))) => {
+                    return Ok(Verdict::Failed(why));
+                }
+                Err(_) => {}
+            }
+        }
+        discard(session, part).await?;
+        let verdict = write_in_place(session, upload).await?;
+        if verdict == Verdict::Done {
+            self.rename_refused_at.set(Some(Instant::now()));
+        }
+        Ok(verdict)
+    }
+}
+
+/// Deletes what interrupted transfers have left, as far as the server allows that.
+pub async fn delete_stale_parts(session: &Session) -> Result<(), Error> {
+    for name in session.list_unchanged(FOLDER, STALE_AFTER).await?.unwrap_or_default() {
+        // A complete part has the modification time of its picture, so only its name tells its age.
+        if is_old_part(&name, now_ms()) {
+            discard(session, &format!("{FOLDER}/{name}")).await?;
+        }
+    }
+    Ok(())
+}
+
+fn uploads_in(folder: &Path) -> Result<Vec<Upload>, Error> {
+    let folder = std::path::absolute(folder).map_err(cannot_stage)?;
+    let mut uploads = Vec::new();
+    for visited in Walk::within(&folder, Vec::new(), &Exclude::default()) {
+        if let Visited::File(file) = visited {
+            uploads.push(Upload::of_file(&file));
+        }
+    }
+    Ok(uploads)
+}
+
+/// Returns the path of the part.
+async fn write_part(session: &Session, upload: &Upload) -> Result<Result<String, String>, Error> {
+    // A file whose folder cannot exist is tried forever, and must not be transferred each time.
+    if let Some((folder, _)) = upload.name.rsplit_once('/')
+        && let Err(why) = session.create_folder(folder).await?
+    {
+        return Ok(Err(why));
+    }
+    let random = getrandom::u64()
+        .map_err(|error| Error::file("cannot name a temporary file", io::Error::other(error.to_string())))?;
+    let part = format!("{FOLDER}/{}", part_name(now_ms(), random));
+    if let Err(why) = session.copy(upload, &part).await? {
+        discard(session, &part).await?;
+        // The log repeats a message only if it has changed.
+        return Ok(Err(why.replace(&part, &upload.name)));
+    }
+    Ok(Ok(part))
+}
+
+async fn write_in_place(session: &Session, upload: &Upload) -> Result<Verdict, Error> {
+    if let Err(why) = check_free(session, &upload.name).await? {
+        return Ok(Verdict::Failed(why));
+    }
+    let Err(why) = session.copy(upload, &upload.name).await? else { return Ok(Verdict::Done) };
+    // A lookup takes the name of a folder for a free one.
+    Ok(if session.is_folder(&upload.name).await? { Verdict::Differs } else { Verdict::Failed(why) })
+}
+
+async fn check_free(session: &Session, name: &str) -> Result<Result<(), String>, Error> {
+    Ok(match session.size(name).await? {
+        Ok(None) => Ok(()),
+        Ok(Some(_)) => Err("its name was taken at the remote meanwhile".into()),
+        Err(why) => Err(why),
+    })
+}
+
+async fn discard(session: &Session, part: &str) -> Result<(), Error> {
+    let _tried_again_when_stale = session.delete(part).await?;
+    Ok(())
+}
+
+fn part_name(started_ms: u64, random: u64) -> String {
+    format!("{started_ms}-{random:016x}.part")
+}
+
+/// `None` unless [`part_name`] has made this name.
+fn started_ms(name: &str) -> Option<u64> {
+    let (started_ms, random) = name.strip_suffix(".part")?.split_once('-')?;
+    let started_ms = started_ms.parse().ok()?;
+    let random = u64::from_str_radix(random, 16).ok()?;
+    (part_name(started_ms, random) == name).then_some(started_ms)
+}
+
+fn is_old_part(name: &str, now_ms: u64) -> bool {
+    started_ms(name)
+        .is_some_and(|started_ms| Duration::from_millis(now_ms.abs_diff(started_ms)) >= STALE_AFTER)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_our_own_names_grow_old() {
+        let now_ms = 1 + STALE_AFTER.as_millis() as u64;
+        assert!(is_old_part(&part_name(1, 0xab), now_ms));
+        assert!(!is_old_part(&part_name(2, 0xab), now_ms));
+        for foreign in ["1-ab.part", "1-00000000000000ab.jpg", "video.part", "a/1-00000000000000ab.part"] {
+            assert!(!is_old_part(foreign, now_ms), "{foreign}");
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! Requests to an SFTP server or a disk. A file takes several, so one [`Daemon`] makes them all.
+//!
+//! That also saves logins, which firewalls limit: `ufw limit ssh` allows five in 30 seconds, for all boards of a house.
+//! Each run of rclone logs in, and so does each concurrent request. So requests take turns, and only a large transfer
+//! runs beside the others, so that it delays no new picture.
+//!
+//! An inner error is rclone's message about one request.
+
+use std::{
+    cell::RefCell,
+    collections::HashMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use http_body_util::BodyExt as _;
+use serde_json::{Value, json};
+use tokio::{
+    process::Command,
+    sync::Mutex,
+    task::{JoinSet, spawn_blocking},
+    time::{Instant, sleep},
+};
+
+use super::{daemon::Daemon, disk::LocalDisk, report::remote_fails};
+use crate::files::walk::LocalFile;
+use client::Error;
+
+/// A board that only waits for its turn keeps no rclone in memory.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
+/// A new daemon also reads changed settings.
+const LIFETIME: Duration = Duration::from_hours(1);
+/// A disk has no logins to save.
+const LOCAL_LIFETIME: Duration = Duration::from_secs(30);
+/// The largest transfer for which other requests wait.
+const EXCLUSIVE_MAX_BYTES: u64 = 1 << 20;
+
+/// A file as rclone can read it.
+pub struct Upload {
+    /// Its final name at the remote.
+    pub name: String,
+    source_root: String,
+    source_path: String,
+    size: u64,
+}
+
+impl Upload {
+    /// Its path must be absolute.
+    pub fn of_file(file: &LocalFile) -> Upload {
+        Upload {
+            name: String::from_utf8_lossy(&file.name).into_owned(),
+            source_root: "/".into(),
+            source_path: file.path.to_string_lossy()[1..].into(),
+            size: file.size,
+        }
+    }
+
+    pub fn of_stream(url: &str, name: &str) -> Upload {
+        Upload {
+            name: name.into(),
+            source_root: format!(":http,url='{url}':"),
+            source_path: "file".into(),
+            size: u64::MAX,
+        }
+    }
+}
+
+pub struct Session {
+    root: String,
+    rclone: Command,
+    disk: Option<Arc<LocalDisk>>,
+    /// The daemon and when it was started. A request holds this lock for its turn.
+    current: Mutex<(Weak<Daemon>, Instant)>,
+    /// Owns the daemon between requests.
+    idle_timer: RefCell<JoinSet<()>>,
+}
+
+impl Session {
+    pub fn new(root: String, rclone: Command, disk: Option<Arc<LocalDisk>>) -> Session {
+        Session {
+            root,
+            rclone,
+            disk,
+            current: Mutex::new((Weak::new(), Instant::now())),
+            idle_timer: RefCell::default(),
+        }
+    }
+
+    pub fn is_local(&self) -> bool {
+        self.disk.is_some()
+    }
+
+    /// The sizes of those that exist, or why a lookup has failed.
+    pub async fn look_up(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
+        let mut sizes = HashMap::new();
+        for name in names {
+            match self.size(name).await? {
+                Ok(size) => sizes.extend(size.map(|size| (name.clone(), size))),
+                Err(why) => return Ok(Err(why)),
+            }
+        }
+        Ok(Ok(sizes))
+    }
+
+    /// `None` if no file has this name.
+    pub async fn size(&self, name: &str) -> Result<Result<Option<i64>, String>, Error> {
+        let options = json!({"filesOnly": true, "noModTime": true, "noMimeType": true});
+        let found =
+            self.call("operations/stat", json!({"fs": self.root, "remote": name, "opt": options})).await?;
+        Ok(found.map(|found| found["item"]["Size"].as_i64()))
+    }
+
+    /// A missing file reads as empty. `None` after any other failure, whose cause the daemon does not give.
+    pub async fn hash(&self, name: &str, size: u64) -> Result<Option<blake3::Hash>, Error> {
+        // The daemon's URLs have the root in brackets, so it would look elsewhere.
+        if self.root.contains(']') {
+            return Ok(None);
+        }
+        let download = self.request(size, async |daemon| {
+            let mut hasher = blake3::Hasher::new();
+            let mut body = match daemon.open(&self.root, name).await? {
+                Ok(body) => body,
+                Err(why) if why.ends_with("object not found") => return Ok(Ok(hasher.finalize())),
+                Err(why) => return Ok(Err(why)),
+            };
+            while let Some(frame) = body.frame().await {
+                match frame {
+                    Ok(frame) => hasher.update(&frame.into_data().unwrap_or_default()),
+                    Err(error) => return Ok(Err(error.to_string())),
+                };
+            }
+            Ok(Ok(hasher.finalize()))
+        });
+        Ok(download.await?.ok())
+    }
+
+    pub async fn is_folder(&self, name: &str) -> Result<bool, Error> {
+        let opened = self.request(0, async |daemon| daemon.open(&self.root, name).await).await?;
+        Ok(opened.is_err_and(|why| why.contains("is a directory")))
+    }
+
+    /// The names of the files in a folder that were last modified at least `age` ago.
+    pub async fn list_unchanged(
+        &self,
+        folder: &str,
+        age: Duration,
+    ) -> Result<Result<Vec<String>, String>, Error> {
+        let options = json!({"filesOnly": true, "noMimeType": true});
+        let filter = json!({"MinAge": format!("{}s", age.as_secs())});
+        let parameters = json!({"fs": self.root, "remote": folder, "opt": options, "_filter": filter});
+        Ok(self.call("operations/list", parameters).await?.map(|listed| {
+            let files = listed["list"].as_array().into_iter().flatten();
+            files.filter_map(|file| file["Name"].as_str().map(str::to_owned)).collect()
+        }))
+    }
+
+    pub async fn create_folder(&self, name: &str) -> Result<Result<(), String>, Error> {
+        Ok(self.call("operations/mkdir", json!({"fs": self.root, "remote": name})).await?.map(drop))
+    }
+
+    /// Replaces a file named `to`.
+    pub async fn copy(&self, upload: &Upload, to: &str) -> Result<Result<(), String>, Error> {
+        let Upload { source_root, source_path, size, .. } = upload;
+        let parameters =
+            json!({"srcFs": source_root, "srcRemote": source_path, "dstFs": self.root, "dstRemote": to});
+        let copied = self.request(*size, async |daemon| daemon.call("operations/copyfile", parameters).await);
+        Ok(Box::pin(copied).await?.map(drop))
+    }
+
+    /// Replaces a file named `to`.
+    pub async fn rename(&self, from: &str, to: &str) -> Result<Result<(), String>, Error> {
+        let parameters = json!({"srcFs": self.root, "srcRemote": from, "dstFs": self.root, "dstRemote": to});
+        Ok(self.call("operations/movefile", parameters).await?.map(drop))
+    }
+
+    pub async fn delete(&self, name: &str) -> Result<Result<(), String>, Error> {
+        Ok(self.call("operations/deletefile", json!({"fs": self.root, "remote": name})).await?.map(drop))
+    }
+
+    /// Does nothing for a server, which rclone cannot ask to sync.
+    pub async fn sync(&self) -> Result<(), Error> {
+        let Some(disk) = self.disk.clone() else { return Ok(()) };
+        spawn_blocking(move || disk.sync()).await.expect("syncing does not panic")
+    }
+
+    async fn call(&self, operation: &str, parameters: Value) -> Result<Result<Value, String>, Error> {
+        Box::pin(self.request(0, async |daemon| daemon.call(operation, parameters).await)).await
+    }
+
+    /// A failed login is an outer error, so that the caller pauses instead of trying the next file.
+    async fn request<T>(
+        &self,
+        transfer_bytes: u64,
+        send: impl AsyncFnOnce(&Daemon) -> Result<Result<T, String>, Error>,
+    ) -> Result<Result<T, String>, Error> {
+        let lifetime = if self.is_local() { LOCAL_LIFETIME } else { LIFETIME };
+        let mut current = self.current.lock().await;
+        let daemon = match current.0.upgrade().filter(|_| current.1.elapsed() < lifetime) {
+            Some(daemon) => daemon,
+            None => {
+                let daemon = Arc::new(Daemon::start(self.rclone.as_std()).await?);
+                *current = (Arc::downgrade(&daemon), Instant::now());
+                daemon
+            }
+        };
+        let _turn = (transfer_bytes <= EXCLUSIVE_MAX_BYTES).then_some(current);
+        let response = send(&daemon).await;
+
+        // After an outer error, nothing keeps the daemon. The next one reads settings that were corrected.
+        let mut idle_timer = self.idle_timer.borrow_mut();
+        *idle_timer = JoinSet::new();
+        let response = response?;
+        if let Err(why) = &response
+            && why.contains("couldn't connect SSH")
+        {
+            return Err(remote_fails(why));
+        }
+        idle_timer.spawn(async move {
+            sleep(IDLE_TIMEOUT).await;
+            drop(daemon);
+        });
+        Ok(response)
+    }
+}

@@ -1,0 +1,79 @@
+//! On a disk, a file gets its name only when it is complete, and never at the cost of another.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use e2e::{eventually, files_below, skip};
+
+use super::{Home, LIMIT_S, NO_RCLONE};
+
+const PARTS: &str = ".rusty-kv-mirror-parts";
+/// With this limit, the picture takes half a minute.
+const SLOW: [&str; 2] = ["--bwlimit", "100k"];
+const PICTURE_BYTES: u64 = 3 << 20;
+/// More than a marker has.
+const BEGUN_BYTES: u64 = 1_000;
+
+async fn transfer_begins(remote: &Path) {
+    let largest = async || files_below(remote).iter().map(|(_, meta)| meta.len()).max();
+    eventually(LIMIT_S, "the picture is on its way", largest, |bytes| *bytes > Some(BEGUN_BYTES)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn interrupted_picture_comes_back_whole_under_its_name() {
+    let Some(mut home) = Home::new("mirror-cut", 1).await else { return skip(NO_RCLONE) };
+    let remote = home.empty_folder();
+    home.encrypt(remote.to_str().unwrap());
+    home.store("rome/1.jpg", PICTURE_BYTES);
+    let mirror = home.mirror("secret:", &SLOW);
+    transfer_begins(&remote).await;
+    mirror.kill_with_children();
+
+    let _mirror = home.mirror("secret:", &[]);
+    assert_eq!(home.assert_arrives("secret:").await, ["rome/1.jpg"]);
+    assert_eq!(home.rclone.run_ok(&["lsf", &format!("secret:{PARTS}")]).lines().count(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn rename_replaces_neither_a_new_file_nor_a_folder() {
+    let Some(mut home) = Home::new("mirror-taken", 1).await else { return skip(NO_RCLONE) };
+    let remote = home.empty_folder();
+    let to = remote.to_str().unwrap();
+    home.store("1.jpg", PICTURE_BYTES);
+    let _mirror = home.mirror(to, &SLOW);
+    transfer_begins(&remote).await;
+    File::create_new(remote.join("1.jpg")).unwrap();
+    fs::create_dir(remote.join("2.jpg")).unwrap();
+    File::create_new(remote.join("2.jpg/inside")).unwrap();
+    home.store("2.jpg", 100);
+
+    assert_eq!(home.assert_arrives(to).await.len(), 4);
+    assert_eq!(fs::read(remote.join("1.jpg")).unwrap(), b"");
+    assert_eq!(files_below(&remote.join(PARTS)).len(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn only_stale_parts_are_deleted() {
+    let Some(mut home) = Home::new("mirror-stale", 1).await else { return skip(NO_RCLONE) };
+    let remote = home.empty_folder();
+    fs::create_dir(remote.join(PARTS)).unwrap();
+    let create = |name: &str, modified| {
+        let path = remote.join(PARTS).join(name);
+        File::create(&path).unwrap().set_modified(modified).unwrap();
+        path
+    };
+    let now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let stale = create("1-0123456789abcdef.part", UNIX_EPOCH);
+    let growing = create("2-0123456789abcdef.part", SystemTime::now());
+    let just_finished = create(&format!("{now_ms}-0123456789abcdef.part"), UNIX_EPOCH);
+    let foreign = create("video.part", UNIX_EPOCH);
+
+    home.store("1.jpg", 100);
+    let _mirror = home.mirror(remote.to_str().unwrap(), &[]);
+    home.assert_arrives(remote.to_str().unwrap()).await;
+    assert_eq!([stale, growing, just_finished, foreign].map(|path| path.exists()), [false, true, true, true]);
+}
