@@ -27,8 +27,9 @@ const SKIPPED: &[&str] = &[
     "grep 'weak key'",
     // The page quotes the unit, whose own command is run.
     "rusty-kv mirror cams/ --to",
-    // `three_boards_deliver_behind_ufw_limit` runs it.
+    // `three_boards_deliver_behind_ufw_limit` runs these.
     "mirror check offsite",
+    "sleep 30",
 ];
 
 #[test]
@@ -65,14 +66,14 @@ fn three_boards_deliver_behind_ufw_limit() {
         board.follow("create offsite crypt");
         board.run("rusty-kv camera add front");
         let firewall = Firewall::before_port(22).await;
-        board.run(&format!("sed -i 's/^nas.example.com/[&]:{0}/' /etc/rusty-kv/mirror/known_hosts; remotes config update away port={0}", firewall.port));
+        connect_through(&firewall, &board);
         let mirrors = [(); 3].map(|()| (start_mirror(&board), start_album_mirrors(&board)));
 
         for number in 0..PICTURES {
             let bytes = if number == 0 { 13 << 20 } else { [30_000, 90_000][number as usize % 2] };
-            pictures::write_one(&board.path(&format!("camera/{number}.jpg")), number, bytes);
+            pictures::write_one(&board.path(&format!("camera/{}/{number}.jpg", number / 10)), number, bytes);
             if number % 10 == 9 {
-                board.run("rusty-kv sync camera cams/front/; rm camera/*; sleep 2");
+                board.run("rusty-kv sync camera cams/front/; rm -r camera/*; sleep 2");
             }
         }
         for waiting in mirrors.iter().flat_map(|(_, albums)| albums) {
@@ -91,7 +92,61 @@ fn three_boards_deliver_behind_ufw_limit() {
         assert!(checked.contains("300 files read back, 0 sent, 0 missing"), "{checked}");
         println!("with the check: {:?}", firewall.counts());
         assert!(firewall.counts().accepted - before <= 8);
+
+        drop(mirrors);
+        let computer = owner.computer(&remote, GENERATED);
+        let firewall = Firewall::before_port(22).await;
+        connect_through(&firewall, &computer);
+        for part in ["create copy crypt", "sleep 30", "copy copy: pictures", "lsf"] {
+            computer.follow(part);
+        }
+        println!("to get everything back: {:?}", firewall.counts());
+        assert_eq!(firewall.counts().refused, 0);
+        assert_eq!(pictures::read(&computer.path("pictures")), board.stored("cams/"));
+        assert_eq!(pictures::read(&computer.path("albums/kept")), board.stored("kept/"));
     });
+}
+
+fn connect_through(firewall: &Firewall, terminal: &Terminal) {
+    let port = firewall.port;
+    terminal.run(&format!("sed -i 's/^nas.example.com/[&]:{port}/' /etc/rusty-kv/mirror/known_hosts"));
+    terminal.run(&format!("remotes config update away port={port}"));
+}
+
+#[test]
+#[ignore = "runs the cluster"]
+fn server_that_forbids_renames_gets_all_pictures() {
+    const RESTRICTION: &str = r#"command="internal-sftp -P rename,posix-rename,remove""#;
+
+    for rclone in [DEBIAN_RCLONE, RECENT_RCLONE].map(|rclone| target_dir().join(rclone)) {
+        if !rclone.is_file() || !Kind::Sftp.program().is_file() {
+            return skip("rclone or OpenSSH could not be fetched");
+        }
+        in_sandbox(async || {
+            let cluster = super::cluster("manual-renames", 1).await;
+            let page = Page::read("mirror.md");
+            let remote = Remote::start(Kind::Sftp, &page).await;
+            let owner = Owner {
+                page: &page,
+                cluster,
+                sender: rclone.clone(),
+                reader: rclone,
+                pictures: Pictures::new(),
+            };
+            let board = owner.board(&remote, GENERATED);
+            board.run(&format!("sed -i 's/^/{RESTRICTION} /' /run/me/.ssh/authorized_keys"));
+            board.follow("create offsite crypt");
+            board.run("rusty-kv camera add front");
+            let pictures = board.store("cams/", 0);
+            let mirror = start_mirror(&board);
+
+            let computer = owner.computer(&remote, GENERATED);
+            computer.follow("create copy crypt");
+            fetch(&computer, &pictures, &mirror).await;
+            let parts = computer.run("remotes -q lsf copy:.rusty-kv-mirror-parts");
+            assert_eq!(parts.lines().count(), 1, "only the first file is sent twice: {parts}");
+        });
+    }
 }
 
 /// Each kind of remote gets one of the passwords.
@@ -148,9 +203,10 @@ impl Owner<'_> {
         computer.follow("create copy crypt");
         fetch(&computer, &self.pictures, &mirror).await;
         remote.name_albums_at(&mut computer);
+        computer.substitute("sleep 30", "");
         for (name, mirror) in ALBUMS.into_iter().zip(album_mirrors) {
             let expected = board.stored(&format!("{name}/"));
-            fetch_to(&computer, &format!("/':\" {name}"), name, &expected, &mirror).await;
+            fetch_to(&computer, "lsf", &format!("albums/{name}"), &expected, &mirror).await;
             mirror.signal(Signal::TERM);
             mirror.end().assert_success();
             board.run(&format!("rusty-kv mirror remove {name}"));
@@ -248,11 +304,12 @@ fn store_albums(board: &Terminal) {
 
 /// Step 4.
 fn start_album_mirrors(board: &Terminal) -> [Running; 2] {
+    let printed = board.run(&board.page.command("PREFIX=$bucket/").replace("sudo systemctl", "echo"));
+    // For a further board, the loop skips these names.
+    let is_repeated = printed.lines().eq(ALBUMS.map(|name| format!("{name}:")));
     ALBUMS.map(|name| {
-        board.follow(&format!("create {name} alias"));
-        board.follow(&format!("PREFIX={name}/"));
         let unit = format!("rusty-kv-mirror@{name}");
-        board.page.command(&unit);
+        assert!(is_repeated || printed.contains(&format!("enable --now {unit}\n")), "{printed}");
         board.start_unit(&unit)
     })
 }
@@ -277,7 +334,7 @@ async fn fetch_to(
     mirror: &Running,
 ) {
     let copy = async || {
-        // An earlier attempt may have fetched the temporary file of an upload in progress.
+        // An earlier attempt may have fetched half a file from a server that forbids renames.
         computer.run(&format!("rm -rf {folder}"));
         let finished = computer.attempt(command);
         let fetched = pictures::read(&computer.path(folder));
@@ -311,9 +368,13 @@ async fn fill_new_cluster(page: &Page) {
     }
 
     for name in ALBUMS {
-        pictures::write_one(&board.path(&format!("{name}/rome/1.jpg")), seeds.next().unwrap(), 100_000);
-        board.follow(&format!("sync {name} {name}/"));
+        pictures::write_one(
+            &board.path(&format!("albums/{name}/rome/1.jpg")),
+            seeds.next().unwrap(),
+            100_000,
+        );
     }
+    board.follow("sync albums/");
     board.follow("bucket create cams");
     board.follow("sync pictures cams/");
     for camera in CAMERAS {

@@ -1,4 +1,4 @@
-//! The commands of a page of the manual: the lines of its `sh` blocks, and the commands in its prose.
+//! The commands of a page of the manual: the lines and loops of its `sh` blocks, and the commands in its prose.
 
 use std::cell::Cell;
 use std::path::PathBuf;
@@ -22,13 +22,13 @@ impl Page {
         let mut found = Vec::new();
         for (index, part) in text.split("```").enumerate() {
             if index % 2 == 0 {
-                found.extend(part.split('`').skip(1).step_by(2).filter(|code| is_command(code)));
+                let commands = part.split('`').skip(1).step_by(2).filter(|code| is_command(code));
+                found.extend(commands.map(|code| code.replace('\n', " ")));
             } else if let Some(script) = part.strip_prefix("sh\n") {
-                found.extend(script.lines().filter_map(command_in));
+                found.extend(commands_in(script));
             }
         }
-        let commands =
-            found.iter().map(|text| Command { text: text.replace('\n', " "), is_used: Cell::new(false) });
+        let commands = found.into_iter().map(|text| Command { text, is_used: Cell::new(false) });
         Page { commands: commands.collect() }
     }
 
@@ -65,6 +65,17 @@ pub fn repository_file(path: &str) -> String {
 
 fn is_command(code: &str) -> bool {
     PROGRAMS.iter().any(|program| code.starts_with(program))
+}
+
+fn commands_in(script: &str) -> Vec<String> {
+    let mut commands: Vec<String> = Vec::new();
+    for line in script.lines().filter_map(command_in) {
+        match commands.last_mut().filter(|last| last.starts_with("for ") && !last.ends_with("done")) {
+            Some(open_loop) => *open_loop += &format!("\n{line}"),
+            None => commands.push(line.into()),
+        }
+    }
+    commands
 }
 
 fn command_in(line: &str) -> Option<&str> {

@@ -12,7 +12,8 @@ use super::page::Page;
 use super::terminal::Terminal;
 use crate::keys::LIMIT_S;
 
-/// A server with the usual three host keys, and the user `me`, whose private key is `/run/id_ed25519`.
+/// A server with the usual three host keys, and the user `me`, whose private key is `/run/id_ed25519`. As on many
+/// a NAS, its shell finds no file under the path that SFTP has for it.
 const SSHD: &str = r#"
     sed -i '/^sshd:/d; /^me:/d' /etc/passwd
     printf '%s\n' 'sshd:*:64000:65534::/run/sshd:/bin/false' 'me:*:64001:65534::/run/me:/bin/sh' >>/etc/passwd
@@ -22,6 +23,10 @@ const SSHD: &str = r#"
     ssh-keygen -q -t ed25519 -N '' -f /run/id_ed25519
     install -o me -m 600 /run/id_ed25519.pub /run/me/.ssh/authorized_keys
     printf '%s\n' 'ListenAddress 127.0.0.1' 'Subsystem sftp internal-sftp' >sshd_config
+    install -d /run/me/bin
+    printf '%s\n' '#!/bin/sh' 'exec /usr/bin/md5sum ${1:+"/volume1/$1"}' >/run/me/bin/md5sum
+    chmod 755 /run/me/bin/md5sum
+    echo 'SetEnv PATH=/run/me/bin:/usr/bin:/bin' >>sshd_config
     for type in rsa ecdsa ed25519; do
         ssh-keygen -q -t $type -N '' -f host_$type
         echo "HostKey $PWD/host_$type" >>sshd_config
