@@ -10,8 +10,7 @@ use std::process::Command;
 
 use e2e::web::Program;
 use e2e::{
-    Node, Scratch, client, client_command, client_ok, eventually, expect_exit, installed, skip,
-    with_fixed_ports,
+    Node, Scratch, client, client_command, client_ok, eventually, expect_exit, installed, with_fixed_ports,
 };
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
@@ -35,37 +34,43 @@ const PORTS: RangeInclusive<u16> = 42_051..=42_076;
 const FORM_LIMIT: &str = "120s";
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn opens_data_of_0_1_0() {
     check_release(FIRST_RELEASE);
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn opens_data_of_0_2_0() {
     check_release(Release { version: (0, 2), commit: "0b6cbaa" });
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn opens_data_of_0_3_0() {
     check_release(Release { version: (0, 3), commit: "7ea5de9" });
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn opens_data_of_0_4_0() {
     check_release(Release { version: (0, 4), commit: "2d19ac6" });
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn opens_data_of_0_5_0() {
     check_release(Release { version: (0, 5), commit: "9015f8b" });
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
+fn opens_data_of_0_6_0() {
+    check_release(Release { version: (0, 6), commit: "10284eb" });
+}
+
+#[test]
+#[ignore = "end-to-end"]
 fn released_login_can_be_revoked() {
     with_fixed_ports(PORTS, || {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(revoke_login())
@@ -73,10 +78,8 @@ fn released_login_can_be_revoked() {
 }
 
 fn check_release(release: Release) {
-    if installed("curl").is_none() {
-        return skip("released data needs curl");
-    }
-    let Some(scratch) = unpacked(release) else { return };
+    assert!(installed("curl").is_some(), "curl is missing; run `sudo apt install curl`");
+    let scratch = unpacked(release);
     with_fixed_ports(PORTS, || {
         OpenCluster::start(&scratch, "open", 42_051).check(release);
         OpenCluster::start(&scratch, "killed", 42_071).check(release);
@@ -257,7 +260,7 @@ fn install_logins(folder: &Path, home: &Path) {
 
 /// The login is in constant use, and the leader changes before and after its revocation.
 async fn revoke_login() {
-    let Some(scratch) = unpacked(FIRST_RELEASE) else { return };
+    let scratch = unpacked(FIRST_RELEASE);
     let nodes = start_closed(&scratch);
     let get = |node: &Node| {
         client(scratch.path(), &["--addr", &node.address(), "--timeout", FORM_LIMIT, "get", "cam/1"])
@@ -312,8 +315,9 @@ fn check_closed_cluster(scratch: &Scratch, release: Release) {
     }
 }
 
-/// Unpacks the data of the released version. If this machine cannot do that, reports it and returns `None`.
-fn unpacked(release: Release) -> Option<Scratch> {
+/// Unpacks the data of the released version.
+fn unpacked(release: Release) -> Scratch {
+    assert!(installed("xz").is_some(), "xz is missing; run `sudo apt install xz-utils`");
     let scratch = Scratch::new(release.commit);
     let archive = tests().join(format!("released/{}.tar.xz", release.commit));
     assert!(archive.is_file(), "{} is missing", archive.display());
@@ -323,14 +327,10 @@ fn unpacked(release: Release) -> Option<Scratch> {
         .arg(archive)
         .arg("--directory")
         .arg(scratch.path())
-        .output();
-    match tar {
-        Ok(output) if output.status.success() => Some(scratch),
-        other => {
-            skip(&format!("released data needs tar and xz-utils: {other:?}"));
-            None
-        }
-    }
+        .output()
+        .expect("tar is missing; run `sudo apt install tar`");
+    assert!(tar.status.success(), "{tar:?}");
+    scratch
 }
 
 /// Nodes with the ports that are stored in their data.
