@@ -1,6 +1,9 @@
-//! Paths of the binaries under test, which were built into the same target directory as the test.
+//! Paths of the programs and packages under test.
+//!
+//! `cargo xtask test` passes them in variables. Otherwise they are searched for above the running executable,
+//! whose depth in the target directory depends on the version of cargo.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The server of the control build, in which `RUSTY_KV_PLANTED` enables a planted fault. The stages that need
 /// it build it.
@@ -11,39 +14,6 @@ pub fn control_server() -> PathBuf {
     path
 }
 
-/// Debian's avahi-daemon and its libraries, unpacked but not installed. Missing if the stage could not
-/// download them.
-pub fn unpacked_avahi() -> PathBuf {
-    target_dir().join("avahi/unpacked")
-}
-
-/// Debian's promtool, installed or unpacked. `None` if the stage could not download it.
-pub fn promtool() -> Option<PathBuf> {
-    let unpacked = target_dir().join("prometheus/unpacked/usr/bin/promtool");
-    installed("promtool").or(Some(unpacked).filter(|program| program.is_file()))
-}
-
-/// A program on the path.
-pub fn installed(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).map(|dir| dir.join(name)).find(|program| program.is_file())
-}
-
-/// An S3 client: `restic`, `rclone`, `aws`, `s3cmd`, or the `python` that has boto3 and gRPC, as fetched by
-/// the stage; its `nginx`; or the installed `curl`. `None` if it is missing.
-pub fn http_client(name: &str) -> Option<PathBuf> {
-    if name == "curl" {
-        return installed(name);
-    }
-    let dirs = [
-        "nginx/unpacked/usr/sbin",
-        "restic/unpacked/usr/bin",
-        "rclone/unpacked/usr/bin",
-        "http-clients/venv/bin",
-    ];
-    dirs.map(|dir| target_dir().join(dir).join(name)).into_iter().find(|program| program.is_file())
-}
-
 /// `rusty-kvd` or `rusty-kv` from the arm64 packages, with symbols.
 pub fn board_binary(name: &str) -> PathBuf {
     let path = target_dir().join("arm64").join(name);
@@ -51,11 +21,10 @@ pub fn board_binary(name: &str) -> PathBuf {
     path
 }
 
-/// `server`, `client` or `xtask`, built with the same profile as this test. The variables
-/// `RUSTY_KV_TEST_SERVER` and `RUSTY_KV_TEST_CLIENT` name other programs, such as those of a release.
+/// `server`, `client` or `xtask`, from `RUSTY_KV_TEST_SERVER` and so on, which may name the programs of a
+/// release. By default, the one that was built with this test.
 pub fn binary(name: &str) -> PathBuf {
-    if let Some(other) = std::env::var_os(format!("RUSTY_KV_TEST_{}", name.to_uppercase())) {
-        let other = PathBuf::from(other);
+    if let Some(other) = path_from(&format!("RUSTY_KV_TEST_{}", name.to_uppercase())) {
         assert!(
             other.is_absolute() && other.is_file(),
             "{} is not the absolute path of a file",
@@ -63,19 +32,16 @@ pub fn binary(name: &str) -> PathBuf {
         );
         return other;
     }
-    let path = profile_dir().join(name);
-    assert!(
-        path.is_file(),
-        "{} is missing; build it first: cargo build --workspace --bins{}",
-        path.display(),
-        if is_optimized() { " --release" } else { "" }
-    );
-    path
+    let Some(dir) = nearest_ancestor(|dir| dir.join(name).is_file()) else {
+        let profile = if is_optimized() { " --release" } else { "" };
+        panic!("{name} is missing; run `cargo build --workspace --bins{profile}`");
+    };
+    dir.join(name)
 }
 
 /// Whether the tests and the programs were built with the release profile.
 pub fn is_optimized() -> bool {
-    !profile_dir().ends_with("debug")
+    env!("BUILD_PROFILE") == "release"
 }
 
 /// The Debian packages for this machine's architecture.
@@ -89,22 +55,29 @@ pub fn packages() -> Vec<PathBuf> {
 
 /// The directory of the packages under test: a release, or those that the stage has made.
 pub fn dist_dir() -> PathBuf {
-    release_dir().unwrap_or_else(|| profile_dir().join("dist"))
+    path_from("RUSTY_KV_TEST_DIST")
+        .or_else(release_dir)
+        .or_else(|| nearest_ancestor(|dir| dir.join("dist").is_dir()).map(|dir| dir.join("dist")))
+        .expect("the packages are missing; run `cargo xtask test package`")
 }
 
 /// The directory that was given to `cargo xtask test --from`.
 pub fn release_dir() -> Option<PathBuf> {
-    std::env::var_os("RUSTY_KV_TEST_RELEASE").map(PathBuf::from)
+    path_from("RUSTY_KV_TEST_RELEASE")
 }
 
+/// Cargo's target directory, which also holds the fetched tools.
 pub fn target_dir() -> PathBuf {
-    profile_dir().parent().expect("a profile lies in the target directory").to_path_buf()
+    path_from("RUSTY_KV_TEST_TARGET")
+        .or_else(|| nearest_ancestor(|dir| dir.join("CACHEDIR.TAG").is_file()))
+        .expect("the target directory was not found; set RUSTY_KV_TEST_TARGET")
 }
 
-/// Tests are built into PROFILE/deps, programs into PROFILE.
-fn profile_dir() -> PathBuf {
-    let test = std::env::current_exe().expect("a test knows its own path");
-    let dir = test.parent().expect("a program lies in a directory");
-    let profile = if dir.ends_with("deps") { dir.parent().unwrap_or(dir) } else { dir };
-    profile.to_path_buf()
+fn path_from(variable: &str) -> Option<PathBuf> {
+    std::env::var_os(variable).map(PathBuf::from)
+}
+
+fn nearest_ancestor(is_wanted: impl Fn(&Path) -> bool) -> Option<PathBuf> {
+    let executable = std::env::current_exe().expect("a test knows its own path");
+    executable.ancestors().skip(1).find(|dir| is_wanted(dir)).map(Path::to_path_buf)
 }

@@ -70,7 +70,7 @@ impl Cameras {
     pub async fn start(dir: &Path, address: Ipv4Addr, admin: impl Fn(&[&str]) -> Vec<u8>) -> Cameras {
         let home = dir.join("cameras");
         fs::create_dir(&home).expect("the scratch directory is writable");
-        let curl = Program::find("curl", &home).expect("the stage has installed curl");
+        let curl = Program::find("curl", &home);
         let stop = Arc::default();
         let mut all = Cameras { address, home, curl, cameras: Vec::new(), stop };
         let new_login = async |args: &[&str]| {

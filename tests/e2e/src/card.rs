@@ -25,6 +25,7 @@ use std::time::{Duration, Instant};
 
 use crate::files::files_below;
 use crate::output::run_tool;
+use crate::prerequisites::{require_root, required};
 
 #[derive(Debug)]
 pub struct Card {
@@ -49,26 +50,25 @@ const POLL_MS: u64 = 5;
 const HOLDER: &str = r#"echo ready; cat >/dev/null; fsfreeze --unfreeze "$1"; umount -l "$1""#;
 
 impl Card {
-    /// Creates a blank card of at most `bytes`. Returns the reason if this machine does not allow it.
-    pub fn insert(dir: &Path, name: &str, bytes: u64) -> Result<Card, String> {
-        if !rustix::process::geteuid().is_root() {
-            return Err("cutting the power of a file system needs root".into());
-        }
+    /// Creates a blank card of at most `bytes`.
+    pub fn insert(dir: &Path, name: &str, bytes: u64) -> Card {
+        require_root();
         let (image, mount) = (dir.join(format!("{name}.img")), dir.join(name));
         let made =
             File::create(&image).and_then(|file| file.set_len(bytes)).and_then(|()| fs::create_dir(&mount));
-        made.map_err(|error| error.to_string())?;
+        made.expect("the scratch directory is writable");
         // Initializes everything now, so that no background work runs later.
         let eager_init = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
         run_tool(
-            Command::new("mkfs.ext4")
+            Command::new(required("mkfs.ext4"))
                 .args(["-q", "-m", "0", "-N", INODES, "-J", JOURNAL_MIB, "-E", eager_init])
                 .arg(&image),
-        )?;
-        let holder = spawn_holder(&mount)?;
+        )
+        .expect("the image can be formatted");
+        let holder = spawn_holder(&mount);
         let mut card = Card { image, mount, top: None, is_frozen: false, holder };
-        card.mount()?;
-        Ok(card)
+        card.mount().expect("the image can be mounted");
+        card
     }
 
     /// The path for processes that were started with [`enter`](Card::enter).
@@ -194,21 +194,18 @@ impl Drop for Card {
     }
 }
 
-fn spawn_holder(mount: &Path) -> Result<Child, String> {
+fn spawn_holder(mount: &Path) -> Child {
     let mut command = Command::new("unshare");
     command.args(["--mount", "--propagation", "private", "sh", "-c", HOLDER, "holder"]).arg(mount);
     let spawned =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).process_group(0).spawn();
-    let mut holder = spawned.map_err(|error| format!("unshare does not start: {error}"))?;
+    let mut holder = spawned.unwrap_or_else(|error| panic!("unshare does not start: {error}"));
     let mut ready = String::new();
     let read = BufReader::new(holder.stdout.take().expect("piped")).read_line(&mut ready);
-    match read {
-        Ok(bytes) if bytes > 0 => Ok(holder),
-        _ => {
-            let _ = holder.wait();
-            Err("a mount namespace cannot be made here".into())
-        }
+    if !read.is_ok_and(|bytes| bytes > 0) {
+        panic!("a mount namespace needs root: unshare ended with {:?}", holder.wait());
     }
+    holder
 }
 
 /// Calls EXT4_IOC_SHUTDOWN (linux/fs/ext4/ext4.h) without flushing the journal.

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::binaries::target_dir;
+use crate::prerequisites::fetched;
 
 const QEMU_7: &str = "qemu-7/unpacked/usr/bin/qemu-aarch64-static";
 /// `getauxval`: for AT_HWCAP (16) the features fp, asimd, evtstrm and crc32; for anything else 0, "unknown".
@@ -25,19 +25,18 @@ pub struct Emulator {
 }
 
 impl Emulator {
-    /// An emulator that supports multicast, with pages of 4 KiB. Returns the reason if it was not downloaded.
-    pub fn with_multicast() -> Result<Emulator, String> {
+    /// An emulator that supports multicast, with pages of 4 KiB.
+    pub fn with_multicast() -> Emulator {
         Emulator::new("qemu-10/unpacked/usr/bin/qemu-aarch64", &[])
     }
 
-    /// An emulator with pages of 16 KiB, as on a Raspberry Pi 5. It does not support multicast. Returns the
-    /// reason if it was not downloaded.
-    pub fn with_large_pages() -> Result<Emulator, String> {
+    /// An emulator with pages of 16 KiB, as on a Raspberry Pi 5. It does not support multicast.
+    pub fn with_large_pages() -> Emulator {
         Emulator::new(QEMU_7, &["-p", "16384"])
     }
 
-    /// A Cortex-A72, which in QEMU has the crypto extension. Returns the reason if it was not downloaded.
-    pub fn cortex_a72() -> Result<Emulator, String> {
+    /// A Cortex-A72, which in QEMU has the crypto extension.
+    pub fn cortex_a72() -> Emulator {
         Emulator::new(QEMU_7, &["-cpu", "cortex-a72"])
     }
 
@@ -62,17 +61,14 @@ impl Emulator {
         command
     }
 
-    fn new(program: &str, args: &[&str]) -> Result<Emulator, String> {
-        let (program, libraries) = (target_dir().join(program), libraries());
-        if !program.is_file() || !libraries.is_dir() {
-            return Err(format!("{} or its libraries could not be fetched", program.display()));
-        }
+    fn new(program: &str, args: &[&str]) -> Emulator {
+        let (program, libraries) = (fetched(program, "arm64"), libraries());
         let words = [&program.to_string_lossy(), "-L", &libraries.to_string_lossy()].map(String::from);
-        Ok(Emulator { launcher: words.into_iter().chain(args.iter().map(|arg| (*arg).to_owned())).collect() })
+        Emulator { launcher: words.into_iter().chain(args.iter().map(|arg| (*arg).to_owned())).collect() }
     }
 }
 
 /// The libraries of Debian 12 for arm64 that our programs need.
 pub fn libraries() -> PathBuf {
-    target_dir().join("arm64-libraries/unpacked")
+    fetched("arm64-libraries/unpacked", "arm64")
 }

@@ -11,8 +11,8 @@
 //! - The user's settings and directories are neither read nor changed.
 //!
 //! An ordinary `cargo test` ignores the tests of this crate. The stages of `cargo xtask test` build the
-//! binaries and run the tests one at a time. A test that cannot run on a machine reports it with [`skip`],
-//! and the stage counts it as skipped.
+//! binaries and run the tests. A test fails if it lacks a tool ([`required`], [`fetched`]) or a privilege
+//! ([`require_root`]).
 
 pub mod attack;
 pub mod bench;
@@ -44,6 +44,7 @@ mod node;
 mod noise;
 mod output;
 mod ports;
+mod prerequisites;
 mod raw;
 mod sandbox;
 mod scratch;
@@ -54,10 +55,7 @@ mod tls;
 mod transactions;
 
 pub use admission::{admit_request, connect_with, fake_identity};
-pub use binaries::{
-    binary, board_binary, control_server, dist_dir, http_client, installed, packages, promtool, release_dir,
-    target_dir,
-};
+pub use binaries::{binary, board_binary, control_server, dist_dir, packages, release_dir, target_dir};
 pub use card::{Card, shut_down};
 pub use churn::{Accepted, MemberChurn};
 pub use cluster::{Cluster, Discovery, is_changing};
@@ -73,6 +71,7 @@ pub use node::{Node, Stop, blob_file};
 pub use noise::Noise;
 pub use output::{expect_exit, output_text};
 pub use ports::{free_ports, network_reserving, with_fixed_ports};
+pub use prerequisites::{fetched, http_client, installed, promtool, require_root, required};
 pub use raw::call_raw;
 pub use sandbox::in_sandbox;
 pub use scratch::Scratch;
@@ -81,8 +80,3 @@ pub use shim::{FakeClock, SlowSync, failing_reads};
 pub use small_disk::SmallDisk;
 pub use tls::TlsClient;
 pub use transactions::{is_overloaded, large_transactions};
-
-/// Reports that this test cannot run on this machine, and why. The caller must return afterwards.
-pub fn skip(reason: &str) {
-    println!("SKIPPED: {reason}");
-}

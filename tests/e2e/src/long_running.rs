@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::eventually;
 use crate::web::{Program, Running};
-use crate::{eventually, skip};
 
 const LIMIT_S: u64 = 60;
 /// What `lock` and `elect` run.
@@ -123,11 +123,7 @@ pub async fn start_all(dir: &Path, admin: &Program, mut user: impl FnMut() -> Pr
     for spec in &COMMANDS {
         let mut program = user();
         if spec.line == MIRROR.line {
-            let Some(rclone) = Program::find("rclone", dir) else {
-                skip("the mirror, because rclone could not be fetched");
-                continue;
-            };
-            program = program.with("PATH", &rclone.folder());
+            program = program.with("PATH", &Program::find("rclone", dir).folder());
         }
         let words: Vec<String> =
             spec.line.split(' ').map(|word| word.replace("DIR", &dir.to_string_lossy())).collect();

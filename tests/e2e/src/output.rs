@@ -15,7 +15,7 @@ pub fn expect_exit(output: &Output, code: i32) -> String {
     text
 }
 
-/// Runs a system tool that may be missing or not permitted. The error is a reason to skip the test.
+/// Runs a system tool and returns its output as the error if it fails.
 pub(crate) fn run_tool(command: &mut Command) -> Result<(), String> {
     let program = command.get_program().to_string_lossy().into_owned();
     match command.stdin(Stdio::null()).output() {

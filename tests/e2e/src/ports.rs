@@ -1,6 +1,5 @@
 //! Free TCP ports on loopback.
 
-use std::io;
 use std::net::TcpListener;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -36,8 +35,8 @@ pub fn free_port() -> u16 {
 /// an outgoing connection may take such a port and block it for a minute after closing. If the machine allows
 /// no namespace, the test runs on the host's network anyway.
 pub fn with_fixed_ports(ports: RangeInclusive<u16>, test: impl FnOnce() + Send) {
-    match network_reserving(ports) {
-        Ok(network) => network.run(test),
+    match Namespace::new() {
+        Ok(network) => reserve(network, ports).run(test),
         Err(error) => {
             println!("this test shares its ports with the rest of the machine: {error}");
             test();
@@ -46,9 +45,14 @@ pub fn with_fixed_ports(ports: RangeInclusive<u16>, test: impl FnOnce() + Send) 
 }
 
 /// A new network with only loopback, in which no outgoing connection gets one of these ports. Needs root.
-pub fn network_reserving(ports: RangeInclusive<u16>) -> io::Result<Namespace> {
-    let network = Namespace::new()?;
+pub fn network_reserving(ports: RangeInclusive<u16>) -> Namespace {
+    reserve(Namespace::create(), ports)
+}
+
+fn reserve(network: Namespace, ports: RangeInclusive<u16>) -> Namespace {
     let reserved = format!("{}-{}", ports.start(), ports.end());
-    network.run(|| std::fs::write("/proc/sys/net/ipv4/ip_local_reserved_ports", reserved))?;
-    Ok(network)
+    network
+        .run(|| std::fs::write("/proc/sys/net/ipv4/ip_local_reserved_ports", reserved))
+        .expect("root may reserve ports");
+    network
 }

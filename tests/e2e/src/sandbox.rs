@@ -7,7 +7,6 @@ use rustix::thread::UnshareFlags;
 
 use crate::lan::Namespace;
 use crate::output::run_tool;
-use crate::skip;
 
 /// The last line hides the settings of an installed rusty-kv.
 const MOUNTS: &str = "
@@ -18,17 +17,11 @@ const MOUNTS: &str = "
     mkdir -p /etc/rusty-kv
     mount -t tmpfs -o mode=755 settings /etc/rusty-kv";
 
-/// Skips the test if the machine does not allow this.
+/// Needs root.
 pub fn in_sandbox(test: impl AsyncFnOnce() + Send) {
-    let network = match Namespace::new() {
-        Ok(network) => network,
-        Err(error) => return skip(&format!("a private network needs root: {error}")),
-    };
-    network.run(|| {
-        if let Err(reason) = leave_mounts().and_then(|()| run_tool(Command::new("sh").args(["-ec", MOUNTS])))
-        {
-            return skip(&reason);
-        }
+    Namespace::create().run(|| {
+        leave_mounts();
+        run_tool(Command::new("sh").args(["-ec", MOUNTS])).expect("root may mount file systems");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         runtime.expect("threads start").block_on(test());
     });
@@ -36,8 +29,8 @@ pub fn in_sandbox(test: impl AsyncFnOnce() + Send) {
 
 /// Affects only this thread, and the threads and processes that it starts.
 #[allow(unsafe_code)]
-fn leave_mounts() -> Result<(), String> {
+fn leave_mounts() {
     // SAFETY: only a new table of file descriptors could be dangerous to other threads, and none is requested.
     let result = unsafe { rustix::thread::unshare_unsafe(UnshareFlags::NEWNS) };
-    result.map_err(|error| format!("private mounts are not allowed here: {error}"))
+    result.expect("a mount namespace needs root");
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::output::run_tool;
+use crate::prerequisites::{require_root, required};
 
 #[derive(Debug)]
 pub struct SmallDisk {
@@ -17,20 +18,19 @@ const FILLER: &str = "filler";
 const FILL_STEP_BYTES: usize = 64 * 1024;
 
 impl SmallDisk {
-    /// Returns the reason if this machine does not allow it.
-    pub fn mount(dir: &Path, name: &str, bytes: u64) -> Result<SmallDisk, String> {
-        if !rustix::process::geteuid().is_root() {
-            return Err("mounting a small file system needs root".into());
-        }
+    pub fn mount(dir: &Path, name: &str, bytes: u64) -> SmallDisk {
+        require_root();
         let image = dir.join(format!("{name}.img"));
         let mount = dir.join(name);
         File::create(&image)
             .and_then(|file| file.set_len(bytes))
             .and_then(|()| fs::create_dir(&mount))
-            .map_err(|error| error.to_string())?;
-        run_tool(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image))?;
-        run_tool(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&mount))?;
-        Ok(SmallDisk { mount })
+            .expect("the scratch directory is writable");
+        run_tool(Command::new(required("mkfs.ext4")).args(["-q", "-m", "0"]).arg(&image))
+            .expect("the image can be formatted");
+        run_tool(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&mount))
+            .expect("the image can be mounted");
+        SmallDisk { mount }
     }
 
     pub fn path(&self) -> &Path {

@@ -11,17 +11,14 @@ use std::time::Instant;
 
 use e2e::boards::{Debian, GIVEN, Testbed, repack};
 use e2e::controller::{Controller, Recorder};
-use e2e::{Scratch, eventually, packages, skip};
+use e2e::{Scratch, eventually, packages};
 
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn install_configure_and_upgrade() {
-    let testbed = match Testbed::set_up("ansible", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("ansible", Debian::Trixie);
     fs::copy(PHOTO, testbed.given().join("photo.png")).unwrap();
     let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
@@ -39,12 +36,9 @@ async fn install_configure_and_upgrade() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn site_fails_if_nobody_takes_the_address() {
-    let testbed = match Testbed::set_up("ansible-address", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("ansible-address", Debian::Trixie);
     let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1"]).await;
     controller.write_inventory();

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
 use e2e::controller::{Controller, Recorder, Run};
-use e2e::{eventually, http_client, skip, target_dir, token_in};
+use e2e::{eventually, http_client, target_dir, token_in};
 use serde_json::{Map, Value as Json};
 
 /// All tuning options.
@@ -30,7 +30,7 @@ const LIMIT_S: u64 = 60;
 const PULLING: &str = "power_time=20s";
 
 #[test]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 fn argument_specs_match_defaults() {
     let roles = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ansible/roles");
     let mut looked_at = 0;
@@ -61,12 +61,9 @@ fn yaml(path: &Path) -> Json {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn add_replace_and_remove_boards() {
-    let testbed = match Testbed::set_up("ansible-boards", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("ansible-boards", Debian::Trixie);
     let mut controller = Controller::with_three_boards_and_laptop(&testbed).await;
     form(&controller).await;
 
@@ -101,7 +98,7 @@ async fn form(controller: &Controller<'_>) {
 
 /// A mirror is set up, left alone, and stopped. The boards have no source for rclone, so they get it beforehand.
 async fn mirror(controller: &Controller<'_>, testbed: &Testbed) {
-    let Some(rclone) = http_client("rclone") else { return skip("rclone could not be fetched") };
+    let rclone = http_client("rclone");
     fs::copy(rclone, testbed.given().join("rclone")).unwrap();
     let boards = &controller.boards;
     boards.iter().for_each(|board| drop(board.shell(&format!("sudo install {GIVEN}/rclone /usr/bin/"))));

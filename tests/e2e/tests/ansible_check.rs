@@ -4,17 +4,14 @@ use std::fs;
 
 use e2e::boards::{Board, Debian, Testbed};
 use e2e::controller::Controller;
-use e2e::{skip, token_in};
+use e2e::token_in;
 
 const KEYS: &str = "rusty-kv list --json";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn check_reports_and_cleans_up() {
-    let testbed = match Testbed::set_up("ansible-check", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("ansible-check", Debian::Trixie);
     let controller = Controller::with_three_boards_and_laptop(&testbed).await;
     form(&controller.boards, controller.laptop.as_ref().unwrap());
     let first = &controller.boards[0];

@@ -4,7 +4,7 @@ use std::fs;
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
 use e2e::controller::{Controller, Recorder};
-use e2e::{eventually, skip, token_in};
+use e2e::{eventually, token_in};
 
 const BOARDS: [&str; 3] = ["pi1", "pi2", "pi3"];
 const DISK_BYTES: u64 = 2 << 30;
@@ -13,14 +13,11 @@ const HEALTHY: &str = "rusty-kv --timeout 2m wait --healthy";
 const WITHOUT_UDEV: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/shim/without_udev");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn move_to_disks() {
-    let mut testbed = match Testbed::set_up("ansible-disks", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
-    if let Err(reason) = BOARDS.iter().try_for_each(|name| testbed.add_disk(name, DISK_BYTES)) {
-        return skip(&reason);
+    let mut testbed = Testbed::set_up("ansible-disks", Debian::Trixie);
+    for name in BOARDS {
+        testbed.add_disk(name, DISK_BYTES);
     }
     fs::copy(WITHOUT_UDEV, testbed.given().join("without_udev")).unwrap();
     let mut controller = Controller::new(&testbed);

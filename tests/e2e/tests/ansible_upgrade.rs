@@ -6,7 +6,7 @@ use std::{env, fs, thread};
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
 use e2e::controller::{Controller, Recorder};
-use e2e::{copy_dir, eventually, skip, token_in};
+use e2e::{copy_dir, eventually, token_in};
 use serde_json::Value;
 
 /// Names the directory with the previous release's packages.
@@ -47,25 +47,22 @@ echo "$n"
 const LIST: &str = "./old -o json list | grep -e cams/front -e cams/note -e cams/medium -e motto";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn previous_release_is_upgraded_under_load() {
     upgrade(Debian::Trixie).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn previous_release_is_upgraded_on_debian_12() {
     upgrade(Debian::Bookworm).await;
 }
 
 async fn upgrade(debian: Debian) {
     let Some(previous) = env::var_os(PREVIOUS_VARIABLE) else {
-        return skip(&format!("{PREVIOUS_VARIABLE} names no directory with the previous release's packages"));
+        panic!("set {PREVIOUS_VARIABLE} to a directory with the previous release's packages");
     };
-    let testbed = match Testbed::set_up("upgrade", debian) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("upgrade", debian);
     copy_dir(Path::new(&previous), &testbed.given().join("previous"));
     fs::copy(PHOTO, testbed.given().join("photo.png")).unwrap();
     let controller = Controller::with_three_boards_and_laptop(&testbed).await;

@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use e2e::{Cluster, Discovery, Emulator, board_binary, libraries, skip};
+use e2e::{Cluster, Discovery, Emulator, board_binary, libraries};
 
 const PROGRAMS: [&str; 2] = ["rusty-kvd", "rusty-kv"];
 
@@ -20,7 +20,7 @@ const LIBRARIES: [&str; 5] =
 const PAGE_BYTES: u64 = 64 * 1024;
 
 #[test]
-#[ignore = "needs the arm64 programs"]
+#[ignore = "end-to-end"]
 fn requires_only_debian_12() {
     for program in PROGRAMS {
         let header = tool("readelf", &["-h"], program);
@@ -104,7 +104,7 @@ const CALLED_WHERE_KNOWN: [(&str, &str); 12] = [
 ];
 
 #[test]
-#[ignore = "needs the arm64 programs"]
+#[ignore = "end-to-end"]
 fn optional_instructions_are_gated() {
     for program in PROGRAMS {
         let listing = tool("objdump", &["--disassemble", "--no-show-raw-insn"], program);
@@ -153,7 +153,7 @@ fn extension_of(instruction: &str) -> Option<&'static str> {
 }
 
 #[test]
-#[ignore = "needs the arm64 programs"]
+#[ignore = "end-to-end"]
 fn no_planted_faults_or_custom_allocator() {
     for program in PROGRAMS {
         let content = fs::read(board_binary(program)).unwrap();
@@ -193,37 +193,27 @@ const TIMING: [&str; 4] = ["--heartbeat-ms", "500", "--election-ms", "1500-3000"
 const KEY: &str = "photos/astronaut";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn cluster_forms_by_mdns() {
-    match Emulator::with_multicast() {
-        Ok(emulator) => upload_and_fail_over("arm64-mdns", Discovery::Mdns, &emulator).await,
-        Err(reason) => skip(&reason),
-    }
+    let emulator = Emulator::with_multicast();
+    upload_and_fail_over("arm64-mdns", Discovery::Mdns, &emulator).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn works_with_16k_pages() {
-    match Emulator::with_large_pages() {
-        Ok(emulator) => {
-            let page =
-                emulator.command(&libraries().join("usr/bin/getconf")).arg("PAGESIZE").output().unwrap();
-            assert_eq!(String::from_utf8_lossy(&page.stdout).trim(), "16384", "{page:?}");
-            upload_and_fail_over("arm64-pages", Discovery::Peers, &emulator).await;
-        }
-        Err(reason) => skip(&reason),
-    }
+    let emulator = Emulator::with_large_pages();
+    let page = emulator.command(&libraries().join("usr/bin/getconf")).arg("PAGESIZE").output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&page.stdout).trim(), "16384", "{page:?}");
+    upload_and_fail_over("arm64-pages", Discovery::Peers, &emulator).await;
 }
 
 /// QEMU has no processor without the crypto extension. So the test hides it from the programs, and its
 /// instructions are replaced by undefined ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn works_without_crypto_extension() {
-    let with_crypto = match Emulator::cortex_a72() {
-        Ok(emulator) => emulator,
-        Err(reason) => return skip(&reason),
-    };
+    let with_crypto = Emulator::cortex_a72();
     let mut cluster = Cluster::new("arm64-pi4", 1, Discovery::Alone).with_slow_timing().serving_http();
     let home = cluster.path().to_path_buf();
     let pi_4 = with_crypto.reporting_pi_4(&home);

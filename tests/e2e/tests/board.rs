@@ -16,7 +16,7 @@ use std::net::Ipv4Addr;
 use std::time::Instant;
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::{eventually, skip, token_in};
+use e2e::{eventually, token_in};
 
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
 const UNIT: &str = "rusty-kv";
@@ -26,12 +26,9 @@ const LIMIT_S: u64 = 90;
 const WATCHDOG_LIMIT_S: u64 = 120;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn cluster_survives_board_failures() {
-    let testbed = match Testbed::set_up("board", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("board", Debian::Trixie);
     testbed.publish();
     fs::copy(PHOTO, testbed.given().join("photo.png")).unwrap();
     let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));

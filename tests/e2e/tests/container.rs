@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use e2e::boards::Containers;
 use e2e::web::{Request, Response};
-use e2e::{eventually, expect_exit, free_ports, output_text, release_dir, skip, token_in};
+use e2e::{eventually, expect_exit, free_ports, output_text, release_dir, token_in};
 
 const TOP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
@@ -25,12 +25,9 @@ class Receiver(BaseHTTPRequestHandler):
 HTTPServer(("", 8000), Receiver).serve_forever()'"#;
 
 #[tokio::test]
-#[ignore = "runs containers"]
+#[ignore = "end-to-end"]
 async fn data_outlives_the_container() {
-    let containers = match Containers::set_up("container") {
-        Ok(containers) => containers,
-        Err(reason) => return skip(&reason),
-    };
+    let containers = Containers::set_up("container");
     start_cluster_of_one(&containers).await;
     let process = run(&mut containers.exec("pi1", &["cat", "/proc/1/status"]));
     assert!(process.contains("rusty-kvd") && process.contains("Uid:\t50051\t50051"), "{process}");
@@ -52,12 +49,9 @@ async fn data_outlives_the_container() {
 }
 
 #[tokio::test]
-#[ignore = "runs containers"]
+#[ignore = "end-to-end"]
 async fn one_node_grows_to_three() {
-    let containers = match Containers::set_up("container-grow") {
-        Ok(containers) => containers,
-        Err(reason) => return skip(&reason),
-    };
+    let containers = Containers::set_up("container-grow");
     start_cluster_of_one(&containers).await;
     let token = token_in(&run(&mut containers.exec("pi1", &["rusty-kv", "token", "new"])));
     for node in ["pi2", "pi3"] {
@@ -80,16 +74,10 @@ async fn one_node_grows_to_three() {
 }
 
 #[tokio::test]
-#[ignore = "runs containers"]
+#[ignore = "end-to-end"]
 async fn notifications_reach_a_local_name() {
-    let containers = match Containers::set_up("container-mdns") {
-        Ok(containers) => containers,
-        Err(reason) => return skip(&reason),
-    };
-    let avahi = match containers.start_avahi_host("receiver", RECEIVER) {
-        Ok(option) => option,
-        Err(reason) => return skip(&reason),
-    };
+    let containers = Containers::set_up("container-mdns");
+    let avahi = containers.start_avahi_host("receiver", RECEIVER);
     // No DNS query leaves the container, so none is answered. libnss-mdns first asks whether DNS has `.local`.
     containers
         .start_with("pi1", &[&avahi, "--dns=127.0.0.1", "--dns-option=timeout:1", "--dns-option=attempts:1"]);
@@ -103,15 +91,11 @@ async fn notifications_reach_a_local_name() {
 }
 
 #[tokio::test]
-#[ignore = "runs containers"]
+#[ignore = "end-to-end"]
 async fn compose_shows_a_picture_across_down_and_up() {
-    let containers = match Containers::set_up("container-compose") {
-        Ok(containers) => containers,
-        Err(reason) => return skip(&reason),
-    };
-    if !containers.compose(&["version"]).output().is_ok_and(|output| output.status.success()) {
-        return skip("Docker Compose is not installed");
-    }
+    let containers = Containers::set_up("container-compose");
+    let has_compose = containers.compose(&["version"]).output().is_ok_and(|output| output.status.success());
+    assert!(has_compose, "Docker Compose is missing; run `cargo xtask test container`");
     let dir = release_dir().unwrap_or_else(|| PathBuf::from(TOP));
     let mut file = fs::read_to_string(dir.join("compose.yaml")).unwrap();
     let addresses = free_ports::<3>().map(|port| format!("127.0.0.1:{port}"));

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use e2e::boards::{Debian, GIVEN, Testbed};
-use e2e::{copy_dir, dist_dir, eventually, expect_exit, release_dir, skip, target_dir, token_in};
+use e2e::{copy_dir, dist_dir, eventually, expect_exit, release_dir, target_dir, token_in};
 use serde_json::Value;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -19,12 +19,9 @@ const VERIFY: &str = "gpg --dearmor < rusty-kv.asc > rusty-kv.gpg
 const START: &str = "rusty-kvd --http 0.0.0.0:50080 --heartbeat-ms 200 --election-ms 1000-2000";
 
 #[tokio::test]
-#[ignore = "run by the stage `install`"]
+#[ignore = "end-to-end"]
 async fn archive_runs_the_example() {
-    let testbed = match Testbed::set_up("archive", Debian::MinimalBookworm) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("archive", Debian::MinimalBookworm);
     let name = format!("rusty-kv-{VERSION}-linux-{ARCH}");
     let archive = format!("{name}.tar.gz");
     let download = |file: &str| fs::copy(dist_dir().join(file), testbed.given().join(file)).expect(file);
@@ -43,12 +40,9 @@ async fn archive_runs_the_example() {
 }
 
 #[tokio::test]
-#[ignore = "run by the stage `install`"]
+#[ignore = "end-to-end"]
 async fn cargo_install_runs_the_example() {
-    let testbed = match Testbed::set_up("cargo-install", Debian::MinimalBookworm) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("cargo-install", Debian::MinimalBookworm);
     let programs = target_dir().join("install/dest/bin");
     assert!(programs.is_dir(), "{} is missing; `cargo xtask test install` makes it", programs.display());
     copy_dir(&programs, &testbed.given().join("bin"));

@@ -12,7 +12,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::{Scratch, eventually, packages, skip, token_in};
+use e2e::{Scratch, eventually, packages, token_in};
 
 const UNIT: &str = "rusty-kv";
 const ADDRESS_UNIT: &str = "rusty-kv-address";
@@ -23,7 +23,7 @@ const BOARDS: usize = 3;
 const OWN_SETTINGS: &[u8] = b"[limits]\nmax_uploads = 3\n";
 
 #[test]
-#[ignore = "looks at packages"]
+#[ignore = "end-to-end"]
 fn no_planted_faults() {
     let scratch = Scratch::new("shipped");
     let programs = unpack_programs(scratch.path());
@@ -65,12 +65,9 @@ fn names_of_faults() -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn installs_on_debian_13() {
-    let testbed = match Testbed::set_up("package-13", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("package-13", Debian::Trixie);
     testbed.publish();
     let board = testbed.board("pi1");
     board.booted().await;
@@ -101,12 +98,9 @@ fn install(board: &Board<'_>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn upgrade_remove_and_purge() {
-    let testbed = match Testbed::set_up("package", Debian::Bookworm) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("package", Debian::Bookworm);
     testbed.publish();
     let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));
     for board in &boards {

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use e2e::power::{Loss, PowerCluster, Uploads};
-use e2e::{Load, MemberChurn, Noise, Plan, client_command, control_server, is_changing, skip};
+use e2e::{Load, MemberChurn, Noise, Plan, client_command, control_server, is_changing};
 use linearizability::{STEPS_MAX, Verdict, check};
 use proto::v1::push_blob_request::{Header, Part};
 use proto::v1::{HaveQuestion, PullBlobRequest, PushBlobRequest};
@@ -62,25 +62,19 @@ fn plan() -> Plan {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn single_node_power_cuts() {
     let cuts = cuts("RUSTY_KV_POWER_CUTS_OF_ONE", CUTS_OF_ONE);
-    let mut test = match PowerTest::begin("power-one").await {
-        Ok(test) => test,
-        Err(reason) => return skip(&reason),
-    };
+    let mut test = PowerTest::begin("power-one").await;
     assert_no_loss(test.cut_one_by_one(cuts).await);
     assert_no_loss(test.end().await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn whole_cluster_power_cuts() {
     let cuts = cuts("RUSTY_KV_POWER_CUTS_OF_ALL", CUTS_OF_ALL);
-    let mut test = match PowerTest::begin("power-all").await {
-        Ok(test) => test,
-        Err(reason) => return skip(&reason),
-    };
+    let mut test = PowerTest::begin("power-all").await;
     assert_no_loss(test.cut_all_at_once(cuts).await);
     assert_no_loss(test.end().await);
 }
@@ -132,22 +126,13 @@ struct Count {
 }
 
 impl PowerTest {
-    async fn begin(name: &str) -> Result<PowerTest, String> {
+    async fn begin(name: &str) -> PowerTest {
         let start = Instant::now();
-        let power = PowerCluster::with_spare(name).await?;
+        let power = PowerCluster::with_spare(name).await;
         let load = Load::start(&power.cluster, plan()).await;
         let uploads = Uploads::start(&power.cluster).await;
         let churn = MemberChurn::of(&power.cluster).await;
-        Ok(PowerTest {
-            power,
-            load,
-            uploads,
-            churn,
-            count: Count::default(),
-            acknowledged: 0,
-            hashed: 0,
-            start,
-        })
+        PowerTest { power, load, uploads, churn, count: Count::default(), acknowledged: 0, hashed: 0, start }
     }
 
     async fn cut_one_by_one(&mut self, cuts: usize) -> Result<(), Loss> {
@@ -384,15 +369,12 @@ fn pseudorandom_delay(ms: u64, draw: usize) -> Duration {
 /// New nodes form their cluster while their power is cut repeatedly. Each keeps its identity, and in the end
 /// there is one cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn formation_under_power_cuts() {
     const CLUSTERS: usize = 4;
     const CUTS: usize = 5;
     for number in 0..CLUSTERS {
-        let mut power = match PowerCluster::blank("power-form", None, &[]) {
-            Ok(power) => power,
-            Err(reason) => return skip(&reason),
-        };
+        let mut power = PowerCluster::blank("power-form", None, &[]);
         let all = power.all();
         for cut in 0..CUTS {
             assert_no_loss(power.start(&all));
@@ -409,16 +391,11 @@ const EATMYDATA: &str = "libeatmydata.so";
 
 /// The control experiment for the harness: it must detect nodes that sync nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn missing_syncs_are_detected() {
-    let Some(library) = eatmydata() else {
-        return skip(&format!("{EATMYDATA} is missing: apt-get install libeatmydata1"));
-    };
+    let library = eatmydata();
     let env = [("LD_PRELOAD".to_owned(), library.to_string_lossy().into_owned())];
-    let mut power = match PowerCluster::of_three("power-swallow", None, &env).await {
-        Ok(power) => power,
-        Err(reason) => return skip(&reason),
-    };
+    let mut power = PowerCluster::of_three("power-swallow", None, &env).await;
     // The formed cluster is kept. Only writes that are acknowledged from now on can be lost.
     power.sync_cards();
     for cut in 1..=5 {
@@ -447,21 +424,19 @@ async fn lose_power_under_load(power: &mut PowerCluster) -> Result<(), Loss> {
     }
 }
 
-fn eatmydata() -> Option<PathBuf> {
+fn eatmydata() -> PathBuf {
     let dirs = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
-    dirs.chain(["/usr/lib".into()]).map(|dir| dir.join(EATMYDATA)).find(|path| path.is_file())
+    let library = dirs.chain(["/usr/lib".into()]).map(|dir| dir.join(EATMYDATA)).find(|path| path.is_file());
+    library.unwrap_or_else(|| panic!("{EATMYDATA} is missing; run `sudo apt install libeatmydata1`"))
 }
 
 /// The power test that users run themselves: the command line writes values and records those that are
 /// acknowledged, the power is cut, and all of them are still there. Values that are then removed by hand are
 /// reported.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn powertest_reports_lost_writes() {
-    let mut power = match PowerCluster::of_three("power-owner", None, &[]).await {
-        Ok(power) => power,
-        Err(reason) => return skip(&reason),
-    };
+    let mut power = PowerCluster::of_three("power-owner", None, &[]).await;
     let writer = start_powertest(&power);
     wait_for_ledger(&power, WARM_WRITES).await;
     power.cluster.cli(&["download", &a_key(&power, "image-0"), "older"], 0);
@@ -535,15 +510,12 @@ async fn expect_leader(power: &mut PowerCluster) -> usize {
 /// the sync of the directory loses the blob in the same test. This shows that the cut happens between the
 /// confirmation and the next sync.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn acknowledged_blob_is_durable() {
     const TRIALS: u64 = 3;
     for (fault, is_honest) in [("", true), ("no-directory-sync", false)] {
         let env = [("RUSTY_KV_PLANTED".to_owned(), fault.to_owned())];
-        let mut power = match PowerCluster::of_three("power-have", Some(control_server()), &env).await {
-            Ok(power) => power,
-            Err(reason) => return skip(&reason),
-        };
+        let mut power = PowerCluster::of_three("power-have", Some(control_server()), &env).await;
         let mut kept = 0;
         for trial in 0..TRIALS {
             kept +=

@@ -12,13 +12,13 @@ const SYNC_MS: u64 = 500;
 const LOAD_TIME: Duration = Duration::from_secs(6);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn lagging_follower_reads_are_fresh() {
     assert_eq!(reads_beside_a_slow_follower("fresh-reads", None).await, Verdict::Ok);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn planted_stale_reads_are_detected() {
     match reads_beside_a_slow_follower("stale-reads", Some("local-reads")).await {
         Verdict::Violation(explanation) => println!("detected, as expected: {explanation}"),

@@ -9,8 +9,9 @@ use std::process::Command;
 
 use super::engine::Engine;
 use super::{Debian, lay_network};
-use crate::binaries::{dist_dir, installed, target_dir};
+use crate::binaries::{dist_dir, target_dir};
 use crate::output::expect_exit;
+use crate::prerequisites::{installed, require_root};
 use crate::scratch::Scratch;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -27,12 +28,10 @@ pub struct Containers {
 }
 
 impl Containers {
-    /// Loads the image, and creates a network with multicast. Returns the reason if this machine does not allow it.
-    pub fn set_up(test: &str) -> Result<Containers, String> {
-        if !rustix::process::geteuid().is_root() {
-            return Err("containers need root".into());
-        }
-        let mut engine = Engine::find_or_start()?;
+    /// Loads the image, and creates a network with multicast.
+    pub fn set_up(test: &str) -> Containers {
+        require_root();
+        let mut engine = Engine::find_or_start();
         let scratch = Scratch::new(test);
         let name = scratch.path().file_name().expect("it has a name").to_string_lossy().to_lowercase();
 
@@ -56,7 +55,7 @@ impl Containers {
             "docker ps --all {all} rm --force --volumes; docker volume ls {all} volume rm; \
              docker network rm {name}_default"
         ));
-        Ok(Containers { engine, scratch, name })
+        Containers { engine, scratch, name }
     }
 
     /// Starts a node in a new container, with the volume of the earlier ones of that name.
@@ -65,9 +64,9 @@ impl Containers {
     }
 
     /// Starts a host of this name that runs avahi and `script`. Returns the option with which a container has avahi's
-    /// socket, or the reason if this machine cannot make the host's image.
-    pub fn start_avahi_host(&self, host: &str, script: &str) -> Result<String, String> {
-        let (image, container) = (super::image::flashed(&self.engine, Debian::Trixie)?, self.container(host));
+    /// socket.
+    pub fn start_avahi_host(&self, host: &str, script: &str) -> String {
+        let (image, container) = (super::image::flashed(&self.engine, Debian::Trixie), self.container(host));
         let volume = format!("--volume={container}:/run/avahi-daemon");
         let script = format!(
             "sed -i 's/^#*enable-dbus=.*/enable-dbus=no/' /etc/avahi/avahi-daemon.conf; \
@@ -76,7 +75,7 @@ impl Containers {
         let named = ["run", "--detach", "--name", &container, "--hostname", host, "--network", &self.name];
         let args = [&named[..], &[&volume, &image, "sh", "-ec", &script]].concat();
         self.engine.ask(&args).expect("a container can be started");
-        Ok(format!("{volume}:ro"))
+        format!("{volume}:ro")
     }
 
     /// Like [`start`](Self::start), with more options of `docker run`.

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::cleanup::Cleanup;
 use crate::binaries::target_dir;
+use crate::prerequisites::required;
 
 /// Long, because an earlier engine may take some time to end.
 const START_LIMIT_S: u64 = 60;
@@ -27,23 +28,17 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Returns the reason if this machine does not allow it.
-    pub fn find_or_start() -> Result<Engine, String> {
-        let found = Engine { host: None, cleanup: Cleanup::start("").map_err(|error| error.to_string())? };
+    pub fn find_or_start() -> Engine {
+        let found = Engine { host: None, cleanup: Cleanup::start("").expect("a shell starts") };
         if found.is_up() {
-            return Ok(found);
+            return found;
         }
-        let installed = ["docker", "dockerd"]
-            .iter()
-            .all(|program| Command::new(program).arg("--version").output().is_ok());
-        if installed {
-            Engine::start()
-        } else {
-            Err("no container engine runs here, and none is installed (Debian: docker.io)".into())
-        }
+        required("docker");
+        required("dockerd");
+        Engine::start()
     }
 
-    fn start() -> Result<Engine, String> {
+    fn start() -> Engine {
         let data = target_dir().join("engine");
         let log = data.join("log");
         // The last log line of an earlier engine must not be mistaken for one of this engine.
@@ -51,7 +46,7 @@ impl Engine {
             .and_then(|()| fs::write(&log, ""))
             // runc rejects a path with a symbolic link.
             .and_then(|()| data.canonicalize())
-            .map_err(|error| format!("{}: {error}", data.display()))?;
+            .unwrap_or_else(|error| panic!("{}: {error}", data.display()));
         // In the temporary directory, because the path of a socket must be short.
         let run = std::env::temp_dir().join(format!("rusty-kv-engine-{}", std::process::id()));
         let (run, data) = (run.display(), data.display());
@@ -62,13 +57,13 @@ impl Engine {
         let first = format!(
             "export DOCKER_HOST={host}; (flock 9 && {serve}) 9>'{data}/lock' >'{data}/log' 2>&1 & engine=$!"
         );
-        let mut cleanup = Cleanup::start(&first).map_err(|error| error.to_string())?;
+        let mut cleanup = Cleanup::start(&first).expect("a shell starts");
         cleanup.defer(&format!("kill $engine; wait $engine; rm -rf {run}"));
         let engine = Engine { host: Some(host), cleanup };
         let end = Instant::now() + Duration::from_secs(START_LIMIT_S);
         while !engine.is_up() {
             if let Some(complaint) = last_line(&log).filter(|line| line.contains(GIVES_UP)) {
-                return Err(format!("the container engine does not run here: {complaint}"));
+                panic!("the container engine does not run here: {complaint}");
             }
             assert!(
                 Instant::now() < end,
@@ -77,7 +72,7 @@ impl Engine {
             );
             std::thread::sleep(Duration::from_millis(POLL_MS));
         }
-        Ok(engine)
+        engine
     }
 
     fn is_up(&self) -> bool {

@@ -8,6 +8,7 @@ use std::fs;
 use std::process::{Command, Output};
 
 use super::engine::Engine;
+use crate::prerequisites::required;
 use crate::scratch::Scratch;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -111,32 +112,31 @@ chmod +x sbin/init
 /// again in the layout with which Debian boots.
 const START: &str = r#"CMD ["sh", "-c", "umount -R /sys/fs/cgroup; mount -t cgroup2 cgroup2 /sys/fs/cgroup; exec /sbin/init"]"#;
 
-/// Returns the name of the image and makes the image if it does not exist. Returns the reason if this machine
-/// cannot make it.
-pub fn flashed(engine: &Engine, debian: Debian) -> Result<String, String> {
+/// Returns the name of the image and makes the image if it does not exist.
+pub fn flashed(engine: &Engine, debian: Debian) -> String {
     let (packages, script) = debian.recipe();
     let recipe = blake3::hash([packages.as_str(), &script, START].concat().as_bytes()).to_hex();
     let name = format!("rusty-kv-board-{}:{}", debian.codename(), &recipe[..12]);
     if engine.ask(&["image", "inspect", &name]).is_ok() {
-        return Ok(name);
+        return name;
     }
-    let sources = sources(debian)?;
+    let sources = sources(debian);
     let scratch = Scratch::new("board-image");
     let file = |name: &str| scratch.path().join(name).to_string_lossy().into_owned();
     let (customize, listed, tar) = (file("customize"), file("sources"), file("card.tar"));
     fs::write(&customize, script)
         .and_then(|()| fs::write(&listed, sources))
         .expect("the scratch directory is writable");
-    let mut make = Command::new("mmdebstrap");
+    let mut make = Command::new(required("mmdebstrap"));
     make.args(["--quiet", "--variant=apt", "--dpkgopt=force-unsafe-io"]).arg(format!("--include={packages}"));
-    make.args(apt_options()?).arg(format!("--customize-hook=sh {customize} \"$1\"")).args([
+    make.args(apt_options()).arg(format!("--customize-hook=sh {customize} \"$1\"")).args([
         debian.codename(),
         &tar,
         &listed,
     ]);
-    succeeded(&make.output().map_err(|error| format!("mmdebstrap does not start: {error}"))?);
+    succeeded(&make.output().unwrap_or_else(|error| panic!("mmdebstrap does not start: {error}")));
     succeeded(&engine.run(&["import", "--change", "ENV container=docker", "--change", START, &tar, &name]));
-    Ok(name)
+    name
 }
 
 /// Panics on failure, because a machine that gets this far has everything that is needed. A failure is then a
@@ -151,35 +151,36 @@ fn succeeded(output: &Output) {
 }
 
 /// The machine's own apt sources, with its release name replaced by the wanted one.
-fn sources(debian: Debian) -> Result<String, String> {
+fn sources(debian: Debian) -> String {
     let format = "deb $(REPO_URI) $(CODENAME) $(COMPONENT)";
     let list =
         || answer("apt-get", &["indextargets", "--format", format, "Created-By: Packages", "Origin: Debian"]);
-    let mut listed = list()?;
+    let mut listed = list();
     if listed.is_empty() {
         // apt knows the origin of a source only after it has downloaded the package lists.
-        answer("apt-get", &["update"])?;
-        listed = list()?;
+        answer("apt-get", &["update"]);
+        listed = list();
     }
-    if listed.is_empty() {
-        return Err("boards are made of Debian's packages, and this machine's apt sources offer none".into());
-    }
-    let own = answer("sh", &["-c", ". /etc/os-release && echo $VERSION_CODENAME"])?;
-    Ok(listed.replace(own.trim(), debian.codename()))
+    assert!(
+        !listed.is_empty(),
+        "boards are made of Debian's packages, and this machine's apt sources offer none"
+    );
+    let own = answer("sh", &["-c", ". /etc/os-release && echo $VERSION_CODENAME"]);
+    listed.replace(own.trim(), debian.codename())
 }
 
 /// The machine's proxy settings for apt, and whether it checks the age of package lists.
-fn apt_options() -> Result<Vec<String>, String> {
+fn apt_options() -> Vec<String> {
     let wanted = ["Acquire::http", "Acquire::https", "Acquire::Check-Valid-Until", "Acquire::Check-Date"];
     let set =
-        answer("apt-config", &[&["dump", "--no-empty", "--format", "%F \"%v\"%n"], &wanted[..]].concat())?;
-    Ok(set.lines().map(|option| format!("--aptopt={option}")).collect())
+        answer("apt-config", &[&["dump", "--no-empty", "--format", "%F \"%v\"%n"], &wanted[..]].concat());
+    set.lines().map(|option| format!("--aptopt={option}")).collect()
 }
 
-fn answer(program: &str, args: &[&str]) -> Result<String, String> {
+fn answer(program: &str, args: &[&str]) -> String {
     let output = Command::new(program)
         .args(args)
         .output()
-        .map_err(|error| format!("{program} does not start: {error}"))?;
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        .unwrap_or_else(|error| panic!("{program} does not start: {error}"));
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }

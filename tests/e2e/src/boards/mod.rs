@@ -27,6 +27,7 @@ use std::process::Command;
 
 use crate::binaries::{binary, dist_dir};
 use crate::output::{output_text, run_tool};
+use crate::prerequisites::{require_root, required};
 use crate::scratch::Scratch;
 
 pub use board::Board;
@@ -56,13 +57,11 @@ pub struct Testbed {
 }
 
 impl Testbed {
-    /// Creates the network, without any board. Returns the reason if this machine does not allow it.
-    pub fn set_up(test: &str, debian: Debian) -> Result<Testbed, String> {
-        if !rustix::process::geteuid().is_root() {
-            return Err("boards in containers need root".into());
-        }
-        let mut engine = Engine::find_or_start()?;
-        let image = image::flashed(&engine, debian)?;
+    /// Creates the network, without any board.
+    pub fn set_up(test: &str, debian: Debian) -> Testbed {
+        require_root();
+        let mut engine = Engine::find_or_start();
+        let image = image::flashed(&engine, debian);
         let scratch = Scratch::new(test);
         let name = scratch.path().file_name().expect("it has a name").to_string_lossy().into_owned();
         fs::create_dir(scratch.path().join("given")).expect("the scratch directory is writable");
@@ -72,7 +71,7 @@ impl Testbed {
             "docker ps --all --quiet --filter label={name} | xargs --no-run-if-empty \
                                     docker rm --force --volumes"
         ));
-        Ok(Testbed { engine, scratch, name, image, disks: BTreeMap::new() })
+        Testbed { engine, scratch, name, image, disks: BTreeMap::new() }
     }
 
     /// The directory whose contents all boards see.
@@ -106,21 +105,18 @@ impl Testbed {
         assert!(output.status.success(), "no repository: {}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// Makes an empty ext4 file system, which the board of this name will have as `/dev/sda1`. Returns the
-    /// reason if this machine does not allow it.
-    pub fn add_disk(&mut self, board: &str, bytes: u64) -> Result<(), String> {
+    /// Makes an empty ext4 file system, which the board of this name will have as `/dev/sda1`.
+    pub fn add_disk(&mut self, board: &str, bytes: u64) {
         let image = self.scratch.path().join(format!("{board}.img"));
-        File::create(&image).and_then(|file| file.set_len(bytes)).map_err(|error| error.to_string())?;
-        run_tool(Command::new("mkfs.ext4").arg("-q").arg(&image))?;
+        File::create(&image).and_then(|file| file.set_len(bytes)).expect("the scratch directory is writable");
+        run_tool(Command::new(required("mkfs.ext4")).arg("-q").arg(&image))
+            .expect("the image can be formatted");
         let attached = Command::new("losetup").args(["--find", "--show"]).arg(&image).output();
-        let attached = attached.map_err(|error| error.to_string())?;
-        if !attached.status.success() {
-            return Err(output_text(&attached));
-        }
+        let attached = attached.expect("losetup starts");
+        assert!(attached.status.success(), "{}", output_text(&attached));
         let device = String::from_utf8_lossy(&attached.stdout).trim().to_owned();
         self.engine.defer(&format!("losetup --detach {device}"));
         self.disks.insert(board.into(), device);
-        Ok(())
     }
 
     /// Starts a board with this host name and a new card.

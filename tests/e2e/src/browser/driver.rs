@@ -9,9 +9,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::Screen;
-use crate::binaries::installed;
 use crate::deadline::eventually;
 use crate::ports::free_port;
+use crate::prerequisites::required;
 use crate::web::Request;
 
 const START_LIMIT_S: u64 = 20;
@@ -43,8 +43,8 @@ pub struct Driver {
 }
 
 impl Driver {
-    pub async fn start(home: &Path, screen: Screen, downloads: &Path) -> Option<Driver> {
-        let (browser, driver) = (installed("chromium")?, installed("chromedriver")?);
+    pub async fn start(home: &Path, screen: Screen, downloads: &Path) -> Driver {
+        let (browser, driver) = (required("chromium"), required("chromedriver"));
         let mut driver = Driver::launch(&driver, home, &[]).await;
 
         let mut args: Vec<String> = QUIET.map(String::from).into();
@@ -77,7 +77,7 @@ impl Driver {
         let begun = driver.begin_session(wanted).await;
         let pid = begun["capabilities"]["goog:processID"].as_i64().and_then(|pid| i32::try_from(pid).ok());
         driver.browser = pid.and_then(Pid::from_raw);
-        Some(driver)
+        driver
     }
 
     /// Starts a driver with these additional environment variables, and waits until it answers.

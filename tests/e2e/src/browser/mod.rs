@@ -51,12 +51,11 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts a browser with its files in `home`. `None` if this machine has none, which a test reports with
-    /// [`skip`](crate::skip).
-    pub async fn open(home: &Path, screen: Screen) -> Option<Browser> {
+    /// Starts a browser with its files in `home`.
+    pub async fn open(home: &Path, screen: Screen) -> Browser {
         let downloads = home.join(format!("downloads-{}", screen.name));
         fs::create_dir_all(&downloads).expect("the scratch directory is writable");
-        Some(Browser { driver: Driver::start(home, screen, &downloads).await?, downloads })
+        Browser { driver: Driver::start(home, screen, &downloads).await, downloads }
     }
 
     /// Opens a URL and waits until the page has loaded.

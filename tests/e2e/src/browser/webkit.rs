@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use super::{Browser, Driver};
-use crate::binaries::installed;
+use crate::prerequisites::required;
 
 #[derive(Debug)]
 pub struct WebKit {
@@ -19,13 +19,13 @@ pub struct WebKit {
 }
 
 impl WebKit {
-    /// Starts it with its files in `home`. `None` if it is not installed.
-    pub async fn open(home: &Path) -> Option<WebKit> {
-        let program = installed("WebKitWebDriver")?;
-        let (display, name) = Display::start()?;
+    /// Starts it with its files in `home`.
+    pub async fn open(home: &Path) -> WebKit {
+        let program = required("WebKitWebDriver");
+        let (display, name) = Display::start();
         let mut driver = Driver::launch(&program, home, &[("DISPLAY", &name)]).await;
         driver.begin_session(json!({ "capabilities": {} })).await;
-        Some(WebKit { browser: Browser { driver, downloads: home.to_owned() }, _display: display })
+        WebKit { browser: Browser { driver, downloads: home.to_owned() }, _display: display }
     }
 }
 
@@ -35,14 +35,14 @@ struct Display(Child);
 
 impl Display {
     /// Also returns its name. The server picks a free number, and prints it when it is ready.
-    fn start() -> Option<(Display, String)> {
-        let mut command = Command::new(installed("Xvfb")?);
+    fn start() -> (Display, String) {
+        let mut command = Command::new(required("Xvfb"));
         command.args(["-displayfd", "1", "-nolisten", "tcp", "-noreset"]);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut display = Display(command.spawn().expect("an installed program starts"));
         let output = BufReader::new(display.0.stdout.as_mut().expect("it is piped"));
         let number = output.lines().next().and_then(Result::ok).expect("the X server starts");
-        Some((display, format!(":{number}")))
+        (display, format!(":{number}"))
     }
 }
 

@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use super::Board;
-use crate::binaries::unpacked_avahi;
+use crate::prerequisites::fetched;
 
 /// `$1`: the directory with its configuration files; `$2`: its libraries; `$3`: the program.
 const SCRIPT: &str = r#"
@@ -30,17 +30,6 @@ pub struct Avahi {
 }
 
 impl Avahi {
-    /// The reason why it cannot run here, or `None`.
-    pub fn missing() -> Option<String> {
-        let program = program();
-        (!program.is_file()).then(|| {
-            format!(
-                "{} is not there: the stage could not fetch Debian's package avahi-daemon",
-                program.display()
-            )
-        })
-    }
-
     /// Starts the daemon, which gives the board the name `name`.local. Its files are put below `dir`.
     pub fn start(board: &Board, name: &str, dir: &Path) -> Avahi {
         let dir = dir.join(format!("avahi-{name}"));
@@ -103,12 +92,12 @@ impl Drop for Avahi {
 }
 
 fn program() -> PathBuf {
-    unpacked_avahi().join("usr/sbin/avahi-daemon")
+    fetched("avahi/unpacked/usr/sbin/avahi-daemon", "lan")
 }
 
 /// All subdirectories, one of which is that of the architecture.
 fn libraries() -> String {
-    let roots = ["usr/lib", "lib"].map(|root| unpacked_avahi().join(root));
+    let roots = ["usr/lib", "lib"].map(|root| fetched("avahi/unpacked", "lan").join(root));
     let dirs = roots
         .iter()
         .flat_map(|root| fs::read_dir(root).into_iter().flatten().flatten())

@@ -30,6 +30,8 @@ pub use namespace::Namespace;
 
 use cable::{Cable, MTU_MAX_BYTES};
 
+use crate::prerequisites::require_root;
+
 const BRIDGE: &str = "br0";
 const PREFIX_BITS: u8 = 24;
 /// The number of the client's computer. The boards are numbered from 1.
@@ -45,12 +47,10 @@ pub struct Lan {
     _wires: Wires,
 }
 
-/// Runs a test on a new LAN, or skips it if the machine does not allow one. The test code runs on the
-/// client's computer.
+/// Runs a test on a new LAN. Needs root. The test code runs on the client's computer.
 pub fn on_lan(boards: u8, test: impl AsyncFnOnce(Lan) + Send) {
-    if let Some(reason) = missing() {
-        return crate::skip(reason);
-    }
+    require_root();
+    assert!(Path::new("/dev/net/tun").exists(), "/dev/net/tun is missing; run `sudo modprobe tun`");
     let lan = Lan::new(boards).expect("a LAN can be made here");
     let client = lan.client.network.clone();
     client.run(|| {
@@ -63,28 +63,9 @@ pub fn on_lan(boards: u8, test: impl AsyncFnOnce(Lan) + Send) {
     });
 }
 
-fn missing() -> Option<&'static str> {
-    if !rustix::process::geteuid().is_root() {
-        return Some("a LAN inside this machine needs root");
-    }
-    if !Path::new("/dev/net/tun").exists() {
-        return Some("a LAN inside this machine needs /dev/net/tun");
-    }
-    match Namespace::new() {
-        Ok(_) => None,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            Some("a LAN inside this machine needs the command `ip` (Debian: iproute2)")
-        }
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            Some("this machine does not allow network namespaces")
-        }
-        Err(error) => panic!("no network namespace: {error}"),
-    }
-}
-
 impl Lan {
     fn new(boards: u8) -> io::Result<Lan> {
-        let bridge = Namespace::new()?;
+        let bridge = Namespace::create();
         bridge.ip(&format!("link add {BRIDGE} type bridge\nlink set {BRIDGE} up\n"))?;
         let mut cables = Vec::new();
         let mut plug_in = |number| -> io::Result<Board> {

@@ -12,6 +12,8 @@ use std::thread;
 
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 
+use crate::prerequisites::{require_root, required};
+
 #[derive(Clone, Debug)]
 pub struct Namespace {
     file: Arc<File>,
@@ -19,6 +21,13 @@ pub struct Namespace {
 
 impl Namespace {
     /// Creates a namespace that contains only a loopback interface, which is up. Needs root.
+    pub fn create() -> Namespace {
+        require_root();
+        required("ip");
+        Namespace::new().expect("a network namespace needs root")
+    }
+
+    /// Like [`create`](Namespace::create), for callers that can do without it.
     pub fn new() -> io::Result<Namespace> {
         let file = thread::spawn(|| -> io::Result<File> {
             leave_network()?;

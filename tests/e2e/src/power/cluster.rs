@@ -48,32 +48,22 @@ pub struct PowerCluster {
 }
 
 impl PowerCluster {
-    /// Starts three nodes, which form a cluster. The error is the reason why this machine cannot do it.
-    pub async fn of_three(
-        test: &str,
-        program: Option<PathBuf>,
-        env: &[(String, String)],
-    ) -> Result<PowerCluster, String> {
-        let mut power = PowerCluster::blank(test, program, env)?;
+    /// Starts three nodes, which form a cluster.
+    pub async fn of_three(test: &str, program: Option<PathBuf>, env: &[(String, String)]) -> PowerCluster {
+        let mut power = PowerCluster::blank(test, program, env);
         power.cluster.start();
         power.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
-        Ok(power)
+        power
     }
 
-    /// Prepares three nodes on blank cards without starting them. The error is the reason why this machine
-    /// cannot do it.
-    pub fn blank(
-        test: &str,
-        program: Option<PathBuf>,
-        env: &[(String, String)],
-    ) -> Result<PowerCluster, String> {
+    /// Prepares three nodes on blank cards without starting them.
+    pub fn blank(test: &str, program: Option<PathBuf>, env: &[(String, String)]) -> PowerCluster {
         PowerCluster::plug_in(Cluster::new(test, VOTERS, Discovery::Peers), program, env)
     }
 
     /// Starts a cluster of three nodes, and a fourth node that runs outside it. Logs are truncated so soon
-    /// that a node that was away for a moment needs a snapshot. The error is the reason why this machine
-    /// cannot do it.
-    pub async fn with_spare(test: &str) -> Result<PowerCluster, String> {
+    /// that a node that was away for a moment needs a snapshot.
+    pub async fn with_spare(test: &str) -> PowerCluster {
         let mut cluster = Cluster::new(test, VOTERS, Discovery::Peers);
         let mut spare = Node::new(cluster.path(), "spare", free_ports::<1>()[0]);
         spare.args = vec!["--cluster".into(), cluster.name().into(), "--peers".into(), cluster.addresses()];
@@ -82,23 +72,19 @@ impl PowerCluster {
             cluster,
             None,
             &SHORT_LOG.map(|(name, value)| (name.to_owned(), value.to_owned())),
-        )?;
+        );
         power.outside.insert(VOTERS);
         power.cluster.nodes[..VOTERS].iter_mut().for_each(Node::start);
         power.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
         power.cluster.nodes[VOTERS].start();
-        Ok(power)
+        power
     }
 
-    fn plug_in(
-        mut cluster: Cluster,
-        program: Option<PathBuf>,
-        env: &[(String, String)],
-    ) -> Result<PowerCluster, String> {
+    fn plug_in(mut cluster: Cluster, program: Option<PathBuf>, env: &[(String, String)]) -> PowerCluster {
         let mut cards = Vec::new();
         let dir = cluster.path().to_path_buf();
         for node in &mut cluster.nodes {
-            let card = Card::insert(&dir, &format!("card-{}", node.name), CARD_BYTES)?;
+            let card = Card::insert(&dir, &format!("card-{}", node.name), CARD_BYTES);
             node.set_data_dir(&card.path().join(DATA));
             node.launcher = card.enter();
             node.env.push((LOG_FILTER.0.into(), LOG_FILTER.1.into()));
@@ -108,14 +94,14 @@ impl PowerCluster {
         }
         let log_checker = LogChecker::new(&cluster.nodes);
         let before = vec![(0, 0); cluster.nodes.len()];
-        Ok(PowerCluster {
+        PowerCluster {
             cards,
             cluster,
             log_checker,
             identities: BTreeMap::new(),
             outside: BTreeSet::new(),
             before,
-        })
+        }
     }
 
     /// Waits until the started nodes have formed their cluster. From then on, they must keep their node id

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::AccessKey;
-use crate::binaries::{binary, http_client, installed, target_dir};
+use crate::binaries::binary;
 use crate::cluster::Cluster;
+use crate::prerequisites::{fetched, http_client, required};
 
 /// Longer than any call in the tests takes, so that only a hang exceeds it.
 const RUN_LIMIT: Duration = Duration::from_secs(900);
@@ -44,17 +45,17 @@ pub struct Finished {
 }
 
 impl Program {
-    /// `None` if the program is missing, which a test reports with [`skip`](crate::skip).
-    pub fn find(name: &str, home: &Path) -> Option<Program> {
-        Some(Program::at(http_client(name)?, home))
+    /// One of the programs that [`http_client`] knows.
+    #[track_caller]
+    pub fn find(name: &str, home: &Path) -> Program {
+        Program::at(http_client(name), home)
     }
 
-    /// Node.js, whose `require` finds the npm packages that the stage has fetched under this name. `None` if
-    /// either is missing.
-    pub fn node(packages: &str, home: &Path) -> Option<Program> {
-        let dir = target_dir().join("npm").join(packages);
-        let node = Program::at(installed("node").filter(|_| dir.join("fetched").is_file())?, home);
-        Some(node.with("NODE_PATH", &dir.join("node_modules").to_string_lossy()))
+    /// Node.js, whose `require` finds the npm packages that `stage` has fetched under this name.
+    pub fn node(packages: &str, stage: &str, home: &Path) -> Program {
+        let node = Program::at(required("node"), home);
+        let marker = fetched(&format!("npm/{packages}/fetched"), stage);
+        node.with("NODE_PATH", &marker.with_file_name("node_modules").to_string_lossy())
     }
 
     pub fn at(path: impl Into<PathBuf>, home: &Path) -> Program {

@@ -19,7 +19,7 @@ async fn wait_for(hook: &Webhook, state: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn reset_clock_gets_a_warning_and_a_backlog_does_not() {
     let cluster = formed(Cluster::new("alerts-clock", 3, Discovery::Peers).serving_http()).await;
     let hook = Webhook::start(Some(200));

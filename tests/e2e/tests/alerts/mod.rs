@@ -7,7 +7,7 @@ mod refusals;
 
 use std::future::ready;
 
-use e2e::{Cluster, Discovery, client_command, eventually, expect_exit, skip};
+use e2e::{Cluster, Discovery, client_command, eventually, expect_exit};
 use serde_json::Value;
 
 use receivers::{Ntfy, SECRET, Webhook};
@@ -61,12 +61,10 @@ fn assert_clean_logs(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn ntfy_and_webhook_get_the_expected_messages() {
     let mut cluster = Cluster::new("alerts-messages", 3, Discovery::Peers);
-    let Some(ntfy) = Ntfy::start(cluster.path()).await else {
-        return skip("no ntfy server: install ntfy, or micromamba, with which the stage fetches it");
-    };
+    let ntfy = Ntfy::start(cluster.path()).await;
     cluster.set("SSL_CERT_FILE", &ntfy.certificate.to_string_lossy());
     let mut cluster = formed(cluster).await;
     let (hook, name, seen) = (Webhook::start(Some(200)), cluster.name().to_owned(), &mut 0);
@@ -133,7 +131,7 @@ async fn ntfy_and_webhook_get_the_expected_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn failed_deliveries_outlive_the_leader_and_write_nothing() {
     let mut cluster = formed(Cluster::new("alerts-retries", 3, Discovery::Peers)).await;
     let [failing, hanging, heartbeat] = [Some(503), None, Some(200)].map(Webhook::start);
@@ -167,7 +165,7 @@ async fn failed_deliveries_outlive_the_leader_and_write_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn restore_brings_back_all_but_removed_receivers() {
     let old = formed(Cluster::new("alerts-old", 3, Discovery::Peers)).await;
     let [kept, removed] = [Some(200); 2].map(Webhook::start);

@@ -2,18 +2,18 @@
 
 use std::{future::ready, time::Duration};
 
-use e2e::{Cluster, Discovery, SmallDisk, eventually, skip, web::Request};
+use e2e::{Cluster, Discovery, SmallDisk, eventually, web::Request};
 
 use super::{AFTER, drained, expect, formed, receivers::Webhook, summaries};
 
 /// One board on a small disk, which reports to the webhook.
-async fn single_board(test: &str, hook: &Webhook) -> Result<(Cluster, SmallDisk), String> {
+async fn single_board(test: &str, hook: &Webhook) -> (Cluster, SmallDisk) {
     let mut cluster = Cluster::new(test, 1, Discovery::Alone).serving_http();
-    let disk = SmallDisk::mount(cluster.path(), "disk", 320 << 20)?;
+    let disk = SmallDisk::mount(cluster.path(), "disk", 320 << 20);
     cluster.nodes[0].set_data_dir(&disk.path().join("data"));
     let cluster = formed(cluster).await;
     cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
-    Ok((cluster, disk))
+    (cluster, disk)
 }
 
 async fn wait_for(hook: &Webhook, message: &str) {
@@ -22,13 +22,10 @@ async fn wait_for(hook: &Webhook, message: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn failing_uploads_stop_the_heartbeat_until_one_is_stored() {
     let [hook, heartbeat] = [Some(200); 2].map(Webhook::start);
-    let (cluster, disk) = match single_board("alerts-uploads", &hook).await {
-        Ok(started) => started,
-        Err(reason) => return skip(&reason),
-    };
+    let (cluster, disk) = single_board("alerts-uploads", &hook).await;
     cluster.bucket("cams").await;
     let key = cluster.access_key("camera", &["--role", "add"]).await;
     let post = async || {
@@ -66,13 +63,10 @@ async fn failing_uploads_stop_the_heartbeat_until_one_is_stored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn board_whose_disk_hangs_sends_that_alert() {
     let hook = Webhook::start(Some(200));
-    let (cluster, disk) = match single_board("alerts-hung", &hook).await {
-        Ok(started) => started,
-        Err(reason) => return skip(&reason),
-    };
+    let (cluster, disk) = single_board("alerts-hung", &hook).await;
     cluster.cli(&["camera", "add", "front", "--silent-after", "1s"], 0);
     // This shows that the notifier has begun.
     wait_for(&hook, "firing camera-silent").await;
@@ -84,7 +78,7 @@ async fn board_whose_disk_hangs_sends_that_alert() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn lost_quorum_is_resolved_although_its_sender_has_died() {
     let mut cluster = formed(Cluster::new("alerts-orphan", 3, Discovery::Peers)).await;
     let (hook, name, seen) = (Webhook::start(Some(200)), cluster.name().to_owned(), &mut 0);
@@ -103,7 +97,7 @@ async fn lost_quorum_is_resolved_although_its_sender_has_died() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn address_that_nobody_holds_is_reported() {
     let mut cluster = Cluster::new("alerts-address", 1, Discovery::Alone);
     // Nothing assigns it, or connects to it.
@@ -116,7 +110,7 @@ async fn address_that_nobody_holds_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn removal_of_a_dead_board_resolves_no_quorum_only_for_webhooks() {
     let mut cluster = formed(Cluster::new("alerts-removed", 3, Discovery::Peers)).await;
     let [hook, chat] = [Some(200); 2].map(Webhook::start);

@@ -102,15 +102,15 @@ pub struct Ntfy {
 }
 
 impl Ntfy {
-    /// `None` if no ntfy server is installed.
-    pub async fn start(dir: &Path) -> Option<Ntfy> {
+    pub async fn start(dir: &Path) -> Ntfy {
         // Other programs have this name, too.
         let is_server = |program: &PathBuf| {
             let help = Command::new(program).args(["serve", "--help"]).output();
             help.is_ok_and(|help| output_text(&help).contains("--listen-https"))
         };
         let program =
-            [target_dir().join("ntfy/bin/ntfy")].into_iter().chain(installed("ntfy")).find(is_server)?;
+            [target_dir().join("ntfy/bin/ntfy")].into_iter().chain(installed("ntfy")).find(is_server);
+        let program = program.expect("the ntfy server is missing; run `cargo xtask test alerts`");
         let request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=ntfy \
                        -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE \
                        -keyout ntfy.key -out ntfy.pem";
@@ -132,7 +132,7 @@ impl Ntfy {
                 .await
                 .unwrap();
         }
-        Some(ntfy)
+        ntfy
     }
 
     /// What a subscriber of the topic gets.

@@ -42,7 +42,7 @@ async fn wait_for_all(hook: &Webhook, state: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `alerts`"]
+#[ignore = "end-to-end"]
 async fn refused_camera_gets_a_warning_until_it_stores_a_picture() {
     let cluster =
         formed(Cluster::new("alerts-refused", 3, Discovery::Peers).serving_http().serving_ftp()).await;

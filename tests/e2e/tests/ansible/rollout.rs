@@ -8,7 +8,7 @@ use std::process::Command;
 
 use e2e::boards::{Board, Debian, Testbed, repack};
 use e2e::controller::{Controller, Run};
-use e2e::{Scratch, eventually, packages, skip};
+use e2e::{Scratch, eventually, packages};
 use serde_json::Value;
 
 const README: &str = include_str!("../../../../README.md");
@@ -30,12 +30,9 @@ printf 'deb [trusted=yes] file:/srv/mirror ./\ndeb file:/nowhere stable main\n' 
 const LIMIT_S: u64 = 60;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn readme_forms_a_cluster_and_replaces_a_card() {
-    let testbed = match Testbed::set_up("rollout", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("rollout", Debian::Trixie);
     let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
     let address = free_address(&controller.boards[0]);
@@ -125,12 +122,9 @@ fn undo_and_repeat(controller: &Controller<'_>, clone: &Checkout) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn mistakes_are_refused_before_any_change() {
-    let testbed = match Testbed::set_up("rollout-checks", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("rollout-checks", Debian::Trixie);
     let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1"]).await;
     let board = &controller.boards[0];
@@ -160,12 +154,9 @@ async fn mistakes_are_refused_before_any_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `ansible`"]
+#[ignore = "end-to-end"]
 async fn one_board_grows_to_three_with_a_new_version() {
-    let testbed = match Testbed::set_up("rollout-growth", Debian::Bookworm) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("rollout-growth", Debian::Bookworm);
     let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
     let boards = &controller.boards;

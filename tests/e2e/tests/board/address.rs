@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use e2e::boards::{Board, Debian, Testbed};
-use e2e::{eventually, skip};
+use e2e::eventually;
 
 use super::{LIMIT_S, UNIT, install};
 
@@ -16,12 +16,9 @@ const SET_ASIDE: &str = "/usr/sbin/keepalived.real";
 const VRRP: &str = "$(cat /run/rusty-kv-address/vrrp.pid)";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn address_service_recovers() {
-    let testbed = match Testbed::set_up("board-keepalived", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("board-keepalived", Debian::Trixie);
     testbed.publish();
     let board = &testbed.board("pi1");
     board.booted().await;

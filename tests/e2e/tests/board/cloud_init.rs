@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::{eventually, skip, token_in};
+use e2e::{eventually, token_in};
 
 use super::{LIMIT_S, install};
 
@@ -24,12 +24,9 @@ bootcmd:
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn blank_card_joins_once() {
-    let testbed = match Testbed::set_up("cloud-init", Debian::TrixieWithCloudInit) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("cloud-init", Debian::TrixieWithCloudInit);
     testbed.publish();
     let first = flash(&testbed, "pi1", "#cloud-config\n{}\n");
     first.booted().await;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use e2e::boards::{Board, Debian, Testbed};
 use e2e::cameras::{Cameras, FTP_PORT};
-use e2e::{Scratch, eventually, skip};
+use e2e::{Scratch, eventually};
 
 use super::{LIMIT_S, UNIT, form, install};
 
@@ -15,22 +15,19 @@ const ADDRESS_UNIT: &str = "rusty-kv-address";
 const LINGER: Duration = Duration::from_millis(1_500);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn cameras_follow_the_shared_address() {
     fail_over(Debian::Trixie).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn cameras_follow_it_on_debian_12() {
     fail_over(Debian::Bookworm).await;
 }
 
 async fn fail_over(debian: Debian) {
-    let testbed = match Testbed::set_up("board-address", debian) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("board-address", debian);
     testbed.publish();
     let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));
     for board in &boards {

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Output;
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::{eventually, http_client, output_text, packages, skip, token_in};
+use e2e::{eventually, http_client, output_text, packages, token_in};
 use serde_json::Value;
 
 use super::LIMIT_S;
@@ -54,16 +54,11 @@ server.serve_forever()
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn guide_leads_to_a_picture_on_the_phone() {
-    let Some(rclone) = http_client("rclone") else { return skip("rclone could not be fetched") };
-    let mut testbed = match Testbed::set_up("board-guide", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
-    if let Err(reason) = testbed.add_disk("pi1", DISK_BYTES) {
-        return skip(&reason);
-    }
+    let rclone = http_client("rclone");
+    let mut testbed = Testbed::set_up("board-guide", Debian::Trixie);
+    testbed.add_disk("pi1", DISK_BYTES);
     give_packages(&testbed.given());
     fs::copy(rclone, testbed.given().join("rclone")).unwrap();
     let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::{eventually, http_client, skip};
+use e2e::{eventually, http_client};
 
 use super::{LIMIT_S, form, install};
 
@@ -13,13 +13,10 @@ const SETTINGS: &[u8] =
 const RCLONE: &str = "rclone --config /etc/rusty-kv/mirror/rclone.conf";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn another_board_takes_over() {
-    let Some(rclone) = http_client("rclone") else { return skip("rclone could not be fetched") };
-    let testbed = match Testbed::set_up("board-mirror", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let rclone = http_client("rclone");
+    let testbed = Testbed::set_up("board-mirror", Debian::Trixie);
     testbed.publish();
     std::fs::copy(rclone, testbed.given().join("rclone")).unwrap();
     let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));

@@ -2,7 +2,7 @@
 //! from a DHCP server on the testbed's network.
 
 use e2e::boards::{Board, Debian, Testbed};
-use e2e::{eventually, skip};
+use e2e::eventually;
 
 use super::{LIMIT_S, UNIT, form, install};
 
@@ -13,12 +13,9 @@ const DNSMASQ: &str = "systemd-run --unit=dhcp dnsmasq --keep-in-foreground --po
                        --dhcp-authoritative --dhcp-option=option:T1,5 --dhcp-leasefile=/run/leases";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn address_survives_renewals_and_reconnects() {
-    let testbed = match Testbed::set_up("board-network-manager", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("board-network-manager", Debian::Trixie);
     testbed.publish();
     let router = &testbed.board("router");
     let boards = &["pi1", "pi2"].map(|name| testbed.board(name));

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use e2e::boards::{Board, Debian, Testbed};
 use e2e::cameras::{Cameras, FTP_PORT};
-use e2e::{Scratch, eventually, skip, token_in};
+use e2e::{Scratch, eventually, token_in};
 
 use super::failover::Site;
 use super::{LIMIT_S, form, install};
@@ -18,12 +18,9 @@ const REPLACE_AFTER_S: u64 = 15;
 const CATCH_UP_LIMIT_S: u64 = 300;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn cameras_outlive_all_cards() {
-    let testbed = match Testbed::set_up("board-new-cards", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("board-new-cards", Debian::Trixie);
     testbed.publish();
     let mut boards = Vec::new();
     for name in NAMES {
@@ -65,12 +62,9 @@ async fn cameras_outlive_all_cards() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn create_warns_of_a_twin_and_join_says_what_is_missing() {
-    let testbed = match Testbed::set_up("board-twin", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("board-twin", Debian::Trixie);
     testbed.publish();
     let first = new_card(&testbed, "pi1").await;
     let second = new_card(&testbed, "pi2").await;

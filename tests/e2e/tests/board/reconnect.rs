@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use e2e::boards::{Board, Debian, Testbed};
-use e2e::{eventually, skip};
+use e2e::eventually;
 
 use super::{LIMIT_S, install};
 
@@ -15,12 +15,9 @@ const NO_DHCP: &str = "ipv4.dhcp-timeout 1";
 const NO_PASSWORD: &str = "802-1x.eap md5 802-1x.identity pi 802-1x.password-flags agent-owned";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn network_manager_keeps_trying() {
-    let testbed = match Testbed::set_up("board-reconnect", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("board-reconnect", Debian::Trixie);
     testbed.publish();
     let board = &testbed.board("pi1");
     board.booted().await;

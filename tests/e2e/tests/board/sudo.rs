@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::{skip, token_in};
+use e2e::token_in;
 
 use super::install;
 
@@ -35,12 +35,9 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn manual_works_when_sudo_asks_for_a_password() {
-    let testbed = match Testbed::set_up("board-sudo", Debian::Trixie) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("board-sudo", Debian::Trixie);
     testbed.publish();
     let board = &testbed.board("pi1");
     board.booted().await;

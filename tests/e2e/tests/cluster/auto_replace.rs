@@ -12,7 +12,7 @@ const REPLACE_AFTER_S: u64 = 10;
 const RETURN_LIMIT_S: u64 = 90;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn only_same_board_is_auto_replaced() {
     let mut cluster = Cluster::new("returning", 3, Discovery::Mdns);
     cluster.set("RUSTY_KV_CLUSTER_REPLACE_AFTER_S", &REPLACE_AFTER_S.to_string());

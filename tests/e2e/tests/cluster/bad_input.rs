@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::Kind;
 use e2e::calls::{Calls, get, set};
-use e2e::{Cluster, Discovery, Failure, Kv, Node, SmallDisk, call_raw, eventually, skip, within};
+use e2e::{Cluster, Discovery, Failure, Kv, Node, SmallDisk, call_raw, eventually, within};
 use proto::v1::call_request::Call;
 use proto::v1::call_response::Answer;
 use proto::v1::peer_frame::{self, Hello};
@@ -26,7 +26,7 @@ const INLINE_MAX_BYTES: usize = 64 * 1024;
 const MIB: u64 = 1024 * 1024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn invalid_requests() {
     let cluster = Cluster::of_three("bad-requests").await;
     let leader = cluster.settled().await;
@@ -103,7 +103,7 @@ async fn invalid_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn invalid_batched_calls() {
     let cluster = Cluster::of_three("bad-calls").await;
     let leader = cluster.settled().await;
@@ -176,7 +176,7 @@ async fn invalid_batched_calls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn clients_that_never_read() {
     const STREAMS: u64 = 32;
     /// An upper limit for the calls that a node accepts from one stream, plus those that flow control holds
@@ -237,7 +237,7 @@ async fn clients_that_never_read() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn calls_without_quorum() {
     let cluster = Cluster::of_three("bad-confirm").await;
     let leader = cluster.settled().await;
@@ -295,7 +295,7 @@ async fn suspend(pid: Pid) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn invalid_peers() {
     let cluster = Cluster::of_three("bad-peers").await;
     let leader = cluster.settled().await;
@@ -363,7 +363,7 @@ async fn invalid_peers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn silent_connections_are_closed() {
     const CONNECTIONS_MAX: usize = 16;
     let mut cluster = Cluster::new("bad-callers", 3, Discovery::Peers);
@@ -404,7 +404,7 @@ async fn silent_connections_are_closed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn broken_invariant_exits() {
     let mut cluster = Cluster::of_three("bad-leader").await;
     let leader = cluster.settled().await;
@@ -451,7 +451,7 @@ async fn broken_invariant_exits() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn invalid_data_directories() {
     let mut cluster = Cluster::of_three("bad-directories").await;
     cluster.kv(cluster.settled().await).set(b"key", "value").await.unwrap();
@@ -495,15 +495,12 @@ async fn invalid_data_directories() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn full_disks() {
     let mut cluster = Cluster::new("bad-disk", 3, Discovery::Peers);
     let mut disks = Vec::new();
     for index in 0..cluster.nodes.len() {
-        match SmallDisk::mount(cluster.path(), &format!("disk{index}"), 320 * MIB) {
-            Ok(disk) => disks.push(disk),
-            Err(reason) => return skip(&reason),
-        }
+        disks.push(SmallDisk::mount(cluster.path(), &format!("disk{index}"), 320 * MIB));
         cluster.nodes[index].set_data_dir(&disks[index].path().join("data"));
     }
     cluster.start();

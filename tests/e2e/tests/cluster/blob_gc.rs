@@ -13,7 +13,7 @@ const DELETED: u64 = 3;
 const TURNS: u64 = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn unreferenced_blobs_are_collected() {
     let mut cluster = Cluster::new("collection", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");

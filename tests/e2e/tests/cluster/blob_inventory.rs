@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const CHECKED: &str = "checked which blobs are on this disk";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn only_a_crash_or_the_scrub_makes_a_node_look_for_orphans() {
     let mut cluster = Cluster::new("orphans", 1, Discovery::Alone);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
@@ -40,7 +40,7 @@ async fn only_a_crash_or_the_scrub_makes_a_node_look_for_orphans() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn a_clean_stop_remembers_the_deleted_blobs() {
     let mut cluster = Cluster::new("released", 1, Discovery::Alone).formed().await;
     let files = store(&cluster, 0..2).await;
@@ -60,7 +60,7 @@ async fn a_clean_stop_remembers_the_deleted_blobs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn a_clean_stop_hides_neither_a_removed_folder_nor_a_damaged_list() {
     let mut cluster = Cluster::new("inventory", 1, Discovery::Alone).formed().await;
     let files = store(&cluster, 0..2).await;
@@ -81,7 +81,7 @@ async fn a_clean_stop_hides_neither_a_removed_folder_nor_a_damaged_list() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn a_returning_node_fetches_from_all_peers_what_it_missed_or_lost() {
     const MISSED: u64 = 100;
     let mut cluster = Cluster::of_three("returning").await;

@@ -15,7 +15,7 @@ use proto::v1::download_response::Part;
 const SIZE_BYTES: usize = 3 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn damaged_blob_is_fetched_again() {
     let cluster = Cluster::of_three("damage").await;
     let leader = cluster.settled().await;
@@ -57,7 +57,7 @@ async fn damaged_blob_is_fetched_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn upload_replaces_damaged_blob() {
     let mut cluster = Cluster::of_three("damage-upload").await;
     let content = content(2);

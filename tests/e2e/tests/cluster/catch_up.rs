@@ -16,7 +16,7 @@ const MEANWHILE: u64 = 300;
 const VALUE_BYTES: usize = 2_500;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn missed_entries_are_sent_once() {
     let mut cluster = Cluster::new("catch-up", 3, Discovery::Peers).with_slow_timing();
     cluster.start();

@@ -103,7 +103,7 @@ impl Boards {
 }
 
 #[tokio::test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn create_waits_for_a_slow_first_election() {
     let scratch = Scratch::new("slow-create");
     let [port] = free_ports();
@@ -117,7 +117,7 @@ async fn create_waits_for_a_slow_first_election() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn tokens_and_logins_control_access() {
     let mut boards = Boards::up::<3>("closed");
     within(90, "the boards come together", boards.close()).await;
@@ -238,7 +238,7 @@ async fn tokens_and_logins_control_access() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn ca_rotation() {
     let mut boards = Boards::up::<3>("rotation");
     within(90, "the boards come together", boards.close()).await;
@@ -340,7 +340,7 @@ async fn ca_rotation() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn wiped_board_rejoins_as_voter() {
     let mut boards = Boards::up::<4>("empty");
     within(90, "the boards come together", boards.close()).await;
@@ -380,7 +380,7 @@ async fn wiped_board_rejoins_as_voter() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn local_status_without_quorum() {
     let mut boards = Boards::up::<3>("alone");
     within(90, "the boards come together", boards.close()).await;
@@ -427,7 +427,7 @@ async fn local_status_without_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn removed_board_must_be_wiped() {
     let mut boards = Boards::up::<3>("out");
     within(90, "the boards come together", boards.close()).await;
@@ -497,7 +497,7 @@ async fn removed_board_must_be_wiped() {
 /// A user mistook unreachable boards for lost ones and made a new cluster from the data on one card. In that
 /// cluster, all other boards are removed members.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn quorum_ignores_recovered_board() {
     let mut boards = Boards::up::<3>("recovered");
     within(90, "the boards come together", boards.close()).await;
@@ -537,7 +537,7 @@ async fn quorum_ignores_recovered_board() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn cluster_name_must_match() {
     let mut boards = Boards::up::<3>("name");
     let socket = boards.nodes[0].socket();

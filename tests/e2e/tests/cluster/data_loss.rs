@@ -28,7 +28,7 @@ const ACKNOWLEDGED: u64 = 40;
 const PROBE_LIMIT: Duration = Duration::from_secs(3);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn stale_log_makes_a_new_node() {
     let mut cluster = Cluster::of_three("suspect-older").await;
     put_blobs(&cluster).await;
@@ -82,7 +82,7 @@ async fn stale_log_makes_a_new_node() {
 /// Such a directory is consistent in itself. Only the leader, which has received later messages from this
 /// node, can detect that it is old.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn leader_detects_stale_directory() {
     let mut cluster = Cluster::of_three("suspect-copy").await;
     put_blobs(&cluster).await;
@@ -111,7 +111,7 @@ async fn leader_detects_stale_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn lost_tail_or_anchor_makes_a_new_node() {
     let mut cluster = Cluster::of_three("suspect-tail").await;
     put_blobs(&cluster).await;
@@ -144,7 +144,7 @@ async fn lost_tail_or_anchor_makes_a_new_node() {
 /// No member is left that could add the board. An empty cluster in place of the old one would look healthy
 /// and would delete the blobs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn total_loss_forms_no_empty_cluster() {
     let mut cluster = Cluster::new("suspect-all", 1, Discovery::Alone);
     cluster.start();

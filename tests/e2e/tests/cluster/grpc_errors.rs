@@ -16,7 +16,7 @@ async fn refusals(mut service: KvClient<Channel>) -> [Status; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn error_details_are_readable() {
     let mut cluster = Cluster::new("details", 1, Discovery::Alone);
     cluster.start();

@@ -8,7 +8,7 @@ use tonic::codec::CompressionEncoding;
 use tonic::transport::Endpoint;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn compressed_requests_are_accepted_within_the_limits() {
     let cluster = Cluster::new("gzip", 1, Discovery::Alone).formed().await;
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.nodes[0].address())).unwrap();

@@ -4,22 +4,19 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Discovery, SmallDisk, eventually, skip};
+use e2e::{Cluster, Discovery, SmallDisk, eventually};
 
 const DISK_BYTES: u64 = 320 << 20;
 /// `doctor` ends within this time, whatever the disk does.
 const DOCTOR_LIMIT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn hung_disk_is_reported_and_not_counted() {
     let mut cluster = Cluster::new("hanging-disks", 3, Discovery::Peers);
     let mut disks = Vec::new();
     for index in 0..cluster.nodes.len() {
-        match SmallDisk::mount(cluster.path(), &format!("disk{index}"), DISK_BYTES) {
-            Ok(disk) => disks.push(disk),
-            Err(reason) => return skip(&reason),
-        }
+        disks.push(SmallDisk::mount(cluster.path(), &format!("disk{index}"), DISK_BYTES));
         cluster.nodes[index].set_data_dir(&disks[index].path().join("data"));
     }
     cluster.start();

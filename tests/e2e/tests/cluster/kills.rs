@@ -22,7 +22,7 @@ fn plan() -> Plan {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn random_node_kills() {
     let mut cluster = Cluster::of_three("kills-one").await;
     let load = Load::start(&cluster, plan()).await;
@@ -48,7 +48,7 @@ async fn random_node_kills() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn all_nodes_killed_at_once() {
     let mut cluster = Cluster::of_three("kills-all").await;
     let load = Load::start(&cluster, plan()).await;

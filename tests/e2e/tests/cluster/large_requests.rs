@@ -14,7 +14,7 @@ const SYNC_MS: u64 = 150;
 const STALLED_BYTES: u32 = 1 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn a_burst_of_transactions_waits_for_a_slow_disk() {
     let mut cluster = Cluster::new("large-burst", 1, Discovery::Alone).with_slow_timing();
     let slow = SlowSync::new(cluster.path(), SYNC_MS);
@@ -31,7 +31,7 @@ async fn a_burst_of_transactions_waits_for_a_slow_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn stalled_transactions_block_neither_cameras_nor_peers() {
     let cluster = Cluster::new("large-stalled", 3, Discovery::Peers).with_slow_timing().formed().await;
     let leader = cluster.settled().await;
@@ -56,7 +56,7 @@ async fn stalled_transactions_block_neither_cameras_nor_peers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn many_refusals_do_not_end_the_connection() {
     let cluster = Cluster::new("large-refused", 1, Discovery::Alone).with_slow_timing().formed().await;
     let address = cluster.nodes[0].address();

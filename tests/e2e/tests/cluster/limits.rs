@@ -105,7 +105,7 @@ async fn answer(frames: &mut Frames, stream: u32) -> Frame {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn http2_limits() {
     let cluster = up(small("limits-http", STREAMS)).await;
     let address = cluster.nodes[0].address();
@@ -215,7 +215,7 @@ async fn http2_limits() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn message_and_connection_limits() {
     let mut cluster = small("limits-messages", STREAMS);
     let slow = SlowSync::new(cluster.path(), SYNC_MS);
@@ -290,7 +290,7 @@ async fn message_and_connection_limits() {
 
 /// Nodes of a closed cluster have reserved connections that no user can take, but only a limited number.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn peer_connection_limits() {
     let cluster = Cluster::closed_of_three("limits-nodes").await;
     let address = cluster.nodes[0].address();
@@ -344,7 +344,7 @@ fn unknown_field(bytes: usize) -> Bytes {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn stalled_clients_time_out() {
     let cluster = up(small("limits-slow", 2 * LISTS)).await;
     let address = cluster.nodes[0].address();

@@ -85,7 +85,7 @@ async fn closed_cluster(test: &str) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn lost_laptop_is_locked_out() {
     let mut cluster = closed_cluster("lost-laptop").await;
     let (laptop, token) = User::logged_in(&cluster, "laptop", "admin");
@@ -142,7 +142,7 @@ async fn lost_laptop_is_locked_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn logout_revokes_and_token_revoke_does_not() {
     let mut cluster = closed_cluster("logout").await;
     let (first, token) = User::logged_in(&cluster, "shared", "read");
@@ -184,7 +184,7 @@ async fn logout_revokes_and_token_revoke_does_not() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn revocation_arrives_with_a_snapshot() {
     let mut cluster = closed_cluster("revoked-snapshot").await;
     let (laptop, _) = User::logged_in(&cluster, "laptop", "write");
@@ -207,7 +207,7 @@ async fn revocation_arrives_with_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn lost_phone_is_locked_out() {
     let mut cluster = closed_cluster("lost-phone").await;
     cluster.bucket("photos").await;
@@ -247,7 +247,7 @@ async fn lost_phone_is_locked_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn stolen_card_is_locked_out() {
     let mut cluster = closed_cluster("stolen-card").await;
     // It stands for any certificate that the key on the card can sign.

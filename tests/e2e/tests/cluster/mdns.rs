@@ -15,7 +15,7 @@ const FORM_LIMIT: Duration = Duration::from_secs(30);
 const WATCH_TIME: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn two_clusters_stay_apart() {
     let mut first = Cluster::new("mdns-first", 3, Discovery::Mdns);
     let mut second = Cluster::new("mdns-second", 3, Discovery::Mdns);
@@ -46,7 +46,7 @@ async fn two_clusters_stay_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn extra_nodes_stay_pending() {
     let mut cluster = Cluster::new("mdns-outside", 3, Discovery::Mdns);
     cluster.start();
@@ -90,7 +90,7 @@ async fn extra_nodes_stay_pending() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn survives_port_changes() {
     let mut cluster = Cluster::new("mdns-move", 3, Discovery::Mdns);
     cluster.start();

@@ -26,7 +26,7 @@ const HAND_OVERS: usize = 10;
 const REFUSED_LIMIT: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn grow_and_shrink() {
     let mut cluster = Cluster::new("grow", MOST, Discovery::Alone);
     cluster.nodes[0].start();
@@ -84,7 +84,7 @@ async fn grow_and_shrink() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn concurrent_removals_keep_quorum() {
     let mut cluster = Cluster::new("removed-at-once", MOST, Discovery::Peers);
     cluster.start();
@@ -115,7 +115,7 @@ async fn concurrent_removals_keep_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn replace_wiped_node() {
     let mut cluster = Cluster::new("wiped", 3, Discovery::Peers).with_slow_timing();
     cluster.start();
@@ -180,7 +180,7 @@ async fn replace_wiped_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn leader_transfer_under_load() {
     let mut cluster = Cluster::of_three("hand-over").await;
     let load = Load::start(&cluster, PLAN).await;
@@ -218,7 +218,7 @@ async fn leader_transfer_under_load() {
 
 /// It applies the entries of the pictures before it receives the one that names the members.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn a_new_node_reports_no_loss_before_it_knows_the_voters() {
     let mut cluster = Cluster::new("no-false-loss", 2, Discovery::Alone).with_slow_timing();
     cluster.nodes[0].start();
@@ -248,7 +248,7 @@ async fn a_new_node_reports_no_loss_before_it_knows_the_voters() {
 
 /// A removed node's id is never accepted again, but its name is.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn removed_name_can_be_reused() {
     let mut cluster = Cluster::new("ghost", 3, Discovery::Alone);
     cluster.nodes[0].start();
@@ -285,7 +285,7 @@ async fn removed_name_can_be_reused() {
 
 /// The commands that scripts use before they stop a board, and their results.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn health_check_exit_codes() {
     let mut cluster = Cluster::of_three("scripts").await;
     let leader = cluster.settled().await;

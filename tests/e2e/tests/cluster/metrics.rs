@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use client::Source;
-use e2e::{Cluster, Discovery, Node, Scratch, eventually, free_ports, output_text, promtool, skip, within};
+use e2e::{Cluster, Discovery, Node, Scratch, eventually, free_ports, output_text, promtool, within};
 use proto::v1::MirrorSettings;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -22,7 +22,6 @@ const CONNECTION_S: u64 = 5;
 const HEAD_BYTES: usize = 8 << 10;
 /// Absent until the node has seen its disk fill for a while.
 const FORECAST: &str = "rusty_kv_disk_full_seconds";
-const PROMTOOL_MISSING: &str = "promtool is not there: the stage could not fetch Debian's package prometheus";
 
 /// A node and its port for metrics.
 struct Monitored {
@@ -90,7 +89,7 @@ impl Monitored {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn metrics_track_events() {
     let mut cluster = Cluster::new("metrics", 3, Discovery::Mdns);
     let name = cluster.name().to_owned();
@@ -201,7 +200,7 @@ async fn metrics_track_events() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs a node"]
+#[ignore = "end-to-end"]
 async fn metrics_listener_limits() {
     let mut cluster = Cluster::new("metrics-limits", 1, Discovery::Mdns);
     let node = Monitored::new(&mut cluster.nodes[0], free_ports::<1>()[0]);
@@ -236,9 +235,9 @@ async fn metrics_listener_limits() {
 }
 
 #[test]
-#[ignore = "needs promtool, which the stage fetches"]
+#[ignore = "end-to-end"]
 fn alert_rules() {
-    let Some(promtool) = promtool() else { return skip(PROMTOOL_MISSING) };
+    let promtool = promtool();
     let scratch = Scratch::new("alerts");
     let run = |args: &[&str], file: &Path| {
         let output = Command::new(&promtool).args(args).arg(file).output().expect("promtool starts");
@@ -270,7 +269,7 @@ fn alert_rules() {
 
 /// Checks names, types and help texts with promtool.
 fn lint(metrics: &str) {
-    let Some(promtool) = promtool() else { return skip(PROMTOOL_MISSING) };
+    let promtool = promtool();
     let mut process = Command::new(promtool);
     let process = process
         .args(["check", "metrics"])

@@ -4,7 +4,7 @@
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Discovery, ServiceManager, eventually, free_ports, network_reserving, skip};
+use e2e::{Cluster, Discovery, ServiceManager, eventually, free_ports, network_reserving};
 
 const WATCHDOG: Duration = Duration::from_secs(30);
 /// The node informs the service manager after two seconds.
@@ -37,7 +37,7 @@ impl Drop for Held {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn node_waits_for_busy_ports() {
     let mut cluster = Cluster::new("ports", 1, Discovery::Alone);
     let [metrics] = free_ports();
@@ -65,14 +65,11 @@ async fn node_waits_for_busy_ports() {
 
 /// The tests whose nodes need fixed ports rely on this.
 #[test]
-#[ignore = "needs root"]
+#[ignore = "end-to-end"]
 fn reserved_ports_stay_free() {
     // Nearly all ports that Linux gives to outgoing connections.
     let reserved = 32_768..=60_000;
-    let network = match network_reserving(reserved.clone()) {
-        Ok(network) => network,
-        Err(error) => return skip(&format!("reserving ports needs a network namespace: {error}")),
-    };
+    let network = network_reserving(reserved.clone());
     network.run(|| {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         for _ in 0..50 {

@@ -14,7 +14,7 @@ const STOP_LIMIT: Duration = Duration::from_secs(15);
 const FORM_LIMIT: Duration = Duration::from_secs(120);
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn data_survives_ctrl_c() {
     let ctrl_c = |node: &mut Node| {
         let stop = node.stop(Signal::INT);
@@ -25,13 +25,13 @@ fn data_survives_ctrl_c() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn data_survives_sigkill() {
     with_documented_ports(|| scenario("sigkill", Node::kill));
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn sigterm_stops_cleanly() {
     with_documented_ports(|| {
         let scratch = Scratch::new("verbatim-sigterm");
@@ -47,7 +47,7 @@ fn sigterm_stops_cleanly() {
 
 /// Any program on the board may have opened the connection while the node was down.
 #[tokio::test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn waits_for_busy_port() {
     let scratch = Scratch::new("verbatim-port");
     let [port] = free_ports();

@@ -8,7 +8,7 @@ const WRITES: u32 = 200;
 
 /// A follower has not applied a write yet when the leader acknowledges it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn follower_read_sees_latest_write() {
     let cluster = Cluster::of_three("single-reader").await;
     let leader = cluster.settled().await;

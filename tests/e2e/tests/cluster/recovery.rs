@@ -4,19 +4,19 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::time::Duration;
 
 use client::Source;
-use e2e::{Cluster, Discovery, Node, binary, eventually, output_text, skip};
-use rustix::process::{Signal, geteuid};
+use e2e::{Cluster, Discovery, Node, client_command, eventually, output_text, require_root};
+use rustix::process::Signal;
 
 const BLOB_BYTES: usize = 300_000;
 const VALUES: u64 = 50;
 const NOBODY: u32 = 65_534;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn recover_from_one_survivor() {
     let mut cluster = Cluster::new("recovery", 3, Discovery::Mdns);
     cluster.start();
@@ -127,11 +127,9 @@ async fn recover_from_one_survivor() {
 
 /// As on a board where the service runs under its own user.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn recovery_keeps_file_owner() {
-    if !geteuid().is_root() {
-        return skip("only root can give a directory to another user");
-    }
+    require_root();
     let mut cluster = Cluster::new("owner", 1, Discovery::Alone);
     cluster.start();
     cluster.settled().await;
@@ -153,7 +151,7 @@ fn each_below(path: &Path, work: &mut dyn FnMut(&Path)) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn removed_node_is_not_among_the_lost() {
     let mut cluster = Cluster::of_three("recover-removed").await;
     let [kept, removed] = [1, 2].map(|index| cluster.nodes[index].name.clone());
@@ -174,9 +172,9 @@ fn recover(cluster: &Cluster, node: &Node) -> Output {
 
 fn recover_with(cluster: &Cluster, node: &Node, addresses: &str, name: &str) -> Output {
     let data_dir = node.data_dir().to_string_lossy().into_owned();
-    let mut command = Command::new(binary("client"));
+    let mut command = client_command(cluster.path(), &[]);
     command.args(["--addr", addresses, "--timeout", "5s", "cluster", "recover", "--accept-loss"]);
-    command.args(["--yes", name, "--data-dir", &data_dir]).env("HOME", cluster.path());
-    command.env("RUSTY_KV_CLUSTER_NAME", cluster.name()).env_remove("RUSTY_KV_ADDR");
+    command.args(["--yes", name, "--data-dir", &data_dir]);
+    command.env("RUSTY_KV_CLUSTER_NAME", cluster.name());
     command.output().expect("the client runs")
 }

@@ -18,7 +18,7 @@ async fn upload(kv: &Kv, bytes: u64, hash: [u8; 32]) -> Result<v1::UploadRespons
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn follower_relays_for_its_caller_and_redirects_a_session() {
     let cluster = Cluster::new("relay", 3, Discovery::Mdns).with_slow_timing().closed().await;
     cluster.cli(&["--timeout", "60s", "bucket", "create", "docs"], 0);
@@ -48,7 +48,7 @@ async fn follower_relays_for_its_caller_and_redirects_a_session() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn many_callers_evict_no_session_and_are_bounded() {
     let mut cluster = Cluster::new("relay-many", 3, Discovery::Peers).with_slow_timing().formed().await;
     let leader = cluster.settled().await;

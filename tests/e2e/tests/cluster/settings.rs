@@ -11,7 +11,7 @@ async fn remembers(cluster: &Cluster, boards: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn own_value_outlives_its_board_and_is_not_restored() {
     let mut cluster = Cluster::new("settings-remembered", 3, Discovery::Mdns);
     for node in &mut cluster.nodes[1..] {
@@ -45,7 +45,7 @@ async fn own_value_outlives_its_board_and_is_not_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn only_an_admin_changes_them() {
     let cluster = Cluster::closed_of_three("settings-roles").await;
     cluster.cli(&["cluster", "set", "--router-id", "7"], 0);
@@ -59,7 +59,7 @@ async fn only_an_admin_changes_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn new_board_gets_them_with_a_snapshot() {
     let mut cluster = Cluster::new("settings-snapshot", 2, Discovery::Alone);
     cluster.start();
@@ -73,7 +73,7 @@ async fn new_board_gets_them_with_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn change_without_a_quorum_is_not_executed() {
     let mut cluster = Cluster::new("settings-no-quorum", 3, Discovery::Peers).formed().await;
     cluster.nodes[1].kill();

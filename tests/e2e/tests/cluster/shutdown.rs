@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use e2e::{Cluster, Discovery, SmallDisk, skip, within};
+use e2e::{Cluster, Discovery, SmallDisk, within};
 use rustix::process::Signal;
 
 const MIB: u64 = 1 << 20;
@@ -12,13 +12,10 @@ const DISK_BYTES: u64 = 300 * MIB;
 const STOPS: u64 = 25;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn clean_shutdown_on_full_disk() {
     let mut cluster = Cluster::new("full-stop", 3, Discovery::Peers);
-    let disk = match SmallDisk::mount(cluster.path(), "disk", DISK_BYTES) {
-        Ok(disk) => disk,
-        Err(reason) => return skip(&reason),
-    };
+    let disk = SmallDisk::mount(cluster.path(), "disk", DISK_BYTES);
     cluster.nodes[0].set_data_dir(&disk.path().join("data"));
     cluster.start();
     let client = cluster.client(Duration::from_secs(20)).await;

@@ -10,7 +10,7 @@ const SYNC_MS: u64 = 500;
 const WATCH_TIME: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn slow_syncs_keep_the_leader() {
     let mut cluster = Cluster::new("slow-sync", 3, Discovery::Peers);
     let slow = SlowSync::new(cluster.path(), SYNC_MS);

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::{Cluster, Discovery, Load, Noise, Plan, SmallDisk, eventually, skip};
+use e2e::{Cluster, Discovery, Load, Noise, Plan, SmallDisk, eventually};
 use rustix::process::Signal;
 use tokio::task::JoinSet;
 
@@ -33,7 +33,7 @@ const SMALL: usize = 2;
 const TRIES_END_TIME: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn snapshot_survives_leader_kill() {
     let mut cluster = Cluster::new("snapshots", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "1000");
@@ -125,9 +125,9 @@ async fn snapshot_survives_leader_kill() {
 
 /// The node lags. It neither ends nor wears out its card by trying again and again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn snapshot_waits_for_free_space() {
-    let Some((mut cluster, disk)) = far_behind_on_a_small_disk("snapshot-too-large").await else { return };
+    let (mut cluster, disk) = far_behind_on_a_small_disk("snapshot-too-large").await;
     disk.fill_but(DISK_BYTES / 4);
     cluster.nodes[SMALL].start();
     cluster.nodes[SMALL].logged("does not fit", 90).await;
@@ -144,9 +144,9 @@ async fn snapshot_waits_for_free_space() {
 
 /// The disk never has more space than when the first attempt began.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn snapshot_is_fetched_again_after_a_briefly_full_disk() {
-    let Some((mut cluster, disk)) = far_behind_on_a_small_disk("snapshot-briefly-full").await else { return };
+    let (mut cluster, disk) = far_behind_on_a_small_disk("snapshot-briefly-full").await;
     let node = &mut cluster.nodes[SMALL];
     node.start();
     let start = Instant::now();
@@ -165,9 +165,9 @@ async fn snapshot_is_fetched_again_after_a_briefly_full_disk() {
 
 /// Small pictures that fill the disks are all in the state, so a second state never fits.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn snapshot_takes_the_place_of_the_old_state() {
-    let Some((mut cluster, disk)) = large_state_on_a_small_disk("snapshot-in-place").await else { return };
+    let (mut cluster, disk) = large_state_on_a_small_disk("snapshot-in-place").await;
     let before = cluster.kv(SMALL).status().await.unwrap();
     cluster.nodes[SMALL].kill();
     write_large_values(&cluster).await;
@@ -191,9 +191,9 @@ async fn snapshot_takes_the_place_of_the_old_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn snapshot_takes_the_place_of_a_suspect_nodes_state() {
-    let Some((mut cluster, disk)) = large_state_on_a_small_disk("snapshot-aside").await else { return };
+    let (mut cluster, disk) = large_state_on_a_small_disk("snapshot-aside").await;
     let old = cluster.kv(SMALL).status().await.unwrap().node_id;
     cluster.nodes[SMALL].kill();
     std::fs::write(cluster.nodes[SMALL].data_dir().join("raft/formation"), "rot").unwrap();
@@ -209,7 +209,7 @@ async fn snapshot_takes_the_place_of_a_suspect_nodes_state() {
 
 /// An operator who needs free space can compact the logs at once, without any effect on clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn new_node_joins_after_compaction() {
     let mut cluster = Cluster::new("compact", 2, Discovery::Alone);
     cluster.nodes[0].start();
@@ -234,17 +234,11 @@ async fn new_node_joins_after_compaction() {
 }
 
 /// The node on that disk is off, and needs a snapshot.
-async fn far_behind_on_a_small_disk(test: &str) -> Option<(Cluster, SmallDisk)> {
+async fn far_behind_on_a_small_disk(test: &str) -> (Cluster, SmallDisk) {
     let mut cluster = Cluster::new(test, 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "1000");
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
-    let disk = match SmallDisk::mount(cluster.path(), "disk", DISK_BYTES) {
-        Ok(disk) => disk,
-        Err(reason) => {
-            skip(&reason);
-            return None;
-        }
-    };
+    let disk = SmallDisk::mount(cluster.path(), "disk", DISK_BYTES);
     cluster.nodes[SMALL].set_data_dir(&disk.path().join("data"));
     cluster.start();
     cluster.settled().await;
@@ -256,27 +250,21 @@ async fn far_behind_on_a_small_disk(test: &str) -> Option<(Cluster, SmallDisk)> 
         status.as_ref().is_ok_and(|status| status.mark_index > last)
     };
     eventually(30, "the log is cut", || leader.status(), cut).await.unwrap();
-    Some((cluster, disk))
+    (cluster, disk)
 }
 
-async fn large_state_on_a_small_disk(test: &str) -> Option<(Cluster, SmallDisk)> {
+async fn large_state_on_a_small_disk(test: &str) -> (Cluster, SmallDisk) {
     let mut cluster = Cluster::new(test, 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
     cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "20");
     cluster.set("RUSTY_KV_STORAGE_WRITE_BUFFER_MIB", "2");
-    let disk = match SmallDisk::mount(cluster.path(), "disk", DISK_BYTES) {
-        Ok(disk) => disk,
-        Err(reason) => {
-            skip(&reason);
-            return None;
-        }
-    };
+    let disk = SmallDisk::mount(cluster.path(), "disk", DISK_BYTES);
     cluster.nodes[SMALL].set_data_dir(&disk.path().join("data"));
     cluster.start();
     cluster.settled().await;
     write_large_values(&cluster).await;
     cluster.converged().await;
-    Some((cluster, disk))
+    (cluster, disk)
 }
 
 async fn write_large_values(cluster: &Cluster) {

@@ -20,7 +20,7 @@ fn supervised(cluster: &mut Cluster) -> Vec<ServiceManager> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn ready_without_quorum() {
     let mut cluster = Cluster::new("phases", 3, Discovery::Peers);
     let managers = supervised(&mut cluster);
@@ -66,7 +66,7 @@ async fn ready_without_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn stopping_leader_hands_over() {
     let mut cluster = Cluster::new("handover", 3, Discovery::Peers);
     let managers = supervised(&mut cluster);
@@ -95,7 +95,7 @@ async fn stopping_leader_hands_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn idle_node_only_feeds_watchdog() {
     let mut cluster = Cluster::new("idle", 3, Discovery::Mdns);
     let managers = supervised(&mut cluster);
@@ -133,7 +133,7 @@ async fn idle_node_only_feeds_watchdog() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn sighup_reloads_config() {
     let mut cluster = Cluster::new("reload", 1, Discovery::Alone);
     let managers = supervised(&mut cluster);
@@ -164,7 +164,7 @@ async fn sighup_reloads_config() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn hung_disk_trips_watchdog() {
     let mut cluster = Cluster::new("stalled", 3, Discovery::Peers);
     let managers = supervised(&mut cluster);
@@ -203,7 +203,7 @@ async fn hung_disk_trips_watchdog() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn slow_start_extends_timeout() {
     let mut cluster = Cluster::new("slow-start", 1, Discovery::Alone);
     let managers = supervised(&mut cluster);

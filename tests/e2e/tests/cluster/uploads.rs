@@ -12,7 +12,7 @@ const MIB: u64 = 1024 * 1024;
 const CHUNK_BYTES: usize = 64 * 1024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn large_upload_uses_little_memory() {
     let cluster = Cluster::of_three("uploads-large").await;
     let noise = Noise::new(1, 1024 * MIB);
@@ -27,7 +27,7 @@ async fn large_upload_uses_little_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn upload_survives_leader_kill() {
     let mut cluster = Cluster::of_three("uploads-kill").await;
     let leader = cluster.settled().await;
@@ -61,7 +61,7 @@ async fn upload_survives_leader_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn aborted_upload_stores_nothing() {
     let cluster = Cluster::of_three("uploads-vanish").await;
     let leader = cluster.settled().await;
@@ -97,7 +97,7 @@ async fn aborted_upload_stores_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn follower_fetches_missed_blobs() {
     let mut cluster = Cluster::of_three("uploads-absent").await;
     let leader = cluster.settled().await;

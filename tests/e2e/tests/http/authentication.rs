@@ -17,7 +17,7 @@ struct Attempt {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn unauthenticated_requests_are_rejected() {
     let cluster = Cluster::new("http-intruders", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;

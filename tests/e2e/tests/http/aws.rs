@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use e2e::web::{AccessKey, Program, Request};
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 
 use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, export_authority, write};
@@ -15,11 +15,11 @@ pub const BOTO3_CLIENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/bot
 const BEGINNING: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn boto3() {
     let cluster = Cluster::new("http-boto3", 3, Discovery::Mdns).serving_http();
     let home = home(&cluster);
-    let Some(python) = Program::find("python", &home) else { return skip("boto3 could not be fetched") };
+    let python = Program::find("python", &home);
     let mut cluster = cluster.closed().await;
     let key = prepared(&cluster).await;
     let python = python.with_key(&key);
@@ -38,11 +38,11 @@ async fn boto3() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn aws_cli() {
     let cluster = Cluster::new("http-aws", 3, Discovery::Peers).serving_http();
     let home = home(&cluster);
-    let Some(aws) = Program::find("aws", &home) else { return skip("aws could not be fetched") };
+    let aws = Program::find("aws", &home);
     let cluster = cluster.formed().await;
     let key = prepared(&cluster).await;
     let authority = export_authority(&cluster, &home.join("ca.pem"));
@@ -89,11 +89,11 @@ async fn aws_cli() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn s3cmd() {
     let cluster = Cluster::new("http-s3cmd", 3, Discovery::Peers).serving_http();
     let home = home(&cluster);
-    let Some(s3cmd) = Program::find("s3cmd", &home) else { return skip("s3cmd could not be fetched") };
+    let s3cmd = Program::find("s3cmd", &home);
     let cluster = cluster.formed().await;
     let key = prepared(&cluster).await;
     fill(&home);

@@ -48,7 +48,7 @@ struct Race {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn only_one_create_wins() {
     let (mut cluster, endpoints) = cluster("http-creations").await;
     for key in 0..CREATIONS {
@@ -96,7 +96,7 @@ async fn only_one_create_wins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn counter_loses_no_increment() {
     let (mut cluster, endpoints) = cluster("http-counters").await;
     for key in 0..COUNTERS {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::web::{Program, Request};
-use e2e::{Cluster, Lan, on_lan, skip};
+use e2e::{Cluster, Lan, on_lan};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -30,13 +30,13 @@ async fn response_head(socket: &mut BufReader<TcpStream>) -> String {
 }
 
 #[test]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 fn requests_wait_and_then_get_slow_down() {
     on_lan(1, async |lan: Lan| {
         let mut cluster = Cluster::open_on_lan("http-connections", &lan.boards);
         let home = cluster.path().join("user");
         fs::create_dir(&home).unwrap();
-        let Some(curl) = Program::find("curl", &home) else { return skip("curl is not installed") };
+        let curl = Program::find("curl", &home);
         cluster.start();
         cluster.settled().await;
         cluster.bucket("cams").await;

@@ -60,7 +60,7 @@ async fn put_in_parts(endpoint: &Endpoint, key: &str, file: &[u8]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn time_is_the_same_on_every_path() {
     let cluster = Cluster::new("http-content-times", 3, Discovery::Peers).serving_http().serving_ftp();
     let cluster = cluster.with_slow_timing().formed().await;

@@ -23,7 +23,7 @@ async fn is_allowed(endpoint: &Endpoint, origin: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn rules_are_replicated_and_restored() {
     let cluster = Cluster::new("http-cors", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("app", &[]).await;

@@ -23,7 +23,7 @@ struct Stored {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn all_clients_see_the_same_objects() {
     let cluster = Cluster::new("http-cross-protocol", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;

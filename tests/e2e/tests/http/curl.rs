@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::web::{AccessKey, Program};
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 
 use super::files::{assert_same, export_authority, write};
 
@@ -34,12 +34,12 @@ impl Curl {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn put_get_resume_and_post() {
     let cluster = Cluster::new("http-curl", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();
-    let Some(program) = Program::find("curl", &home) else { return skip("curl is not installed") };
+    let program = Program::find("curl", &home);
     let curl =
         |key: AccessKey| Curl { program: program.clone(), login: format!("{}:{}", key.id, key.secret) };
     let user = curl(cluster.access_key("laptop", &[]).await);

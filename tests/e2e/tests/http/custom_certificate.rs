@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::web::Program;
-use e2e::{Cluster, Discovery, eventually, installed, skip};
+use e2e::{Cluster, Discovery, eventually, required};
 
 const NAME: &str = "cams.example";
 const TIMEOUT_S: u64 = 90;
@@ -25,11 +25,10 @@ const ISSUE: &str = r#"
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn is_served_reloaded_and_watched() {
-    if let Some(missing) = ["curl", "openssl"].into_iter().find(|name| installed(name).is_none()) {
-        return skip(&format!("{missing} is missing"));
-    }
+    required("curl");
+    required("openssl");
     let mut cluster = Cluster::new("http-custom", 1, Discovery::Alone).serving_http();
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();

@@ -25,7 +25,7 @@ enum Reader {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn every_protocol_fails_on_a_damaged_range() {
     let cluster =
         Cluster::new("http-damage", 1, Discovery::Alone).serving_http().serving_ftp().formed().await;
@@ -58,7 +58,7 @@ async fn every_protocol_fails_on_a_damaged_range() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn scrub_brings_the_checksums_up_to_date() {
     let cluster = Cluster::new("http-checksums", 1, Discovery::Alone).formed().await;
     let video = Noise::new(1, PART_BYTES as u64);

@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::web::Program;
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 use serde_json::Value;
 
 use super::files::{assert_same, date, dates, write};
@@ -13,7 +13,7 @@ use super::rclone::configured;
 const SIZES: [u64; 4] = [0, 1_000, 100_000, 1_000_000];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn files_keep_their_modification_times() {
     let cluster = Cluster::new("http-mtime", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
@@ -56,7 +56,7 @@ async fn files_keep_their_modification_times() {
     cluster.cli(&["restore", &path("backup")], 0);
     ["uploaded", "synced", "moved"].into_iter().for_each(assert_downloads);
 
-    let Some(rclone) = Program::find("rclone", &home) else { return skip("rclone could not be fetched") };
+    let rclone = Program::find("rclone", &home);
     let rclone = configured(&rclone, "Minio", &cluster.endpoints(&key)[0].address, &key);
     rclone.run_ok(&["copy", "there:photos/synced", "to-rclone"]);
     assert_restored("to-rclone");
@@ -66,7 +66,7 @@ async fn files_keep_their_modification_times() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn exif_times_and_date_conditions() {
     let cluster = Cluster::new("http-dates", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;

@@ -15,7 +15,7 @@ const SILENT_CLIENTS: usize = 8;
 const AFTER_SILENT_CLIENTS: Duration = Duration::from_secs(150);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn truncated_or_endless_body_stores_nothing() {
     let cluster = Cluster::new("http-bodies", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;
@@ -79,7 +79,7 @@ async fn truncated_or_endless_body_stores_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn errors_have_s3_codes() {
     let cluster = Cluster::new("http-mistakes", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;

@@ -11,7 +11,7 @@ const SYNC_MS: u64 = 3_600_000;
 const TIMED_OUT: &str = "rusty_kv_proposals_failed_total{outcome=\"unknown\"}";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn write_follows_the_new_leader() {
     for asks_leader in [false, true] {
         let mut cluster =

@@ -23,7 +23,7 @@ async fn assert_unchanged(cluster: &Cluster, endpoint: &Endpoint) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn bucket_in_the_host_is_rejected() {
     let (cluster, endpoint) = one_node("http-hosts").await;
     let at = |host: &str, method, path: &str| Request {
@@ -79,7 +79,7 @@ async fn bucket_in_the_host_is_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn mistyped_request_changes_nothing() {
     let (cluster, endpoint) = one_node("http-typos").await;
     let lifecycle = |method| endpoint.request(method, "cams").query("lifecycle", "");
@@ -120,7 +120,7 @@ async fn mistyped_request_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn own_parameters_are_ignored() {
     let (cluster, endpoint) = one_node("http-parameters").await;
     for (name, value) in [("event", ""), ("camera", "front"), ("_", "1797759492"), ("location", "")] {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::web::{AccessKey, Program};
-use e2e::{Cluster, Lan, on_lan, skip};
+use e2e::{Cluster, Lan, on_lan};
 
 use super::files::export_authority;
 
@@ -12,13 +12,13 @@ const CLIENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/aws_sdk.cjs")
 pub const HTTP_PORT: u16 = 50_080;
 
 #[test]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 fn aws_sdk() {
     on_lan(1, async |lan: Lan| {
         let mut cluster = Cluster::open_on_lan("http-javascript", &lan.boards);
         let home = cluster.path().join("user");
         fs::create_dir(&home).unwrap();
-        let Some(node) = Program::node("s3", &home) else { return skip("the SDK could not be fetched") };
+        let node = Program::node("s3", "http", &home);
         cluster.start();
         cluster.settled().await;
         cluster.bucket("photos").await;

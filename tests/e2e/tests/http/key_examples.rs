@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::web::Program;
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 
 use super::files::{assert_same, export_authority, write};
 
@@ -11,7 +11,7 @@ use super::files::{assert_same, export_authority, write};
 const PROGRAMS: [&str; 4] = ["curl", "rclone", "restic", "aws"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn printed_commands_work() {
     let cluster = Cluster::new("http-recipes", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
@@ -19,8 +19,7 @@ async fn printed_commands_work() {
     write(&home.join("photos/2.jpg"), 2, 300_000);
     let mut folders = Vec::new();
     for name in PROGRAMS {
-        let Some(program) = Program::find(name, &home) else { return skip(&format!("{name} is missing")) };
-        folders.push(program.folder());
+        folders.push(Program::find(name, &home).folder());
     }
     cluster.bucket("photos").await;
     let output = cluster.command(&["key", "new", "laptop"]);
@@ -58,12 +57,12 @@ async fn printed_commands_work() {
 
 /// In a bucket that rclone has created, a later `rclone sync` would delete for good.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn no_bucket_lacks_its_trash_unnoticed() {
     let cluster = Cluster::new("http-recipe-trash", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     write(&home.join("photos/1.jpg"), 1, 1_000);
-    let Some(rclone) = Program::find("rclone", &home) else { return skip("rclone could not be fetched") };
+    let rclone = Program::find("rclone", &home);
     cluster.bucket("other").await;
     let printed = cluster.cli(&["key", "new", "laptop", "--prefix", "photos/"], 0);
     let lines: Vec<&str> = printed.lines().filter(|line| line.starts_with("rclone c")).collect();

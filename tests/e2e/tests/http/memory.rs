@@ -16,13 +16,11 @@ const FILE_MIN_MIB: u64 = 64;
 const TIMEOUT: Duration = Duration::from_secs(1_200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn parallel_uploads_use_little_memory() {
     let cluster = Cluster::new("http-memory", 3, Discovery::Peers).serving_http();
     let mib = affordable_mib(&cluster).min(FILE_MAX_MIB);
-    if mib < FILE_MIN_MIB {
-        return e2e::skip("too little free space for ten files of 64 MiB on three nodes");
-    }
+    assert!(mib >= FILE_MIN_MIB, "too little free space for ten files of 64 MiB on three nodes");
     if mib < FILE_MAX_MIB {
         println!("little free space: files of {mib} MiB instead of {FILE_MAX_MIB}");
     }

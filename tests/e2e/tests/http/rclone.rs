@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use e2e::web::{AccessKey, Program};
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 
 use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, date, dates, write};
@@ -16,7 +16,7 @@ const BEGINNING: Duration = Duration::from_secs(1);
 const IN_PARTS: [&str; 2] = ["--s3-upload-cutoff=5M", "--s3-chunk-size=5M"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn sync_survives_leader_kill() {
     let mut cluster = Cluster::new("http-rclone", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
@@ -27,7 +27,7 @@ async fn sync_survives_leader_kill() {
     }
     write(&source.join("film.mp4"), 1_000, 20_000_000);
     date(&source.join("film.mp4"), 1_000);
-    let Some(rclone) = Program::find("rclone", &home) else { return skip("rclone could not be fetched") };
+    let rclone = Program::find("rclone", &home);
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("photos").await;
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use e2e::web::Program;
-use e2e::{Cluster, Discovery, eventually, skip};
+use e2e::{Cluster, Discovery, eventually};
 
 use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, write};
@@ -17,12 +17,12 @@ const UPLOAD_KIB_PER_S: &str = "10000";
 const PACK_MIB: &str = "4";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn backup_survives_leader_kill() {
     let mut cluster = Cluster::new("http-restic", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     let source = home.join("photos");
-    let Some(restic) = Program::find("restic", &home) else { return skip("restic could not be fetched") };
+    let restic = Program::find("restic", &home);
     for seed in 0..SMALL_FILES {
         write(&source.join(format!("{}/{seed}.txt", seed / 100)), seed, 1 + seed * 13 % 12_000);
     }

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::Path;
 
 use e2e::web::{Program, Running};
-use e2e::{Cluster, Discovery, eventually, free_ports, installed, skip};
+use e2e::{Cluster, Discovery, eventually, free_ports, required};
 
 use super::aws::BOTO3_CLIENT;
 use super::files::{assert_same, export_authority, write};
@@ -15,16 +15,12 @@ const VIDEO_BYTES: u64 = 50_000_000;
 const START_LIMIT_S: u64 = 30;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn nginx_as_in_the_manual() {
     let cluster = Cluster::new("http-nginx", 3, Discovery::Peers).serving_http().with_slow_timing();
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();
-    let [Some(nginx), Some(curl), Some(python)] =
-        ["nginx", "curl", "python"].map(|name| Program::find(name, &home))
-    else {
-        return skip("nginx, curl or boto3 could not be fetched");
-    };
+    let [nginx, curl, python] = ["nginx", "curl", "python"].map(|name| Program::find(name, &home));
     let mut cluster = cluster.formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("photos").await;
@@ -75,8 +71,7 @@ async fn start(nginx: &Program, cluster: &Cluster, home: &Path, port: u16) -> Ru
     export_authority(cluster, &home.join("ca.pem"));
     let certificate = "req -x509 -newkey rsa:2048 -nodes -keyout proxy.key -out proxy.pem -subj /CN=localhost \
                        -addext subjectAltName=DNS:localhost";
-    Program::at(installed("openssl").expect("the stage installs it"), home)
-        .run_ok(&certificate.split(' ').collect::<Vec<_>>());
+    Program::at(required("openssl"), home).run_ok(&certificate.split(' ').collect::<Vec<_>>());
 
     let mut site = MANUAL.split("```").find_map(|block| block.strip_prefix("nginx")).unwrap().to_owned();
     for (example, actual) in [

@@ -6,7 +6,7 @@ use e2e::{Cluster, Discovery};
 const DENIED: &str = "403 AccessDenied";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn role_and_prefix_are_enforced() {
     let cluster = Cluster::new("http-roles", 3, Discovery::Peers).serving_http().formed().await;
     let owner = cluster.access_key("owner", &[]).await;

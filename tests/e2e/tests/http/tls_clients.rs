@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use e2e::web::{Finished, Program};
-use e2e::{Cluster, Discovery, eventually, expect_exit, free_ports, installed, skip};
+use e2e::{Cluster, Discovery, eventually, expect_exit, free_ports, required};
 
 use super::files::export_authority;
 
@@ -99,11 +99,10 @@ fn home_in(cluster: &Cluster) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn libraries_trust_nodes_and_enforce_constraints() {
-    let needed = ["curl", "openssl", "gnutls-cli", "javac", "chromium", "certutil"];
-    if let Some(missing) = needed.into_iter().find(|name| installed(name).is_none()) {
-        return skip(&format!("{missing} is missing"));
+    for program in ["curl", "openssl", "gnutls-cli", "javac", "chromium", "certutil"] {
+        required(program);
     }
     let cluster = Cluster::new("http-tls", 1, Discovery::Mdns).serving_http().closed().await;
     let home = home_in(&cluster);
@@ -157,11 +156,11 @@ async fn libraries_trust_nodes_and_enforce_constraints() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `http`"]
+#[ignore = "end-to-end"]
 async fn rotation_reaches_running_and_returning_nodes() {
     let mut cluster = Cluster::new("http-rotation", 3, Discovery::Peers).serving_http().formed().await;
     let home = home_in(&cluster);
-    let Some(curl) = Program::find("curl", &home) else { return skip("curl is not installed") };
+    let curl = Program::find("curl", &home);
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("cams").await;
     cluster.cli(&["set", "cams/a", "picture"], 0);

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use client::{Client, Kind, Sink, Value};
-use e2e::{Card, Cluster, Discovery, Noise, blob_file, client_command, eventually, skip};
+use e2e::{Card, Cluster, Discovery, Noise, blob_file, client_command, eventually};
 use serde_json::Value as Json;
 
 const BLOB_BYTES: u64 = 1_500_000;
@@ -65,7 +65,7 @@ fn file_in(dir: &Path) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn backup_under_load_is_consistent() {
     let mut old = Cluster::of_three("backup").await;
     let client = old.client(Duration::from_secs(30)).await;
@@ -149,13 +149,10 @@ async fn backup_under_load_is_consistent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn unplugged_disk_keeps_earlier_backup() {
     let cluster = Cluster::of_three("pulled").await;
-    let mut card = match Card::insert(cluster.path(), "usb", 96 << 20) {
-        Ok(card) => card,
-        Err(reason) => return skip(&reason),
-    };
+    let mut card = Card::insert(cluster.path(), "usb", 96 << 20);
     let client = cluster.client(Duration::from_secs(30)).await;
     for seed in 0..8 {
         put_blob(&client, &format!("first/{seed}"), seed).await;
@@ -211,7 +208,7 @@ async fn unplugged_disk_keeps_earlier_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn status_shows_a_backup_at_once() {
     let cluster = Cluster::of_three("backup-age").await;
     cluster.cli(&["set", "key", "value"], 0);
@@ -224,7 +221,7 @@ async fn status_shows_a_backup_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn backup_pins_deleted_blobs() {
     let mut cluster = Cluster::new("backup-pins", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
@@ -253,7 +250,7 @@ async fn backup_pins_deleted_blobs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn low_disk_ends_backup_snapshot() {
     let mut cluster = Cluster::new("short", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
@@ -284,7 +281,7 @@ async fn low_disk_ends_backup_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn restore_repairs_lost_blob() {
     let cluster = Cluster::of_three("lost").await;
     let client = cluster.client(Duration::from_secs(30)).await;
@@ -336,7 +333,7 @@ async fn restore_repairs_lost_blob() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn fences_grow_and_revoked_keys_stay_revoked() {
     let fence = |cluster: &Cluster| -> u64 {
         cluster
@@ -366,7 +363,7 @@ async fn fences_grow_and_revoked_keys_stay_revoked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn a_large_protected_loss_raises_an_alert_until_it_is_released() {
     let cluster = Cluster::new("protected", 1, Discovery::Alone).formed().await;
     let client = cluster.client(Duration::from_secs(30)).await;
@@ -414,7 +411,7 @@ async fn a_large_protected_loss_raises_an_alert_until_it_is_released() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn a_repeated_restore_gives_a_blank_bucket_its_rules() {
     const DAY_S: u64 = 86_400;
     let old = Cluster::new("ruled", 1, Discovery::Alone).formed().await;
@@ -444,7 +441,7 @@ async fn a_repeated_restore_gives_a_blank_bucket_its_rules() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn getting_a_file_back_keeps_the_rules_of_its_bucket() {
     let cluster = Cluster::new("one-file", 1, Discovery::Alone).formed().await;
     cluster.bucket("docs").await;

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use e2e::{Cluster, Discovery, client, eventually, expect_exit, token_in};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn logins_survive_restore() {
     let mut old = Cluster::closed_of_three("authority").await;
     old.cli(&["set", "greeting", "hello"], 0);
@@ -79,7 +79,7 @@ async fn logins_survive_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn revocations_survive_restore() {
     let mut old = Cluster::new("revocations", 1, Discovery::Mdns).closed().await;
     let list = async || old.command(&["login", "list"]);

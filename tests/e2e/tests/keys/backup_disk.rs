@@ -5,7 +5,7 @@ use std::os::unix::fs::{FileExt as _, chown};
 use std::process::Command;
 use std::time::Duration;
 
-use e2e::{Card, Cluster, Discovery, Noise, client_command, eventually, output_text, skip};
+use e2e::{Card, Cluster, Discovery, Noise, client_command, eventually, output_text, require_root};
 
 use crate::keys::LIMIT_S;
 
@@ -25,13 +25,10 @@ fn run(cluster: &Cluster, enter: &[String], args: &[&str], code: i32) -> String 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn full_disk_recovers() {
     let cluster = Cluster::new("full-usb", 1, Discovery::Alone).formed().await;
-    let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
-        Ok(card) => card,
-        Err(reason) => return skip(&reason),
-    };
+    let card = Card::insert(cluster.path(), "usb", CARD_BYTES);
     let client = cluster.client(Duration::from_secs(30)).await;
     let dir = card.path().join("home").to_str().unwrap().to_owned();
     let backup =
@@ -73,13 +70,10 @@ async fn full_disk_recovers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn verify_reads_the_disk() {
     let cluster = Cluster::new("cached", 1, Discovery::Alone).formed().await;
-    let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
-        Ok(card) => card,
-        Err(reason) => return skip(&reason),
-    };
+    let card = Card::insert(cluster.path(), "usb", CARD_BYTES);
     let client = cluster.client(Duration::from_secs(30)).await;
     let picture = [&b"the picture"[..], &[7; 100_000]].concat();
     let file = cluster.path().join("picture");
@@ -109,7 +103,7 @@ async fn verify_reads_the_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn unmounted_disk_is_refused() {
     let cluster = Cluster::new("unmounted", 1, Discovery::Alone).formed().await;
     let (usb, fstab) = (cluster.path().join("usb"), cluster.path().join("fstab"));
@@ -120,10 +114,7 @@ async fn unmounted_disk_is_refused() {
         let script = format!("mount --bind '{}' /etc/fstab && {mounts} && exec \"$@\"", fstab.display());
         ["unshare", "--mount", "sh", "-c", &script, "sh"].map(String::from)
     };
-    let probe = Command::new("unshare").args(&after("true")[1..]).arg("true").output();
-    if !probe.is_ok_and(|probe| probe.status.success()) {
-        return skip("a private /etc/fstab needs root");
-    }
+    require_root();
     let dir = usb.join("home").to_str().unwrap().to_owned();
     for command in ["backup", "restore"] {
         assert!(run(&cluster, &after("true"), &[command, &dir], 7).contains("is not mounted"));
@@ -139,13 +130,10 @@ async fn unmounted_disk_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn a_protected_backup_gives_up_the_cameras_on_a_full_disk() {
     let cluster = Cluster::new("trimmed", 1, Discovery::Alone).formed().await;
-    let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
-        Ok(card) => card,
-        Err(reason) => return skip(&reason),
-    };
+    let card = Card::insert(cluster.path(), "usb", CARD_BYTES);
     let client = cluster.client(Duration::from_secs(30)).await;
     let dir = card.path().join("home").to_str().unwrap().to_owned();
     let backup =
@@ -174,13 +162,10 @@ async fn a_protected_backup_gives_up_the_cameras_on_a_full_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn a_release_ends_the_alert_on_a_full_disk() {
     let cluster = Cluster::new("released", 1, Discovery::Alone).formed().await;
-    let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
-        Ok(card) => card,
-        Err(reason) => return skip(&reason),
-    };
+    let card = Card::insert(cluster.path(), "usb", CARD_BYTES);
     let timeout = Duration::from_secs(30);
     let client = cluster.client(timeout).await;
     let dir = card.path().join("home").to_str().unwrap().to_owned();
@@ -209,15 +194,13 @@ async fn a_release_ends_the_alert_on_a_full_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn another_users_backup_is_not_reported_as_absent() {
     const NOBODY: u32 = 65_534;
     let cluster = Cluster::new("denied", 1, Discovery::Alone).formed().await;
     let dir = cluster.path().join("home").to_str().unwrap().to_owned();
     cluster.cli(&["backup", &dir], 0);
-    if chown(&dir, Some(NOBODY), None).is_err() {
-        return skip("changing the owner needs root");
-    }
+    chown(&dir, Some(NOBODY), None).expect("changing the owner needs root");
     let unprivileged =
         ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"].map(String::from);
     for command in [&["backup", "--list", &dir][..], &["backup", "--verify", &dir], &["restore", &dir]] {
@@ -227,7 +210,7 @@ async fn another_users_backup_is_not_reported_as_absent() {
 }
 
 #[test]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 fn damage_is_noted_on_a_full_disk_and_repaired_in_the_space_of_one_file() {
     e2e::in_sandbox(async || {
         let cluster = Cluster::new("tight", 1, Discovery::Alone).formed().await;

@@ -51,7 +51,7 @@ async fn is_there(client: &Client, key: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn keys_never_expire_early() {
     const KEYS: usize = 24;
     let mut cluster = Cluster::of_three("expiry").await;
@@ -134,7 +134,7 @@ async fn keys_never_expire_early() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn cli_sets_and_copies_ttl() {
     let cluster = Cluster::new("expiry-commands", 1, Discovery::Alone).formed().await;
     let client = ready_client(&cluster).await;

@@ -5,23 +5,23 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::UNIX_EPOCH;
 
 use e2e::web::Program;
-use e2e::{Cluster, Discovery, binary, eventually, skip, token_in};
+use e2e::{Cluster, Discovery, binary, eventually, token_in};
 use serde_json::Value;
 
-use super::{LIMIT_S, NO_PYTHON, python};
+use super::{LIMIT_S, python};
 
 const LOCK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/lock.py");
 const WATCH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/watch.py");
 const DAY_S: u64 = 86_400;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn python_examples_reach_a_closed_cluster() {
     let cluster = Cluster::new("exported-login", 1, Discovery::Mdns).closed().await;
     let address = cluster.nodes[0].address();
     let home = cluster.path().join("program");
     fs::create_dir(&home).unwrap();
-    let Some(python) = python(&home) else { return skip(NO_PYTHON) };
+    let python = python(&home);
     let user = Program::at(binary("client"), &home);
     user.run_ok(&["login", &token_in(&cluster.cli(&["token", "new", "--client"], 0))]);
 

@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use e2e::web::{Finished, Program, Running};
-use e2e::{Cluster, Discovery, binary, eventually, on_lan, skip, token_in, within};
+use e2e::{Cluster, Discovery, binary, eventually, on_lan, token_in, within};
 use rustix::process::{Pid, Signal, test_kill_process};
 use tokio::task::{JoinSet, spawn_blocking};
 
-use super::{NO_PYTHON, python};
+use super::python;
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/lock.py");
 /// Writes for half a second.
@@ -99,7 +99,7 @@ async fn wait_for_progress(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn mutual_exclusion_under_failover() {
     let mut cluster = Cluster::of_three("locks").await;
     let crowd = Crowd::start(&cluster);
@@ -123,7 +123,7 @@ async fn mutual_exclusion_under_failover() {
 }
 
 #[test]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 fn partitioned_holder_stops_first() {
     on_lan(5, async |lan| {
         let mut cluster = Cluster::open_on_lan("locks-lan", &lan.boards[..3]);
@@ -153,7 +153,7 @@ fn partitioned_holder_stops_first() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn killed_holder_loses_lease() {
     let cluster = alone("locks-killed").await;
     let sleeper = "echo $$ > pid; echo $RUSTY_KV_FENCE >> sections; exec sleep 1000";
@@ -174,7 +174,7 @@ async fn killed_holder_loses_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn signals_and_exit_codes() {
     let cluster = alone("locks-codes").await;
     let machine = machine(&cluster);
@@ -217,7 +217,7 @@ fn next_holder_meets(cluster: &Cluster, pid: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn children_exit_before_next_holder() {
     let cluster = alone("locks-children").await;
     for (verb, job, signal) in [
@@ -242,7 +242,7 @@ async fn children_exit_before_next_holder() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn waits_for_children_not_daemons() {
     let cluster = alone("locks-leftovers").await;
     let go = || fs::write(cluster.path().join("go"), "").unwrap();
@@ -264,7 +264,7 @@ async fn waits_for_children_not_daemons() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn elected_service_fails_over() {
     let cluster = alone("locks-elect").await;
     let elect = |script| machine(&cluster).start(&["elect", "service", "--", "sh", "-c", script]);
@@ -282,10 +282,10 @@ async fn elected_service_fails_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn python_example() {
     let cluster = Cluster::new("locks-python", 3, Discovery::Peers);
-    let Some(python) = python(cluster.path()) else { return skip(NO_PYTHON) };
+    let python = python(cluster.path());
     let mut cluster = cluster.formed().await;
     let script = "for i in $(seq 150); do echo $RUSTY_KV_FENCE >> sections; sleep 0.1; done; exit 3";
     let example = python.start(&[EXAMPLE, &cluster.addresses(), "shared", "sh", "-c", script]);
@@ -308,7 +308,7 @@ async fn python_example() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn login_prefix_is_enforced() {
     let cluster = Cluster::new("locks-closed", 1, Discovery::Mdns).closed().await;
     let home = cluster.path().join("camera");

@@ -7,8 +7,7 @@ use client::admission::local_status;
 use e2e::long_running::{Started, start_all};
 use e2e::web::Program;
 use e2e::{
-    Cluster, Discovery, FakeClock, Namespace, Node, binary, eventually, expect_exit, free_ports, skip,
-    token_in,
+    Cluster, Discovery, FakeClock, Namespace, Node, binary, eventually, expect_exit, free_ports, token_in,
 };
 use rustix::process::Signal;
 use tokio::time::sleep;
@@ -169,15 +168,14 @@ impl Site {
 
 /// Runs a test in a network with only loopback, because commands search for the cluster on all interfaces.
 fn at_site(name: &str, user: User, test: impl AsyncFnOnce(&mut Site) + Send) {
-    let Ok(network) = Namespace::new() else { return skip("no network namespace can be created") };
-    network.run(|| {
+    Namespace::create().run(|| {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         runtime.block_on(async { test(&mut Site::new(name, user).await).await });
     });
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn commands_sleep_when_idle() {
     at_site("long-idle", User::Root, async |site| {
         let begun = Instant::now();
@@ -203,7 +201,7 @@ fn commands_sleep_when_idle() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn commands_of_root_outlive_a_day() {
     at_site("long-day", User::Root, async |site| {
         site.pass_time(1, 17 * HOUR_S).await;
@@ -214,7 +212,7 @@ fn commands_of_root_outlive_a_day() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn logins_survive_a_pause_of_ten_months() {
     at_site("long-year", User::LoggedIn, async |site| {
         let [camera, unused, laptop] = ["camera", "unused", "laptop"].map(|name| site.log_in(name));
@@ -243,13 +241,13 @@ fn logins_survive_a_pause_of_ten_months() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn commands_go_on_or_exit_after_all_boards_restart() {
     at_site("long-restart", User::Root, async |site| site.restart_all(|_| {}).await);
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn commands_find_boards_that_restart_at_new_addresses() {
     at_site("long-moved", User::LoggedIn, async |site| {
         site.restart_all(|node| [node.port] = free_ports()).await
@@ -257,7 +255,7 @@ fn commands_find_boards_that_restart_at_new_addresses() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn commands_go_on_or_exit_after_a_recovery() {
     for user in [User::Root, User::LoggedIn] {
         at_site("long-recover", user, async |site| site.recover().await);

@@ -12,14 +12,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use e2e::web::{AccessKey, Program, Running};
-use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below, skip};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below};
 use proto::v1::Revisions;
 use rustix::process::Signal;
 use serde_json::Value;
 
 use super::{LIMIT_S, TIMEOUT, ready_client};
 
-const NO_RCLONE: &str = "rclone could not be fetched";
 /// More than a batch holds, so it is streamed.
 const VIDEO_BYTES: u64 = 13 << 20;
 /// The shortest time after which a mirror alerts, and the time to notice that.
@@ -41,14 +40,14 @@ struct Stored {
 }
 
 impl Home {
-    async fn new(test: &str, nodes: usize) -> Option<Home> {
+    async fn new(test: &str, nodes: usize) -> Home {
         let discovery = if nodes == 1 { Discovery::Alone } else { Discovery::Peers };
         let cluster = Cluster::new(test, nodes, discovery).formed().await;
-        let rclone = Program::find("rclone", cluster.path())?;
+        let rclone = Program::find("rclone", cluster.path());
         ready_client(&cluster).await;
         cluster.cli(&["bucket", "create", "cams", "--keep", "365d"], 0);
         let cli = Program::cli(&cluster, cluster.path()).with("PATH", &rclone.folder());
-        Some(Home { cluster, rclone, cli, stored: Vec::new() })
+        Home { cluster, rclone, cli, stored: Vec::new() }
     }
 
     fn empty_folder(&self) -> PathBuf {
@@ -170,9 +169,9 @@ async fn assert_prints(mirror: &Running, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn pictures_survive_the_loss_of_all_boards() {
-    let Some(mut home) = Home::new("mirror-loss", 3).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-loss", 3).await;
     let remote = home.cluster.path().join("remote");
     home.encrypt(remote.to_str().unwrap());
     home.store("old.jpg", 100);
@@ -205,7 +204,7 @@ async fn pictures_survive_the_loss_of_all_boards() {
     // Nothing is left but the remote and its password.
     let stored = std::mem::take(&mut home.stored);
     home.cluster.nodes.iter_mut().filter(|node| node.is_running()).for_each(|node| node.kill());
-    let mut new = Home::new("mirror-new", 1).await.unwrap();
+    let mut new = Home::new("mirror-new", 1).await;
     new.encrypt(remote.to_str().unwrap());
     new.stored = stored;
     let names = new.assert_arrives("secret:").await;
@@ -217,9 +216,9 @@ async fn pictures_survive_the_loss_of_all_boards() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn friend_who_only_lets_us_add_goes_away_and_returns() {
-    let Some(mut home) = Home::new("mirror-home", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-home", 1).await;
     let mut friend = Cluster::new("mirror-friend", 1, Discovery::Alone).serving_http().formed().await;
     friend.bucket("ours").await;
     let (add, read) = (
@@ -265,13 +264,10 @@ async fn friend_who_only_lets_us_add_goes_away_and_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn full_remote_is_reported_and_newest_files_go_first() {
-    let Some(mut home) = Home::new("mirror-full", 1).await else { return skip(NO_RCLONE) };
-    let disk = match SmallDisk::mount(home.cluster.path(), "disk", 64 << 20) {
-        Ok(disk) => disk,
-        Err(reason) => return skip(&reason),
-    };
+    let mut home = Home::new("mirror-full", 1).await;
+    let disk = SmallDisk::mount(home.cluster.path(), "disk", 64 << 20);
     let remote = disk.path().join("cams");
     (0..20).for_each(|number| home.store(&format!("{number:02}.jpg"), 1 << 20));
     let mirror = home.mirror(remote.to_str().unwrap(), &[]);
@@ -296,10 +292,10 @@ async fn full_remote_is_reported_and_newest_files_go_first() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn stop_without_a_cluster_ends_before_systemd_kills() {
     const TIMEOUT_STOP_S: u64 = 40;
-    let Some(mut home) = Home::new("mirror-alone", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-alone", 1).await;
     let remote = home.cluster.path().join("remote");
     home.encrypt(remote.to_str().unwrap());
     home.store("a.jpg", 900);
@@ -313,9 +309,9 @@ async fn stop_without_a_cluster_ends_before_systemd_kills() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn stop_during_a_takeover_releases_the_lock() {
-    let Some(mut home) = Home::new("mirror-stop", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-stop", 1).await;
     let slow = home.cluster.path().join("slow");
     let called = slow.join("called");
     let script = format!(

@@ -31,7 +31,6 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const LIMIT_S: u64 = 120;
 const KILLS: usize = 6;
 const KILL_PERIOD: Duration = Duration::from_millis(2_500);
-pub const NO_PYTHON: &str = "the gRPC library for Python could not be fetched";
 
 /// Returns a client once the cluster's feature level allows watches and transactions.
 async fn ready_client(cluster: &Cluster) -> Client {
@@ -57,8 +56,10 @@ async fn restart_leaders(cluster: &mut Cluster) {
     cluster.settled().await;
 }
 
-/// The Python that can run the examples of the manual; `None` if it could not be fetched.
-pub fn python(home: &Path) -> Option<Program> {
-    let has_grpc = |python: &Program| python.run(&["-c", "import grpc_reflection"]).status.success();
-    Program::find("python", home).filter(has_grpc)
+/// The Python that can run the examples of the manual.
+pub fn python(home: &Path) -> Program {
+    let python = Program::find("python", home);
+    let has_grpc = python.run(&["-c", "import grpc_reflection"]).status.success();
+    assert!(has_grpc, "gRPC for Python is missing; run `cargo xtask test keys`");
+    python
 }

@@ -10,7 +10,7 @@ use e2e::{Cluster, Discovery, Noise, client_command, eventually};
 use super::{LIMIT_S, ready_client};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn a_prefix_never_shows_half_a_transaction() {
     let cluster = Cluster::new("prefix", 1, Discovery::Alone).formed().await;
     let client = ready_client(&cluster).await;
@@ -48,7 +48,7 @@ async fn a_prefix_never_shows_half_a_transaction() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn stat_shows_the_expiry_and_watch_the_value() {
     let cluster = Cluster::new("shown", 1, Discovery::Alone).formed().await;
     ready_client(&cluster).await;

@@ -14,7 +14,7 @@ const BLOBS: u64 = 8;
 const BLOB_BYTES: u64 = 700_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn repairs_damaged_blobs() {
     let cluster = Cluster::of_three("scrub").await;
     put_blobs(&cluster).await;
@@ -56,7 +56,7 @@ async fn repairs_damaged_blobs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn reports_and_keeps_lost_blob() {
     let mut cluster = Cluster::of_three("scrub-lost").await;
     put_blobs(&cluster).await;

@@ -46,7 +46,7 @@ fn last_json(node: &Node, args: &[&str], code: i32) -> Json {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn rebooted_survivor_gives_everything_back() {
     let mut cluster = Cluster::closed_of_three("stale").await;
     let [disk, folder, dated] = ["disk", "folder", "dated"].map(|name| cluster.path().join(name));
@@ -112,7 +112,7 @@ async fn rebooted_survivor_gives_everything_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn survivor_names_what_it_lacks() {
     let mut cluster = Cluster::of_three("stale-lacks").await;
     let [disk, folder] = ["disk", "folder"].map(|name| cluster.path().join(name));

@@ -7,9 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::{
-    Cluster, Discovery, Load, Noise, Plan, ServiceManager, SmallDisk, eventually, failing_reads, skip,
-};
+use e2e::{Cluster, Discovery, Load, Noise, Plan, ServiceManager, SmallDisk, eventually, failing_reads};
 use rustix::process::Signal;
 
 const PLAN: Plan = Plan {
@@ -36,7 +34,7 @@ const SMALL: usize = 2;
 const NO_ATTEMPT_TIME: Duration = Duration::from_secs(15);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn damaged_tables_are_fetched_again() {
     let mut cluster = Cluster::new("damage-start", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
@@ -55,7 +53,7 @@ async fn damaged_tables_are_fetched_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn unreadable_tables_are_fetched_again() {
     let mut cluster = Cluster::new("damage-reads", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
@@ -75,7 +73,7 @@ async fn unreadable_tables_are_fetched_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn runtime_damage_is_repaired_on_restart() {
     let mut cluster = Cluster::new("damage-run", 3, Discovery::Mdns);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
@@ -110,7 +108,7 @@ async fn runtime_damage_is_repaired_on_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn scrub_reports_damaged_tables() {
     let mut cluster = Cluster::new("damage-scrub", 1, Discovery::Alone).formed().await;
     fill(&cluster).await;
@@ -126,7 +124,7 @@ async fn scrub_reports_damaged_tables() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn damage_everywhere_deletes_nothing() {
     let mut cluster = Cluster::of_three("damage-all").await;
     fill(&cluster).await;
@@ -177,9 +175,9 @@ async fn damage_everywhere_deletes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn stopped_node_is_repaired_when_space_returns() {
-    let Some((mut cluster, disk, id)) = stopped_on_a_full_disk("damage-full-down").await else { return };
+    let (mut cluster, disk, id) = stopped_on_a_full_disk("damage-full-down").await;
     for table in tables(cluster.nodes[SMALL].data_dir()) {
         fs::write(table, "rot").unwrap();
     }
@@ -196,9 +194,9 @@ async fn stopped_node_is_repaired_when_space_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn running_node_is_repaired_when_space_returns() {
-    let Some((mut cluster, disk, id)) = stopped_on_a_full_disk("damage-full-up").await else { return };
+    let (mut cluster, disk, id) = stopped_on_a_full_disk("damage-full-up").await;
     let mark = tables(cluster.nodes[SMALL].data_dir())[0].with_file_name("DAMAGED");
     fs::write(mark, "a read has failed").unwrap();
     start_and_expect_one_attempt(&mut cluster).await;
@@ -216,18 +214,17 @@ async fn running_node_is_repaired_when_space_returns() {
 const FETCHED: &str = "fetched a new copy of the state";
 
 /// Also returns the id of the stopped node.
-async fn stopped_on_a_full_disk(test: &str) -> Option<(Cluster, SmallDisk, u64)> {
+async fn stopped_on_a_full_disk(test: &str) -> (Cluster, SmallDisk, u64) {
     let mut cluster = Cluster::new(test, 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "20");
-    let disk =
-        SmallDisk::mount(cluster.path(), "disk", DISK_BYTES).inspect_err(|reason| skip(reason)).ok()?;
+    let disk = SmallDisk::mount(cluster.path(), "disk", DISK_BYTES);
     cluster.nodes[SMALL].set_data_dir(&disk.path().join("data"));
     let mut cluster = cluster.formed().await;
     fill(&cluster).await;
     let id = cluster.kv(SMALL).status().await.unwrap().node_id;
     assert!(cluster.nodes[SMALL].stop(Signal::TERM).status.success());
     disk.fill_but(FULL_DISK_FREE_BYTES);
-    Some((cluster, disk, id))
+    (cluster, disk, id)
 }
 
 async fn start_and_expect_one_attempt(cluster: &mut Cluster) {

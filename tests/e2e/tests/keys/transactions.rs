@@ -106,7 +106,7 @@ async fn auditor(client: Client, begin: u64) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn transfers_survive_leader_kills() {
     let mut cluster = Cluster::of_three("transactions").await;
     let client = ready_client(&cluster).await;
@@ -153,7 +153,7 @@ async fn transfers_survive_leader_kills() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn cli_txn_is_atomic() {
     let cluster = Cluster::new("transactions-commands", 1, Discovery::Alone).formed().await;
     let client = ready_client(&cluster).await;
@@ -173,7 +173,7 @@ async fn cli_txn_is_atomic() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn login_prefix_is_enforced() {
     let cluster = Cluster::new("transactions-closed", 1, Discovery::Alone).closed().await;
     ready_client(&cluster).await;

@@ -5,7 +5,7 @@ use std::future::ready;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below, skip};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below};
 
 const BUCKET: &str = "laptop";
 const PREFIX: &str = "laptop/";
@@ -76,7 +76,7 @@ impl Laptop {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn backups_of_eight_nights_have_every_byte() {
     let laptop = Laptop::synced("undo-backups").await;
     let (cluster, dir) = (&laptop.cluster, laptop.cluster.path().join("usb"));
@@ -103,7 +103,7 @@ async fn backups_of_eight_nights_have_every_byte() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn trash_has_every_byte() {
     let laptop = Laptop::synced("undo-trash").await;
     let cluster = &laptop.cluster;
@@ -119,7 +119,7 @@ async fn trash_has_every_byte() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn files_that_would_be_evicted_stay_in_the_trash() {
     let cluster = Cluster::new("undo-evicted", 1, Discovery::Alone).formed().await;
     super::ready_client(&cluster).await;
@@ -150,7 +150,7 @@ async fn files_that_would_be_evicted_stay_in_the_trash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn restore_names_the_rules_of_a_deleted_bucket() {
     let cluster = Cluster::new("undo-rules", 1, Discovery::Alone).formed().await;
     super::ready_client(&cluster).await;
@@ -169,14 +169,11 @@ async fn restore_names_the_rules_of_a_deleted_bucket() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn restore_says_what_a_full_card_has_purged() {
     const MIB: u64 = 1 << 20;
     let mut cluster = Cluster::new("undo-purged", 1, Discovery::Alone);
-    let disk = match SmallDisk::mount(cluster.path(), "disk", 400 * MIB) {
-        Ok(disk) => disk,
-        Err(reason) => return skip(&reason),
-    };
+    let disk = SmallDisk::mount(cluster.path(), "disk", 400 * MIB);
     cluster.nodes[0].set_data_dir(&disk.path().join("data"));
     cluster.start();
     cluster.settled().await;

@@ -142,7 +142,7 @@ fn has_opened(running: &Running, disk: &Path) -> bool {
 }
 
 #[test]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 fn success_means_that_every_file_is_there() {
     in_sandbox(async || {
         let desk = Desk::new("unplugged").await;
@@ -162,7 +162,7 @@ fn success_means_that_every_file_is_there() {
 }
 
 #[test]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 fn a_vanished_file_keeps_its_copies_and_a_vanished_disk_fails() {
     in_sandbox(async || {
         let desk = Desk::new("vanished").await;
@@ -193,7 +193,7 @@ fn a_vanished_file_keeps_its_copies_and_a_vanished_disk_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn download_names_or_keeps_an_edited_file() {
     let desk = Desk::new("edited").await;
     desk.shell("echo edited | tee files/0/0.jpg files/1/1.jpg");

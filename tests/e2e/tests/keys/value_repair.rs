@@ -15,7 +15,7 @@ const VALUE_BYTES: u64 = 40_000;
 const MIDDLE: usize = VALUE_BYTES as usize / 2;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stages `stories` and `keys`"]
+#[ignore = "end-to-end"]
 async fn damage_on_every_node_is_repaired() {
     let mut cluster = filled("small-values").await;
     let listed = cluster.command(&["list", "-o", "json"]).stdout;
@@ -51,7 +51,7 @@ async fn damage_on_every_node_is_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn lost_value_is_reported() {
     let mut cluster = filled("small-values-lost").await;
     let backup = cluster.path().join("backup");
@@ -108,7 +108,7 @@ async fn lost_value_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn shared_values_are_repaired() {
     let mut cluster = filled("small-values-shared").await;
     cluster.cli(&["bucket", "create", "cams"], 0);
@@ -158,7 +158,7 @@ async fn shared_values_are_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn lost_shared_value_is_named_by_a_key_that_holds_it() {
     let cluster = filled("small-values-shared-lost").await;
     cluster.cli(&["bucket", "create", "cams"], 0);
@@ -187,7 +187,7 @@ async fn lost_shared_value_is_named_by_a_key_that_holds_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn apply_gets_a_damaged_source_that_the_peers_have_moved() {
     let mut cluster = filled("small-values-moved").await;
     let late = cluster.followers(cluster.settled().await)[0];
@@ -209,7 +209,7 @@ async fn apply_gets_a_damaged_source_that_the_peers_have_moved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn blocked_node_stays_up_until_the_others_can_spare_it() {
     let mut cluster = filled("small-values-blocked").await;
     let leader = cluster.settled().await;
@@ -245,7 +245,7 @@ async fn blocked_node_stays_up_until_the_others_can_spare_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn single_node_replays_its_log_past_a_lost_source() {
     let mut cluster = fill(Cluster::new("small-values-alone", 1, Discovery::Alone).formed().await).await;
     cluster.cli(&["bucket", "create", "kept"], 0);
@@ -263,7 +263,7 @@ async fn single_node_replays_its_log_past_a_lost_source() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn deleted_value_file_is_restored_unasked() {
     let mut cluster = filled("small-values-deleted").await;
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
@@ -277,7 +277,7 @@ async fn deleted_value_file_is_restored_unasked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn archive_names_a_lost_value() {
     let cluster =
         fill(Cluster::new("small-values-zip", 1, Discovery::Alone).serving_http().formed().await).await;

@@ -9,14 +9,14 @@ use bytes::Bytes;
 use client::watch::{KeyChanged, Watched, What};
 use client::{Client, Deleted, Kind, Transacted, Transaction, Written};
 use e2e::web::{Program, Running};
-use e2e::{Cluster, Discovery, detail, eventually, skip, within};
+use e2e::{Cluster, Discovery, detail, eventually, within};
 use proto::v1::keys_client::KeysClient;
 use proto::v1::{Reason, WatchRequest};
 use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-use super::{KILLS, LIMIT_S, NO_PYTHON, TIMEOUT, python, ready_client, restart_leader, restart_leaders};
+use super::{KILLS, LIMIT_S, TIMEOUT, python, ready_client, restart_leader, restart_leaders};
 
 const CROWD: usize = 1_000;
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/watch.py");
@@ -97,7 +97,7 @@ async fn watched(client: Client, from: Option<u64>) -> Vec<Seen> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn changes_arrive_once_and_in_order() {
     let mut cluster = Cluster::of_three("watch-kills").await;
     let client = ready_client(&cluster).await;
@@ -160,7 +160,7 @@ async fn changes_arrive_once_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn initial_listing_misses_no_change() {
     const KEYS: usize = 4_000;
     const WATCHERS: usize = 12;
@@ -227,7 +227,7 @@ async fn prints(program: &Running, what: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn cli_reconnects_and_runs_commands() {
     let mut cluster = Cluster::new("watch-commands", 1, Discovery::Alone).formed().await;
     ready_client(&cluster).await;
@@ -277,12 +277,12 @@ async fn cli_reconnects_and_runs_commands() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn python_example() {
     let mut cluster = Cluster::of_three("watch-python").await;
     let home = cluster.path().join("python");
     std::fs::create_dir_all(&home).unwrap();
-    let Some(python) = python(&home) else { return skip(NO_PYTHON) };
+    let python = python(&home);
     let client = ready_client(&cluster).await;
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.address()).collect();
     let example = python
@@ -308,7 +308,7 @@ async fn python_example() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn slow_watcher_gets_too_old() {
     // More than a node keeps.
     const WRITES: usize = 600;
@@ -370,7 +370,7 @@ async fn time_of_a_write(client: &Client) -> [Duration; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn idle_watchers_do_not_slow_writes() {
     let cluster = Cluster::of_three("watch-crowd").await;
     let client = ready_client(&cluster).await;

@@ -13,7 +13,7 @@ const LIMIT_S: u64 = 60;
 const CLIENT_NUMBER: u8 = 100;
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn survives_address_changes() {
     on_lan(3, async |mut lan| {
         let mut cluster = Cluster::on_lan("lan-dhcp", &lan.boards);

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::{Avahi, Cluster, Load, Plan, client_ok, eventually, on_lan, skip};
+use e2e::{Avahi, Cluster, Load, Plan, client_ok, eventually, on_lan};
 
 /// Several times what an otherwise idle machine needs.
 const FORM_LIMIT: Duration = Duration::from_secs(30);
@@ -20,11 +20,8 @@ const PLAN: Plan = Plan {
 const LOOKS: usize = 2;
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn coexists_with_avahi() {
-    if let Some(reason) = Avahi::missing() {
-        return skip(&reason);
-    }
     on_lan(3, async |lan| {
         let mut cluster = Cluster::open_on_lan("lan-avahi", &lan.boards);
         let dir = cluster.path().to_path_buf();

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 const LIMIT_S: u64 = 90;
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn copied_card_is_reported_and_a_moved_one_is_not() {
     on_lan(2, async |lan| {
         let mut cluster = Cluster::on_lan("lan-clones", &lan.boards);
@@ -40,7 +40,7 @@ fn copied_card_is_reported_and_a_moved_one_is_not() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn idle_copy_of_a_voter_is_named_and_can_be_stopped() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-idle-clone", &lan.boards);
@@ -67,7 +67,7 @@ fn idle_copy_of_a_voter_is_named_and_can_be_stopped() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn token_from_the_other_side_of_a_recovery_is_refused() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-recovered", &lan.boards);

@@ -24,7 +24,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 const REFUSED: i32 = 5;
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn invalid_credentials_are_rejected() {
     // Three voters, a removed node, a node that wants to join, and the attacker.
     on_lan(6, async |lan| {

@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use e2e::cameras::{Cameras, FTP_PORT};
-use e2e::{Board, Cluster, Lan, Node, SmallDisk, eventually, installed, on_lan, skip};
+use e2e::{Board, Cluster, Lan, Node, SmallDisk, eventually, on_lan, required};
 use tokio::time::sleep;
 
 pub const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
@@ -19,7 +19,7 @@ const LIMIT_S: u64 = 40;
 const A_WHILE: Duration = Duration::from_secs(11);
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn each_board_loses_power() {
     with_site("lan-power", async |mut site| {
         let mut cameras = site.cameras().await;
@@ -45,7 +45,7 @@ fn each_board_loses_power() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn holder_fails_with_power_on() {
     with_site("lan-holder", async |mut site| {
         let mut cameras = site.cameras().await;
@@ -93,7 +93,7 @@ fn holder_fails_with_power_on() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn address_follows_free_space() {
     with_site("lan-full", async |mut site| {
         let disks = site.move_to_small_disks();
@@ -117,7 +117,7 @@ fn address_follows_free_space() {
 
 /// The last board keeps the address, so that the page can say what is wrong.
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn address_stays_without_quorum() {
     with_site("lan-no-quorum", async |mut site| {
         let mut cameras = site.cameras().await;
@@ -137,7 +137,7 @@ fn address_stays_without_quorum() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn address_of_another_device_is_not_taken() {
     with_site("lan-taken", async |mut site| {
         let device = site.lan.boards[BOARDS].network.clone();
@@ -155,13 +155,11 @@ fn address_of_another_device_is_not_taken() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn python_example_counts_on_while_the_holder_dies() {
     const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/counter.py");
     with_site("lan-python", async |mut site| {
-        let Some(python) = crate::keys::python(site.cluster.path()) else {
-            return skip(crate::keys::NO_PYTHON);
-        };
+        let python = crate::keys::python(site.cluster.path());
         let cameras = site.cameras().await;
         site.arrange(0, 1, &cameras).await;
         let login = site.cluster.path().join("tls").display().to_string();
@@ -197,9 +195,8 @@ pub fn with_site(name: &str, test: impl AsyncFnOnce(Site) + Send) {
 }
 
 fn with_configured_site(name: &str, configure: fn(&mut Cluster), test: impl AsyncFnOnce(Site) + Send) {
-    if installed("keepalived").is_none() || installed("curl").is_none() {
-        return skip("keepalived or curl is not installed");
-    }
+    required("keepalived");
+    required("curl");
     on_lan(BOARDS as u8 + 1, async |lan| {
         let mut cluster = Cluster::on_lan(name, &lan.boards[..BOARDS]);
         configure(&mut cluster);
@@ -213,7 +210,7 @@ impl Site {
     fn move_to_small_disks(&mut self) -> Vec<SmallDisk> {
         let dir = self.cluster.path().to_owned();
         let move_node = |node: &mut Node| {
-            let disk = SmallDisk::mount(&dir, &format!("disk-{}", node.name), 600 << 20).unwrap();
+            let disk = SmallDisk::mount(&dir, &format!("disk-{}", node.name), 600 << 20);
             let data = disk.path().join("data");
             node.kill();
             assert!(Command::new("cp").arg("-a").arg(node.data_dir()).arg(&data).status().unwrap().success());

@@ -30,7 +30,7 @@ fn assert_shows_lan_addresses(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn single_board_shows_its_address_and_what_it_lacks() {
     on_lan(1, async |lan| {
         let mut cluster = Cluster::on_lan("lan-single", &lan.boards);
@@ -80,7 +80,7 @@ fn single_board_shows_its_address_and_what_it_lacks() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn each_phone_has_its_own_access_key() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-phones", &lan.boards);

@@ -22,7 +22,7 @@ const SLOW: usize = 1_000;
 const NEWCOMER_LIMIT: Duration = Duration::from_secs(10);
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn clients_are_served_during_floods() {
     on_lan(VOTERS as u8 + 1, async |lan| {
         let mut cluster = Cluster::on_lan("lan-floods", &lan.boards[..VOTERS]);

@@ -20,7 +20,7 @@ const DOCKER_ADDRESS: Ipv4Addr = Ipv4Addr::new(172, 17, 0, 1);
 const WATCH_TIME: Duration = Duration::from_secs(8);
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn cluster_forms_and_is_discovered() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::open_on_lan("lan-forms", &lan.boards);
@@ -46,7 +46,7 @@ fn cluster_forms_and_is_discovered() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn two_clusters_stay_apart() {
     on_lan(3, async |lan| {
         let mut first = Cluster::open_on_lan("lan-attic", &lan.boards);
@@ -92,7 +92,7 @@ fn two_clusters_stay_apart() {
 /// Two boards have the same address on their container bridges. A connection to this address would lead each
 /// board to itself or to an unrelated container.
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn container_bridge_is_ignored() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::open_on_lan("lan-docker", &lan.boards);

@@ -15,7 +15,7 @@ const CAMERA_PERIOD: Duration = Duration::from_millis(400);
 const NEW_PICTURES_MAX: u64 = 750;
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn transfer_that_outlasts_the_margin_ends_and_refuses_no_picture() {
     on_boards("full-transfer", async |mut boards| {
         for number in 0..OLD_PICTURES {

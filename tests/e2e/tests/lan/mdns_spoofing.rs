@@ -19,7 +19,7 @@ const WATCH_TIME: Duration = Duration::from_secs(4);
 const SPREAD_TIME: Duration = Duration::from_secs(1);
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn spoofed_announcements_are_harmless() {
     // Three voters, a node that wants to join, a node that creates its own cluster, and the attacker.
     on_lan(6, async |lan| {

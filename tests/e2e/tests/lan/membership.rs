@@ -21,7 +21,7 @@ const WRITES: u64 = 300;
 const KEPT_ENTRIES: &str = "100";
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn changes_during_partitions() {
     on_lan(VOTERS as u8 + 1, async |lan| {
         let mut cluster = Cluster::on_lan("lan-changes", &lan.boards);

@@ -35,7 +35,7 @@ pub enum Cut {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn minority_serves_nothing() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-cut", &lan.boards);
@@ -54,7 +54,7 @@ fn minority_serves_nothing() {
 /// The control experiment: a node that reads its local state without asking the leader also does so when it
 /// is cut off, and the same check detects that.
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn planted_stale_reads_are_detected() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-cut-stale", &lan.boards);

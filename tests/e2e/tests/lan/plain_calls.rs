@@ -31,7 +31,7 @@ struct Run {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn linearizable_at_any_node() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-plain", &lan.boards);

@@ -12,7 +12,7 @@ const LIMIT_S: u64 = 120;
 const SILENCE: Duration = Duration::from_secs(15);
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn past_outage_is_told_once_and_a_lasting_one_is_urgent() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-router", &lan.boards);

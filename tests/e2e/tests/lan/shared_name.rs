@@ -7,9 +7,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use e2e::web::{AccessKey, Request};
-use e2e::{
-    Avahi, Board, Cluster, Lan, client, client_ok, eventually, files_below, on_lan, output_text, skip,
-};
+use e2e::{Avahi, Board, Cluster, Lan, client, client_ok, eventually, files_below, on_lan, output_text};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
@@ -24,9 +22,9 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 const GAP_LIMIT: Duration = Duration::from_secs(40);
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn name_follows_the_leader() {
-    with_avahi(async |lan| {
+    on_lan(3, async |lan| {
         let mut cluster = named_cluster("lan-name", &lan);
         let avahi = start_avahi(&lan.client, "laptop", cluster.path()).await;
         cluster.close(3).await;
@@ -76,9 +74,9 @@ fn name_follows_the_leader() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn other_host_keeps_its_name() {
-    with_avahi(async |lan| {
+    on_lan(3, async |lan| {
         let mut cluster = named_cluster("lan-name-taken", &lan);
         let owner = start_avahi(&lan.client, "cams", cluster.path()).await;
         let leader = cluster.close(3).await;
@@ -108,9 +106,9 @@ fn other_host_keeps_its_name() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn shared_address_is_served_but_no_boards_own() {
-    with_avahi(async |lan| {
+    on_lan(3, async |lan| {
         let mut cluster = named_cluster("lan-name-fixed", &lan);
         cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", &ADDRESS.to_string());
         cluster.set("RUSTY_KV_NETWORK_FTP", "0.0.0.0:50021");
@@ -198,13 +196,6 @@ impl Camera<'_> {
             Ok(response) => Err(format!("resolved to {address}, which responded: {response}")),
             Err(error) => Err(format!("resolved to {address}: {error}")),
         }
-    }
-}
-
-fn with_avahi(test: impl AsyncFnOnce(Lan) + Send) {
-    match Avahi::missing() {
-        Some(reason) => skip(&reason),
-        None => on_lan(3, test),
     }
 }
 

@@ -14,7 +14,7 @@ const WATCH_DEFAULT_S: u64 = 45;
 const LOOK_PERIOD: Duration = Duration::from_secs(1);
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn slow_disks_and_jitter_keep_the_leader() {
     let watch_s: u64 = std::env::var(WATCH_VARIABLE)
         .map_or(WATCH_DEFAULT_S, |text| text.parse().expect("a number of seconds"));

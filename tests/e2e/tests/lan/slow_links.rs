@@ -90,7 +90,7 @@ impl Boards {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn a_slow_voter_gets_the_log_and_counts_only_then() {
     on_lan(3, async |lan| {
         let mut boards = Boards::new("slow-log", lan).await;
@@ -104,7 +104,7 @@ fn a_slow_voter_gets_the_log_and_counts_only_then() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn a_leader_that_needs_the_slow_voter_stays() {
     on_lan(3, async |lan| {
         let mut boards = Boards::new("slow-quorum", lan).await;
@@ -121,7 +121,7 @@ fn a_leader_that_needs_the_slow_voter_stays() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn a_slow_voter_gets_a_snapshot_despite_an_interruption() {
     on_lan(3, async |lan| {
         let mut boards = Boards::new("slow-snapshot", lan).await;
@@ -141,7 +141,7 @@ fn a_slow_voter_gets_a_snapshot_despite_an_interruption() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn a_slow_voter_fetches_many_blobs() {
     on_lan(3, async |lan| {
         let mut boards = Boards::new("slow-fetches", lan).await;
@@ -153,7 +153,7 @@ fn a_slow_voter_fetches_many_blobs() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn a_slow_voter_does_not_fetch_what_it_is_being_sent() {
     on_lan(3, async |lan| {
         let mut boards = Boards::new("slow-pushes", lan).await;
@@ -165,7 +165,7 @@ fn a_slow_voter_does_not_fetch_what_it_is_being_sent() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn a_dead_link_and_a_frozen_peer_are_not_taken_for_slow() {
     on_lan(3, async |lan| {
         let mut boards = Boards::new("slow-or-dead", lan).await;

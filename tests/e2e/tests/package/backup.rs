@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use e2e::boards::{Board, Debian, Testbed};
-use e2e::{eventually, skip};
+use e2e::eventually;
 
 use super::{INSTALL, LIMIT_S, form, install, upgrade};
 
@@ -22,12 +22,9 @@ const EVERY_TEN_SECONDS: &[u8] =
 const SHORT_TIMEOUT: &[u8] = b"[Service]\nExecStart=\nExecStart=/usr/bin/rusty-kv --timeout 5s backup %f\n";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs boards"]
+#[ignore = "end-to-end"]
 async fn nightly_backup() {
-    let testbed = match Testbed::set_up("package-backup", Debian::Bookworm) {
-        Ok(testbed) => testbed,
-        Err(reason) => return skip(&reason),
-    };
+    let testbed = Testbed::set_up("package-backup", Debian::Bookworm);
     testbed.publish();
     let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));
     for board in &boards {

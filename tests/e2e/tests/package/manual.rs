@@ -11,9 +11,9 @@ use super::unpack_programs;
 const MANUAL: &str = "usr/share/doc/rusty-kv-cli/docs";
 
 #[test]
-#[ignore = "looks at packages"]
+#[ignore = "end-to-end"]
 fn packages_contain_the_manual() {
-    let help = expect_exit(&Command::new(binary("client")).arg("--help").output().unwrap(), 0);
+    let help = expect_exit(&Command::new(binary("client")).env_clear().arg("--help").output().unwrap(), 0);
     assert!(help.contains(&format!("/{MANUAL}")), "{help}");
 
     let scratch = Scratch::new("manual");

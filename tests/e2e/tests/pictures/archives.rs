@@ -10,12 +10,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use e2e::web::{Endpoint, Request};
-use e2e::{Cluster, Discovery, Noise, eventually, installed, skip};
+use e2e::{Cluster, Discovery, Noise, eventually, required};
 use serde_json::{Value, json};
 
 use crate::http::cross_protocol::{PART_BYTES, put_in_parts};
 
-pub const NO_READERS: &str = "unzip, python3, bsdtar or a JDK is not installed";
 const UNZIP_JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/Unzip.java");
 const LIST: &str = "
 import json, sys, zipfile
@@ -28,8 +27,10 @@ const ARCHIVES_MAX: usize = 3;
 /// More than the buffers between the node and a client that does not read.
 const LARGE_BYTES: u64 = 32 << 20;
 
-pub fn has_readers() -> bool {
-    ["unzip", "python3", "bsdtar", "javac"].iter().all(|program| installed(program).is_some())
+pub fn require_readers() {
+    for program in ["unzip", "python3", "bsdtar", "javac"] {
+        required(program);
+    }
 }
 
 fn unzip_accepts(path: &Path) -> bool {
@@ -111,11 +112,9 @@ async fn copy(endpoint: &Endpoint, from: &str, to: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn every_file_is_in_the_archive_of_its_album() {
-    if !has_readers() {
-        return skip(NO_READERS);
-    }
+    require_readers();
     let (cluster, endpoint) = board("pictures-archive-keys").await;
     let path = cluster.path().join("download.zip");
     let albums: [(&str, &[&str]); 5] = [
@@ -147,11 +146,9 @@ async fn every_file_is_in_the_archive_of_its_album() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn streaming_readers_accept_files_of_any_size() {
-    if !has_readers() {
-        return skip(NO_READERS);
-    }
+    require_readers();
     let (cluster, endpoint) = board("pictures-archive-streams").await;
     let path = cluster.path().join("download.zip");
     let sizes = [0, 1_000, 65_534, 65_535, 65_536, 2 * 65_535, 1 << 20];
@@ -167,11 +164,9 @@ async fn streaming_readers_accept_files_of_any_size() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn only_files_that_no_board_has_are_listed_as_damaged() {
-    if !has_readers() {
-        return skip(NO_READERS);
-    }
+    require_readers();
     let mut cluster =
         Cluster::new("pictures-archive-lost", 3, Discovery::Peers).serving_http().formed().await;
     cluster.bucket("photos").await;
@@ -207,11 +202,9 @@ async fn only_files_that_no_board_has_are_listed_as_damaged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn days_albums_and_selections() {
-    if !has_readers() {
-        return skip(NO_READERS);
-    }
+    require_readers();
     let (cluster, endpoint) = board("pictures-archives").await;
     let path = cluster.path().join("download.zip");
     let download = async |endpoint: &Endpoint, query: &[(&str, &str)]| {
@@ -271,11 +264,9 @@ async fn days_albums_and_selections() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn slow_clients_deletions_and_errors() {
-    if !has_readers() {
-        return skip(NO_READERS);
-    }
+    require_readers();
     let (cluster, endpoint) = board("pictures-archive-faults").await;
     let path = cluster.path().join("download.zip");
     let [first, last] = [1, 3].map(|seed| Noise::new(seed, LARGE_BYTES).into_bytes());
@@ -313,12 +304,10 @@ async fn slow_clients_deletions_and_errors() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn five_gigabytes_need_little_memory() {
     const COPIES: usize = 150;
-    if !has_readers() {
-        return skip(NO_READERS);
-    }
+    require_readers();
     let (cluster, endpoint) = board("pictures-archive-large").await;
     // Copies share their bytes, and the archive is saved as a sparse file.
     endpoint.put("photos/zeros", vec![0; LARGE_BYTES as usize]).await.unwrap().expect("200");

@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 use e2e::web::Program;
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 use serde_json::{Value, json};
 
 const PICTURE: &[u8] = b"\xff\xd8\xff\xda\0\x02 a picture \xff\xd9";
@@ -29,12 +29,12 @@ fn listed(cluster: &Cluster, field: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn printed_settings_work() {
     let cluster = cluster("pictures-camera").await;
     let home = cluster.path().join("camera");
     fs::create_dir(&home).unwrap();
-    let Some(curl) = Program::find("curl", &home) else { return skip("curl is not installed") };
+    let curl = Program::find("curl", &home);
     fs::write(home.join("picture.jpg"), PICTURE).unwrap();
     fs::write(home.join("rpicam-still"), "#!/bin/sh\ncat picture.jpg\n").unwrap();
     fs::set_permissions(home.join("rpicam-still"), Permissions::from_mode(0o755)).unwrap();
@@ -83,7 +83,7 @@ async fn printed_settings_work() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn restore_brings_back_all_but_removed_cameras() {
     let old = cluster("pictures-camera-old").await;
     let dir = old.path().join("backups").to_string_lossy().into_owned();

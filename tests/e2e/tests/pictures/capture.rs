@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use e2e::{
-    Cluster, eventually, installed, skip,
+    Cluster, eventually, required,
     web::{Program, Running},
 };
 use rustix::process::Signal;
@@ -20,13 +20,10 @@ const STORED_S: u64 = 120;
 const TOOLS: [&str; 2] = ["curl", "ffmpeg"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn capture_survives_outage_and_kill() {
-    let (Some(ffmpeg), Some(python), Some(_)) =
-        (installed("ffmpeg"), installed("python3"), installed("curl"))
-    else {
-        return skip("ffmpeg, python3 or curl is missing");
-    };
+    let (ffmpeg, python) = (required("ffmpeg"), required("python3"));
+    required("curl");
     let mut cluster = Cluster::of_three("pictures-capture").await;
     let home = cluster.path().join("user");
     fs::create_dir_all(&home).unwrap();
@@ -119,17 +116,15 @@ fn rtsp_recipe(url: &str) -> String {
 
 /// A client joins a live stream between two key frames. The H.265 decoder paints grey until the next one.
 #[test]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 fn rtsp_recipe_waits_for_a_key_frame() {
-    let Some(ffmpeg) = installed("ffmpeg") else { return skip("ffmpeg is missing") };
+    let ffmpeg = required("ffmpeg");
     let home = tempfile::tempdir().unwrap();
     let ffmpeg = Program::at(ffmpeg, home.path());
     let run = |line: &str| ffmpeg.run(&line.split_whitespace().collect::<Vec<_>>());
     let encode = "-f lavfi -i smptebars=s=160x120:d=1 -pix_fmt yuv420p -c:v libx265 \
                   -x265-params keyint=10:bframes=0:open-gop=0 whole.hevc";
-    if !run(encode).status.success() {
-        return skip("ffmpeg cannot encode H.265");
-    }
+    assert!(run(encode).status.success(), "this ffmpeg cannot encode H.265; run `sudo apt install ffmpeg`");
     // The first key frame is left out. Types 19 and 20 are key frames.
     let mut stream = fs::read(home.path().join("whole.hevc")).unwrap();
     let units: Vec<usize> = (0..stream.len()).filter(|at| stream[*at..].starts_with(&[0, 0, 1])).collect();
@@ -147,7 +142,7 @@ fn rtsp_recipe_waits_for_a_key_frame() {
 
 /// Small and large values take different paths to their rejection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn oversized_picture_does_not_block_the_spool() {
     let cluster = Cluster::of_three("pictures-capture-oversized").await;
     let home = cluster.path().join("user");

@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, fs, path::PathBuf};
 
 use e2e::{
-    Card, Cluster, Noise, binary, eventually, skip,
+    Card, Cluster, Noise, binary, eventually,
     web::{Program, Running},
 };
 use rustix::process::Signal;
@@ -100,17 +100,14 @@ impl Site {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn every_picture_arrives_whatever_the_disk_does() {
     let mut cluster = Cluster::of_three("pictures-capture-disks").await;
     for seed in 0..SEEDS {
         let home = cluster.path().join(format!("user{seed}"));
         let mount_point = home.join("usb");
         fs::create_dir_all(&mount_point).unwrap();
-        let card = match Card::insert(&home, "card", DISK_BYTES) {
-            Ok(card) => card,
-            Err(reason) => return skip(&reason),
-        };
+        let card = Card::insert(&home, "card", DISK_BYTES);
         let mut site = Site { card, mount_point, home };
         let (user, prefix, addresses) =
             (User::of(&cluster, &site.home), format!("cam{seed}/"), cluster.addresses());

@@ -42,9 +42,9 @@ pub struct Door {
 }
 
 impl Door {
-    pub async fn with(test: &str, minutes: impl IntoIterator<Item = u64>) -> Option<Door> {
+    pub async fn with(test: &str, minutes: impl IntoIterator<Item = u64>) -> Door {
         let cluster = Cluster::new(test, 1, Discovery::Alone).serving_http().formed().await;
-        let browser = Browser::open(cluster.path(), PHONE).await?;
+        let browser = Browser::open(cluster.path(), PHONE).await;
         let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
         cluster.cli(&["camera", "add", "door", "--silent-after", "off"], 0);
         // It is noon there, so yesterday stays yesterday during the test.
@@ -60,7 +60,7 @@ impl Door {
         }
         cluster.cli(&["sync", folder.to_str().unwrap(), "cams/door/"], 0);
         logged_in(&browser, &endpoint).await;
-        Some(Door { browser, cluster, endpoint, day })
+        Door { browser, cluster, endpoint, day }
     }
 
     pub fn key(&self, minute: u64) -> String {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
-use e2e::{Cluster, Discovery, Noise, SmallDisk, client_command, eventually, skip};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, client_command, eventually, required};
 use rustix::process::Signal;
 
 use super::ftp_protocol::Ftp;
@@ -45,7 +45,7 @@ fn shoot(folder: &Path, day: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stages `stories` and `pictures`"]
+#[ignore = "end-to-end"]
 async fn oversized_file_is_rejected_on_every_path() {
     let cluster = Cluster::new("eviction-size", 1, Discovery::Alone).serving_http().serving_ftp();
     let cluster = with_rule(cluster, &["--max", "3MB"]).await;
@@ -74,10 +74,10 @@ async fn oversized_file_is_rejected_on_every_path() {
         (["--data-binary", &data, &url("cams/")], 22),
         (["-T", text(&path), &ftp], 70),
     ] {
-        let mut curl = std::process::Command::new("curl");
+        let mut curl = std::process::Command::new(required("curl"));
         let curl =
             curl.args(["-fsS", "--noproxy", "*", "-u", &format!("{}:{}", key.id, key.secret)]).args(request);
-        let Ok(ended) = curl.status() else { return skip("curl is not installed") };
+        let ended = curl.status().unwrap();
         assert_eq!(ended.code(), Some(code), "{request:?}");
     }
     let begun =
@@ -106,7 +106,7 @@ async fn oversized_file_is_rejected_on_every_path() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stages `stories` and `pictures`"]
+#[ignore = "end-to-end"]
 async fn old_files_do_not_evict_newer_ones() {
     let cluster = with_rule(Cluster::new("eviction-old", 1, Discovery::Alone), &["--max", "3500kB"]).await;
     let (folder, backup) = (cluster.path().join("camera"), cluster.path().join("backup"));
@@ -144,7 +144,7 @@ async fn old_files_do_not_evict_newer_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stages `stories` and `pictures`"]
+#[ignore = "end-to-end"]
 async fn moved_files_keep_their_age_within_a_bucket() {
     let cluster = Cluster::new("eviction-move", 1, Discovery::Alone).serving_http().serving_ftp();
     let cluster = with_rule(cluster, &["--max", "4500kB"]).await;
@@ -159,12 +159,10 @@ async fn moved_files_keep_their_age_within_a_bucket() {
     for (name, seed) in ["album/0", "cams/old/2", "cams/old/1", "cams/3", "cams/4"].into_iter().zip(0..) {
         put(name, seed).await;
     }
-    let mut curl = std::process::Command::new("curl");
+    let mut curl = std::process::Command::new(required("curl"));
     curl.args(["-fsS", "--noproxy", "*", "-u", &format!("{}:{}", key.id, key.secret)]);
     curl.args(["-Q", "RNFR /cams/3", "-Q", "RNTO /cams/renamed"]);
-    let Ok(renamed) = curl.arg(format!("ftp://127.0.0.1:{}/", cluster.nodes[0].ftp.unwrap())).output() else {
-        return skip("curl is not installed");
-    };
+    let renamed = curl.arg(format!("ftp://127.0.0.1:{}/", cluster.nodes[0].ftp.unwrap())).output().unwrap();
     assert!(renamed.status.success(), "{renamed:?}");
     cluster.cli(&["move", "cams/old/", "cams/moved/"], 0);
 
@@ -177,14 +175,11 @@ async fn moved_files_keep_their_age_within_a_bucket() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn growing_log_file_leaves_the_newest_half() {
     const PICTURES: u64 = 100;
     let mut cluster = Cluster::new("eviction-log", 1, Discovery::Alone).with_usual_marks();
-    let card = match SmallDisk::mount(cluster.path(), "card", 512 << 20) {
-        Ok(card) => card,
-        Err(reason) => return skip(&reason),
-    };
+    let card = SmallDisk::mount(cluster.path(), "card", 512 << 20);
     cluster.nodes[0].set_data_dir(&card.path().join("data"));
     let mut cluster = with_rule(cluster, &[]).await;
     let client = cluster.client(Duration::from_secs(30)).await;
@@ -230,14 +225,11 @@ async fn growing_log_file_leaves_the_newest_half() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn video_in_pieces_evicts_nothing_if_it_fits() {
     const PICTURES: u64 = 200;
     let mut cluster = Cluster::new("eviction-pieces", 1, Discovery::Alone).with_usual_marks().serving_ftp();
-    let card = match SmallDisk::mount(cluster.path(), "card", 600 << 20) {
-        Ok(card) => card,
-        Err(reason) => return skip(&reason),
-    };
+    let card = SmallDisk::mount(cluster.path(), "card", 600 << 20);
     cluster.nodes[0].set_data_dir(&card.path().join("data"));
     let mut cluster = with_rule(cluster, &["--trash", "7d"]).await;
     let key = cluster.access_key("camera", &["--role", "add", "--prefix", "cams/"]).await;
@@ -271,14 +263,11 @@ async fn video_in_pieces_evicts_nothing_if_it_fits() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn sync_waits_for_space_but_not_for_ever() {
     const SLOW_EVICTION: Duration = Duration::from_secs(5);
     let mut cluster = Cluster::new("eviction-slow", 1, Discovery::Alone).with_usual_marks();
-    let card = match SmallDisk::mount(cluster.path(), "card", 256 << 20) {
-        Ok(card) => card,
-        Err(reason) => return skip(&reason),
-    };
+    let card = SmallDisk::mount(cluster.path(), "card", 256 << 20);
     cluster.nodes[0].set_data_dir(&card.path().join("data"));
     let cluster = with_rule(cluster, &[]).await;
     let folder = cluster.path().join("camera");

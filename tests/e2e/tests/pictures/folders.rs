@@ -17,7 +17,7 @@ const EXIT_INTERRUPTED: i32 = 130;
 const ABSENCE: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn interrupted_transfers_resume() {
     let mut cluster = Cluster::new("pictures-many", 3, Discovery::Peers).formed().await;
     let home = cluster.path().join("user");

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use e2e::web::{AccessKey, Endpoint, Program};
-use e2e::{Cluster, Discovery, Noise, client_ok, installed, skip};
+use e2e::{Cluster, Discovery, Noise, client_ok, required};
 use rustix::process::Signal;
 
 use crate::http::failover::survives_leader_kill;
@@ -25,12 +25,12 @@ pub fn picture(seed: u64, bytes: u64) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn camera_uploads_survive_leader_kill() {
     let cluster = Cluster::new("pictures-ftp", 3, Discovery::Peers).serving_http().serving_ftp();
     let home = cluster.path().join("camera");
     fs::create_dir(&home).unwrap();
-    let Some(python) = Program::find("python", &home) else { return skip("Python could not be fetched") };
+    let python = Program::find("python", &home);
     let mut cluster = cluster.formed().await;
     let (endpoints, key) = prepared(&cluster).await;
     let camera = python.with("CAMERA_ID", &key.id).with("CAMERA_SECRET", &key.secret);
@@ -72,12 +72,12 @@ async fn camera_uploads_survive_leader_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn curl_upload_list_rename_download() {
     let cluster = Cluster::new("pictures-curl", 3, Discovery::Peers).serving_http().serving_ftp();
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();
-    let Some(curl) = Program::find("curl", &home) else { return skip("curl is not installed") };
+    let curl = Program::find("curl", &home);
     let cluster = cluster.formed().await;
     let (endpoints, camera) = prepared(&cluster).await;
     let user = cluster.access_key("user", &["--prefix", "cams/front/"]).await;
@@ -135,9 +135,9 @@ async fn curl_upload_list_rename_download() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn lftp_mirrors_and_removes() {
-    let Some(lftp) = installed("lftp") else { return skip("lftp is not installed") };
+    let lftp = required("lftp");
     let (cluster, home, content) = with_picture("pictures-lftp").await;
     let (endpoints, camera) = prepared(&cluster).await;
     let user = cluster.access_key("user", &["--prefix", "cams/front/"]).await;
@@ -160,9 +160,9 @@ async fn lftp_mirrors_and_removes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn busybox_ftpput_stores_and_repeats() {
-    let Some(busybox) = installed("busybox") else { return skip("busybox is not installed") };
+    let busybox = required("busybox");
     let (cluster, home, content) = with_picture("pictures-busybox").await;
     let (endpoints, camera) = prepared(&cluster).await;
     fs::write(home.join("other.jpg"), picture(5, 100)).unwrap();
@@ -189,10 +189,10 @@ async fn busybox_ftpput_stores_and_repeats() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn basic_ftp_uploads_appends_and_lists() {
     let (cluster, home, content) = with_picture("pictures-basic-ftp").await;
-    let Some(node) = Program::node("ftp", &home) else { return skip("basic-ftp could not be fetched") };
+    let node = Program::node("ftp", "pictures", &home);
     let (endpoints, _) = prepared(&cluster).await;
     for role in ["add", "write"] {
         let key = cluster.access_key(role, &["--role", role, "--prefix", &format!("cams/{role}/")]).await;

@@ -57,7 +57,7 @@ struct File {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn camera_outlives_a_break_at_every_step() {
     let (cluster, owner) = one_node("ftp-breaks").await;
     let camera = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;

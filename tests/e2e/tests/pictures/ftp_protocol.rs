@@ -109,7 +109,7 @@ pub async fn one_node(test: &str) -> (Cluster, AccessKey) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn aborted_upload_stores_nothing() {
     let (cluster, key) = one_node("ftp-abort").await;
     let mut ftp = Ftp::login(&cluster, &key);
@@ -160,7 +160,7 @@ async fn aborted_upload_stores_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn session_survives_failed_commands() {
     let (cluster, key) = one_node("ftp-session").await;
     let mut ftp = Ftp::login(&cluster, &key);
@@ -219,7 +219,7 @@ async fn session_survives_failed_commands() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn role_add_changes_only_its_own_files() {
     let (cluster, owner) = one_node("ftp-own").await;
     let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
@@ -249,7 +249,7 @@ async fn role_add_changes_only_its_own_files() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn grouping_does_not_change_replies() {
     let (cluster, key) = one_node("ftp-grouping").await;
     let login = format!("USER {}\r\nPASS {}\r\n", key.id, key.secret);
@@ -275,7 +275,7 @@ async fn grouping_does_not_change_replies() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn active_mode_connects_only_to_the_client() {
     let (cluster, key) = one_node("ftp-active").await;
     let mut ftp = Ftp::login(&cluster, &key);
@@ -301,7 +301,7 @@ async fn active_mode_connects_only_to_the_client() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn empty_folders_can_be_used() {
     let (cluster, key) = one_node("ftp-folders").await;
     Ftp::login(&cluster, &key).commands(&[
@@ -339,7 +339,7 @@ async fn empty_folders_can_be_used() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn role_add_may_send_the_same_bytes_again() {
     let (cluster, owner) = one_node("ftp-again").await;
     let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
@@ -388,7 +388,7 @@ async fn role_add_may_send_the_same_bytes_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn role_add_keeps_every_picture_of_one_name() {
     let (cluster, owner) = one_node("ftp-one-name").await;
     let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
@@ -412,7 +412,7 @@ async fn role_add_keeps_every_picture_of_one_name() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn own_file_can_be_continued() {
     let (cluster, owner) = one_node("ftp-continue").await;
     let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
@@ -456,7 +456,7 @@ async fn own_file_can_be_continued() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn rejections_are_logged_without_secrets() {
     let (cluster, key) = one_node("ftp-log").await;
     let mut ftp = Ftp::connect(&cluster);
@@ -486,7 +486,7 @@ async fn rejections_are_logged_without_secrets() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn login_and_rename_need_a_quorum() {
     let mut cluster = Cluster::new("ftp-quorum", 3, Discovery::Peers).serving_ftp().formed().await;
     cluster.bucket("cams").await;
@@ -502,7 +502,7 @@ async fn login_and_rename_need_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn download_waits_for_a_permit() {
     const PERMITS: usize = 24;
     let (cluster, key) = one_node("ftp-permits").await;
@@ -520,7 +520,7 @@ async fn download_waits_for_a_permit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn http_and_ftp_requests_are_counted_once() {
     let mut cluster = Cluster::new("ftp-metrics", 1, Discovery::Alone).serving_http().serving_ftp();
     let [port] = free_ports();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use e2e::bench::written_bytes_at_rest;
 use e2e::web::Endpoint;
-use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, skip};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually};
 use tokio::task::JoinSet;
 
 const MIB: u64 = 1 << 20;
@@ -38,7 +38,7 @@ struct Plan {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn large_pictures_evict_oldest() {
     let picture_bytes = (300_000, 900_000);
     let plan = Plan { card_bytes: 2 << 30, total_bytes: 8 << 30, picture_bytes, cameras: 3, are_files: true };
@@ -47,7 +47,7 @@ async fn large_pictures_evict_oldest() {
 
 /// Such pictures are values in the database, which frees space only by compaction.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn small_pictures_evict_oldest() {
     let picture_bytes = (25_000, 35_000);
     let plan =
@@ -60,10 +60,7 @@ async fn fill(test: &str, plan: &Plan) {
         Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks().serving_http();
     let mut cards = Vec::new();
     for index in 0..cluster.nodes.len() {
-        match SmallDisk::mount(cluster.path(), &format!("card{index}"), plan.card_bytes) {
-            Ok(card) => cards.push(card),
-            Err(reason) => return skip(&reason),
-        }
+        cards.push(SmallDisk::mount(cluster.path(), &format!("card{index}"), plan.card_bytes));
         cluster.nodes[index].set_data_dir(&cards[index].path().join("data"));
     }
     let cluster = cluster.formed().await;

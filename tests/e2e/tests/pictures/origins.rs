@@ -2,12 +2,11 @@
 
 use e2e::browser::{Browser, DESKTOP, keys};
 use e2e::web::Request;
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use super::page::NO_BROWSER;
 use crate::http::cors::allow;
 
 pub const SCRIPT: &str = "<script>document.documentElement.setAttribute('ran', '')</script>";
@@ -46,7 +45,7 @@ async fn web_application() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn media_plays_and_the_session_stays_private() {
     let cluster = Cluster::new("pictures-origins", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;
@@ -58,7 +57,7 @@ async fn media_plays_and_the_session_stays_private() {
     {
         endpoint.put(&format!("cams/{name}"), bytes).await.unwrap().expect("200");
     }
-    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), DESKTOP).await;
     let url = |path: &str| format!("http://{}/{path}", endpoint.address);
     browser.go(&url("")).await;
     browser.fill("input[name=id]", &key.id).await;

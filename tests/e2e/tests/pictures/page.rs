@@ -6,14 +6,12 @@ use std::time::Duration;
 use client::Source;
 use e2e::browser::{DESKTOP, PHONE, keys};
 use e2e::web::AccessKey;
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 use serde_json::json;
 
 use super::page_session::{ALL_SHOWN, COUNTS, DAYS, PageSession, fill};
 use super::png::view;
 
-pub const NO_BROWSER: &str =
-    "there is no browser that tests can drive: apt-get install chromium chromium-driver";
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 const ABSENCE: Duration = Duration::from_secs(1);
 
@@ -21,7 +19,7 @@ const ALERTED: &str =
     "return !!document.querySelector(`[data-alert='${arguments[0]}']`)?.textContent.includes(arguments[1]);";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn survives_node_failures() {
     let mut cluster = Cluster::new("pictures-page", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
@@ -30,9 +28,7 @@ async fn survives_node_failures() {
     // The phone asks a node that does not lead, and the leader dies.
     let leader = cluster.settled().await;
     let asked = cluster.followers(leader)[0];
-    let Some(mut phone) = PageSession::begin(&cluster, PHONE, asked, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut phone = PageSession::begin(&cluster, PHONE, asked, &key).await;
     phone.logs_in_by_key().await;
     phone.sees_the_cameras().await;
     cluster.nodes[leader].kill();
@@ -48,7 +44,7 @@ async fn survives_node_failures() {
     // At the desk, another board dies: neither the leader nor the one that is asked.
     let leader = cluster.settled().await;
     let [asked, idle] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
-    let mut desk = PageSession::begin(&cluster, DESKTOP, asked, &key).await.expect("the phone had a browser");
+    let mut desk = PageSession::begin(&cluster, DESKTOP, asked, &key).await;
     desk.logs_in_by_link(&cluster, asked).await;
     desk.browser.darken(true).await;
     desk.sees_the_cameras().await;
@@ -68,15 +64,13 @@ async fn survives_node_failures() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn reconnects_after_restart() {
     let mut cluster = Cluster::new("pictures-outage", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
     fill(&cluster.endpoints(&key)[0]).await;
     let asked = cluster.settled().await;
-    let Some(mut session) = PageSession::begin(&cluster, PHONE, asked, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, PHONE, asked, &key).await;
     session.logs_in_by_key().await;
     session.looks_at_a_day(DAYS[0]).await;
     cluster.nodes[asked].kill();
@@ -98,7 +92,7 @@ const NAMES: [&str; 4] =
 const KEYS: &str = "return [...document.querySelectorAll('[data-key]')].map(({ dataset }) => dataset.key);";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn pictures_are_sorted_by_time() {
     let cluster = Cluster::new("pictures-names", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
@@ -107,9 +101,7 @@ async fn pictures_are_sorted_by_time() {
         let picture = Source::Bytes(view(hour, 0).into());
         client.put(format!("cams/holiday/{name}").as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
     }
-    let Some(mut session) = PageSession::begin(&cluster, PHONE, 1, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, PHONE, 1, &key).await;
     session.logs_in_by_key().await;
     session.browser.click("h2 a", "holiday").await;
     session
@@ -131,7 +123,7 @@ async fn pictures_are_sorted_by_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn damaged_picture_is_no_cover() {
     let cluster = Cluster::new("pictures-cover", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
@@ -140,9 +132,7 @@ async fn damaged_picture_is_no_cover() {
     for (name, bytes) in [("cams/yard/1.png", view(9, 0)), ("cams/yard/2.png", view(10, 0)[..20].to_vec())] {
         client.put(name.as_bytes(), Source::Bytes(bytes.into()), None, &mut |_, _| {}).await.unwrap();
     }
-    let Some(mut session) = PageSession::begin(&cluster, PHONE, 1, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, PHONE, 1, &key).await;
     session.logs_in_by_key().await;
     let cover = [json!(".newest[href*='1.png'] img"), json!(1)];
     session.browser.wait_until("the earlier picture is shown", ALL_SHOWN, &cover).await;
@@ -162,7 +152,7 @@ const TRICKS: [&str; 7] = [
 const TRICKY_CAMERA: &str = "<img src=x onerror=window.struck=4>";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn escapes_names_and_honours_revocation() {
     let cluster = Cluster::new("pictures-text", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
@@ -178,9 +168,7 @@ async fn escapes_names_and_honours_revocation() {
         endpoint.request("PUT", "cams/tricks/page.html").header("content-type", "text/html").body(script);
     endpoint.send(stored).await.unwrap().expect("200");
 
-    let Some(mut session) = PageSession::begin(&cluster, DESKTOP, 1, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, DESKTOP, 1, &key).await;
     session.logs_in_by_key().await;
     session.names(TRICKY_CAMERA).await;
     session.screenshot("tricky-cameras").await;

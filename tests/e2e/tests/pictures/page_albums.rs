@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use e2e::browser::{DESKTOP, PHONE, keys};
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 use serde_json::json;
 
-use super::page::NO_BROWSER;
 use super::page_session::{ALL_SHOWN, COUNTS, DAYS, PageSession, fill};
 use super::png::view;
 
@@ -45,14 +44,12 @@ fn photographs(cluster: &Cluster, hours: &[u32]) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn uploads_replace_nothing_and_outlast_an_outage() {
     let mut cluster = Cluster::new("pictures-upload", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("phone", &[]).await;
     let endpoint = cluster.endpoints(&key).swap_remove(0);
-    let Some(mut session) = PageSession::begin(&cluster, PHONE, 1, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, PHONE, 1, &key).await;
     session.logs_in_by_key().await;
     session.browser.has("button", "Upload").await;
     session.browser.choose("#files", &photographs(&cluster, &[9, 12, 18])).await;
@@ -103,7 +100,7 @@ async fn uploads_replace_nothing_and_outlast_an_outage() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn cameras_come_first_and_a_day_plays() {
     let cluster = Cluster::new("pictures-albums", 3, Discovery::Peers).serving_http().formed().await;
     let writer = cluster.access_key("laptop", &[]).await;
@@ -115,9 +112,7 @@ async fn cameras_come_first_and_a_day_plays() {
     let upload = ["upload", "beach/sea", beach.to_str().unwrap()];
     assert!(cluster.cli(&upload, 0).contains("rusty-kv bucket create beach"));
 
-    let Some(mut session) = PageSession::begin(&cluster, DESKTOP, 1, &reader).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, DESKTOP, 1, &reader).await;
     session.logs_in_by_key().await;
     session.browser.has("ul[aria-label=Albums] h2", "cams/yard").await;
     assert!(!session.browser.shown().await.contains("beach"), "it is in no bucket");

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use client::Source;
 use e2e::browser::{Browser, DESKTOP, PHONE, keys};
-use e2e::{Cluster, Discovery, SmallDisk, eventually, skip};
+use e2e::{Cluster, Discovery, SmallDisk, eventually};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::page::NO_BROWSER;
 use super::page_session::{COUNTS, logged_in, screenshots};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -39,13 +38,13 @@ async fn screenshot(browser: &Browser, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn one_board_dies_then_two() {
     let mut cluster = three_nodes("pictures-view").await;
     let key = cluster.access_key("desk", &[]).await;
     let leader = cluster.settled().await;
     let [asked, other] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
-    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &cluster.endpoints(&key)[asked]).await;
     browser.click("nav a", "Cluster").await;
     browser.has(".verdict", "All 3 boards are up").await;
@@ -99,11 +98,11 @@ async fn one_board_dies_then_two() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn own_board_dies_with_the_quorum() {
     let mut cluster = three_nodes("pictures-view-own").await;
     let key = cluster.access_key("phone", &[]).await;
-    let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), PHONE).await;
     logged_in(&browser, &cluster.endpoints(&key)[0]).await;
     browser.click("nav a", "Cluster").await;
     browser.has(".verdict", "All 3 boards are up").await;
@@ -126,12 +125,12 @@ async fn own_board_dies_with_the_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn key_for_one_folder_sees_only_who_is_up() {
     let mut cluster = three_nodes("pictures-view-folder").await;
     let key = cluster.access_key("family", &["--role", "read", "--prefix", "cams/front/"]).await;
     let id = cluster.statuses().await[2].as_ref().expect("it is up").node_id;
-    let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), PHONE).await;
     logged_in(&browser, &cluster.endpoints(&key)[0]).await;
     browser.click("nav a", "Cluster").await;
     cluster.nodes[2].kill();
@@ -153,18 +152,15 @@ async fn key_for_one_folder_sees_only_who_is_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn headline_says_that_nothing_is_stored() {
     let mut cluster = Cluster::new("pictures-failing", 1, Discovery::Alone).serving_http();
-    let disk = match SmallDisk::mount(cluster.path(), "disk", 320 << 20) {
-        Ok(disk) => disk,
-        Err(reason) => return skip(&reason),
-    };
+    let disk = SmallDisk::mount(cluster.path(), "disk", 320 << 20);
     cluster.nodes[0].set_data_dir(&disk.path().join("data"));
     let cluster = cluster.formed().await;
     cluster.bucket("cams").await;
     let endpoint = cluster.endpoints(&cluster.access_key("desk", &[]).await).remove(0);
-    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &endpoint).await;
     browser.click("nav a", "Cluster").await;
     browser.has(".verdict", "The board is up").await;
@@ -180,13 +176,13 @@ async fn headline_says_that_nothing_is_stored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn alerts_fold_away_and_lists_name_the_outage() {
     let mut cluster = three_nodes("pictures-banner").await;
     let key = cluster.access_key("phone", &[]).await;
     let leader = cluster.settled().await;
     let [asked, other] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
-    let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), PHONE).await;
     logged_in(&browser, &cluster.endpoints(&key)[asked]).await;
     cluster.nodes[other].kill();
     browser.has("[data-alert=board-down]", "member replace").await;
@@ -217,7 +213,7 @@ async fn alerts_fold_away_and_lists_name_the_outage() {
 
 /// One file is on no board, so the refill stays where it can be looked at.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_refill_shows_how_far_it_is() {
     let mut cluster = three_nodes("pictures-refill").await;
     let key = cluster.access_key("desk", &[]).await;
@@ -233,7 +229,7 @@ async fn a_refill_shows_how_far_it_is() {
         std::fs::remove_file(node.blob_file(blake3::hash(&content(0)).as_bytes())).unwrap();
     }
     let cluster = cluster.formed().await;
-    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &cluster.endpoints(&key)[0]).await;
     browser.click("nav a", "Cluster").await;
     browser.has(&card(&cluster, 2), "3 of 4 files").await;

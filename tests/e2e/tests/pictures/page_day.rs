@@ -4,11 +4,10 @@ use std::fs;
 use std::process::Command;
 
 use e2e::browser::keys;
-use e2e::{installed, skip, target_dir};
+use e2e::{fetched, required};
 use serde_json::{Value, json};
 
 use super::door::{Door, WATCH, picture};
-use super::page::NO_BROWSER;
 use super::page_lists::OVERRIDE;
 use super::page_session::{ALL_SHOWN, COUNTS, screenshots};
 
@@ -18,7 +17,7 @@ pub const TOP: &str =
     "return document.querySelector(arguments[0]).getBoundingClientRect().top / innerHeight;";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn four_taps_play_every_picture_of_an_hour() {
     const IS_AFTERNOON_IN_REACH: &str = "
         return [...document.querySelectorAll('.hours [href]')].slice(12).filter((link) => {
@@ -26,7 +25,7 @@ async fn four_taps_play_every_picture_of_an_hour() {
             return Math.min(width, height) >= 24 && document.elementFromPoint(left + width / 2, top + height / 2) === link;
         }).length === 12;
     ";
-    let Some(door) = Door::with("pictures-four-taps", 0..1_440).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-four-taps", 0..1_440).await;
     let browser = &door.browser;
     browser.run(WATCH, &[]).await;
     browser.wait_until("the tile has its size", ALL_SHOWN, &[json!(".newest img"), json!(1)]).await;
@@ -83,7 +82,7 @@ async fn four_taps_play_every_picture_of_an_hour() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn the_time_lapse_says_what_it_leaves_out() {
     /// The whole day seems endless, while its hours are as they are.
     const OVERFILL: &str = "
@@ -96,7 +95,7 @@ async fn the_time_lapse_says_what_it_leaves_out() {
         };
     ";
     let minutes = Vec::from_iter((590..610).chain(840..855));
-    let Some(door) = Door::with("pictures-left-out", minutes.clone()).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-left-out", minutes.clone()).await;
     let browser = &door.browser;
     for name in ["09-55-30.png", "10-05-30.mp4"] {
         let key = format!("cams/door/{}_{name}", door.day);
@@ -125,7 +124,7 @@ async fn the_time_lapse_says_what_it_leaves_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn the_buttons_act_on_the_picture_that_is_shown() {
     /// The time lapse waits for the picture of 10:02 for ever.
     const STALL: &str = "
@@ -134,7 +133,7 @@ async fn the_buttons_act_on_the_picture_that_is_shown() {
             return this.src.includes('_10-02') ? new Promise(() => {}) : decode.call(this);
         };
     ";
-    let Some(door) = Door::with("pictures-shown", [600, 602]).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-shown", [600, 602]).await;
     let browser = &door.browser;
     let older = "cams/door/20200401090000.png";
     let video = format!("cams/door/{}_10-01-00.mp4", door.day);
@@ -176,7 +175,7 @@ async fn the_buttons_act_on_the_picture_that_is_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn requests_and_memory_are_bounded() {
     /// Wants 300 tiles, 10 at a time. Returns the most that were loading at once, and how many are held.
     const LOAD: &str = "
@@ -195,7 +194,7 @@ async fn requests_and_memory_are_bounded() {
         }
         return [most, urls.filter((url) => frames.get(url)).length];
     ";
-    let Some(door) = Door::with("pictures-frames", [600]).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-frames", [600]).await;
     door.browser.has(".newest img", "").await;
     assert_eq!(door.browser.run(LOAD, &[]).await, json!([4, 200]));
 
@@ -212,9 +211,9 @@ async fn requests_and_memory_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_wrong_clock_leads_to_its_pictures() {
-    let Some(door) = Door::with("pictures-page-clock", [600]).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-page-clock", [600]).await;
     let browser = &door.browser;
     door.endpoint.put("cams/door/20200401100103.png", picture(1)).await.unwrap().expect("200");
     // The node needs a minute of uploads to be sure.
@@ -238,7 +237,7 @@ async fn a_wrong_clock_leads_to_its_pictures() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn play_does_not_wait_for_the_names_of_the_whole_day() {
     const HOLD_THE_DAY: &str = "
         const real = fetch;
@@ -248,7 +247,7 @@ async fn play_does_not_wait_for_the_names_of_the_whole_day() {
             return real(url, options);
         };
     ";
-    let Some(door) = Door::with("pictures-early-play", 600..720).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-early-play", 600..720).await;
     door.open_day("").await;
     door.browser.run(WATCH, &[]).await;
     door.browser.run(HOLD_THE_DAY, &[]).await;
@@ -269,10 +268,10 @@ async fn play_does_not_wait_for_the_names_of_the_whole_day() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn play_below_a_video_plays_that_video() {
-    let Some(ffmpeg) = installed("ffmpeg") else { return skip("ffmpeg is missing: apt-get install ffmpeg") };
-    let Some(door) = Door::with("pictures-play-video", [600, 602]).await else { return skip(NO_BROWSER) };
+    let ffmpeg = required("ffmpeg");
+    let door = Door::with("pictures-play-video", [600, 602]).await;
     let clip = door.cluster.path().join("clip.webm");
     let arguments = "-v error -nostdin -f lavfi -i testsrc=d=120:s=64x48:r=1 -c:v libvpx";
     assert!(Command::new(ffmpeg).args(arguments.split(' ')).arg(&clip).status().unwrap().success());
@@ -288,16 +287,14 @@ async fn play_below_a_video_plays_that_video() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn the_hours_pass_axe_and_keep_the_focus() {
     const VIOLATIONS: &str = "
         const { violations } = await axe.run('.hours', { preload: false });
         return violations.map(({ nodes }) => nodes[0].failureSummary);
     ";
-    let Ok(axe) = fs::read_to_string(target_dir().join("npm/axe/node_modules/axe-core/axe.min.js")) else {
-        return skip("axe-core is missing; the stage `pictures` fetches it");
-    };
-    let Some(door) = Door::with("pictures-axe", 580..620).await else { return skip(NO_BROWSER) };
+    let axe = fs::read_to_string(fetched("npm/axe/node_modules/axe-core/axe.min.js", "pictures")).unwrap();
+    let door = Door::with("pictures-axe", 580..620).await;
     let browser = &door.browser;
     for view in ["", "&lapse=paused"] {
         door.open_day(view).await;

@@ -4,11 +4,10 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use e2e::browser::{Browser, PHONE, keys};
-use e2e::{eventually, skip};
+use e2e::eventually;
 use rustix::process::Signal;
 
 use super::door::{WATCH, picture};
-use super::page::NO_BROWSER;
 use crate::lan::failover::{SHARED, with_site};
 
 const PICTURES: u64 = 240;
@@ -18,10 +17,10 @@ const PLAY_LIMIT_S: u64 = 60;
 const STALL_LIMIT_S: u64 = 14;
 
 #[test]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 fn a_day_plays_on_while_the_holder_vanishes() {
     with_site("pictures-holder", async |mut site| {
-        let Some(browser) = Browser::open(site.cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+        let browser = Browser::open(site.cluster.path(), PHONE).await;
         let holder = site.start_services().await;
         let key = site.cluster.access_key("phone", &[]).await;
         site.cluster.bucket("cams").await;

@@ -4,10 +4,9 @@ use std::fs;
 use std::process::Command;
 
 use e2e::browser::{Browser, PHONE};
-use e2e::{Cluster, Discovery, installed, skip};
+use e2e::{Cluster, Discovery, required};
 use serde_json::json;
 
-use super::page::NO_BROWSER;
 use super::page_session::{ALL_SHOWN, COUNTS, logged_in, screenshots};
 use super::png::view;
 
@@ -16,9 +15,9 @@ const HEIC: &[u8] = b"\0\0\0\x18ftypheic\0\0\0\0mif1heic";
 const HAS_FRAME: &str = "return document.querySelector('figure video')?.readyState >= 2;";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn says_what_cannot_be_shown() {
-    let Some(ffmpeg) = installed("ffmpeg") else { return skip("ffmpeg is missing: apt-get install ffmpeg") };
+    let ffmpeg = required("ffmpeg");
     let cluster = Cluster::new("pictures-formats", 1, Discovery::Alone).serving_http().formed().await;
     cluster.bucket("cams").await;
     let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
@@ -40,7 +39,7 @@ async fn says_what_cannot_be_shown() {
     for (name, bytes) in files {
         endpoint.put(&format!("cams/door/{name}"), bytes).await.unwrap().expect("200");
     }
-    let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), PHONE).await;
     logged_in(&browser, &endpoint).await;
     browser.click("h2 a", "door").await;
     for (name, reason) in [("phone.heic", "HEIC"), ("cut.png", "Damaged"), ("large.bmp", "BMP")] {

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use client::Source;
 use e2e::browser::{Browser, PHONE, keys};
-use e2e::{Cluster, Lan, on_lan, skip};
+use e2e::{Cluster, Lan, on_lan};
 use serde_json::json;
 
-use super::page::NO_BROWSER;
 use super::page_session::{ALL_SHOWN, screenshots};
 use super::png::view;
 
@@ -18,7 +17,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const NEWEST: &str = "ul[aria-label=Cameras] img";
 
 #[test]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 fn redirects_to_https_and_live_board() {
     on_lan(3, async |lan: Lan| {
         let mut cluster = Cluster::open_on_lan("pictures-lan", &lan.boards);
@@ -29,7 +28,7 @@ fn redirects_to_https_and_live_board() {
         let picture = Source::Bytes(view(9, 0).into());
         let client = cluster.client(CALL_TIMEOUT).await;
         client.put(b"cams/front/20261220_090000.png", picture, None, &mut |_, _| {}).await.unwrap();
-        let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+        let browser = Browser::open(cluster.path(), PHONE).await;
 
         // A board reveals nothing over plain HTTP.
         browser.go(&format!("http://{}:{HTTP_PORT}/", lan.boards[0].address)).await;
@@ -58,14 +57,14 @@ fn redirects_to_https_and_live_board() {
 }
 
 #[test]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 fn plain_http_offers_the_certificate() {
     on_lan(1, async |lan: Lan| {
         let mut cluster = Cluster::open_on_lan("pictures-trust", &lan.boards);
         cluster.start();
         cluster.settled().await;
         cluster.access_key("phone", &[]).await;
-        let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+        let browser = Browser::open(cluster.path(), PHONE).await;
         let url = format!("http://{}:{HTTP_PORT}/", lan.boards[0].address);
         for (agent, step) in [
             ("Mozilla/5.0 (X11; Linux x86_64)", "certificate viewer"),

@@ -2,10 +2,9 @@
 
 use e2e::browser::{Browser, DESKTOP};
 use e2e::web::Endpoint;
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 use serde_json::{Value, json};
 
-use super::page::NO_BROWSER;
 use super::page_session::{COUNTS, fill, logged_in};
 use super::png::plain;
 
@@ -34,14 +33,14 @@ async fn one_node(test: &str) -> (Cluster, Endpoint) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn every_album_is_listed() {
     let (cluster, endpoint) = one_node("pictures-many-albums").await;
     cluster.bucket("albums").await;
     for album in 0..ALBUMS {
         endpoint.put(&format!("albums/{album}/1.png"), plain(4, 3, [9; 3])).await.unwrap().expect("200");
     }
-    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &endpoint).await;
     browser.wait_until("all are listed", COUNTS, &[json!("ul[aria-label=Albums] li"), json!(ALBUMS)]).await;
     browser.has("ul[aria-label=Cameras] h2", "yard").await;
@@ -49,10 +48,10 @@ async fn every_album_is_listed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn unknown_dates_and_an_unfinished_index_are_named() {
     let (cluster, endpoint) = one_node("pictures-notices").await;
-    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &endpoint).await;
     let open_camera = async |path: &str, fields: Value| {
         browser.run(OVERRIDE, &[json!(path), fields]).await;

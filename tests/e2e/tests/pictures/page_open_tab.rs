@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use e2e::skip;
 use serde_json::json;
 
 use super::door::{Door, picture};
-use super::page::NO_BROWSER;
 use super::page_day::{HAS_HOURS, TOP};
 use super::page_session::COUNTS;
 use super::png::view;
@@ -36,9 +34,9 @@ impl Door {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
-    let Some(door) = Door::with("pictures-open-day", 600..700).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-open-day", 600..700).await;
     let browser = &door.browser;
     door.open_day("").await;
     browser.click(".list-tools button", "Select").await;
@@ -89,13 +87,13 @@ async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn time_goes_on_without_a_connection() {
     const DISCONNECT: &str = "window.fetch = () => Promise.reject(new TypeError('offline'))";
     const NAMES_AN_EARLIER_DAY: &str =
         r"return /No connection since \w{3} \d\d:\d\d/.test(document.querySelector('#trouble').innerText)";
     const LACKS: &str = "return !document.querySelector('#content').innerText.includes(arguments[0])";
-    let Some(door) = Door::with("pictures-open-offline", 600..640).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-open-offline", 600..640).await;
     let browser = &door.browser;
     // A folder with few pictures lists them below headings, and a replaced picture is in the trash.
     door.put(&door.key(600).replace("/door/", "/yard/"), picture(1)).await;
@@ -121,9 +119,9 @@ async fn time_goes_on_without_a_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn every_list_catches_up() {
-    let Some(door) = Door::with("pictures-open-lists", 600..640).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-open-lists", 600..640).await;
     for (query, before, key, selector, after) in [
         ("folder=cams/door/", "Yesterday", "cams/door/20250302_090000.png", ".days a", "2 Mar"),
         ("folder=cams/door/&order=down", "10-39", "cams/door/z.png", "[data-key]", "z.png"),
@@ -146,7 +144,7 @@ async fn every_list_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_list_equals_its_source_after_random_changes_and_reads_a_bounded_part() {
     /// Rows are numbers, the highest first. Returns the pages read by a poll, and by a catch-up that is too far behind.
     const EXERCISE: &str = "
@@ -191,15 +189,15 @@ async fn a_list_equals_its_source_after_random_changes_and_reads_a_bounded_part(
         source = [...Array.from({ length: 7_000 }, (_, at) => 900_000 - at), ...source];
         return [polled, await refresh(true)];
     ";
-    let Some(door) = Door::with("pictures-list-model", [600]).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-list-model", [600]).await;
     assert_eq!(door.browser.run(EXERCISE, &[]).await, json!([9, 300]));
     door.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn the_viewer_keeps_its_picture_and_says_that_it_was_replaced() {
-    let Some(door) = Door::with("pictures-open-viewer", 600..640).await else { return skip(NO_BROWSER) };
+    let door = Door::with("pictures-open-viewer", 600..640).await;
     let browser = &door.browser;
     door.open(&format!("file={}", door.key(610))).await;
     door.rests_at("Yesterday, 10:10:00").await;

@@ -2,11 +2,10 @@
 
 use e2e::browser::{PHONE, keys};
 use e2e::web::{Endpoint, Request, Response};
-use e2e::{Cluster, Discovery, eventually, skip};
+use e2e::{Cluster, Discovery, eventually};
 use serde_json::{Value, json};
 
-use super::archives::{NO_READERS, entries, has_readers, names};
-use super::page::NO_BROWSER;
+use super::archives::{entries, names, require_readers};
 use super::page_session::{COUNTS, DAYS, PageSession, fill};
 use super::png::view;
 
@@ -24,19 +23,15 @@ async fn about(owner: &Endpoint, path: &str, key: &str) -> Request {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn pictures_are_selected_and_taken_out() {
-    if !has_readers() {
-        return skip(NO_READERS);
-    }
+    require_readers();
     let cluster = Cluster::new("pictures-selection", 1, Discovery::Alone).serving_http().formed().await;
     let key = cluster.access_key("phone", &[]).await;
     cluster.bucket("cams").await;
     let endpoint = cluster.endpoints(&key).remove(0);
     fill(&endpoint).await;
-    let Some(mut session) = PageSession::begin(&cluster, PHONE, 0, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, PHONE, 0, &key).await;
     let name = |hour: u32| format!("{}T{hour:02}-00-00.000Z.png", DAYS[1]);
     let tile = |hour| format!("[data-key$='{}'] a", name(hour));
     let tiles = |count: usize| [json!("[data-key]"), json!(count)];
@@ -102,7 +97,7 @@ async fn pictures_are_selected_and_taken_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_move_replaces_nothing() {
     let cluster = Cluster::new("pictures-move", 1, Discovery::Alone).serving_http().formed().await;
     let owner = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
@@ -145,7 +140,7 @@ async fn a_move_replaces_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_link_gives_one_file_until_it_ends() {
     const FILE: &str = "photos/R\u{f6}me & 1%.jpg";
     const WEEK_S: u64 = 7 * 86_400;

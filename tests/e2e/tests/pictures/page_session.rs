@@ -65,15 +65,10 @@ pub async fn fill(endpoint: &Endpoint) {
 }
 
 impl PageSession {
-    pub async fn begin(
-        cluster: &Cluster,
-        screen: Screen,
-        node: usize,
-        key: &AccessKey,
-    ) -> Option<PageSession> {
-        let browser = Browser::open(cluster.path(), screen).await?;
+    pub async fn begin(cluster: &Cluster, screen: Screen, node: usize, key: &AccessKey) -> PageSession {
+        let browser = Browser::open(cluster.path(), screen).await;
         let endpoint = cluster.endpoints(key).swap_remove(node);
-        Some(PageSession { browser, screen, endpoint, screenshots: 0 })
+        PageSession { browser, screen, endpoint, screenshots: 0 }
     }
 
     fn address(&self) -> String {

@@ -3,10 +3,9 @@
 
 use e2e::browser::{Browser, DESKTOP, PHONE, Screen};
 use e2e::photos::{numbered, photo};
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 use serde_json::json;
 
-use super::page::NO_BROWSER;
 use super::page_session::{COUNTS, logged_in, screenshots};
 
 const WIDTH: usize = 3280;
@@ -17,7 +16,7 @@ const HAS_WIDTH: &str = "
 const ORIGINALS: &str = "return performance.getEntriesByType('resource').filter(({ name }) => new URL(name).pathname.startsWith('/cams/')).length;";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn pictures_fit_the_screen() {
     let cluster = Cluster::new("pictures-sizes", 1, Discovery::Alone).serving_http().formed().await;
     cluster.bucket("cams").await;
@@ -28,7 +27,7 @@ async fn pictures_fit_the_screen() {
         endpoint.put(&key, numbered(&photo, minute)).await.unwrap().expect("200");
     }
     for (name, screen) in [("phone", PHONE), ("desktop", DESKTOP)] {
-        let Some(browser) = Browser::open(cluster.path(), screen).await else { return skip(NO_BROWSER) };
+        let browser = Browser::open(cluster.path(), screen).await;
         logged_in(&browser, &endpoint).await;
         let open = async |query: &str| browser.go(&format!("http://{}/?{query}", endpoint.address)).await;
 
@@ -50,7 +49,7 @@ async fn pictures_fit_the_screen() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn nothing_moves_between_pictures() {
     const SIDEWAYS: Screen = Screen { name: "sideways", width: PHONE.height, height: PHONE.width, ..PHONE };
     const POSITIONS: &str = "
@@ -71,7 +70,7 @@ async fn nothing_moves_between_pictures() {
         endpoint.put(&key(minute), photo(width, height)).await.unwrap().expect("200");
     }
     for screen in [PHONE, SIDEWAYS, DESKTOP] {
-        let Some(browser) = Browser::open(cluster.path(), screen).await else { return skip(NO_BROWSER) };
+        let browser = Browser::open(cluster.path(), screen).await;
         logged_in(&browser, &endpoint).await;
         browser.go(&format!("http://{}/?file={}", endpoint.address, key(0))).await;
         // The camera is silent, and its alert would appear between two measurements.

@@ -2,10 +2,9 @@
 
 use e2e::browser::{PHONE, keys};
 use e2e::web::AccessKey;
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery};
 use serde_json::json;
 
-use super::page::NO_BROWSER;
 use super::page_session::{ALL_SHOWN, COUNTS, PageSession};
 use super::png::{plain, view};
 
@@ -20,7 +19,7 @@ const GET: &str = "return fetch(arguments[0]).then((response) => response.json()
 const POST: &str = "return fetch(arguments[0], { method: 'POST' }).then(({ status }) => status)";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn deleted_files_come_back() {
     let cluster = Cluster::new("pictures-trash", 1, Discovery::Alone).serving_http().formed().await;
     let key = cluster.access_key("phone", &[]).await;
@@ -39,9 +38,7 @@ async fn deleted_files_come_back() {
     for _ in 0..=HIDDEN {
         put("cams/front/same.txt", "same").await;
     }
-    let Some(mut session) = PageSession::begin(&cluster, PHONE, 0, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, PHONE, 0, &key).await;
     let open = |query: &str| format!("http://{}/?{query}", endpoint.address);
     session.logs_in_by_key().await;
     session.browser.go(&open("file=cams/front/same.txt")).await;
@@ -94,7 +91,7 @@ async fn deleted_files_come_back() {
 
     put("cams/front/a.txt", "newer").await;
     let reader = cluster.access_key("family", &["--role", "read", "--prefix", "cams/front/"]).await;
-    let mut session = PageSession::begin(&cluster, PHONE, 0, &reader).await.expect("there was a browser");
+    let mut session = PageSession::begin(&cluster, PHONE, 0, &reader).await;
     session.logs_in_by_key().await;
     session.browser.click("nav a", "Trash").await;
     session.browser.shows("There is nothing older").await;
@@ -107,7 +104,7 @@ async fn deleted_files_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn pictures_are_seen_and_come_back_together() {
     /// More than the list shows at first, and than one call restores.
     const FILES: usize = 70;
@@ -133,9 +130,7 @@ async fn pictures_are_seen_and_come_back_together() {
         put(&key, bytes).await;
         delete(&key).await;
     }
-    let Some(mut session) = PageSession::begin(&cluster, PHONE, 0, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, PHONE, 0, &key).await;
     session.logs_in_by_key().await;
     session.browser.click("nav a", "Trash").await;
     session.browser.wait_until("they are shown", ALL_SHOWN, &[json!("[data-trashed] img"), json!(3)]).await;
@@ -188,7 +183,7 @@ async fn pictures_are_seen_and_come_back_together() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn rules_of_a_deleted_bucket_are_named() {
     const COMMAND: &str = "rusty-kv bucket set cams --keep 30d --when-full delete-oldest";
     let cluster = Cluster::new("pictures-trash-rules", 1, Discovery::Alone).serving_http().formed().await;
@@ -200,9 +195,7 @@ async fn rules_of_a_deleted_bucket_are_named() {
         cluster.cli(&["rm", name], 0);
     }
     cluster.cli(&["bucket", "delete", "cams"], 0);
-    let Some(mut session) = PageSession::begin(&cluster, PHONE, 0, &key).await else {
-        return skip(NO_BROWSER);
-    };
+    let mut session = PageSession::begin(&cluster, PHONE, 0, &key).await;
     session.logs_in_by_key().await;
     session.browser.click("nav a", "Trash").await;
     session.browser.has(".trash .warning", COMMAND).await;
@@ -217,7 +210,7 @@ async fn rules_of_a_deleted_bucket_are_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_picture_that_was_moved_out_of_sight_has_no_thumbnail() {
     let cluster = Cluster::new("pictures-trash-moved", 1, Discovery::Alone).serving_http().formed().await;
     let owner = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);

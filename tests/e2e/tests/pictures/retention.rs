@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use e2e::web::Program;
-use e2e::{Cluster, Discovery, Noise, skip};
+use e2e::{Cluster, Discovery, Noise};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -24,7 +24,7 @@ const ALL_STOP: Duration = Duration::from_secs(70);
 const DAY_S: u64 = 86_400;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn only_expired_pictures_are_deleted() {
     let mut cluster = Cluster::new("pictures-keep", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("camera", &[]).await;
@@ -86,12 +86,10 @@ async fn only_expired_pictures_are_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn s3_lifecycle_sets_retention() {
     let cluster = Cluster::new("pictures-rules", 3, Discovery::Peers).serving_http();
-    let Some(python) = Program::find("python", cluster.path()) else {
-        return skip("boto3 could not be fetched");
-    };
+    let python = Program::find("python", cluster.path());
     let cluster = cluster.formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("cams").await;

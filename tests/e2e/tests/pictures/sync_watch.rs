@@ -21,7 +21,7 @@ const SOON_S: u64 = 10;
 const LATER_S: u64 = 40;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn watched_folder_survives_outage() {
     let mut cluster = Cluster::new("pictures-watch", 3, Discovery::Peers).formed().await;
     let home = cluster.path().join("user");

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use e2e::bench::children_page_faults;
 use e2e::photos::{numbered, photo, thumbnail_request};
 use e2e::web::{Endpoint, Request};
-use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below, skip};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below};
 use rustix::process::Signal;
 
 const MIB: u64 = 1 << 20;
@@ -76,7 +76,7 @@ async fn restart(cluster: &mut Cluster, signal: Signal) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn survives_restarts_and_damage() {
     let mut cluster = node("thumbnails-restart", false).formed().await;
     let endpoint = with_picture(&cluster).await;
@@ -102,7 +102,7 @@ async fn survives_restarts_and_damage() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn shows_nothing_forbidden_replaced_or_deleted() {
     let cluster = node("thumbnails-access", false).formed().await;
     let endpoint = with_picture(&cluster).await;
@@ -124,7 +124,7 @@ async fn shows_nothing_forbidden_replaced_or_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn cameras_get_their_tiles_in_the_background() {
     let mut cluster = node("thumbnails-background", true).formed().await;
     let endpoint = with_picture(&cluster).await;
@@ -140,13 +140,10 @@ async fn cameras_get_their_tiles_in_the_background() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn gives_way_on_a_full_or_hung_disk() {
     let mut cluster = node("thumbnails-full", false);
-    let disk = match SmallDisk::mount(cluster.path(), "card", 512 * MIB) {
-        Ok(disk) => disk,
-        Err(reason) => return skip(&reason),
-    };
+    let disk = SmallDisk::mount(cluster.path(), "card", 512 * MIB);
     cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "64");
     cluster.nodes[0].set_data_dir(&disk.path().join("data"));
     let cluster = cluster.formed().await;

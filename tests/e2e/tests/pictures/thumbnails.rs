@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use e2e::browser::{Browser, DESKTOP};
 use e2e::web::{Endpoint, Response};
-use e2e::{Cluster, Discovery, Noise, skip, target_dir};
+use e2e::{Cluster, Discovery, Noise, target_dir};
 use serde_json::Value;
 
 use super::page_session::{logged_in, screenshots};
@@ -56,12 +56,9 @@ struct Found {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn real_and_broken_pictures() {
     let real = real();
-    if real.is_empty() {
-        return skip("pictures of real cameras could not be fetched");
-    }
     let cluster = Cluster::new("pictures-real", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("album").await;
@@ -91,21 +88,20 @@ async fn real_and_broken_pictures() {
     cluster.nodes[0].assert_little_memory();
 
     // On the page, each broken picture has a placeholder with a reason.
-    if let Some(browser) = Browser::open(cluster.path(), DESKTOP).await {
-        logged_in(&browser, &endpoints[0]).await;
-        for folder in ["real", "broken"] {
-            let address = format!("http://{}/?folder=album/{folder}/&order=up", endpoints[0].address);
-            browser.go(&address).await;
-            let all_in_sight = "
+    let browser = Browser::open(cluster.path(), DESKTOP).await;
+    logged_in(&browser, &endpoints[0]).await;
+    for folder in ["real", "broken"] {
+        let address = format!("http://{}/?folder=album/{folder}/&order=up", endpoints[0].address);
+        browser.go(&address).await;
+        let all_in_sight = "
                 const shown = [...document.querySelectorAll('[data-key] .thumbnail')].slice(0, 6);
                 const image = (box) => box.querySelector('img')?.naturalWidth > 0;
                 return shown.length === 6 && shown.every((box) => image(box) || box.querySelector('.reason'));
             ";
-            browser.wait_until("each file has a thumbnail or a reason", all_in_sight, &[]).await;
-            browser.screenshot(&screenshots().join(format!("desktop-album-{folder}.png"))).await;
-        }
-        browser.has(".reason", "").await;
+        browser.wait_until("each file has a thumbnail or a reason", all_in_sight, &[]).await;
+        browser.screenshot(&screenshots().join(format!("desktop-album-{folder}.png"))).await;
     }
+    browser.has(".reason", "").await;
     cluster.converged().await;
     cluster.assert_no_panics();
 }
@@ -121,9 +117,7 @@ fn real() -> Vec<Found> {
         let mut files: Vec<PathBuf> =
             fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
         files.retain(|file| is_picture(file));
-        if files.is_empty() {
-            println!("there are no pictures in {}", path.display());
-        }
+        assert!(!files.is_empty(), "{} has no pictures; run `cargo xtask test pictures`", path.display());
         files.sort();
         for file in files {
             let name = file.file_name().expect("a file has a name").to_string_lossy();

@@ -5,14 +5,13 @@ use std::process::Command;
 
 use e2e::browser::WebKit;
 use e2e::web::{Endpoint, Request};
-use e2e::{Cluster, Discovery, installed, skip};
+use e2e::{Cluster, Discovery, required};
 use serde_json::{Value, json};
 
 use super::origins::{IS_SANDBOXED, SCRIPT, SCRIPTS_ARE_BLOCKED};
 use super::page_session::{ALL_SHOWN, logged_in};
 use super::png::view;
 
-const NO_WEBKIT: &str = "WebKit is missing: apt-get install webkit2gtk-driver xvfb gstreamer1.0-libav";
 /// Without its scripts, the player stays at the first frame, and is 90 pixels wide.
 const PLAYS: &str = "const video = document.querySelector('video'); return video?.currentTime > 0 && video.clientWidth >= 320";
 
@@ -37,14 +36,14 @@ async fn shared(endpoint: &Endpoint, key: &str, bytes: Vec<u8>) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_shared_video_plays_and_documents_stay_sandboxed() {
-    let Some(ffmpeg) = installed("ffmpeg") else { return skip("ffmpeg is missing: apt-get install ffmpeg") };
+    let ffmpeg = required("ffmpeg");
     let (cluster, endpoint) = board("pictures-webkit-share").await;
     let clip = cluster.path().join("clip.mp4");
     let arguments = "-v error -nostdin -f lavfi -i testsrc=d=3:r=5:s=320x240 -pix_fmt yuv420p";
     assert!(Command::new(ffmpeg).args(arguments.split(' ')).arg(&clip).status().unwrap().success());
-    let Some(webkit) = WebKit::open(cluster.path()).await else { return skip(NO_WEBKIT) };
+    let webkit = WebKit::open(cluster.path()).await;
     let browser = &webkit.browser;
 
     browser.go(&shared(&endpoint, "cams/door/clip.mp4", fs::read(clip).unwrap()).await).await;
@@ -61,7 +60,7 @@ async fn a_shared_video_plays_and_documents_stay_sandboxed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn a_day_plays_from_the_chosen_hour() {
     let (cluster, endpoint) = board("pictures-webkit-day").await;
     for hour in 9..=15 {
@@ -70,7 +69,7 @@ async fn a_day_plays_from_the_chosen_hour() {
             endpoint.put(&key, view(hour, 0)).await.unwrap().expect("200");
         }
     }
-    let Some(webkit) = WebKit::open(cluster.path()).await else { return skip(NO_WEBKIT) };
+    let webkit = WebKit::open(cluster.path()).await;
     let browser = &webkit.browser;
     logged_in(browser, &endpoint).await;
     browser.go(&format!("http://{}/?folder=cams/door/&day=2025-03-02", endpoint.address)).await;

@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use e2e::web::Endpoint;
-use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, skip};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, required};
 
 const MIB: u64 = 1 << 20;
 const CARD_BYTES: u64 = 256 * MIB;
@@ -34,27 +34,29 @@ impl Drop for Site {
     }
 }
 
+fn with_low_marks(test: &str) -> Cluster {
+    let mut cluster = Cluster::new(test, 3, Discovery::Peers).with_slow_timing();
+    for (name, mib) in [("LOW_MARK", "12"), ("WRITE_BUFFER", "1"), ("LOG_KEEP", "2")] {
+        cluster.set(&format!("RUSTY_KV_STORAGE_{name}_MIB"), mib);
+    }
+    cluster
+}
+
 impl Site {
-    /// Three boards whose cards a camera has filled. Returns the reason if this machine does not allow it.
-    async fn full(test: &str) -> Result<Site, String> {
+    /// Three boards whose cards a camera has filled.
+    async fn full(test: &str) -> Site {
         Site::fill(Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks()).await
     }
 
     /// The same with marks that are as small a part of the card as on a real one.
-    async fn full_with_low_marks(test: &str) -> Result<Site, String> {
-        let mut cluster = Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks();
-        for node in &mut cluster.nodes {
-            for (name, mib) in [("LOW_MARK", "12"), ("WRITE_BUFFER", "1"), ("LOG_KEEP", "2")] {
-                node.env.push((format!("RUSTY_KV_STORAGE_{name}_MIB"), mib.into()));
-            }
-        }
-        Site::fill(cluster).await
+    async fn full_with_low_marks(test: &str) -> Site {
+        Site::fill(with_low_marks(test)).await
     }
 
-    async fn fill(cluster: Cluster) -> Result<Site, String> {
+    async fn empty(cluster: Cluster) -> Site {
         let (mut cluster, mut cards) = (cluster.serving_http().serving_ftp(), Vec::new());
         for index in 0..cluster.nodes.len() {
-            cards.push(SmallDisk::mount(cluster.path(), &format!("card{index}"), CARD_BYTES)?);
+            cards.push(SmallDisk::mount(cluster.path(), &format!("card{index}"), CARD_BYTES));
             cluster.nodes[index].set_data_dir(&cards[index].path().join("data"));
         }
         let cluster = cluster.formed().await;
@@ -62,7 +64,11 @@ impl Site {
         cluster.bucket("cams").await;
         cluster.bucket("album").await;
         let (endpoints, login) = (cluster.endpoints(&key), format!("{}:{}", key.id, key.secret));
-        let mut site = Site { cluster, endpoints, login, pictures: 0, cards };
+        Site { cluster, endpoints, login, pictures: 0, cards }
+    }
+
+    async fn fill(cluster: Cluster) -> Site {
+        let mut site = Site::empty(cluster).await;
         let status = site.cluster.leader_status().await;
         site.record((status.free_bytes - status.low_mark_bytes * 3 / 2) / MIB).await;
         // The nodes forget how fast these came. Otherwise they would evict early, for more at that rate.
@@ -72,7 +78,7 @@ impl Site {
         site.cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
         let knows = async || (0..3).all(|index| site.peak(index).is_some());
         eventually(LIMIT_S, "all boards know the peak", knows, |knows| *knows).await;
-        Ok(site)
+        site
     }
 
     /// Each picture is stored sooner or later.
@@ -129,7 +135,7 @@ impl Site {
         let old = self.cluster.kv(index).status().await.unwrap().node_id;
         self.cluster.nodes[index].kill();
         let name = format!("card{}", self.cards.len());
-        let card = SmallDisk::mount(self.cluster.path(), &name, bytes).unwrap();
+        let card = SmallDisk::mount(self.cluster.path(), &name, bytes);
         self.cluster.nodes[index].set_data_dir(&card.path().join("data"));
         self.cards.push(card);
         self.cluster.nodes[index].start();
@@ -166,12 +172,9 @@ impl Site {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn album_is_refused_before_the_camera() {
-    let mut site = match Site::full("working-album").await {
-        Ok(site) => site,
-        Err(reason) => return skip(&reason),
-    };
+    let mut site = Site::full("working-album").await;
     assert!(site.fill_album().await > 0, "pictures make space for other files");
     // Other files take a little, so that the allowance stays used up whatever the stores free meanwhile.
     site.cards.iter().for_each(|card| card.fill_but(card.free_bytes() - 8 * MIB));
@@ -188,11 +191,9 @@ async fn album_is_refused_before_the_camera() {
         assert!(printed.contains(RESERVED), "{printed}");
     }
     for node in &cluster.nodes {
-        let mut curl = std::process::Command::new("curl");
+        let mut curl = std::process::Command::new(required("curl"));
         curl.args(["-vsS", "--noproxy", "*", "-u", &site.login, "-T", file]);
-        let Ok(sent) = curl.arg(format!("ftp://127.0.0.1:{}/album/d", node.ftp.unwrap())).output() else {
-            return skip("curl is not installed");
-        };
+        let sent = curl.arg(format!("ftp://127.0.0.1:{}/album/d", node.ftp.unwrap())).output().unwrap();
         assert!(!sent.status.success(), "{sent:?}");
     }
     cluster.cli(&["set", "setting", "on"], 0);
@@ -210,12 +211,9 @@ async fn album_is_refused_before_the_camera() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn smaller_card_replaces_a_board_and_learns_the_peak() {
-    let mut site = match Site::full_with_low_marks("working-card").await {
-        Ok(site) => site,
-        Err(reason) => return skip(&reason),
-    };
+    let mut site = Site::full_with_low_marks("working-card").await;
     let leader = site.cluster.settled().await;
     let (board, peak) = (site.cluster.followers(leader)[0], site.peak(leader).unwrap());
     let before = site.newest_pictures();
@@ -235,12 +233,9 @@ async fn smaller_card_replaces_a_board_and_learns_the_peak() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn far_smaller_card_joins_only_after_the_advised_command() {
-    let mut site = match Site::full_with_low_marks("working-spare").await {
-        Ok(site) => site,
-        Err(reason) => return skip(&reason),
-    };
+    let mut site = Site::full_with_low_marks("working-spare").await;
     let board = site.cluster.followers(site.cluster.settled().await)[0];
     let [old, new] = site.insert_blank_card(board, FAR_SMALLER_CARD_BYTES).await;
     let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
@@ -255,12 +250,9 @@ async fn far_smaller_card_joins_only_after_the_advised_command() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
-    let mut site = match Site::full_with_low_marks("working-voter").await {
-        Ok(site) => site,
-        Err(reason) => return skip(&reason),
-    };
+    let mut site = Site::full_with_low_marks("working-voter").await;
     // Like a forgotten card: the same voter, without the pictures, and with space for a quarter of them.
     let followers = site.cluster.followers(site.cluster.settled().await);
     let node = &mut site.cluster.nodes[followers[0]];
@@ -278,6 +270,10 @@ async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
     let is_needed = |text: &str| text.contains("board-down") && text.contains("--max");
     let alerts = site.wait_for_alerts("the quorum needs the card", is_needed).await;
     assert!(site.newest_pictures() >= site.pictures - SLACK_PICTURES);
+    let file = site.cluster.path().join("refused.jpg");
+    fs::write(&file, Noise::new(2_000, 200_000).into_bytes()).unwrap();
+    let refusal = site.cluster.cli(&["upload", "cams/refused.jpg", file.to_str().unwrap()], 3);
+    assert!(refusal.contains("the quorum needs a board whose disk is full"), "{refusal}");
     site.follow_advice(&alerts);
     site.endpoints.remove(followers[1]);
     site.record(5).await;
@@ -289,12 +285,9 @@ async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `pictures`"]
+#[ignore = "end-to-end"]
 async fn log_that_costs_a_tenth_of_the_pictures_is_reported() {
-    let site = match Site::full_with_low_marks("working-log").await {
-        Ok(site) => site,
-        Err(reason) => return skip(&reason),
-    };
+    let site = Site::full_with_low_marks("working-log").await;
     let log = site.cards[2].path().join("log");
     fs::create_dir(&log).unwrap();
     for part in 0..7 {
@@ -305,5 +298,23 @@ async fn log_that_costs_a_tenth_of_the_pictures_is_reported() {
     site.wait_for_alerts("the log is reported", |text| text.contains("history-shortened")).await;
     fs::remove_dir_all(log).unwrap();
     site.wait_for_alerts("the alert ends", |text| !text.contains("history-shortened")).await;
+    site.cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn snapshot_of_small_pictures_is_fetched_again_after_the_advised_command() {
+    let mut site = Site::empty(with_low_marks("working-snapshot")).await;
+    site.cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
+    for number in 0..1_200 {
+        site.put(0, &format!("cams/{number:04}.jpg"), number, 60_000).await.unwrap();
+    }
+    let board = site.cluster.followers(site.cluster.settled().await)[0];
+    let [old, new] = site.insert_blank_card(board, 72 * MIB).await;
+    let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
+    let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
+    site.wait_for_alerts("the snapshot has failed", |text| text.contains("snapshot-no-space")).await;
+    site.follow_advice(&refusal);
+    site.wait_for_voter(new).await;
     site.cluster.assert_no_panics();
 }

@@ -5,10 +5,10 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use client::Source;
+use e2e::Noise;
 use e2e::power::{Loss, PowerCluster};
-use e2e::{Noise, skip};
 
-use super::{EATMYDATA, WARM_LIMIT, assert_no_loss, eatmydata, expect_leader, pseudorandom_delay};
+use super::{WARM_LIMIT, assert_no_loss, eatmydata, expect_leader, pseudorandom_delay};
 
 const BLOBS: u64 = 200;
 const SMALL_BYTES: u64 = 70_000;
@@ -21,12 +21,9 @@ const BATCH_MS: u64 = 30;
 const POLL: Duration = Duration::from_millis(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn a_refill_reports_only_durable_blobs() {
-    let mut test = match RefillTest::begin("power-refill").await {
-        Ok(test) => test,
-        Err(reason) => return skip(&reason),
-    };
+    let mut test = RefillTest::begin("power-refill").await;
     assert_no_loss(test.refill_under_cuts().await);
     println!("{} cuts, {} of them with blobs still missing", test.cuts, test.cuts_midway);
     assert!(test.cuts_midway > 0, "no cut met a refill");
@@ -36,15 +33,10 @@ async fn a_refill_reports_only_durable_blobs() {
 
 /// The control experiment.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 async fn a_refill_without_syncs_is_detected() {
-    let Some(library) = eatmydata() else {
-        return skip(&format!("{EATMYDATA} is missing: apt-get install libeatmydata1"));
-    };
-    let mut test = match RefillTest::begin("power-refill-swallow").await {
-        Ok(test) => test,
-        Err(reason) => return skip(&reason),
-    };
+    let library = eatmydata();
+    let mut test = RefillTest::begin("power-refill-swallow").await;
     test.power.cluster.nodes[test.victim]
         .env
         .push(("LD_PRELOAD".into(), library.to_string_lossy().into_owned()));
@@ -65,8 +57,8 @@ struct RefillTest {
 
 impl RefillTest {
     /// Stores the blobs while the victim is off.
-    async fn begin(name: &str) -> Result<RefillTest, String> {
-        let mut power = PowerCluster::of_three(name, None, &[]).await?;
+    async fn begin(name: &str) -> RefillTest {
+        let mut power = PowerCluster::of_three(name, None, &[]).await;
         let leader = expect_leader(&mut power).await;
         let victim = power.cluster.followers(leader)[0];
         let client = power.cluster.client_at_node(leader, WARM_LIMIT).await;
@@ -81,7 +73,7 @@ impl RefillTest {
                 .expect("a quorum is up");
         }
         let index = power.cluster.kv(leader).status().await.expect("it runs").last_index;
-        Ok(RefillTest { power, victim, index, cuts: 0, cuts_midway: 0 })
+        RefillTest { power, victim, index, cuts: 0, cuts_midway: 0 }
     }
 
     /// The first refill learns of the blobs from the log, and the later ones by checking the folders.

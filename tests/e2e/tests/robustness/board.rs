@@ -40,15 +40,15 @@ pub enum State {
 }
 
 impl Board {
-    /// Moves the node to a new card. Returns the reason if this machine does not allow that.
-    pub fn prepare(node: &mut Node, home: &Path) -> Result<Card, String> {
+    /// Moves the node to a new card.
+    pub fn prepare(node: &mut Node, home: &Path) -> Card {
         let run_dir = home.join(format!("{}-run", node.name));
         fs::create_dir(&run_dir).unwrap();
         node.env.push(("RUNTIME_DIRECTORY".into(), run_dir.to_string_lossy().into_owned()));
         node.env.push(("RUSTY_KV_NODE_BOARD".into(), node.name.clone()));
-        let card = Card::insert(home, &format!("{}-card0", node.name), CARD_BYTES)?;
+        let card = Card::insert(home, &format!("{}-card0", node.name), CARD_BYTES);
         use_card(node, &card);
-        Ok(card)
+        card
     }
 
     /// Starts the node, which was prepared for this card, and the service.
@@ -115,7 +115,7 @@ impl Board {
     pub fn boot_blank_card(&mut self, smaller: bool) {
         let name = format!("{}-card{}", self.name(), self.cards_used);
         let bytes = if smaller { SMALLER_CARD_BYTES } else { CARD_BYTES };
-        self.card = Card::insert(&self.home, &name, bytes).expect("the first card could be made");
+        self.card = Card::insert(&self.home, &name, bytes);
         self.cards_used += 1;
         self.allocate(SYSTEM_FILE, self.system_bytes);
         use_card(&mut self.node.process, &self.card);

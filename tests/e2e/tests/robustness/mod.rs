@@ -29,7 +29,7 @@ mod workload;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use e2e::{Cluster, installed, on_lan, skip};
+use e2e::{Cluster, on_lan, required};
 
 use history::Recorder;
 use plan::{BOARDS, Plan};
@@ -47,17 +47,16 @@ const DEFAULT_SECONDS: &str = "120";
 const DEFAULT_ROUNDS: &str = "1";
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn cameras_go_on_or_the_owner_is_told() {
-    if installed("keepalived").is_none() || installed("curl").is_none() {
-        return skip("keepalived or curl is not installed");
-    }
+    required("keepalived");
+    required("curl");
     let seconds = setting(SECONDS_VARIABLE, DEFAULT_SECONDS).parse().expect(SECONDS_VARIABLE);
     for_each_seed(|seed| run_seed(seed, seconds));
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn a_full_card_keeps_the_pictures_that_fit() {
     let rounds = setting(ROUNDS_VARIABLE, DEFAULT_ROUNDS).parse().expect(ROUNDS_VARIABLE);
     for_each_seed(|seed| {
@@ -86,10 +85,7 @@ fn run_seed(seed: u64, seconds: u64) {
             lan.boards.iter().for_each(|board| board.disable_ipv6());
         }
         let mut cluster = Cluster::on_lan(&format!("robustness-{seed}"), &lan.boards);
-        let (site, mut boards) = match site::set_up(&mut cluster, &lan).await {
-            Ok(ready) => ready,
-            Err(reason) => return skip(&reason),
-        };
+        let (site, mut boards) = site::set_up(&mut cluster, &lan).await;
         let recorder = Recorder::start();
         let mut run = Run { site: &site, boards: &mut boards, recorder: &recorder };
         let carry_out = AssertUnwindSafe(|| run.carry_out(seed, &plan, &lan));

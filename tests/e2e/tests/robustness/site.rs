@@ -40,14 +40,13 @@ pub struct Site {
     heartbeat: Webhook,
 }
 
-/// Takes the nodes out of the cluster. Returns the reason if this machine has no cards.
-pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> Result<(Site, Vec<Board>), String> {
+/// Takes the nodes out of the cluster.
+pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> (Site, Vec<Board>) {
     lan.use_large_frames();
     scale_storage_down(cluster);
     let home = cluster.path().to_owned();
     let addresses = Mutex::new(cluster.addresses());
-    let cards: Vec<_> =
-        cluster.nodes.iter_mut().map(|node| Board::prepare(node, &home)).collect::<Result<_, _>>()?;
+    let cards: Vec<_> = cluster.nodes.iter_mut().map(|node| Board::prepare(node, &home)).collect();
     cluster.close(BOARDS).await;
 
     let user_key = cluster.access_key("user", &["--allow-http"]).await;
@@ -79,7 +78,7 @@ pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> Result<(Site, Vec<Board
         Board::new(node, service, card, &home)
     };
     let boards = cluster.nodes.drain(..).zip(cards).map(board).collect();
-    Ok((Site { home, consoles, user_key, camera_keys, addresses, webhook, heartbeat }, boards))
+    (Site { home, consoles, user_key, camera_keys, addresses, webhook, heartbeat }, boards)
 }
 
 pub fn leased_address(lease: u8) -> Ipv4Addr {

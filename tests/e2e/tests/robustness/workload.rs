@@ -43,8 +43,7 @@ impl Camera {
     pub fn run(self, key: &AccessKey, site: &Site, recorder: &Recorder) {
         let home = site.home.join(self.protocol);
         fs::create_dir(&home).unwrap();
-        let (curl, login) =
-            (Program::find("curl", &home).expect("installed"), format!("{}:{}", key.id, key.secret));
+        let (curl, login) = (Program::find("curl", &home), format!("{}:{}", key.id, key.secret));
         let folder = match self.protocol {
             "ftp" => format!("ftp://{SHARED}:{FTP_PORT}"),
             protocol => format!("{protocol}://{SHARED}:{HTTP_PORT}/cams/{protocol}"),

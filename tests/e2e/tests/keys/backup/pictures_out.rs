@@ -2,19 +2,16 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
-use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
-use e2e::{Cluster, binary, skip, web::Program};
+use e2e::{Cluster, binary, require_root, web::Program};
 
 const PAGE: &str = include_str!("../../../../../docs/get-pictures-out.md");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn each_way_gives_the_files_with_their_times() {
-    if !Command::new("unshare").args(["--net", "true"]).status().is_ok_and(|status| status.success()) {
-        return skip("a network namespace needs root");
-    }
+    require_root();
     let mut cluster = Cluster::closed_of_three("out").await;
     let home = cluster.path().to_owned();
     let card = cluster.nodes[0].data_dir().to_str().unwrap().to_owned();

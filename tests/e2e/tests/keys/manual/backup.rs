@@ -12,7 +12,7 @@ use crate::keys::LIMIT_S;
 const SKIPPED: &[&str] = &["systemctl enable --now", "journalctl "];
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn pictures_come_back_on_new_boards() {
     in_sandbox(async || {
         let mut old = super::cluster("manual-backup", 1).await;

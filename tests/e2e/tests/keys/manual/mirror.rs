@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use e2e::web::Running;
-use e2e::{Cluster, Discovery, eventually, in_sandbox, skip, target_dir};
+use e2e::{Cluster, Discovery, eventually, fetched, in_sandbox};
 use rustix::process::Signal;
 
 use super::firewall::Firewall;
@@ -33,14 +33,14 @@ const SKIPPED: &[&str] = &[
 ];
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn debians_rclone_sends() {
     let passwords = [GENERATED, "four plain words here", r#"it's $5, "a=b" #1; \n %s!"#];
     follow_page(DEBIAN_RCLONE, RECENT_RCLONE, passwords);
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn recent_rclone_sends() {
     let passwords = ["Grüße aus 東京", "correct-horse-battery-staple", GENERATED];
     follow_page(RECENT_RCLONE, DEBIAN_RCLONE, passwords);
@@ -48,14 +48,11 @@ fn recent_rclone_sends() {
 
 /// The nine mirrors of three boards reach the server from one address, as they do through a router.
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn three_boards_deliver_behind_ufw_limit() {
     const PICTURES: u64 = 300;
 
-    let rclone = target_dir().join(DEBIAN_RCLONE);
-    if !rclone.is_file() || !Kind::Sftp.program().is_file() {
-        return skip("rclone or OpenSSH could not be fetched");
-    }
+    let rclone = fetched(DEBIAN_RCLONE, "keys");
     in_sandbox(async || {
         let cluster = super::cluster("manual-limit", 1).await;
         let page = Page::read("mirror.md");
@@ -114,14 +111,11 @@ fn connect_through(firewall: &Firewall, terminal: &Terminal) {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn server_that_forbids_renames_gets_all_pictures() {
     const RESTRICTION: &str = r#"command="internal-sftp -P rename,posix-rename,remove""#;
 
-    for rclone in [DEBIAN_RCLONE, RECENT_RCLONE].map(|rclone| target_dir().join(rclone)) {
-        if !rclone.is_file() || !Kind::Sftp.program().is_file() {
-            return skip("rclone or OpenSSH could not be fetched");
-        }
+    for rclone in [DEBIAN_RCLONE, RECENT_RCLONE].map(|rclone| fetched(rclone, "keys")) {
         in_sandbox(async || {
             let cluster = super::cluster("manual-renames", 1).await;
             let page = Page::read("mirror.md");
@@ -151,11 +145,7 @@ fn server_that_forbids_renames_gets_all_pictures() {
 
 /// Each kind of remote gets one of the passwords.
 fn follow_page(sender: &str, reader: &str, passwords: [&str; 3]) {
-    let [sender, reader] = [sender, reader].map(|rclone| target_dir().join(rclone));
-    let servers = Kind::ALL.map(Kind::program);
-    if let Some(missing) = servers.iter().chain([&sender, &reader]).find(|program| !program.is_file()) {
-        return skip(&format!("{} could not be fetched", missing.display()));
-    }
+    let [sender, reader] = [sender, reader].map(|rclone| fetched(rclone, "keys"));
     in_sandbox(async || {
         let cluster = super::cluster("manual-mirror", 1).await;
         let page = Page::read("mirror.md");

@@ -12,7 +12,7 @@ use super::terminal::Terminal;
 use crate::keys::LIMIT_S;
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn one_board_gives_the_pictures_back() {
     in_sandbox(async || {
         let mut cluster = super::cluster("manual-recovery", 3).await;

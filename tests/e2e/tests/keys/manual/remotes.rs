@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 
 use e2e::web::{AccessKey, Running};
-use e2e::{Cluster, eventually, target_dir};
+use e2e::{Cluster, eventually, fetched};
 use serde_json::Value;
 
 use super::page::Page;
@@ -59,8 +59,8 @@ impl Kind {
 
     pub fn program(self) -> PathBuf {
         match self {
-            Kind::Garage => target_dir().join("garage/bin/garage"),
-            Kind::Sftp => target_dir().join("openssh/unpacked/usr/sbin/sshd"),
+            Kind::Garage => fetched("garage/bin/garage", "keys"),
+            Kind::Sftp => fetched("openssh/unpacked/usr/sbin/sshd", "keys"),
             Kind::Friend => e2e::binary("server"),
         }
     }

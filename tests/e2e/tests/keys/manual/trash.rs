@@ -7,7 +7,7 @@ use super::pictures;
 use super::terminal::Terminal;
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn deleted_and_overwritten_files_come_back() {
     in_sandbox(async || {
         let cluster = super::cluster("manual-trash", 1).await;

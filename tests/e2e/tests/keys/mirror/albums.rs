@@ -2,14 +2,14 @@
 
 use std::fs;
 
-use e2e::{eventually, skip};
+use e2e::eventually;
 
-use super::{Home, LIMIT_S, NO_RCLONE, assert_prints, stop};
+use super::{Home, LIMIT_S, assert_prints, stop};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn album_is_never_without_a_copy_in_silence() {
-    let Some(home) = Home::new("mirror-albums", 1).await else { return skip(NO_RCLONE) };
+    let home = Home::new("mirror-albums", 1).await;
     let remote = home.empty_folder();
     let command = ["mirror", "holiday/", "--to", remote.to_str().unwrap(), "--name", "away"];
     let doctor = async || String::from_utf8(home.cluster.command(&["doctor", "--json"]).stdout).unwrap();
@@ -36,9 +36,9 @@ async fn album_is_never_without_a_copy_in_silence() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn empty_bucket_is_no_fault_but_an_empty_folder_may_be_mistyped() {
-    let Some(home) = Home::new("mirror-empty", 1).await else { return skip(NO_RCLONE) };
+    let home = Home::new("mirror-empty", 1).await;
     let remote = home.empty_folder();
     home.cluster.cli(&["bucket", "create", "holiday"], 0);
     for (prefix, is_named) in [("holiday/", false), ("holiday/rmoe/", true)] {

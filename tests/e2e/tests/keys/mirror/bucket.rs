@@ -5,9 +5,9 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use e2e::{eventually, skip};
+use e2e::eventually;
 
-use super::{Home, LIMIT_S, NO_RCLONE, VIDEO_BYTES, assert_prints};
+use super::{Home, LIMIT_S, VIDEO_BYTES, assert_prints};
 
 const FAILING: &str = "/locked/cams/failing.jpg";
 
@@ -57,9 +57,9 @@ fn serve(mut connection: &TcpStream, bucket: &Mutex<Bucket>) -> io::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn video_passes_object_lock_and_failed_lookup_replaces_nothing() {
-    let Some(mut home) = Home::new("mirror-locked", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-locked", 1).await;
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("endpoint=http://{}", listener.local_addr().unwrap());
     let bucket = Arc::new(Mutex::new(Bucket::default()));

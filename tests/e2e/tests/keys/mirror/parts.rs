@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use e2e::{eventually, files_below, skip};
+use e2e::{eventually, files_below};
 
-use super::{Home, LIMIT_S, NO_RCLONE};
+use super::{Home, LIMIT_S};
 
 const PARTS: &str = ".rusty-kv-mirror-parts";
 /// With this limit, the picture takes half a minute.
@@ -21,9 +21,9 @@ async fn transfer_begins(remote: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn interrupted_picture_comes_back_whole_under_its_name() {
-    let Some(mut home) = Home::new("mirror-cut", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-cut", 1).await;
     let remote = home.empty_folder();
     home.encrypt(remote.to_str().unwrap());
     home.store("rome/1.jpg", PICTURE_BYTES);
@@ -37,9 +37,9 @@ async fn interrupted_picture_comes_back_whole_under_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn rename_replaces_neither_a_new_file_nor_a_folder() {
-    let Some(mut home) = Home::new("mirror-taken", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-taken", 1).await;
     let remote = home.empty_folder();
     let to = remote.to_str().unwrap();
     home.store("1.jpg", PICTURE_BYTES);
@@ -56,9 +56,9 @@ async fn rename_replaces_neither_a_new_file_nor_a_folder() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn only_stale_parts_are_deleted() {
-    let Some(mut home) = Home::new("mirror-stale", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-stale", 1).await;
     let remote = home.empty_folder();
     fs::create_dir(remote.join(PARTS)).unwrap();
     let create = |name: &str, modified| {

@@ -3,10 +3,10 @@
 use std::{env, fs, os::unix::fs::MetadataExt as _, path::PathBuf, time::Duration};
 
 use e2e::web::{Program, Running};
-use e2e::{Noise, SmallDisk, eventually, files_below, skip};
+use e2e::{Noise, SmallDisk, eventually, files_below};
 use proto::v1::{MirrorProof, ProveMirrorRequest};
 
-use super::{Home, LIMIT_S, NO_RCLONE, assert_prints, ready_client, stop};
+use super::{Home, LIMIT_S, assert_prints, ready_client, stop};
 
 const PASSWORD: &str = "swordfish";
 const REFUSAL: &str = "does not find the mirror's copy";
@@ -136,9 +136,9 @@ impl Home {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn verified_mirror_has_every_picture_whatever_goes_wrong() {
-    let Some(mut home) = Home::new("mirror-seeded", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-seeded", 1).await;
     let seed = env::var("RUSTY_KV_TEST_MIRROR_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = Noise::new(seed, 100).into_bytes().into_iter().map(usize::from);
     let mut below = |end: usize| random.next().unwrap() % end;
@@ -191,9 +191,9 @@ async fn verified_mirror_has_every_picture_whatever_goes_wrong() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn damage_and_loss_raise_an_alert_until_the_copy_is_filled() {
-    let Some(mut home) = Home::new("mirror-damage", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-damage", 1).await;
     let remote = home.place("real");
     fs::create_dir_all(&remote).unwrap();
     let to = &format!("{}\r", remote.display());
@@ -243,9 +243,9 @@ async fn damage_and_loss_raise_an_alert_until_the_copy_is_filled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn copy_with_the_marker_but_without_recent_files_is_not_verified() {
-    let Some(mut home) = Home::new("mirror-outdated", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-outdated", 1).await;
     let remote = home.place("real");
     fs::create_dir_all(&remote).unwrap();
     let to = remote.to_str().unwrap();
@@ -274,9 +274,9 @@ async fn copy_with_the_marker_but_without_recent_files_is_not_verified() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn mistyped_password_sends_on_changes_nothing_and_hands_over() {
-    let Some(mut home) = Home::new("mirror-stray", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-stray", 1).await;
     home.configure(&home.rclone, "real", PASSWORD);
     home.store_next().await;
     stop(home.checked_mirror("secret:").await);
@@ -303,13 +303,10 @@ async fn mistyped_password_sends_on_changes_nothing_and_hands_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn emptied_disk_is_adopted_unfilled_and_its_mount_point_stays_bare() {
-    let Some(mut home) = Home::new("mirror-adopt", 1).await else { return skip(NO_RCLONE) };
-    let disk = match SmallDisk::mount(home.cluster.path(), "disk", 32 << 20) {
-        Ok(disk) => disk,
-        Err(reason) => return skip(&reason),
-    };
+    let mut home = Home::new("mirror-adopt", 1).await;
+    let disk = SmallDisk::mount(home.cluster.path(), "disk", 32 << 20);
     let remote = disk.path().to_owned();
     let to = remote.to_str().unwrap();
     home.store("old.jpg", 100);
@@ -343,9 +340,9 @@ async fn emptied_disk_is_adopted_unfilled_and_its_mount_point_stays_bare() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "run by the stage `keys`"]
+#[ignore = "end-to-end"]
 async fn mistyped_password_is_not_adopted_while_another_board_finds_the_copy() {
-    let Some(mut home) = Home::new("mirror-typo", 1).await else { return skip(NO_RCLONE) };
+    let mut home = Home::new("mirror-typo", 1).await;
     home.configure(&home.rclone, "real", PASSWORD);
     home.store("1.jpg", 100);
     stop(home.checked_mirror("secret:").await);

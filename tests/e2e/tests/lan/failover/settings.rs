@@ -26,7 +26,7 @@ impl Site {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn boards_follow_without_a_restart_or_a_quorum() {
     let test = async |mut site: Site| {
         for service in &mut site.services {
@@ -85,7 +85,7 @@ fn boards_follow_without_a_restart_or_a_quorum() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn typos_are_refused_and_forced_ones_stop_no_node() {
     let test = async |mut site: Site| {
         let _other_program = site.lan.boards[1].network.run(|| TcpListener::bind("0.0.0.0:2121")).unwrap();
@@ -121,7 +121,7 @@ fn typos_are_refused_and_forced_ones_stop_no_node() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn remembered_address_is_accepted_whatever_arp_says() {
     let with_file = |cluster: &mut Cluster| cluster.nodes[2].args.push("--shared-address=10.77.0.4".into());
     with_configured_site("lan-remembered", with_file, async |mut site| {
@@ -139,7 +139,7 @@ fn remembered_address_is_accepted_whatever_arp_says() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn board_with_other_settings_is_the_last_resort() {
     let without_ftp = |cluster: &mut Cluster| cluster.nodes[2].args.push("--ftp=".into());
     with_configured_site("lan-rank", without_ftp, async |mut site| {
@@ -165,7 +165,7 @@ fn board_with_other_settings_is_the_last_resort() {
 }
 
 #[test]
-#[ignore = "runs the cluster"]
+#[ignore = "end-to-end"]
 fn service_ignores_a_listener_of_another_user() {
     on_lan(1, async |lan| {
         let cluster = Cluster::on_lan("lan-other-user", &lan.boards);

@@ -43,16 +43,15 @@ pub struct Boards {
 }
 
 impl Boards {
-    /// Returns the reason if this machine has no cards, or no curl.
-    pub async fn start(name: &str) -> Result<Boards, String> {
+    pub async fn start(name: &str) -> Boards {
         let mut cluster = Cluster::new(name, CARD_BYTES.len(), Discovery::Peers)
             .with_slow_timing()
             .serving_http()
             .serving_ftp();
-        let curl = Program::find("curl", cluster.path()).ok_or("curl is not installed")?;
+        let curl = Program::find("curl", cluster.path());
         let mut cards = Vec::new();
         for (index, bytes) in CARD_BYTES.into_iter().enumerate() {
-            cards.push(Card::insert(cluster.path(), &format!("card{index}"), bytes)?);
+            cards.push(Card::insert(cluster.path(), &format!("card{index}"), bytes));
             crate::robustness::board::use_card(&mut cluster.nodes[index], &cards[index]);
         }
         let create = |card: &Card, name| File::create(card.seen_from_outside().join(name)).unwrap();
@@ -68,7 +67,7 @@ impl Boards {
         for bucket in CAMERA_BUCKETS {
             boards.command(&["bucket", "create", bucket, "--when-full", "delete-oldest", "--yes"]);
         }
-        Ok(boards)
+        boards
     }
 
     /// Restarts the nodes that are running.

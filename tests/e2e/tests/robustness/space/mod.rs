@@ -13,7 +13,7 @@ mod checks;
 mod plan;
 mod run;
 
-use e2e::{Namespace, skip};
+use e2e::Namespace;
 use tokio::runtime::Runtime;
 
 pub use boards::{Boards, FULL_FREE_BYTES};
@@ -30,16 +30,6 @@ pub fn run_seed(seed: u64, rounds: usize) {
 
 /// In a network of their own, whose speed can be limited, and where no other test takes the ports during a restart.
 pub fn on_boards(name: &str, test: impl AsyncFnOnce(Boards) + Send) {
-    let network = match Namespace::new() {
-        Ok(network) => network,
-        Err(error) => return skip(&format!("a network namespace cannot be made here: {error}")),
-    };
-    network.run(|| {
-        Runtime::new().unwrap().block_on(async {
-            match Boards::start(name).await {
-                Ok(boards) => test(boards).await,
-                Err(reason) => skip(&reason),
-            }
-        })
-    });
+    Namespace::create()
+        .run(|| Runtime::new().unwrap().block_on(async { test(Boards::start(name).await).await }));
 }
