@@ -362,8 +362,7 @@ impl PowerTest {
 
 /// A part of this time that depends only on `draw`.
 fn pseudorandom_delay(ms: u64, draw: usize) -> Duration {
-    let drawn = (draw as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
-    Duration::from_millis(drawn % (ms + 1))
+    Duration::from_millis(fastrand::Rng::with_seed(draw as u64).u64(..=ms))
 }
 
 /// New nodes form their cluster while their power is cut repeatedly. Each keeps its identity, and in the end

@@ -61,7 +61,6 @@ impl Cable {
     /// Carries frames until dropped.
     pub async fn carry(self) -> io::Result<()> {
         let (board, bridge) = (watch(self.board)?, watch(self.bridge)?);
-        let mut random = Random::new();
         let mut busy_until = Instant::now();
         let to_board = |frame: &[u8]| {
             let mut conditions = self.conditions.lock().unwrap();
@@ -78,7 +77,7 @@ impl Cable {
             }
             conditions.arrived += 1;
             conditions.arrived_bytes += frame.len() as u64;
-            Some(busy_until.saturating_duration_since(now) + conditions.jitter.mul_f64(random.fraction()))
+            Some(busy_until.saturating_duration_since(now) + conditions.jitter.mul_f64(fastrand::f64()))
         };
         let from_board = |frame: &[u8]| {
             let mut conditions = self.conditions.lock().unwrap();
@@ -124,23 +123,5 @@ async fn pump(
             // An interface that is down accepts no frame. The frame is lost, as on any network.
             let _ = to.get_ref().write(&frame);
         }
-    }
-}
-
-/// A xorshift64* generator, which is good enough for jitter.
-struct Random(u64);
-
-impl Random {
-    fn new() -> Random {
-        use std::hash::{BuildHasher, RandomState};
-        Random(RandomState::new().hash_one(0) | 1)
-    }
-
-    /// A number between 0 and 1.
-    fn fraction(&mut self) -> f64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 11) as f64 / (1u64 << 53) as f64
     }
 }

@@ -47,17 +47,14 @@ fn put(transaction: Transaction, account: &[u8], balance: u64) -> Transaction {
 }
 
 /// Moves money between two accounts at a time.
-async fn clerk(client: Client, mut chance: u64, tally: Arc<Tally>, stop: Arc<AtomicBool>) {
-    let mut below = |end: u64| {
-        chance = chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (chance >> 33) % end
-    };
+async fn clerk(client: Client, seed: u64, tally: Arc<Tally>, stop: Arc<AtomicBool>) {
+    let mut random = fastrand::Rng::with_seed(seed);
     while !stop.load(Ordering::Relaxed) {
-        let from = below(ACCOUNTS);
-        let to = (from + 1 + below(ACCOUNTS - 1)) % ACCOUNTS;
+        let from = random.u64(..ACCOUNTS);
+        let to = (from + 1 + random.u64(..ACCOUNTS - 1)) % ACCOUNTS;
         let (from, to) = (account(from), account(to));
         let ((has, from_is), (had, to_is)) = (balance(&client, &from).await, balance(&client, &to).await);
-        let sum = below(has + 1);
+        let sum = random.u64(..=has);
         if sum == 0 {
             continue;
         }
