@@ -1,5 +1,5 @@
 //! `cargo xtask bench`: builds optimized programs, fetches the store to compare with, and starts the `bench`
-//! program of `tests/e2e`.
+//! program of `tests/bench`.
 
 use std::env;
 use std::ffi::OsString;

@@ -49,7 +49,8 @@ const LAYERS: &[(&str, &str)] = &[
     ("samples", "storage replica"),
     ("sim", "raft storage replica linearizability samples"),
     ("fuzz", "raft storage replica proto discovery trust client config node store api-http api-ftp"),
-    ("e2e", "rules thumbnails proto discovery trust dial client linearizability bench-options"),
+    ("e2e", "client dial discovery linearizability proto rules thumbnails trust"),
+    ("bench", "bench-options client e2e proto"),
 ];
 
 /// Third-party crates, by the prefix of their names, with the only crates that may use them. Asynchronous IO
@@ -57,9 +58,9 @@ const LAYERS: &[(&str, &str)] = &[
 const RESTRICTED: &[(&str, &str)] = &[
     (
         "tokio",
-        "discovery dial client transfer backup rusty-kv node store alerts api-grpc api-http api-ftp rusty-kvd e2e",
+        "discovery dial client transfer backup rusty-kv node store alerts api-grpc api-http api-ftp rusty-kvd e2e bench",
     ),
-    ("tonic", "proto discovery dial client rusty-kv node api-grpc e2e"),
+    ("tonic", "proto discovery dial client rusty-kv node api-grpc e2e bench"),
     ("rocksdb", "storage-rocks"),
     ("librocksdb", "storage-rocks"),
 ];

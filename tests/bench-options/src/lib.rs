@@ -1,6 +1,6 @@
 //! The options of the benchmarks, with their defaults and the combinations that are allowed.
 //!
-//! The `bench` program of `tests/e2e` acts on them. `cargo xtask bench` parses them too, so that it shows the
+//! The `bench` program of `tests/bench` acts on them. `cargo xtask bench` parses them too, so that it shows the
 //! help and rejects a mistake before its long build.
 
 #[cfg(test)]

@@ -182,7 +182,7 @@ impl Card {
 }
 
 /// The sysfs directory of the block device with this number.
-pub(crate) fn about_device(number: u64) -> PathBuf {
+pub fn about_device(number: u64) -> PathBuf {
     format!("/sys/dev/block/{}:{}", rustix::fs::major(number), rustix::fs::minor(number)).into()
 }
 

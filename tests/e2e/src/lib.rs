@@ -15,16 +15,17 @@
 //! ([`require_root`]).
 
 pub mod attack;
-pub mod bench;
 pub mod boards;
 pub mod browser;
 pub mod calls;
 pub mod cameras;
 pub mod controller;
+pub mod disk;
 pub mod frames;
 pub mod long_running;
 pub mod photos;
 pub mod power;
+pub mod process;
 pub mod web;
 
 mod admission;
@@ -56,7 +57,7 @@ mod transactions;
 
 pub use admission::{admit_request, connect_with, fake_identity};
 pub use binaries::{binary, board_binary, control_server, dist_dir, packages, release_dir, target_dir};
-pub use card::{Card, shut_down};
+pub use card::{Card, about_device, shut_down};
 pub use churn::{Accepted, MemberChurn};
 pub use cluster::{Cluster, Discovery, is_changing};
 pub use command_line::{client, client_command, client_ok, token_in};
@@ -69,14 +70,14 @@ pub use load::{Load, Plan};
 pub use memory::Memory;
 pub use node::{Node, Stop, blob_file};
 pub use noise::Noise;
-pub use output::{expect_exit, output_text};
+pub use output::{expect_exit, output_text, run_tool};
 pub use ports::{free_ports, network_reserving, with_fixed_ports};
 pub use prerequisites::{fetched, http_client, installed, promtool, require_root, required};
-pub use raw::call_raw;
+pub use raw::{Raw, call_raw};
 pub use sandbox::in_sandbox;
 pub use scratch::Scratch;
 pub use service_manager::ServiceManager;
-pub use shim::{FakeClock, SlowSync, failing_reads};
+pub use shim::{FakeClock, SlowSync, failing_reads, no_sync};
 pub use small_disk::SmallDisk;
 pub use tls::TlsClient;
 pub use transactions::{is_overloaded, large_transactions};

@@ -16,7 +16,7 @@ pub fn expect_exit(output: &Output, code: i32) -> String {
 }
 
 /// Runs a system tool and returns its output as the error if it fails.
-pub(crate) fn run_tool(command: &mut Command) -> Result<(), String> {
+pub fn run_tool(command: &mut Command) -> Result<(), String> {
     let program = command.get_program().to_string_lossy().into_owned();
     match command.stdin(Stdio::null()).output() {
         Ok(output) if output.status.success() => Ok(()),

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use e2e::bench::written_bytes_at_rest;
+use e2e::disk::written_bytes_at_rest;
 use e2e::web::Endpoint;
 use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually};
 use tokio::task::JoinSet;

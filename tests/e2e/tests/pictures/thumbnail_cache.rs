@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use e2e::bench::children_page_faults;
 use e2e::photos::{numbered, photo, thumbnail_request};
+use e2e::process::children_page_faults;
 use e2e::web::{Endpoint, Request};
 use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, files_below};
 use rustix::process::Signal;

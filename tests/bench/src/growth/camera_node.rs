@@ -1,0 +1,161 @@
+//! A cluster of one node with the packaged timing and memory settings, whose data directory grows.
+//!
+//! The node is stopped between the steps of a benchmark, so that each step can choose the program and its settings.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use client::INLINE_VALUE_BYTES;
+use e2e::{
+    Cluster, Discovery, Node, eventually, no_sync,
+    web::{AccessKey, Connection, Endpoint},
+};
+use proto::v1::{BucketStatus, StatusResponse};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::cameras::{self, BUCKET, WRITERS};
+use crate::{cpu::CpuClock, size::is_complete_through};
+
+/// The default on a card of 32 GB. That of a large disk could make the bucket delete pictures during the run.
+const LOW_MARK_MIB: &str = "1600";
+/// Pictures between two lines of progress.
+const BATCH: u64 = 50_000;
+const START_LIMIT_S: u64 = 200;
+const COMPLETE_LIMIT: Duration = Duration::from_secs(3_600);
+const POLL_MIN: Duration = Duration::from_millis(100);
+const POLL_MAX: Duration = Duration::from_secs(2);
+
+pub struct CameraNode {
+    pub cluster: Cluster,
+    pub endpoint: Endpoint,
+    pub picture_bytes: usize,
+    /// The number of the next picture.
+    pub next: u64,
+    cluster_name: String,
+    /// What a later run needs to reuse the data directory.
+    notes: PathBuf,
+}
+
+impl CameraNode {
+    /// Creates the cluster, unless an earlier run has left one in `kept`.
+    pub async fn open(program: &Path, picture_bytes: usize, kept: Option<&Path>) -> CameraNode {
+        let mut cluster = Cluster::new("bench-growth", 1, Discovery::Alone).with_slow_timing().serving_http();
+        cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", LOW_MARK_MIB);
+        if picture_bytes <= INLINE_VALUE_BYTES {
+            cluster.set("RUSTY_KV_TEST_BLOB_THRESHOLD", &(picture_bytes / 2).to_string());
+        }
+        let dir = kept.unwrap_or(cluster.path()).to_owned();
+        let (data, notes) = (dir.join("node"), dir.join("bench.json"));
+        cluster.nodes[0].program = program.into();
+        cluster.nodes[0].set_data_dir(&data);
+        let (cluster_name, key, next) = if notes.exists() {
+            let saved: Value =
+                serde_json::from_slice(&fs::read(&notes).expect("it exists")).expect("it is JSON");
+            let text = |field: &str| saved[field].as_str().expect("an earlier run wrote it").to_owned();
+            let key = AccessKey { id: text("id"), secret: text("secret") };
+            (text("cluster"), key, saved["next"].as_u64().expect("an earlier run wrote it"))
+        } else {
+            // The benchmark deletes pictures.
+            assert!(!data.exists(), "{} is not from this benchmark", data.display());
+            fs::create_dir_all(&dir).expect("the directory can be created");
+            cluster = cluster.formed().await;
+            let key = cameras::add(&cluster).await;
+            cluster.nodes[0].stop(Signal::TERM);
+            (cluster.name().to_owned(), key, 0)
+        };
+        cluster.nodes[0].args = ["--cluster", &cluster_name, "--interface", "lo"].map(String::from).into();
+        let endpoint = cluster.endpoints(&key).remove(0);
+        let node = CameraNode { cluster, endpoint, picture_bytes, next, cluster_name, notes };
+        node.save_notes();
+        node
+    }
+
+    fn save_notes(&self) {
+        let AccessKey { id, secret } = &self.endpoint.key;
+        let notes = json!({ "cluster": self.cluster_name, "id": id, "secret": secret, "next": self.next });
+        fs::write(&self.notes, notes.to_string()).expect("the directory is writable");
+    }
+
+    pub fn process(&mut self) -> &mut Node {
+        &mut self.cluster.nodes[0]
+    }
+
+    pub fn use_program(&mut self, program: &Path) {
+        self.process().program = program.into();
+    }
+
+    /// Starts the node with additional environment variables, and does not wait.
+    pub fn start(&mut self, env: &[(&str, &str)]) -> CpuClock {
+        let node = self.process();
+        let usual = node.env.len();
+        node.env.extend(env.iter().map(|&(name, value)| (name.into(), value.into())));
+        node.start();
+        node.env.truncate(usual);
+        CpuClock::of(node.pid())
+    }
+
+    pub fn stop(&mut self) -> Duration {
+        self.save_notes();
+        let stop = self.process().stop(Signal::TERM);
+        assert!(stop.status.success(), "the node has ended with {}", stop.status);
+        stop.took
+    }
+
+    /// Uploads the next picture, as soon as the node accepts it.
+    pub async fn add_picture(&mut self) {
+        let picture = cameras::picture(self.next, self.picture_bytes);
+        cameras::upload(&self.endpoint, &mut Connection::default(), self.next, picture).await;
+        self.next += 1;
+    }
+
+    /// Adds pictures until there are this many. The node skips its syncs meanwhile; one sync follows.
+    pub async fn fill(&mut self, pictures: u64) {
+        let (preload, library) = no_sync(self.cluster.path());
+        let mut clock =
+            self.start(&[(&preload, &library), ("RUSTY_KV_LIMITS_MAX_UPLOADS", &WRITERS.to_string())]);
+        self.add_picture().await;
+        // A deletion has to free its blob. Builds before 0.4.0 have no trash.
+        self.cluster.command(&["bucket", "set", BUCKET, "--trash", "off", "--yes"]);
+        self.cluster.cli(&["bucket", "set", BUCKET, "--max", "none", "--yes"], 0);
+        let mut stored = self.bucket().await.objects;
+        while stored < pictures {
+            let (count, begun) = ((pictures - stored).min(BATCH), Instant::now());
+            cameras::upload_all(&self.endpoint, self.next..self.next + count, self.picture_bytes).await;
+            (self.next, stored) = (self.next + count, stored + count);
+            self.save_notes();
+            println!("{stored} pictures stored, {:.0} per s", count as f64 / begun.elapsed().as_secs_f64());
+        }
+        self.wait_complete(&mut clock).await;
+        clock.read_when_idle().await;
+        self.stop();
+        rustix::fs::sync();
+    }
+
+    pub async fn status(&self) -> StatusResponse {
+        let ask = async || self.cluster.kv(0).status().await;
+        eventually(START_LIMIT_S, "the node responds", ask, Result::is_ok).await.expect("just seen")
+    }
+
+    pub async fn bucket(&self) -> BucketStatus {
+        let ask = async || self.status().await.buckets.into_iter().find(|bucket| bucket.name == BUCKET);
+        let is_counted = |bucket: &Option<BucketStatus>| bucket.as_ref().is_some_and(|it| !it.counting);
+        eventually(START_LIMIT_S, "the bucket is counted", ask, is_counted).await.expect("just seen")
+    }
+
+    /// Waits until the node reports that it has the blobs of all entries so far.
+    pub async fn wait_complete(&self, clock: &mut CpuClock) {
+        let begun = Instant::now();
+        let index = self.status().await.last_index;
+        while !is_complete_through(&self.status().await, index) {
+            assert!(begun.elapsed() < COMPLETE_LIMIT, "the blobs are not complete after {COMPLETE_LIMIT:?}");
+            // Each poll costs the node CPU time.
+            sleep((begun.elapsed() / 10).clamp(POLL_MIN, POLL_MAX)).await;
+            clock.read();
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The requests that the scripts of the web page make, from a browser in UTC that has logged in.
+
+use e2e::web::{Connection, Endpoint, Request, Response};
+use serde_json::Value;
+use time::{Date, macros::format_description};
+
+use super::cameras::{BUCKET, CAMERAS};
+
+pub struct Page {
+    address: String,
+    cookie: String,
+    connection: Connection,
+}
+
+impl Page {
+    pub async fn log_in(endpoint: &Endpoint) -> Page {
+        let login = endpoint.request("POST", "-/login").with_password(&endpoint.key);
+        let response = login.send().await.expect("the node responds").expect("200");
+        let cookie = response.header("set-cookie").and_then(|cookie| cookie.split(';').next());
+        let cookie = cookie.expect("a login sets a cookie").to_owned();
+        Page { address: endpoint.address.clone(), cookie, connection: Connection::default() }
+    }
+
+    /// The start page. Returns the newest picture of each camera.
+    pub async fn first_view(&mut self) -> Vec<Value> {
+        self.call("-/state", &[]).await;
+        let found = self.call("-/cameras", &[("ahead", "0")]).await;
+        let newest: Vec<Value> = list(&found["cameras"]).iter().map(|it| it["newest"].clone()).collect();
+        assert!(newest.len() == CAMERAS.len() && found["next"].is_null(), "{found}");
+        newest
+    }
+
+    /// The list of the first camera's days. Returns the newest one.
+    pub async fn days(&mut self) -> Date {
+        let found = self.call("-/days", &[("in", &folder()), ("ahead", "0")]).await;
+        // A folder with few pictures has no days.
+        let time = found["days"][0]["last"]["time"].as_str().or(found["files"][0]["time"].as_str());
+        let day = time.and_then(|time| time.get(..10)).unwrap_or_else(|| panic!("no day in {found}"));
+        Date::parse(day, format_description!("[year]-[month]-[day]")).expect("a time begins with its date")
+    }
+
+    /// The first screens of one day of the first camera. Returns their pictures.
+    pub async fn day_view(&mut self, day: Date) -> Vec<Value> {
+        let [since, until] =
+            [day, day.next_day().expect("time goes on")].map(|day| format!("{day}T00:00:00+00:00"));
+        let found = self.call("-/day", &[("in", &folder()), ("since", &since), ("until", &until)]).await;
+        assert!(!list(&found["entries"]).is_empty(), "{found}");
+        list(&found["entries"]).to_vec()
+    }
+
+    pub async fn thumbnails(&mut self, files: &[Value]) {
+        for file in files {
+            let key = file["key"].as_str().expect("a file has a key");
+            self.get("-/thumbnail", &[("key", key), ("revision", &file["revision"].to_string())]).await;
+        }
+    }
+
+    pub async fn latest(&mut self) {
+        self.get(&format!("{}latest", folder()), &[]).await;
+    }
+
+    async fn call(&mut self, path: &str, query: &[(&str, &str)]) -> Value {
+        serde_json::from_slice(&self.get(path, query).await.body).expect("a call returns JSON")
+    }
+
+    async fn get(&mut self, path: &str, query: &[(&str, &str)]) -> Response {
+        let request = Request::new(&self.address, "GET", path).header("cookie", &self.cookie);
+        let request = query.iter().fold(request, |request, (name, value)| request.query(name, value));
+        self.connection.send(&request).await.unwrap_or_else(|error| panic!("{path}: {error}")).expect("200")
+    }
+}
+
+fn folder() -> String {
+    format!("{BUCKET}/{}/", CAMERAS[0])
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().expect("it is a list")
+}

@@ -1,0 +1,50 @@
+//! TLS handshakes per second.
+
+use std::time::{Duration, Instant};
+
+use e2e::TlsClient;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+
+/// Below a node's limit on concurrent handshakes.
+const AT_A_TIME: usize = 16;
+
+/// Mutual TLS handshakes with one node. Client and node share the machine, so each costs about twice the
+/// node's share.
+#[derive(Clone, Copy, Debug)]
+pub struct Handshakes {
+    pub per_second: f64,
+    pub p99: Duration,
+    pub failed: u64,
+}
+
+pub async fn handshakes(address: &str, tls: &TlsClient, time: Duration) -> Handshakes {
+    let mut callers = JoinSet::new();
+    let start = Instant::now();
+    for _ in 0..AT_A_TIME {
+        let (address, tls) = (address.to_owned(), tls.clone());
+        callers.spawn(async move {
+            let (mut took, mut failed) = (Vec::new(), 0);
+            while start.elapsed() < time {
+                let began = Instant::now();
+                match handshake(&address, &tls).await {
+                    Ok(()) => took.push(began.elapsed()),
+                    Err(_) => failed += 1,
+                }
+            }
+            (took, failed)
+        });
+    }
+    let each = callers.join_all().await;
+    let seconds = start.elapsed().as_secs_f64();
+    let failed = each.iter().map(|(_, failed)| failed).sum();
+    let mut took: Vec<Duration> = each.into_iter().flat_map(|(took, _)| took).collect();
+    took.sort_unstable();
+    let p99 = took.get(took.len() * 99 / 100).copied().unwrap_or_default();
+    Handshakes { per_second: took.len() as f64 / seconds, p99, failed }
+}
+
+async fn handshake(address: &str, tls: &TlsClient) -> std::io::Result<()> {
+    let mut handshaken = tls.handshake(TcpStream::connect(address).await?).await?;
+    tokio::io::AsyncWriteExt::shutdown(&mut handshaken).await
+}

@@ -1,0 +1,145 @@
+//! Large values over HTTP, compared with our own client and with a file copy on the same disk.
+
+use std::fs::{self, File};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use client::{Client, Sink, Source};
+use e2e::{Cluster, Noise, disk::written_bytes_at_rest, web::Endpoint};
+
+use super::{report::Table, upload::REPLICATION_LIMIT_S};
+
+const FILE_BYTES: u64 = 64 << 20;
+const FILES: u64 = 6;
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// Differs from the seeds of the other parts, because nodes do not write a blob that they already have.
+const FIRST_SEED: u64 = 1 << 48;
+
+#[derive(Clone, Copy)]
+enum Protocol {
+    /// Each file through another node, as different users have different addresses.
+    Http,
+    Grpc,
+}
+
+/// Moves files in and out of a cluster.
+struct Mover<'a> {
+    cluster: &'a Cluster,
+    endpoints: Vec<Endpoint>,
+    client: Client,
+}
+
+/// In millions of bytes per second, and in bytes written per payload byte and node.
+struct Moved {
+    up: f64,
+    down: f64,
+    written: f64,
+}
+
+/// Prints what it measures. The nodes must serve HTTP.
+pub async fn over_http(cluster: &Cluster) {
+    let key = cluster.access_key("bench", &[]).await;
+    cluster.bucket("bench").await;
+    let mover =
+        Mover { cluster, endpoints: cluster.endpoints(&key), client: cluster.client(CALL_TIMEOUT).await };
+    let http = mover.measure(Protocol::Http, FIRST_SEED).await;
+    let own = mover.measure(Protocol::Grpc, 2 * FIRST_SEED).await;
+    let copied = copied(cluster);
+
+    let mut beside_own = Table::new("HTTP", "client");
+    let of = format!("of {} MiB, MB/s", FILE_BYTES >> 20);
+    beside_own.add(format!("uploads {of}"), http.up, Some(own.up));
+    beside_own.add(format!("downloads {of}"), http.down, Some(own.down));
+    beside_own.add("  written per payload byte and node", http.written, Some(own.written));
+    beside_own.print();
+    let mut beside_copy = Table::new("HTTP", "cp, fsync");
+    beside_copy.add(format!("uploads {of}"), http.up, Some(copied));
+    beside_copy.add(format!("downloads {of}"), http.down, Some(copied));
+    beside_copy.print();
+}
+
+impl Mover<'_> {
+    async fn measure(&self, protocol: Protocol, seed: u64) -> Moved {
+        let pids: Vec<u32> = self.cluster.nodes.iter().map(|node| node.pid()).collect();
+        let before = written_bytes_at_rest(&pids).await;
+        let mut up = Duration::ZERO;
+        for number in 0..FILES {
+            let file = Noise::new(seed + number, FILE_BYTES).into_bytes();
+            let start = Instant::now();
+            self.put(protocol, number, &path(seed, number), file).await;
+            up += start.elapsed();
+        }
+        self.cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
+        let written = written_bytes_at_rest(&pids).await - before;
+        let start = Instant::now();
+        for number in 0..FILES {
+            self.get(protocol, number, &path(seed, number)).await;
+        }
+        let payload = (FILES * FILE_BYTES) as f64;
+        Moved {
+            up: payload / up.as_secs_f64() / 1e6,
+            down: payload / start.elapsed().as_secs_f64() / 1e6,
+            written: written as f64 / payload / pids.len() as f64,
+        }
+    }
+
+    fn endpoint(&self, number: u64) -> &Endpoint {
+        &self.endpoints[number as usize % self.endpoints.len()]
+    }
+
+    async fn put(&self, protocol: Protocol, number: u64, path: &str, file: Bytes) {
+        match protocol {
+            Protocol::Http => {
+                let response = self.endpoint(number).put(path, file).await;
+                response.unwrap_or_else(|error| panic!("{path}: {error}")).expect("200");
+            }
+            Protocol::Grpc => {
+                let written =
+                    self.client.put(path.as_bytes(), Source::Bytes(file), None, &mut |_, _| {}).await;
+                written.unwrap_or_else(|error| panic!("{path}: {error}"));
+            }
+        }
+    }
+
+    async fn get(&self, protocol: Protocol, number: u64, path: &str) {
+        let bytes = match protocol {
+            Protocol::Http => {
+                let response = self.endpoint(number).get(path).await;
+                response.unwrap_or_else(|error| panic!("{path}: {error}")).expect("200").body.len() as u64
+            }
+            Protocol::Grpc => {
+                let mut nowhere = Sink::stream("nowhere", tokio::io::sink());
+                let meta = self.client.download(path.as_bytes(), &mut nowhere, &mut |_, _| {}).await;
+                meta.unwrap_or_else(|error| panic!("{path}: {error}")).map_or(0, |meta| meta.size)
+            }
+        };
+        assert_eq!(bytes, FILE_BYTES, "{path}");
+    }
+}
+
+fn path(seed: u64, number: u64) -> String {
+    format!("bench/{seed}/{number}")
+}
+
+/// Copies the same files on the disk of the nodes, each synced. In millions of bytes per second.
+fn copied(cluster: &Cluster) -> f64 {
+    let [from, to] = ["from", "to"].map(|name| cluster.path().join(name));
+    let mut took = Duration::ZERO;
+    for number in 0..FILES {
+        let file = Noise::new(FIRST_SEED + number, FILE_BYTES).into_bytes();
+        fs::write(&from, file).expect("the scratch directory is writable");
+        sync(&from);
+        let start = Instant::now();
+        let copied = Command::new("cp").arg("--reflink=never").args([&from, &to]).status();
+        assert!(copied.is_ok_and(|status| status.success()), "cp failed");
+        sync(&to);
+        took += start.elapsed();
+        fs::remove_file(&to).expect("it was just written");
+    }
+    (FILES * FILE_BYTES) as f64 / took.as_secs_f64() / 1e6
+}
+
+fn sync(path: &std::path::Path) {
+    File::open(path).and_then(|file| file.sync_all()).expect("a file can be synced");
+}

@@ -1,0 +1,167 @@
+//! Runs the same load on one store, or alternately on two. The speed of a shared machine varies from minute
+//! to minute, so consecutive measurements would not be comparable.
+
+use std::{sync::Arc, time::Duration};
+
+use e2e::{Memory, disk::disk_written_bytes};
+
+use super::{Connections, Corpus, Kind, PAYLOAD_BYTES, Stats, Store, Until, closed_loop, row};
+
+/// How long each of two stores is measured before the other has its turn.
+const TURN: Duration = Duration::from_secs(1);
+const CONNECTIONS: usize = 8;
+/// The size at which stores are compared, and at which memory is read.
+pub const WRITES_MIN: u64 = 170_000;
+/// The minimum number of keys before reads are measured.
+const READABLE_MIN: u64 = 20_000;
+const FILL_CLIENTS: usize = 256;
+
+/// The workload.
+pub struct Load {
+    /// Numbers of clients, each a measurement of its own.
+    pub clients: Vec<usize>,
+    /// The duration of each measurement, per store.
+    pub time: Duration,
+    /// Write [`WRITES_MIN`] keys first, so that every store is measured at the same size.
+    pub fill: bool,
+    pub writes: bool,
+    pub reads: bool,
+    /// Writes and reads again, with a connection for each client.
+    pub each: bool,
+}
+
+/// The results of one store.
+#[derive(Default)]
+pub struct Measured {
+    pub runs: Vec<(Kind, usize, Connections, Stats)>,
+    /// Bytes per payload byte and node, over all writes.
+    pub written_per_byte: Option<f64>,
+    /// The largest resident memory of any node.
+    pub rss: Option<u64>,
+}
+
+struct Subject<'a, S> {
+    store: &'a S,
+    corpus: Arc<Corpus>,
+    /// Bytes that the disk had written before this store was written to.
+    before: u64,
+    measured: Measured,
+}
+
+struct Sides<'a, A, B> {
+    ours: Subject<'a, A>,
+    theirs: Option<Subject<'a, B>>,
+    time: Duration,
+}
+
+/// Measures `ours`, in turns with `theirs` if there is one.
+pub async fn interleave(
+    ours: &impl Store,
+    theirs: Option<&impl Store>,
+    load: &Load,
+) -> (Measured, Option<Measured>) {
+    let mut sides = Sides { ours: Subject::new(ours), theirs: theirs.map(Subject::new), time: load.time };
+    let shared = Connections::Shared(CONNECTIONS);
+    if load.writes {
+        if let Some(theirs) = &mut sides.theirs {
+            theirs.begin(load.fill).await;
+        }
+        sides.ours.begin(load.fill).await;
+        for clients in &load.clients {
+            sides.run(Kind::Writes, *clients, shared).await;
+        }
+        // The disk's counter cannot distinguish two stores.
+        if sides.theirs.is_none() {
+            sides.ours.end(load.fill).await;
+        }
+    }
+    if load.reads {
+        for clients in &load.clients {
+            sides.run(Kind::Reads, *clients, shared).await;
+        }
+    }
+    if load.each {
+        for kind in [Kind::Writes, Kind::Reads] {
+            // One client has one connection anyway.
+            for clients in load.clients.iter().filter(|clients| **clients > 1) {
+                sides.run(kind, *clients, Connections::OneEach).await;
+            }
+        }
+    }
+    (sides.ours.measured, sides.theirs.map(|theirs| theirs.measured))
+}
+
+impl<A: Store, B: Store> Sides<'_, A, B> {
+    async fn run(&mut self, kind: Kind, clients: usize, connections: Connections) {
+        let Some(theirs) = &mut self.theirs else {
+            let stats = self.ours.turn(kind, clients, connections, self.time).await;
+            return self.ours.note(kind, clients, connections, stats);
+        };
+        let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
+        for _ in 0..self.time.div_duration_f64(TURN).ceil() as u32 {
+            their_turns.push(theirs.turn(kind, clients, connections, TURN).await);
+            our_turns.push(self.ours.turn(kind, clients, connections, TURN).await);
+        }
+        theirs.note(kind, clients, connections, Stats::of_turns(&their_turns));
+        self.ours.note(kind, clients, connections, Stats::of_turns(&our_turns));
+    }
+}
+
+impl<'a, S: Store> Subject<'a, S> {
+    fn new(store: &'a S) -> Subject<'a, S> {
+        Subject { store, corpus: Arc::default(), before: 0, measured: Measured::default() }
+    }
+
+    async fn begin(&mut self, fill: bool) {
+        self.before = disk_written_bytes(&self.store.pids()).await;
+        if fill {
+            self.write(WRITES_MIN).await;
+            self.weigh().await;
+        }
+    }
+
+    /// After a fill, the values from then are kept, because all stores are compared at that size.
+    async fn end(&mut self, filled: bool) {
+        let at_that_size = (self.measured.written_per_byte, self.measured.rss);
+        self.weigh().await;
+        if filled {
+            (self.measured.written_per_byte, self.measured.rss) = at_that_size;
+        }
+    }
+
+    async fn write(&self, count: u64) {
+        let shared = Connections::Shared(CONNECTIONS);
+        closed_loop(self.store, &self.corpus, Kind::Writes, FILL_CLIENTS, shared, Until::Count(count)).await;
+    }
+
+    async fn turn(&self, kind: Kind, clients: usize, connections: Connections, time: Duration) -> Stats {
+        let unread = READABLE_MIN.saturating_sub(self.corpus.written());
+        if kind == Kind::Reads && unread > 0 {
+            self.write(unread).await;
+        }
+        closed_loop(self.store, &self.corpus, kind, clients, connections, Until::Time(time)).await
+    }
+
+    fn note(&mut self, kind: Kind, clients: usize, connections: Connections, stats: Stats) {
+        row(self.store.name(), kind, clients, connections, &stats);
+        self.measured.runs.push((kind, clients, connections, stats));
+    }
+
+    /// Bytes written since the beginning and memory in use.
+    async fn weigh(&mut self) {
+        let pids = self.store.pids();
+        let rss: Vec<u64> = pids.iter().map(|pid| Memory::of(*pid).resident).collect();
+        let peak = pids.iter().map(|pid| Memory::of(*pid).peak).max().unwrap_or(0);
+        let payload = self.corpus.written() * PAYLOAD_BYTES * pids.len() as u64;
+        let per_byte = (disk_written_bytes(&pids).await - self.before) as f64 / payload as f64;
+        println!(
+            "{:<10} after {} writes: {per_byte:.2} bytes written per payload byte and node; RSS of the nodes \
+             {} MB, {:.0} MB at most",
+            self.store.name(),
+            self.corpus.written(),
+            rss.iter().map(|bytes| format!("{:.0}", *bytes as f64 / 1e6)).collect::<Vec<_>>().join(", "),
+            peak as f64 / 1e6
+        );
+        (self.measured.written_per_byte, self.measured.rss) = (Some(per_byte), rss.into_iter().max());
+    }
+}

@@ -1,0 +1,64 @@
+//! Benchmarks of a real cluster on this machine.
+//!
+//! - Clients are closed loops: each sends its next request when the last was answered. They share a fixed
+//!   number of connections, or have one each; the same for every store measured.
+//! - Servers and clients share the machine, so what a client costs counts against its store. The part of the
+//!   loops that is the same for every store is kept small: bytes are drawn before, a request costs a key and
+//!   a slice.
+//! - Clients do not preempt servers (see [`use_batch_scheduling`]), because in production they share no
+//!   processor.
+//! - Keys and values are random bytes. Every write brings a new key until [`KEYS`] are there, and every read
+//!   asks for one that was written, so neither compression, overwriting nor absence makes anybody fast.
+//! - Bytes written come from the disk's own counter, read once the store is idle, because a database keeps
+//!   writing after its clients have gone. Data that is still in memory then, a few MiB of 200, is not
+//!   counted.
+
+mod allocations;
+mod caller;
+mod capped;
+mod closed_loop;
+mod corpus;
+mod cpu;
+mod etcd;
+mod failover;
+mod files;
+mod garage;
+mod growth;
+mod handshakes;
+mod http;
+mod idle;
+mod interleaved;
+mod memory_cap;
+mod nats;
+mod noop;
+mod pictures;
+mod report;
+mod scheduling;
+mod sd_card;
+mod size;
+mod store;
+mod thumbnails;
+mod upload;
+
+pub use allocations::allocations;
+pub use caller::Caller;
+pub use capped::capped;
+pub use closed_loop::{Kind, Stats, Until, closed_loop};
+pub use corpus::{Corpus, KEY_BYTES, KEYS, PAYLOAD_BYTES, VALUE_BYTES};
+pub use etcd::Etcd;
+pub use failover::failovers;
+pub use files::files;
+pub use growth::{catch_up, growth, million};
+pub use handshakes::{Handshakes, handshakes};
+pub use http::over_http;
+pub use idle::idle;
+pub use interleaved::{Load, Measured, WRITES_MIN, interleave};
+pub use nats::Nats;
+pub use noop::Noop;
+pub use pictures::Pictures;
+pub use report::{Line, Table, row};
+pub use scheduling::use_batch_scheduling;
+pub use size::{Amount, Grown, Scale, size};
+pub use store::{Api, Connections, OtherStore, RustyKv, Store};
+pub use thumbnails::thumbnails;
+pub use upload::{IMAGE_BYTES, Uploads, uploads};

@@ -1,0 +1,253 @@
+//! A NATS JetStream stream, configured like its key-value buckets, with three replicas that sync each
+//! message.
+//!
+//! Its reads go to the leader, which does not confirm its leadership, so they are weaker than ours.
+
+use std::{
+    collections::HashMap,
+    fs, io,
+    path::Path,
+    process::{Child, Command, Stdio},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use e2e::{Scratch, eventually, free_ports};
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::{
+        TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
+    sync::{mpsc, oneshot},
+    time::timeout,
+};
+
+use super::{Caller, Connections, Store, VALUE_BYTES};
+
+const STREAM: &str = "kv";
+/// Names have printable characters, so this many random bytes make one as long as the other stores' keys.
+const NAMED_BYTES: usize = 192;
+const START_LIMIT_S: u64 = 30;
+/// A node that has no leader yet says nothing.
+const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub struct Nats {
+    nodes: Vec<Child>,
+    address: String,
+    _scratch: Scratch,
+}
+
+impl Nats {
+    /// The version that the program reports.
+    pub fn version(program: &Path) -> String {
+        let output = Command::new(program).arg("--version").output();
+        let text =
+            output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+        text.trim().trim_start_matches("nats-server: v").into()
+    }
+
+    /// Starts three nodes of the program at `program` and makes the stream.
+    pub async fn start(program: &Path) -> Result<Nats, String> {
+        let scratch = Scratch::new("nats");
+        let ports = free_ports::<6>();
+        let routes: Vec<String> =
+            ports[3..].iter().map(|port| format!("nats-route://127.0.0.1:{port}")).collect();
+        let mut nodes = Vec::new();
+        for node in 0..3 {
+            let store = scratch.path().join(format!("n{node}"));
+            let config = format!(
+                "server_name: n{node}\nlisten: \"127.0.0.1:{}\"\njetstream {{ store_dir: {store:?}, \
+                 sync_interval: always }}\n\
+                 cluster {{ name: bench, listen: \"127.0.0.1:{}\", routes: {routes:?} }}\n",
+                ports[node],
+                ports[node + 3]
+            );
+            let path = scratch.path().join(format!("n{node}.conf"));
+            fs::write(&path, config).map_err(|error| error.to_string())?;
+            let mut command = Command::new(program);
+            let started =
+                command.arg("--config").arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+            nodes.push(started.map_err(|error| format!("{}: {error}", program.display()))?);
+        }
+        let mut nats = Nats { nodes, address: format!("127.0.0.1:{}", ports[0]), _scratch: scratch };
+        let made =
+            eventually(START_LIMIT_S, "NATS makes a stream", || make_stream(&nats.address), Result::is_ok)
+                .await?;
+        let leader = made["cluster"]["leader"]
+            .as_str()
+            .and_then(|name| name.strip_prefix('n'))
+            .and_then(|node| node.parse::<usize>().ok());
+        nats.address =
+            format!("127.0.0.1:{}", ports[leader.ok_or("NATS does not say who leads its stream")?]);
+        Ok(nats)
+    }
+}
+
+impl Store for Nats {
+    fn name(&self) -> &'static str {
+        "NATS"
+    }
+
+    fn pids(&self) -> Vec<u32> {
+        self.nodes.iter().map(Child::id).collect()
+    }
+
+    async fn callers(&self, clients: usize, connections: Connections) -> Vec<Caller> {
+        let mut opened = Vec::new();
+        for _ in 0..connections.of(clients) {
+            opened.push(NatsClient::connect(&self.address).await.expect("the leader listens"));
+        }
+        (0..clients).map(|number| Caller::Nats(opened[number % opened.len()].clone())).collect()
+    }
+}
+
+impl Drop for Nats {
+    fn drop(&mut self) {
+        for node in &mut self.nodes {
+            let _ = node.kill();
+            let _ = node.wait();
+        }
+    }
+}
+
+/// Creates the stream and returns its description.
+async fn make_stream(address: &str) -> Result<Value, String> {
+    let client = NatsClient::connect(address).await.map_err(|error| error.to_string())?;
+    let stream = json!({
+        "name": STREAM, "subjects": [format!("{STREAM}.>")], "storage": "file", "retention": "limits",
+        "num_replicas": 3, "max_msgs_per_subject": 1,
+    });
+    let answer =
+        client.request(&format!("$JS.API.STREAM.CREATE.{STREAM}"), stream.to_string().as_bytes()).await?;
+    accepted(&answer)
+}
+
+fn accepted(answer: &[u8]) -> Result<Value, String> {
+    let answer: Value = serde_json::from_slice(answer).map_err(|error| error.to_string())?;
+    if answer["error"].is_null() { Ok(answer) } else { Err(answer["error"].to_string()) }
+}
+
+/// One connection, for any number of requests at a time.
+#[derive(Clone)]
+pub struct NatsClient {
+    requests: mpsc::UnboundedSender<Request>,
+}
+
+struct Request {
+    subject: String,
+    body: Bytes,
+    answer: oneshot::Sender<Bytes>,
+}
+
+type Waiting = Arc<Mutex<HashMap<u64, oneshot::Sender<Bytes>>>>;
+
+impl NatsClient {
+    async fn connect(address: &str) -> io::Result<NatsClient> {
+        let socket = TcpStream::connect(address).await?;
+        socket.set_nodelay(true)?;
+        let (reader, writer) = socket.into_split();
+        let (requests, wanted) = mpsc::unbounded_channel();
+        let waiting = Waiting::default();
+        let (pings, pinged) = mpsc::unbounded_channel();
+        tokio::spawn(hear(BufReader::new(reader), waiting.clone(), pings));
+        tokio::spawn(speak(writer, wanted, pinged, waiting));
+        Ok(NatsClient { requests })
+    }
+
+    async fn request(&self, subject: &str, body: &[u8]) -> Result<Bytes, String> {
+        let (answer, answered) = oneshot::channel();
+        let request = Request { subject: subject.into(), body: Bytes::copy_from_slice(body), answer };
+        self.requests.send(request).map_err(|_| "the connection has ended")?;
+        let answered = timeout(ANSWER_LIMIT, answered).await.map_err(|_| "no answer")?;
+        answered.map_err(|_| "the connection has ended".into())
+    }
+
+    pub async fn put(&self, key: &[u8], value: &[u8]) -> Result<(), String> {
+        accepted(&self.request(&subject(key), value).await?).map(drop)
+    }
+
+    pub async fn get(&self, key: &[u8]) -> Result<(), String> {
+        let wanted = json!({ "last_by_subj": subject(key) }).to_string();
+        let answer = self.request(&format!("$JS.API.STREAM.MSG.GET.{STREAM}"), wanted.as_bytes()).await?;
+        match answer.len() > VALUE_BYTES {
+            true => Ok(()),
+            false => accepted(&answer).and_then(|_| Err("an answer without a value".into())),
+        }
+    }
+}
+
+fn subject(key: &[u8]) -> String {
+    format!("{STREAM}.{}", BASE64_URL_SAFE_NO_PAD.encode(&key[..NAMED_BYTES.min(key.len())]))
+}
+
+/// Batches all queued requests into one write, as NATS's own clients do.
+async fn speak(
+    mut writer: OwnedWriteHalf,
+    mut wanted: mpsc::UnboundedReceiver<Request>,
+    mut pinged: mpsc::UnboundedReceiver<()>,
+    waiting: Waiting,
+) -> io::Result<()> {
+    // Answers go to inboxes that no other connection listens to.
+    let own = writer.local_addr()?.port();
+    let mut text =
+        format!("CONNECT {{\"verbose\":false,\"headers\":false}}\r\nSUB inbox{own}.* 1\r\n").into_bytes();
+    let mut number = 0_u64;
+    loop {
+        writer.write_all(&text).await?;
+        text.clear();
+        let mut next = tokio::select! {
+            request = wanted.recv() => match request {
+                Some(request) => Some(request),
+                None => return Ok(()),
+            },
+            _ = pinged.recv() => {
+                text.extend_from_slice(b"PONG\r\n");
+                None
+            }
+        };
+        while let Some(Request { subject, body, answer }) = next {
+            number += 1;
+            waiting.lock().unwrap().insert(number, answer);
+            text.extend_from_slice(
+                format!("PUB {subject} inbox{own}.{number} {}\r\n", body.len()).as_bytes(),
+            );
+            text.extend_from_slice(&body);
+            text.extend_from_slice(b"\r\n");
+            next = wanted.try_recv().ok();
+        }
+    }
+}
+
+/// `MSG <subject> <subscription> [reply-to] <bytes>`, then these bytes.
+async fn hear(
+    mut reader: BufReader<OwnedReadHalf>,
+    waiting: Waiting,
+    pings: mpsc::UnboundedSender<()>,
+) -> io::Result<()> {
+    let mut line = String::new();
+    while reader.read_line(&mut line).await? > 0 {
+        let words: Vec<&str> = line.split_ascii_whitespace().collect();
+        match words[..] {
+            ["PING"] => drop(pings.send(())),
+            ["MSG", subject, .., bytes] => {
+                let mut body = vec![0; bytes.parse::<usize>().map_err(io::Error::other)? + "\r\n".len()];
+                reader.read_exact(&mut body).await?;
+                let number = subject.rsplit('.').next().and_then(|number| number.parse().ok());
+                if let Some(answer) = number.and_then(|number: u64| waiting.lock().unwrap().remove(&number)) {
+                    let _ = answer.send(body.into());
+                }
+            }
+            ["-ERR", ..] => eprintln!("NATS: {}", line.trim()),
+            _ => {}
+        }
+        line.clear();
+    }
+    // Dropping the senders fails all pending requests.
+    waiting.lock().unwrap().clear();
+    Ok(())
+}

@@ -1,0 +1,167 @@
+//! A store under measurement: three processes and ways to reach them.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{Client, Options, Targets, parse_peers};
+use e2e::Cluster;
+use prost::Message;
+use proto::v1;
+use tonic::transport::{Channel, Endpoint};
+
+use super::{Caller, Etcd, Nats, Noop, caller::Methods};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Three running nodes.
+pub trait Store {
+    fn name(&self) -> &'static str;
+    fn pids(&self) -> Vec<u32>;
+    /// One caller for each of `clients` closed loops, connected to the node that leads.
+    fn callers(&self, clients: usize, connections: Connections) -> impl Future<Output = Vec<Caller>>;
+}
+
+/// How many connections the clients have together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Connections {
+    Shared(usize),
+    OneEach,
+}
+
+impl Connections {
+    pub fn of(self, clients: usize) -> usize {
+        match self {
+            Connections::Shared(count) => count.min(clients),
+            Connections::OneEach => clients,
+        }
+    }
+}
+
+/// How our cluster is reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Api {
+    Library,
+    Unary,
+    UnaryAtFollower,
+}
+
+/// Our cluster, and where its leader was found.
+pub struct RustyKv<'a> {
+    name: &'static str,
+    cluster: &'a Cluster,
+    leader: usize,
+    api: Api,
+}
+
+impl RustyKv<'_> {
+    pub async fn new(cluster: &Cluster, api: Api) -> RustyKv<'_> {
+        RustyKv { name: "rusty-kv", cluster, leader: cluster.settled().await, api }
+    }
+
+    /// For one of two clusters that are compared.
+    pub fn named(self, name: &'static str) -> Self {
+        RustyKv { name, ..self }
+    }
+}
+
+impl Store for RustyKv<'_> {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn pids(&self) -> Vec<u32> {
+        self.cluster.nodes.iter().map(|node| node.pid()).collect()
+    }
+
+    async fn callers(&self, clients: usize, connections: Connections) -> Vec<Caller> {
+        let address = self.cluster.nodes[self.leader].address();
+        match self.api {
+            Api::Unary => plain_callers(&address, clients, connections, METHODS).await,
+            Api::UnaryAtFollower => {
+                let follower = &self.cluster.nodes[self.cluster.followers(self.leader)[0]];
+                plain_callers(&follower.address(), clients, connections, METHODS).await
+            }
+            Api::Library => {
+                let connections = connections.of(clients);
+                // Clients that share connections share one `Client`. The others have one each, like separate
+                // programs.
+                let (libraries, each) = if connections < clients { (1, connections) } else { (clients, 1) };
+                let mut handles = Vec::new();
+                for _ in 0..libraries {
+                    let options = Options {
+                        timeout: CALL_TIMEOUT,
+                        connections: each,
+                        login: self.cluster.login(),
+                        ..Options::default()
+                    };
+                    let peers = parse_peers(&address).expect("addresses parse");
+                    handles.push(
+                        Client::connect(Targets::Given(peers), options).await.expect("nothing is sent yet"),
+                    );
+                }
+                (0..clients).map(|number| Caller::Library(handles[number % libraries].clone())).collect()
+            }
+        }
+    }
+}
+
+/// The store to compare with.
+pub enum OtherStore {
+    Etcd(Etcd),
+    Nats(Nats),
+    Noop(Noop),
+}
+
+impl Store for OtherStore {
+    fn name(&self) -> &'static str {
+        match self {
+            OtherStore::Etcd(etcd) => etcd.name(),
+            OtherStore::Nats(nats) => nats.name(),
+            OtherStore::Noop(noop) => noop.name(),
+        }
+    }
+
+    fn pids(&self) -> Vec<u32> {
+        match self {
+            OtherStore::Etcd(etcd) => etcd.pids(),
+            OtherStore::Nats(nats) => nats.pids(),
+            OtherStore::Noop(noop) => noop.pids(),
+        }
+    }
+
+    async fn callers(&self, clients: usize, connections: Connections) -> Vec<Caller> {
+        match self {
+            OtherStore::Etcd(etcd) => etcd.callers(clients, connections).await,
+            OtherStore::Nats(nats) => nats.callers(clients, connections).await,
+            OtherStore::Noop(noop) => noop.callers(clients, connections).await,
+        }
+    }
+}
+
+pub(super) const METHODS: Methods = Methods {
+    put: "/rustykv.v1.Kv/Set",
+    get: "/rustykv.v1.Kv/Get",
+    encode_put: |key: Bytes, value: Bytes| {
+        v1::SetRequest { key, value, ..Default::default() }.encode_to_vec()
+    },
+    encode_get: |key: Bytes| v1::GetRequest { key }.encode_to_vec(),
+};
+
+/// Callers that speak unary gRPC.
+pub(super) async fn plain_callers(
+    address: &str,
+    clients: usize,
+    connections: Connections,
+    methods: Methods,
+) -> Vec<Caller> {
+    let mut channels: Vec<Channel> = Vec::new();
+    for _ in 0..connections.of(clients) {
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .expect("an address is a URL")
+            .tcp_nodelay(true);
+        channels.push(endpoint.connect().await.expect("the leader listens"));
+    }
+    (0..clients)
+        .map(|number| Caller::Plain { channel: channels[number % channels.len()].clone(), methods })
+        .collect()
+}
