@@ -3,7 +3,7 @@
 //!
 //! The modules form layers, and each imports only from those before it:
 //!
-//! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`clock`]; [`convert`] to and from
+//! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`tasks`]; [`clock`]; [`convert`] to and from
 //!    protobuf; [`credentials`]; the [`caller`] of a connection; [`net`] listeners; [`stream`]s of responses.
 //! 2. **Components.** The [`engine`] that owns the replica; the [`changes`] that watches read; the
 //!    `address_book`; [`counters`]; the [`revocations`] of logins; the [`disk`] and the other `hardware`; the blobs in
@@ -54,6 +54,7 @@ pub mod startup;
 pub mod status;
 pub mod stream;
 pub mod supervision;
+pub mod tasks;
 pub mod thumbnail_cache;
 pub mod uploads;
 pub mod web_access;

@@ -272,10 +272,10 @@ impl Handle {
             });
             // If only some fit, those are the first ones, as a dry run has said.
             if may_overfill {
-                results.extend(std::mem::take(&mut tasks).join_all().await);
+                results.extend(node::tasks::join_all(std::mem::take(&mut tasks)).await);
             }
         }
-        results.extend(tasks.join_all().await);
+        results.extend(node::tasks::join_all(tasks).await);
         results.sort_by_key(|(position, _)| *position);
         combine(results.into_iter().map(|(_, result)| result).collect())
     }

@@ -74,7 +74,7 @@ impl notifications_server::Notifications for Services {
                 Attempt { receiver: Some(to_wire(receiver)), error: error.unwrap_or_default() }
             });
         }
-        let mut attempts = tests.join_all().await;
+        let mut attempts = node::tasks::join_all(tests).await;
         attempts.sort_by_key(|attempt| attempt.receiver.as_ref().map(|receiver| receiver.id));
         Ok(Response::new(wire::TestReceiversResponse { attempts }))
     }

@@ -79,7 +79,7 @@ async fn identify_all(
             (address, answer.unwrap_or(Err(Reason::TimedOut)))
         });
     }
-    probes.join_all().await
+    crate::tasks::join_all(probes).await
 }
 
 /// `known`: addresses where members may be, in addition to those that this node has found.

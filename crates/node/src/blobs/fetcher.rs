@@ -22,7 +22,7 @@ use replica::{
 };
 use storage::{BlobHash, StagedBlob};
 use tokio::{
-    task::{JoinSet, spawn_blocking},
+    task::JoinSet,
     time::{Instant, sleep, sleep_until},
 };
 
@@ -34,6 +34,7 @@ use super::{
 use crate::{
     Node,
     holdings::{downlink::FETCHES_MAX, inventory::Inventory},
+    tasks::run_blocking,
 };
 
 /// How long to wait before fetching a blob that an entry has just referred to: usually its upload delivers it.
@@ -325,14 +326,6 @@ impl Fetcher {
                 log::warn!(error:%; "partially fetched blobs could not be removed");
             }
         }
-    }
-}
-
-/// Never returns if the runtime ends first. What was taken from the list must not then count as checked.
-async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(_) => std::future::pending().await,
     }
 }
 

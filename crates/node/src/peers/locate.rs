@@ -40,7 +40,7 @@ pub async fn locate(node: Arc<Node>) {
             probes.spawn(probe_and_record(node.clone(), address));
         }
         if is_formed {
-            probes.join_all().await;
+            crate::tasks::join_all(probes).await;
         } else {
             // An address that does not answer must not delay the formation with other nodes.
             probes.detach_all();

@@ -6,10 +6,7 @@ use config::{Config, Formation};
 use proto::v1 as wire;
 use raft::LogId;
 use storage::{DataDir, LogImage, LogStore as _, SegmentLog, SpaceMonitor, SpaceReport, StateHome};
-use tokio::{
-    task::spawn_blocking,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 use super::{
     install::{Offer, batch},
@@ -23,6 +20,7 @@ use crate::{
     shared::tls::Tls,
     snapshots::{Shortage, SnapshotReceiver, SpaceWait, Untaken},
     supervision::{Phase, with_extended_timeout},
+    tasks::run_blocking,
 };
 
 /// Pause between rounds of requests. It is long enough for the service manager to learn what the node waits for,
@@ -299,13 +297,13 @@ async fn wait_for_space(config: &Config, wait: SpaceWait) -> Result<bool, String
 
 async fn read_space(config: &Config) -> Result<SpaceReport, String> {
     let monitor = SpaceMonitor::new(&config.data_dir, config.storage.low_mark_bytes);
-    let space = spawn_blocking(move || monitor.read()).await.expect("work on the disk ends in a result");
+    let space = run_blocking(move || monitor.read()).await;
     space.map_err(|error| error.to_string())
 }
 
 async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static,
 ) -> Result<T, Obstacle> {
-    let done = spawn_blocking(work).await.expect("work on the disk ends in a result");
+    let done = run_blocking(work).await;
     done.map_err(|error| Obstacle::Disk(error.to_string()))
 }

@@ -92,7 +92,7 @@ async fn ask_members(
             (id, objections)
         });
     }
-    Ok(asked.join_all().await)
+    Ok(crate::tasks::join_all(asked).await)
 }
 
 async fn ask(node: &Node, id: NodeId, request: CheckSettingsRequest) -> Option<Vec<Objection>> {
