@@ -66,7 +66,7 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
         ),
         Condition::DiskFull | Condition::DiskNearlyFull => {
             "Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board \
-             shows what fills a full disk."
+             shows what fills a full disk. If that board also has `disk-crowded`, read that alert first."
         }
         Condition::DataInMemory => {
             "The next reboot erases what that board has stored, so make a backup to a USB disk or another computer \

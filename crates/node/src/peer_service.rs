@@ -325,6 +325,9 @@ impl raft_server::Raft for RaftService {
         if request.wants_capacity {
             self.node.disk.request_capacity();
         }
+        if let Some(fits) = request.data_fits {
+            self.node.disk.record_fit(fits);
+        }
         Ok(Response::new(space_report(&self.node)))
     }
 

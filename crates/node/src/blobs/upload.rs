@@ -21,12 +21,13 @@ use replica::BlobAcks;
 use storage::BlobHash;
 use tokio::{
     task::{JoinSet, spawn_blocking},
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use super::{Push, push::AckRequest};
 use crate::{
     Error, Member, Node,
+    disk::SPACE_TIMEOUT,
     engine::EngineStatus,
     error::{not_executed, rejected},
     holdings::{Sink, SinkError},
@@ -65,6 +66,8 @@ pub enum UploadError {
     HashMismatch { promised: BlobHash },
     #[error("this node is short of disk space")]
     NoSpace,
+    #[error("the quorum needs a board whose disk is full; `rusty-kv alerts` names it, and the ways out")]
+    QuorumNeedsUnfitDisk,
     #[error("no quorum of nodes has stored the value within {} s", QUORUM_TIMEOUT.as_secs())]
     NoQuorum,
     #[error("this node no longer leads")]
@@ -111,6 +114,9 @@ impl Upload {
         // are accepted.
         if !self.node.disk.takes_data().await {
             return Err(UploadError::NoSpace);
+        }
+        if quorum_needs_unfit_disk(&self.node).await {
+            return Err(UploadError::QuorumNeedsUnfitDisk);
         }
         // Fail now and not after the last byte, so that the client can start again at the new leader.
         let has_another_leader =
@@ -226,6 +232,15 @@ impl Upload {
     }
 }
 
+/// No eviction ends that, so the client is told before its timeout leaves the outcome unknown.
+async fn quorum_needs_unfit_disk(node: &Node) -> bool {
+    if node.disk.findings.lock().unwrap().review.unfit.is_empty() {
+        return false;
+    }
+    let mut status = node.member().expect("an upload runs on a member").engine.watch();
+    timeout(SPACE_TIMEOUT, status.wait_for(|status| !status.refusing)).await.is_err()
+}
+
 /// Returns once another node leads. A disk that hangs would keep an upload waiting long after that.
 async fn until_deposed(node: &Node) {
     let mut status = node.member().expect("an upload runs on a member").engine.watch();
@@ -272,7 +287,9 @@ pub fn upload_failed(node: &Node, error: UploadError) -> Error {
         UploadError::Deposed => {
             not_leader(node, node.member().and_then(|member| member.engine.status().leader))
         }
-        UploadError::NoSpace => not_executed(Reason::NoRoom, error.to_string()),
+        UploadError::NoSpace | UploadError::QuorumNeedsUnfitDisk => {
+            not_executed(Reason::NoRoom, error.to_string())
+        }
         UploadError::Disk(disk) => {
             not_executed(Reason::NoRoom, format!("this node could not store the value: {disk}"))
         }

@@ -20,7 +20,7 @@ use proto::v1::{self as wire, DiskUsage, SpaceFindings};
 use raft::{Index, NodeId};
 use storage::{FrozenSize, SpaceReport, SpaceState};
 use tokio::{
-    sync::watch,
+    sync::{Notify, watch},
     time::{Instant, timeout},
 };
 
@@ -64,6 +64,9 @@ pub struct Disk {
     pub space: watch::Sender<SpaceReport>,
     /// A snapshot did not fit, and is not fetched again before more space is free.
     pub is_short_for_snapshot: AtomicBool,
+    /// The leader had found this disk too small for all data, and now finds that it fits.
+    pub has_come_to_fit: Notify,
+    was_too_small: AtomicBool,
     /// Buckets evict their oldest values when disks are nearly full, so new data waits for the space.
     pub is_reclaiming: Arc<AtomicBool>,
     /// What those buckets keep, however full the disks are.
@@ -93,6 +96,8 @@ impl Disk {
         Disk {
             space: watch::Sender::new(space),
             is_short_for_snapshot: AtomicBool::new(false),
+            has_come_to_fit: Notify::new(),
+            was_too_small: AtomicBool::new(false),
             is_reclaiming: Arc::default(),
             protected_bytes: AtomicU64::new(0),
             overshoot_bytes: AtomicU64::new(0),
@@ -179,6 +184,13 @@ impl Disk {
     /// Has [`Disk::capacity_bytes`] measured, although the disk may not be short of space.
     pub fn request_capacity(&self) {
         *self.capacity_requested_at.lock().unwrap() = Some(Instant::now());
+    }
+
+    /// Takes the leader's word on whether all data fits on this disk.
+    pub fn record_fit(&self, fits: bool) {
+        if self.was_too_small.swap(!fits, Ordering::Relaxed) && fits {
+            self.has_come_to_fit.notify_one();
+        }
     }
 
     fn is_capacity_requested(&self) -> bool {

@@ -1,7 +1,7 @@
 //! What the other members report about their disks.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -33,8 +33,8 @@ pub type Report = wire::TellRoomResponse;
 pub struct DiskReports {
     clients: BTreeMap<NodeId, RaftClient<Channel>>,
     reports: BTreeMap<NodeId, (Instant, Report)>,
-    /// The members that the next request asks to measure their capacity.
-    to_measure: BTreeSet<NodeId>,
+    /// The members that the next request asks to measure their capacity, and whether all data fits there.
+    to_measure: BTreeMap<NodeId, Option<bool>>,
 }
 
 /// What this node reports.
@@ -108,7 +108,8 @@ impl DiskReports {
         if to_measure.contains(&node.id) {
             node.disk.request_capacity();
         }
-        self.to_measure = to_measure;
+        self.to_measure =
+            to_measure.into_iter().map(|id| (id, disks[&id].fits_backlog(low_mark_bytes))).collect();
         let reserve_bytes = node.disk.transfers.reserve_bytes.load(Ordering::Relaxed);
         let own = disks.get_mut(&node.id).expect("every report has a disk");
         own.spare_bytes = own.spare_bytes.saturating_sub_unsigned(reserve_bytes);
@@ -137,7 +138,8 @@ impl DiskReports {
             let request = wire::TellRoomRequest {
                 cluster_id: member.cluster_id.to_vec().into(),
                 from: node.id.0,
-                wants_capacity: to_measure.contains(&id),
+                wants_capacity: to_measure.contains_key(&id),
+                data_fits: to_measure.get(&id).copied().flatten(),
             };
             let client = clients.remove(&id);
             requests.spawn(async move {

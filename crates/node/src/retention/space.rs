@@ -183,6 +183,14 @@ impl Disk {
         }
     }
 
+    /// Whether it has space for the files that it lacks. `None` if that is unknown, or so close that it may flip.
+    pub fn fits_backlog(&self, low_mark_bytes: u64) -> Option<bool> {
+        let Backlog::Measured(complete) = &self.backlog else { return None };
+        let spare_bytes = complete.spare_bytes.saturating_add_unsigned(complete.uncollected_bytes);
+        let close = 0..(margin(low_mark_bytes) / LEARNER_MARGIN_DIVISOR).cast_signed();
+        (!close.contains(&spare_bytes)).then_some(spare_bytes > 0)
+    }
+
     /// Without a reported size, this lacks the low mark.
     pub fn size_bytes(&self) -> u64 {
         self.total_bytes.max(self.used_bytes.saturating_add_signed(self.spare_bytes))
@@ -287,7 +295,7 @@ impl EvictionPlanner {
     pub fn plan(&mut self, disks: &[Disk], load: Load, collect: Index, now: Instant) -> EvictionTarget {
         let deletable = load.deletable_bytes();
         let Classification { fits, has_quorum } = self.classify(disks, load);
-        let counted = disks.iter().zip(fits).filter(|(_, fit)| *fit == DiskFit::Counts);
+        let counted = disks.iter().zip(&fits).filter(|(_, fit)| **fit == DiskFit::Counts);
         let counted: Vec<&Disk> = counted.map(|(disk, _)| disk.for_eviction()).collect();
         if !has_quorum || counted.is_empty() {
             let voters = disks.iter().filter(|disk| disk.role == DiskRole::Voter);
@@ -324,8 +332,21 @@ impl EvictionPlanner {
             urgent_bytes: (margin(load.low_mark_bytes) / URGENT_MARGIN_DIVISOR)
                 .saturating_sub_signed(projected_spare),
             headroom_bytes: projected_spare.saturating_sub(threshold),
-            allowance_bytes: load.allowance_bytes(projected_spare),
+            allowance_bytes: load
+                .allowance_bytes(projected_spare.min(self.spare_for_others(disks, &fits, load))),
         }
+    }
+
+    /// Other buckets must not outgrow a voter that falls behind their uploads. The pictures that were evicted for it
+    /// until then would have gone for nothing.
+    fn spare_for_others(&self, disks: &[Disk], fits: &[DiskFit], load: Load) -> i64 {
+        let voters = disks.iter().zip(fits).filter(|(disk, _)| disk.role == DiskRole::Voter);
+        let lagging = voters.filter_map(|(disk, fit)| match &disk.backlog {
+            Backlog::Unmeasured => Some(disk),
+            Backlog::Measured(complete) if *fit == DiskFit::Counts => Some(&**complete),
+            _ => None,
+        });
+        lagging.map(|disk| self.projected_spare(disk, load)).min().unwrap_or(i64::MAX)
     }
 
     /// Lowers a target that is being met to what a smaller `load` calls for.

@@ -22,14 +22,15 @@ use crate::{
     events,
     net::traffic::Incoming,
     peers::dial_for_blobs,
+    tasks::run_blocking,
 };
 
 /// A transfer is interrupted if nothing of it arrives for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause after a failed transfer; the next offer comes with a heartbeat.
 const RETRY_PAUSE_MS: u64 = 1_000;
-/// Pause after a snapshot that did not fit, unless enough space becomes free earlier. The cluster may hold
-/// less data by then, and each attempt wears the card.
+/// Pause after a snapshot that did not fit, unless space becomes free earlier, or the leader says that the data has
+/// shrunk enough. Each attempt wears the card.
 const FULL_PAUSE_MAX: Duration = Duration::from_secs(86_400);
 
 /// Fetches one snapshot at a time.
@@ -160,7 +161,10 @@ impl Fetcher {
         let mut space = self.node.disk.space.subscribe();
         self.node.disk.is_short_for_snapshot.store(true, Ordering::Relaxed);
         let has_space = space.wait_for(|space| wait.is_over(space.free_bytes, begun.elapsed()));
-        let _ = timeout(FULL_PAUSE_MAX, has_space).await;
+        tokio::select! {
+            _ = timeout(FULL_PAUSE_MAX, has_space) => {}
+            () = self.node.disk.has_come_to_fit.notified() => {}
+        }
         self.node.disk.is_short_for_snapshot.store(false, Ordering::Relaxed);
     }
 
@@ -226,5 +230,5 @@ fn broken(reason: impl Into<String>) -> Failure {
 async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, replica::Error> + Send + 'static,
 ) -> Result<T, replica::Error> {
-    spawn_blocking(work).await.expect("work on the disk ends in a result")
+    run_blocking(work).await
 }

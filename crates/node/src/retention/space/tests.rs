@@ -185,6 +185,17 @@ fn a_voter_that_does_not_count_is_part_of_the_quorum_while_it_has_space() {
 }
 
 #[test]
+fn other_buckets_do_not_outgrow_a_voter_that_lags_and_can_fit() {
+    let load = Load { quorum: 2, ..idle(10_000 * MB) };
+    let allowance = |third| {
+        first_target(&[disk(9_000, 12_000), disk(9_000, 12_000), third], load).allowance_bytes / MB as i64
+    };
+    assert_eq!(allowance(Disk { backlog: Backlog::Unmeasured, ..disk(100, 2_000) }), 100 + 5_000 - 512);
+    assert_eq!(allowance(lacking(100, -3_000)), -3_000 + 5_000 - 512);
+    assert_eq!(allowance(lacking(100, -6_000)), 9_000 + 5_000 - 512);
+}
+
+#[test]
 fn missing_files_bring_no_crowded_disk_into_the_count() {
     let load = Load { quorum: 2, ..idle(10_000 * MB) };
     let also_crowded = Backlog::Measured(Box::new(disk(900, 17_000)));
