@@ -60,7 +60,9 @@ fn no_bucket_hint(key: &str) -> String {
             "{folder}/ has no trash and is not on the web page until you make it a bucket: rusty-kv bucket create {folder}"
         )
     } else {
-        "only buckets have a trash and are on the web page; they are top-level folders such as photos/".into()
+        "only buckets have a trash and are on the web page; they are top-level folders such as photos/, \
+         with names of 3 to 63 lower-case letters, digits and hyphens"
+            .into()
     }
 }
 
