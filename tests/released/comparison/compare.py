@@ -1,6 +1,7 @@
-"""Runs every script with each released version and with the new programs, and reports like a test binary of cargo.
+"""Runs every script with each released version and with the new programs, and then a mixed cluster of the two.
+Reports like a test binary of cargo.
 
-    compare.py SERVER CLIENT [SCRIPT...]
+    compare.py SERVER CLIENT [SCRIPT | mixed]...
 """
 
 from __future__ import annotations
@@ -39,6 +40,7 @@ RELEASES = [
     Release("0.3.0", "7ea5de9", 720),
     Release("0.4.0", "2d19ac6", 780),
     Release("0.5.0", "9015f8b", 780),
+    Release("0.6.0", "10284eb", 780),
 ]
 NEW = "Unreleased"
 PROGRAMS_VARIABLE = "RUSTY_KV_TEST_RELEASED"
@@ -47,7 +49,11 @@ PROGRAMS = Path(os.environ.get(PROGRAMS_VARIABLE) or CHECKOUT / "target/released
 # The runs mostly wait, for elections and timeouts.
 PARALLEL_RUNS = 6
 EXIT_UNKNOWN = "4"
+# Selects the mixed clusters, as the name of a script selects that script.
+MIXED = "mixed"
 
+# The node and the client of each version.
+Programs = dict[str, list[Path]]
 Runs = dict[tuple[str, Path], judge.Observed]
 # The name of each test, and what it found wrong.
 Results = dict[str, list[str]]
@@ -59,37 +65,50 @@ def unpack(archive: Path, program: Path) -> Path:
     return program
 
 
-def observe_all(released: Path, new: list[Path], scripts: list[Path]) -> Runs:
-    # /tmp may be a tmpfs, where a node has an alert that the releases lack.
-    scratch = tempfile.TemporaryDirectory(prefix="released-", dir="/var/tmp")
-    with scratch as name, ThreadPoolExecutor(PARALLEL_RUNS) as pool:
-        folder = Path(name)
-        shim = sandbox.build_shim(folder)
-        programs = {NEW: new}
-        for release in RELEASES:
-            programs[release.version] = [
-                unpack(released / release.commit / f"{program}.xz", folder / f"{program}-{release.commit}")
-                for program in ("rusty-kvd", "rusty-kv")
-            ]
+def unpack_releases(folder: Path) -> Programs:
+    return {
+        release.version: [
+            unpack(PROGRAMS / release.commit / f"{program}.xz", folder / f"{program}-{release.commit}")
+            for program in ("rusty-kvd", "rusty-kv")
+        ]
+        for release in RELEASES
+    }
 
-        def observe(run: tuple[str, Path]) -> judge.Observed:
-            version, path = run
-            with tempfile.TemporaryDirectory(dir=folder) as home:
-                command = [sys.executable, "-B", sandbox.HERE / "observe.py", path, home, *programs[version], shim]
-                done = subprocess.run([*sandbox.UNSHARE, *command], capture_output=True, text=True, check=False)
-            if done.returncode != 0:
-                sys.exit(f"{path.name} could not be run with the version {version}:\n{done.stderr}")
-            return dict(json.loads(done.stdout))
 
-        runs = [(version, path) for path in scripts for version in programs]
+def run_in_sandbox(folder: Path, module: str, *arguments: Path) -> subprocess.CompletedProcess[str]:
+    """The module's first argument is an empty home in `folder`."""
+    with tempfile.TemporaryDirectory(dir=folder) as home:
+        python = [*sandbox.UNSHARE, sys.executable, "-B", str(sandbox.HERE / module)]
+        return subprocess.run([*python, home, *arguments], capture_output=True, text=True, check=False)
+
+
+def observe_all(folder: Path, programs: Programs, shim: Path, scripts: list[Path]) -> Runs:
+    def observe(run: tuple[str, Path]) -> judge.Observed:
+        version, path = run
+        done = run_in_sandbox(folder, "observe.py", *programs[version], shim, path)
+        if done.returncode != 0:
+            sys.exit(f"{path.name} could not be run with the version {version}:\n{done.stderr}")
+        return dict(json.loads(done.stdout))
+
+    runs = [(version, path) for path in scripts for version in programs]
+    with ThreadPoolExecutor(PARALLEL_RUNS) as pool:
         observed = dict(zip(runs, pool.map(observe, runs)))
-        # An unknown outcome gives nothing to compare with, and a released program cannot be fixed. So its run is
-        # repeated once, alone. A run of the new programs never is.
-        for version, path in runs:
-            if steps := unknown_outcomes(observed[version, path]) - unknown_outcomes(observed[NEW, path]):
-                print(f"{version}: repeating {path.name}, because of an unknown outcome in {sorted(steps)}")
-                observed[version, path] = observe((version, path))
-        return observed
+    # An unknown outcome gives nothing to compare with, and a released program cannot be fixed. So its run is
+    # repeated once, alone. A run of the new programs never is.
+    for version, path in runs:
+        if steps := unknown_outcomes(observed[version, path]) - unknown_outcomes(observed[NEW, path]):
+            print(f"{version}: repeating {path.name}, because of an unknown outcome in {sorted(steps)}")
+            observed[version, path] = observe((version, path))
+    return observed
+
+
+def check_mixed_clusters(folder: Path, programs: Programs, shim: Path) -> Results:
+    def check(release: Release) -> tuple[str, list[str]]:
+        done = run_in_sandbox(folder, "mixed.py", *programs[NEW], shim, *programs[release.version])
+        return f"{MIXED}::works_beside_{release.version}", [done.stderr] if done.returncode != 0 else []
+
+    with ThreadPoolExecutor(PARALLEL_RUNS) as pool:
+        return dict(pool.map(check, RELEASES))
 
 
 def unknown_outcomes(observed: judge.Observed) -> set[str]:
@@ -135,6 +154,24 @@ def compare_all(runs: Runs, scripts: list[Path], intended: list[judge.Intended],
     return results
 
 
+def check_programs(new: list[Path], names: list[str], intended: list[judge.Intended]) -> Results:
+    """Without names, everything is checked."""
+    named = [script.SCRIPTS / f"{name}.txt" for name in names if name != MIXED]
+    scripts = named if names else sorted(script.SCRIPTS.glob("*.txt"))
+    results: Results = {}
+    # /tmp may be a tmpfs, where a node has an alert that the releases lack.
+    with tempfile.TemporaryDirectory(prefix="released-", dir="/var/tmp") as scratch:
+        folder = Path(scratch)
+        shim = sandbox.build_shim(folder)
+        programs = {NEW: new} | unpack_releases(folder)
+        if scripts:
+            runs = observe_all(folder, programs, shim, scripts)
+            results |= compare_all(runs, scripts, intended, is_complete=not names)
+        if not names or MIXED in names:
+            results |= check_mixed_clusters(folder, programs, shim)
+    return results
+
+
 def check_rules() -> Results:
     tests = unittest.defaultTestLoader.loadTestsFromTestCase(test_rules.Rules)
     outcomes = {test.id(): test.run(unittest.TestResult()) for test in tests}
@@ -151,15 +188,13 @@ def reason_to_skip(released: Path) -> str | None:
 
 def main() -> int:
     server, client, *names = sys.argv[1:]
-    scripts = [script.SCRIPTS / f"{name}.txt" for name in names] or sorted(script.SCRIPTS.glob("*.txt"))
     intended = judge.parse_intended((script.ROOT / "intended.txt").read_text())
     changelog = (CHECKOUT / "CHANGELOG.md").read_text()
     results = check_rules()
     results["changelog_has_intended_differences"] = [str(line) for line in intended if not line.is_in(changelog)]
     reason = reason_to_skip(PROGRAMS)
     if not reason:
-        runs = observe_all(PROGRAMS, [Path(server).resolve(), Path(client).resolve()], scripts)
-        results |= compare_all(runs, scripts, intended, is_complete=not names)
+        results |= check_programs([Path(server).resolve(), Path(client).resolve()], names, intended)
     for name, faults in results.items():
         print(f"test {name} ... {'FAILED' if faults else 'ok'}", *faults, sep="\n    ")
     failed = sum(map(bool, results.values()))

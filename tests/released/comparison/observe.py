@@ -1,6 +1,6 @@
 """Runs one script with one version, inside the sandbox, and prints each step's facts as JSON.
 
-    observe.py SCRIPT HOME SERVER CLIENT SHIM
+    observe.py HOME SERVER CLIENT SHIM SCRIPT
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Runner:
 
 
 def main() -> None:
-    path, *paths = map(Path, sys.argv[1:])
+    *paths, path = map(Path, sys.argv[1:])
     runner = Runner(Shell(*paths))
     observed = {}
     for number, paragraph in enumerate(script.paragraphs(path)):
