@@ -80,6 +80,8 @@ jobs:
     uses: ./.github/workflows/xtask.yml
     with:
       artifact: release
+      # The stage `ansible` tests the upgrade from the previous release, and fails without its programs.
+      build-previous: ${{ matrix.stage == 'ansible' }}
       # The other parts run weekly: on a slow runner, their time limits could stop a good release.
       emulated-parts: cluster
       xtask: test ${{ matrix.stage }} --from target/candidate --no-skips --deadline 5h

@@ -1,4 +1,5 @@
-# Every stage, the Dockerfile, the check of dependencies, and new seeds for the stage `robustness` and the simulator.
+# Every stage, the newest Rust, the Dockerfile, the check of dependencies, and new seeds for the stage `robustness`
+# and the simulator.
 name: Weekly
 
 on:
@@ -17,6 +18,8 @@ jobs:
         stage: [unit, lint, sim, cluster, keys, http, pictures, alerts, power, lan, package, board, container, ansible, install, arm64, emulated]
     uses: ./.github/workflows/xtask.yml
     with:
+      # The stage `ansible` tests the upgrade from the previous release, and fails without its programs.
+      build-previous: ${{ matrix.stage == 'ansible' }}
       xtask: test ${{ matrix.stage }} --no-skips --deadline 5h
 
   robustness:
@@ -32,6 +35,13 @@ jobs:
     with:
       build-released: true
       xtask: test released --no-skips --deadline 2h
+
+  # The other jobs use the oldest supported Rust, but the README allows every later one.
+  newest-rust:
+    uses: ./.github/workflows/xtask.yml
+    with:
+      newest-rust: true
+      xtask: test unit stories --no-skips --deadline 5h
 
   dockerfile:
     strategy:

@@ -17,6 +17,14 @@ on:
         description: Build the programs of the released versions first
         type: boolean
         default: false
+      build-previous:
+        description: Build only the programs of the previous release first
+        type: boolean
+        default: false
+      newest-rust:
+        description: Use the newest stable Rust instead of the image's, and no cache
+        type: boolean
+        default: false
       emulated-parts:
         description: The parts of the stage emulated, instead of all
         type: string
@@ -61,6 +69,8 @@ jobs:
           persist-credentials: false
           # The stage `install` lets cargo clone this checkout, and released versions are built from its history.
           fetch-depth: 0
+      - if: inputs.newest-rust
+        run: rustup toolchain install stable --profile minimal --no-self-update && rustup default stable
       - run: .github/prepare-container
       # xtask fetches actionlint, cargo-deny, docker-compose and ntfy from conda-forge with it.
       - uses: mamba-org/setup-micromamba@v3
@@ -70,6 +80,8 @@ jobs:
           generate-run-shell: false
           post-cleanup: none
       - id: cache
+        # What an older cargo has left in target/ could hide that a newer one puts its files elsewhere.
+        if: ${{ !inputs.newest-rust }}
         uses: actions/cache/restore@v5
         with:
           # This file names the compiler. Cargo does not notice changes to the C++ wrapper.
@@ -86,6 +98,8 @@ jobs:
           path: target/candidate
       - if: inputs.build-released
         run: cargo xtask build-released
+      - if: inputs.build-previous
+        run: cargo xtask build-released previous
       - name: Run xtask
         shell: bash
         env:

@@ -2,6 +2,7 @@
 //! the packages of the previous release.
 
 use std::env;
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::arch::Arch;
@@ -12,7 +13,7 @@ use crate::step::{Kind, Step};
 use crate::workspace::{self, Profile};
 
 /// The commit of the previous release.
-const PREVIOUS: &str = "9015f8b";
+pub const PREVIOUS: &str = "10284eb";
 /// Names a directory with its packages.
 const PREVIOUS_VARIABLE: &str = "RUSTY_KV_TEST_PREVIOUS";
 
@@ -36,20 +37,22 @@ pub fn with_cargo(profile: Profile) -> Step {
 }
 
 /// The steps that run `tests` with the previous release's packages: those that the user has named, or else ones that
-/// are made from its programs. Without either, there are no steps.
+/// are made from its programs. Without either, the tests are missing, which `--no-skips` does not allow.
 pub fn with_previous(mut tests: Step) -> Vec<Step> {
     if let Some(named) = env::var_os(PREVIOUS_VARIABLE).and_then(|dir| std::path::absolute(dir).ok()) {
         // Tests run in another directory.
         tests.command.env(PREVIOUS_VARIABLE, named);
         return vec![tests];
     }
-    let programs = released::dir().join(PREVIOUS);
+    with_packages_of(released::dir().join(PREVIOUS), tests)
+}
+
+/// The steps that make packages of the previous release's `programs`, and run `tests` with them.
+pub fn with_packages_of(programs: PathBuf, mut tests: Step) -> Vec<Step> {
     if !programs.is_dir() || Arch::host() != Arch::Amd64 {
-        println!(
-            "To also test the upgrade from the previous release, run `cargo xtask build-released`, or set \
-             {PREVIOUS_VARIABLE} to its packages."
-        );
-        return Vec::new();
+        let reason = "the upgrade needs the previous release: run `cargo xtask build-released previous` on amd64, \
+                      or set RUSTY_KV_TEST_PREVIOUS to a directory with its packages";
+        return vec![Step { kind: Kind::Missing(reason), ..tests }];
     }
     // If it cannot be installed, the step fails.
     let cargo_deb = CARGO_DEB.install().inspect_err(|message| println!("{message}")).unwrap_or_default();

@@ -5,7 +5,9 @@ use std::fs;
 use clap::Parser;
 
 use crate::args::Command;
+use crate::install;
 use crate::stage;
+use crate::step::{Kind, Step};
 use crate::workspace;
 
 /// Needs a build of every released version, which takes too long for each push.
@@ -15,11 +17,19 @@ fn read(name: &str) -> String {
     fs::read_to_string(workspace::root().join(".github/workflows").join(name)).unwrap()
 }
 
-/// Parses each call in the workflow, once for each entry of the matrix in front of it.
-fn calls(name: &str) -> Vec<Command> {
+/// The lines of one job of the workflow, below its name.
+fn job(workflow: &str, name: &str) -> String {
+    let text = read(workflow);
+    let (_, rest) = text.split_once(&format!("\n  {name}:\n")).expect("the workflow has this job");
+    rest.lines().take_while(|line| line.starts_with("    ")).collect::<Vec<_>>().join("\n")
+}
+
+/// Parses each call in the text of a workflow or job, once for each entry of the matrix in front of it.
+fn calls(text: &str) -> Vec<Command> {
     let release = tempfile::tempdir().unwrap();
     fs::write(release.path().join("SHA256SUMS"), "").unwrap();
-    let (text, mut matrix, mut calls) = (read(name), Vec::new(), Vec::new());
+    let mut matrix = Vec::new();
+    let mut calls = Vec::new();
     for line in text.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
         if let Some(list) = line.strip_prefix("stage: [") {
             matrix = list.trim_end_matches(']').split(", ").collect();
@@ -38,7 +48,7 @@ fn calls(name: &str) -> Vec<Command> {
                 word => word,
             });
             let parsed = Command::try_parse_from(std::iter::once("xtask").chain(words));
-            calls.push(parsed.unwrap_or_else(|error| panic!("{name}: {call}: {error}")));
+            calls.push(parsed.unwrap_or_else(|error| panic!("{call}: {error}")));
         }
     }
     calls
@@ -60,23 +70,71 @@ fn stages(calls: &[Command]) -> Vec<&'static str> {
 fn pushes_run_the_default_stages() {
     let mut expected = [&["lint"], &stage::DEFAULT[..]].concat();
     expected.retain(|name| *name != NOT_ON_PUSH);
-    assert_eq!(stages(&calls("test.yml")), expected);
+    assert_eq!(stages(&calls(&read("test.yml"))), expected);
 }
 
 #[test]
 fn tags_and_weekly_runs_have_every_stage() {
     let mut all = stages(&[Command::parse_from(["xtask", "test", "all", "--no-skips"])]);
     all.sort_unstable();
+    let repeated = job("weekly.yml", "newest-rust");
     for workflow in ["release.yml", "weekly.yml"] {
-        let mut found = stages(&calls(workflow));
+        let mut found = stages(&calls(&read(workflow).replace(&repeated, "")));
         found.sort_unstable();
         assert_eq!(found, all, "update the matrix in .github/workflows/{workflow}");
     }
 }
 
 #[test]
+fn tags_and_weekly_runs_build_the_released_versions() {
+    for workflow in ["release.yml", "weekly.yml"] {
+        assert!(job(workflow, "released").contains("build-released: true"), "{workflow}");
+        let matrix = job(workflow, "stage");
+        assert!(stages(&calls(&matrix)).contains(&"ansible"), "{workflow}");
+        assert!(matrix.contains("build-previous: ${{ matrix.stage == 'ansible' }}"), "{workflow}");
+    }
+    assert!(
+        read("xtask.yml").contains("inputs.build-previous\n        run: cargo xtask build-released previous")
+    );
+}
+
+#[test]
+fn publishing_waits_for_the_mixed_clusters_and_the_upgrade() {
+    assert!(job("release.yml", "build").contains("needs: [test, released, deny]"));
+    assert!(job("release.yml", "stage").contains("needs: build"));
+    assert!(job("release.yml", "files").contains("needs: stage"));
+}
+
+/// `--no-skips` fails a missing step, but cannot notice one that was left out.
+#[test]
+fn upgrade_without_the_previous_release_is_missing() {
+    let empty = tempfile::tempdir().unwrap();
+    let tests = Step { name: "upgrade", command: std::process::Command::new("true"), kind: Kind::Check };
+    let steps = install::with_packages_of(empty.path().join(install::PREVIOUS), tests);
+    assert!(matches!(steps[..], [Step { kind: Kind::Missing(_), .. }]));
+}
+
+/// `build-released previous` builds the last one in the comparison's list.
+#[test]
+fn upgrade_starts_from_the_last_release() {
+    let script = fs::read_to_string(workspace::root().join("tests/released/comparison/compare.py")).unwrap();
+    let last = script.lines().rfind(|line| line.starts_with("    Release(")).unwrap();
+    assert!(last.contains(install::PREVIOUS), "set PREVIOUS in install.rs to the commit of {last}");
+}
+
+#[test]
+fn weekly_run_uses_the_newest_rust() {
+    let newest = job("weekly.yml", "newest-rust");
+    assert!(newest.contains("newest-rust: true"));
+    assert_eq!(stages(&calls(&newest)), ["unit", "stories"]);
+    for file in ["rust-toolchain", "rust-toolchain.toml"] {
+        assert!(!workspace::root().join(file).exists(), "{file} would override the job's choice of Rust");
+    }
+}
+
+#[test]
 fn release_tests_its_files_and_creates_no_key() {
-    let mut calls = calls("release.yml");
+    let mut calls = calls(&read("release.yml"));
     assert!(
         calls
             .iter()

@@ -1,6 +1,6 @@
 """Builds the programs of released versions from their commits. It never replaces those that are there.
 
-    build.py BUILD_DIR [VERSION...]
+    build.py BUILD_DIR [VERSION | previous]...
 """
 
 from __future__ import annotations
@@ -45,7 +45,8 @@ def store(built: Path, folder: Path) -> None:
 def main() -> None:
     build_dir = Path(sys.argv[1]).resolve()
     commits = {release.version: release.commit for release in RELEASES}
-    versions = sys.argv[2:] or list(commits)
+    named = [RELEASES[-1].version if name == "previous" else name for name in sys.argv[2:]]
+    versions = named or list(commits)
     if unknown := [version for version in versions if version not in commits]:
         sys.exit(f"{unknown[0]} is not among the released versions: {', '.join(commits)}")
     for version in versions:
