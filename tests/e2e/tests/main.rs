@@ -1,22 +1,21 @@
-//! End-to-end tests, in one module for each stage of `cargo xtask test` or a part of one. They are a single
+//! End-to-end tests, in one module for each feature. They are a single
 //! program, because compiling the client separately for each module would take longer than most of the tests.
 
 mod alerts;
-mod ansible;
-mod ansible_boards;
-mod ansible_check;
-mod ansible_disks;
-mod ansible_upgrade;
-mod arm64;
-mod board;
+mod backup;
 mod cluster;
-mod container;
+mod commands;
+mod ftp;
 mod http;
-mod install;
 mod keys;
 mod lan;
-mod package;
+mod manual;
+mod mirror;
+mod page;
 mod pictures;
 mod power;
+mod repair;
+mod retention;
 mod robustness;
 mod stale_reads;
+mod system;

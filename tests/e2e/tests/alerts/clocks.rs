@@ -9,7 +9,7 @@ use e2e::{Cluster, Discovery, eventually, web::utc};
 use serde_json::Value;
 
 use super::{AFTER, formed, receivers::Webhook, refusals::add_camera, summaries};
-use crate::pictures::ftp::picture;
+use crate::ftp::picture;
 
 const MONTH: Duration = Duration::from_secs(30 * 86_400);
 

@@ -9,7 +9,7 @@ use e2e::{
 use serde_json::Value;
 
 use super::{AFTER, formed, receivers::Webhook, summaries};
-use crate::pictures::{ftp::picture, ftp_protocol::Ftp};
+use crate::ftp::{picture, protocol::Ftp};
 
 /// The cameras that store nothing, each with a part of its alert.
 const REFUSED: [(&str, &str); 6] = [

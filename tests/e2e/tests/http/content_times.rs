@@ -5,7 +5,7 @@ use std::fs;
 use e2e::{Cluster, Discovery, web::Endpoint};
 use serde_json::Value;
 
-use crate::pictures::ftp_protocol::Ftp;
+use crate::ftp::protocol::Ftp;
 
 const SHOWN: &str = "2025-07-13T10:15:42";
 const EXIF: &[u8] = b"MM\0*\0\0\0\x08\

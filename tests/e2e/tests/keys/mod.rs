@@ -1,4 +1,4 @@
-//! Watches, locks, transactions, expiry, backups and repair. In most tests a node dies meanwhile.
+//! Watches, locks, transactions and expiry. In most tests a node dies meanwhile.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,33 +7,20 @@ use client::{Client, Transaction};
 use e2e::web::Program;
 use e2e::{Cluster, eventually};
 
-mod backup;
-mod backup_ca;
-mod backup_disk;
 mod expiry;
-mod exported_login;
 mod locks;
-mod long_running;
-mod manual;
-mod mirror;
 mod prefix;
-mod scrub;
-mod stale;
-mod state_repair;
 mod transactions;
-mod undo;
-mod unplugged;
-mod value_repair;
 mod watch;
 
 /// How long a client tries, which is longer than an election takes.
-const TIMEOUT: Duration = Duration::from_secs(60);
-const LIMIT_S: u64 = 120;
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+pub const LIMIT_S: u64 = 120;
 const KILLS: usize = 6;
 const KILL_PERIOD: Duration = Duration::from_millis(2_500);
 
 /// Returns a client once the cluster's feature level allows watches and transactions.
-async fn ready_client(cluster: &Cluster) -> Client {
+pub async fn ready_client(cluster: &Cluster) -> Client {
     let client = cluster.client(TIMEOUT).await;
     let first = || async { client.transact(&Transaction::new().set(b"first", "1")).await };
     eventually(LIMIT_S, "all members understand it", first, Result::is_ok).await.expect("just seen");

@@ -23,8 +23,8 @@ use e2e::web::{Endpoint, Response};
 use e2e::{Cluster, Discovery, Noise, target_dir};
 use serde_json::Value;
 
-use super::page_session::{logged_in, screenshots};
 use super::png::plain;
+use crate::page::session::{logged_in, screenshots};
 
 /// Relative to where the stage unpacks them.
 const FOLDERS: [&str; 10] = [

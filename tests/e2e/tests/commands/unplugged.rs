@@ -1,0 +1,206 @@
+//! A disk goes away at a random moment of a command. Exit code 0 means that every file is there.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use e2e::web::{Finished, Program, Running};
+use e2e::{Cluster, Discovery, Noise, eventually, in_sandbox, shut_down};
+use rustix::process::Signal;
+
+use crate::keys::{LIMIT_S, ready_client};
+
+const FILES: u64 = 200;
+const ROUNDS: usize = 2;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    UnmountedLazily,
+    Renamed,
+    Failing,
+}
+
+/// Shell commands around the folder `disk/folder`. The files are in `files`, under `all/`, and in `backup`.
+struct Case {
+    prepare: &'static str,
+    command: &'static str,
+    verify: &'static str,
+}
+
+const COPY_FILES: &str = "cp -r files/. disk/folder; kv rm -ry new/ || true";
+const IS_STORED: &str = "kv download new/ out; diff -r files out";
+const CASES: [Case; 8] = [
+    Case { prepare: COPY_FILES, command: "upload disk/folder/ --to new/", verify: IS_STORED },
+    Case { prepare: COPY_FILES, command: "sync disk/folder new/", verify: IS_STORED },
+    Case {
+        prepare: COPY_FILES,
+        command: "sync disk/folder all/ --delete",
+        verify: "kv download all/ out; diff -r files out",
+    },
+    Case { prepare: "", command: "download all/ disk/folder", verify: "diff -r files disk/folder" },
+    Case {
+        prepare: "",
+        command: "backup disk/folder",
+        verify: "kv restore disk/folder --to out; diff -r files out/all",
+    },
+    Case { prepare: "", command: "restore backup --to disk/folder", verify: "diff -r files disk/folder/all" },
+    Case {
+        prepare: "cp -r backup/. disk/folder",
+        command: "restore disk/folder --to out",
+        verify: "diff -r files out/all",
+    },
+    Case {
+        prepare: "cp -r backup/. disk/folder; kv rm -ry all/ || true",
+        command: "restore disk/folder",
+        verify: "kv download all/ out; diff -r files out",
+    },
+];
+
+struct Desk {
+    cluster: Cluster,
+    home: PathBuf,
+}
+
+impl Desk {
+    async fn new(test: &str) -> Desk {
+        let cluster = Cluster::new(test, 1, Discovery::Alone).formed().await;
+        ready_client(&cluster).await;
+        let home = cluster.path().join("desk");
+        for number in 0..FILES {
+            let folder = home.join(format!("files/{}", number % 4));
+            let bytes = if number % 5 == 0 { 70_000 } else { 900 };
+            fs::create_dir_all(&folder).unwrap();
+            fs::write(folder.join(format!("{number}.jpg")), Noise::new(number, bytes).into_bytes()).unwrap();
+        }
+        let desk = Desk { cluster, home };
+        desk.shell("mkdir disk; kv sync files all/; kv backup backup");
+        desk
+    }
+
+    #[track_caller]
+    fn shell(&self, script: &str) -> String {
+        let client = e2e::binary("client");
+        let script = format!(
+            "kv() {{ '{}' --addr {} \"$@\"; }}\n{script}",
+            client.display(),
+            self.cluster.addresses()
+        );
+        Program::at("/bin/sh", &self.home).with("PATH", "/usr/sbin:/usr/bin").run_ok(&["-ec", &script])
+    }
+
+    fn start(&self, command: &str) -> Running {
+        Program::cli(&self.cluster, &self.home).start(&Vec::from_iter(command.split(' ')))
+    }
+
+    /// Inflicts the fault that long after the command has opened the disk. Returns its success and its duration.
+    fn attempt(&self, case: &Case, fault: Option<(Fault, Duration)>) -> (bool, Duration) {
+        self.shell("rm -rf out disk.img; mkfs.ext4 -q disk.img 32M; mount disk.img disk; mkdir disk/folder");
+        self.shell(&format!("{}\nsync -f disk", case.prepare));
+        let disk = self.home.join("disk");
+        let mut running = self.start(case.command);
+        while !has_opened(&running, &disk) && !running.is_over() {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        let opened = Instant::now();
+        if let Some((fault, delay)) = fault {
+            std::thread::sleep(delay);
+            match fault {
+                Fault::UnmountedLazily => drop(self.shell("umount -l disk")),
+                Fault::Renamed => fs::rename(disk.join("folder"), disk.join("away")).unwrap(),
+                Fault::Failing => shut_down(File::open(&disk).unwrap()).unwrap(),
+            }
+        }
+        let finished = running.end();
+        let duration = opened.elapsed();
+        println!("{}, {fault:?}: {}", case.command, finished.status);
+        assert!(!finished.err.contains("panicked"), "{}", finished.err);
+
+        self.shell("umount disk || true; rm -rf disk/*; mount disk.img disk");
+        self.shell("if [ -e disk/away ]; then rm -rf disk/folder; mv disk/away disk/folder; fi");
+        if finished.status.success() || case.command.contains("--delete") {
+            self.shell(case.verify);
+        }
+        self.shell("umount disk");
+        (finished.status.success(), duration)
+    }
+
+    /// Runs the script while the command waits for its first response, with its folder pinned and listed.
+    async fn interrupt(&self, command: &str, script: &str) -> Finished {
+        self.cluster.nodes[0].signal(Signal::STOP);
+        let running = self.start(&format!("--timeout 120s {command}"));
+        let is_connected = async || self.shell("ss -tnpH").contains(&format!("pid={},", running.pid()));
+        eventually(LIMIT_S, "the command has begun", is_connected, |is_connected| *is_connected).await;
+        self.shell(script);
+        self.cluster.nodes[0].signal(Signal::CONT);
+        running.end()
+    }
+}
+
+fn has_opened(running: &Running, disk: &Path) -> bool {
+    let mut descriptors = fs::read_dir(format!("/proc/{}/fd", running.pid())).into_iter().flatten().flatten();
+    descriptors.any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|path| path.starts_with(disk)))
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn success_means_that_every_file_is_there() {
+    in_sandbox(async || {
+        let desk = Desk::new("unplugged").await;
+        let mut random = Noise::new(1, 1_000).into_bytes().into_iter();
+        let mut failures = 0;
+        for case in &CASES {
+            let (is_success, duration) = desk.attempt(case, None);
+            assert!(is_success);
+            for fault in [Fault::UnmountedLazily, Fault::Renamed, Fault::Failing].repeat(ROUNDS) {
+                let delay = duration * random.next().unwrap().into() / 256;
+                let (is_success, _) = desk.attempt(case, Some((fault, delay)));
+                failures += usize::from(!is_success);
+            }
+        }
+        assert!(failures > 0, "every fault came too late");
+    });
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn a_vanished_file_keeps_its_copies_and_a_vanished_disk_fails() {
+    in_sandbox(async || {
+        let desk = Desk::new("vanished").await;
+        desk.shell(
+            "echo deleted > files/deleted.jpg; echo renamed twice > files/first.jpg; kv sync files all/",
+        );
+        desk.shell("rm files/deleted.jpg; mv files/first.jpg files/3/second.jpg");
+        let renamed =
+            desk.interrupt("-o json sync files all/ --delete", "mv files/3 files/00").await.assert_success();
+        assert!(
+            renamed.out.contains(r#""result":"vanished""#) && renamed.err.contains("not deleted"),
+            "{renamed:?}"
+        );
+        desk.shell("kv stat all/first.jpg all/3/3.jpg");
+        desk.start("get all/deleted.jpg").end().assert_failure("there is no key");
+        assert!(desk.shell("kv sync files all/ --delete 2>&1").contains("51 deleted"));
+
+        let mount = "mkdir -p files/card; mount -t tmpfs card files/card; touch files/card/a.jpg";
+        desk.shell(mount);
+        desk.interrupt("upload files/ --to all/", "umount -l files/card")
+            .await
+            .assert_failure("card was unplugged");
+        desk.shell(mount);
+        desk.interrupt("upload files/ --to all/ --exclude card/", "umount -l files/card")
+            .await
+            .assert_success();
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn download_names_or_keeps_an_edited_file() {
+    let desk = Desk::new("edited").await;
+    desk.shell("echo edited | tee files/0/0.jpg files/1/1.jpg");
+    desk.start("download -n all/ files").end().assert_failure("2 kept");
+    desk.start("download -n all/0/0.jpg files/0").end().assert_failure("is kept");
+    assert_eq!(desk.shell("cat files/0/0.jpg files/1/1.jpg"), "edited\nedited\n");
+    let printed = desk.shell("kv download all/0/ files/0 2>&1");
+    assert!(printed.contains("replaced files/0/0.jpg") && printed.contains("1 replaced"), "{printed}");
+    assert_eq!(desk.shell("kv -o json download all/ files").matches(r#""replaced":true"#).count(), 1);
+}
