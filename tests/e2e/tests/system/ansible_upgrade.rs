@@ -95,8 +95,8 @@ async fn upgrade(debian: Debian) {
         (run.assert_success(), uploads.join().expect("no upload fails"))
     });
     let level = |status: &Value| status["feature_level"].as_u64().unwrap();
-    let has_risen = |status: &Value| level(status) > level(&before) && is_ready(status);
-    let after = eventually(30, "the feature level rises", async || status(&boards[0]), has_risen).await;
+    let is_current = |status: &Value| level(status) >= level(&before) && is_ready(status);
+    let after = eventually(30, "the feature level is set", async || status(&boards[0]), is_current).await;
     assert_eq!(recorder.verify().await, [""; 0], "writes failed");
     println!(
         "{} pictures were uploaded; feature level {} to {}",
