@@ -301,14 +301,6 @@ mod tests {
         decoded(bytes).queued().cloned().collect()
     }
 
-    /// Xorshift; a number below `bound`.
-    fn random(state: &mut u64, bound: usize) -> usize {
-        *state ^= *state << 13;
-        *state ^= *state >> 7;
-        *state ^= *state << 17;
-        (*state % bound as u64) as usize
-    }
-
     #[test]
     fn arguments() {
         let list = |path: &str| Command::Transfer(Transfer::List(Format::Long, path.into()));
@@ -355,23 +347,23 @@ mod tests {
         let noise: [&[u8]; 12] =
             [b"STOR", b"LIST ", b"REST ", b" ", b"-", b"--", b"\r", b"\0", b"\xff", b"\xfb", b"\xc3", b"9"];
         for seed in 1..=500_u64 {
-            let state = &mut seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+            let mut random = fastrand::Rng::with_seed(seed);
             let (mut input, mut expected) = (Vec::new(), Vec::new());
             for _ in 0..20 {
-                if let Some((line, command)) = known.get(random(state, 2 * known.len())) {
+                if let Some((line, command)) = known.get(random.usize(..2 * known.len())) {
                     input.extend_from_slice(line);
                     expected.push(Some(command));
                     continue;
                 }
-                let words = if random(state, 50) == 0 { LINE_MAX_BYTES } else { random(state, 8) };
+                let words = if random.usize(..50) == 0 { LINE_MAX_BYTES } else { random.usize(..8) };
                 input.push(b'X');
-                (0..words).for_each(|_| input.extend_from_slice(noise[random(state, noise.len())]));
+                (0..words).for_each(|_| input.extend_from_slice(noise[random.usize(..noise.len())]));
                 input.push(b'\n');
                 expected.push(None);
             }
             let (mut decoder, mut rest) = (Decoder::default(), &input[..]);
             while !rest.is_empty() {
-                let (chunk, after) = rest.split_at(1 + random(state, rest.len().min(40)));
+                let (chunk, after) = rest.split_at(random.usize(1..=rest.len().min(40)));
                 decoder.push(chunk);
                 assert!(decoder.line.len() <= LINE_MAX_BYTES + 1, "seed {seed}");
                 rest = after;

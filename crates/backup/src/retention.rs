@@ -523,30 +523,25 @@ mod tests {
 
     /// Random nights, judged by a history that forgets nothing.
     fn nights(seed: u32, bug: Option<Bug>) -> Result<(), String> {
-        let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
-        let mut below = |end: u8| {
-            let mut byte = [0];
-            random.fill(&mut byte);
-            byte[0] % end
-        };
-        let keep = usize::from(1 + below(10));
+        let mut random = fastrand::Rng::with_seed(seed.into());
+        let keep = random.usize(1..=10);
         let mut policy = Policy { keep: Some(keep as u32), ..Policy::default() };
         let (mut history, mut backups) = (Vec::<Summary>::new(), Vec::<Summary>::new());
         let mut folders = [Folder { files: 20, file_bytes: 4, version: 0 }; 3];
         let (mut contents, mut released) = (vec![folders], Vec::new());
         for number in 1..40 {
             for folder in &mut folders {
-                match below(12) {
-                    0 | 1 => folder.files = [0, 9, 10, 19, 20, 20, 22][usize::from(below(7))],
-                    2 => folder.file_bytes = 1 + u64::from(below(4)),
+                match random.u8(..12) {
+                    0 | 1 => folder.files = [0, 9, 10, 19, 20, 20, 22][random.usize(..7)],
+                    2 => folder.file_bytes = random.u64(1..=4),
                     3 => folder.version += 1,
                     _ => {}
                 }
             }
             contents.push(folders);
             let mut new =
-                backup(number, [0, 40, 90, 100, 100, 100, 100, 100][usize::from(below(8))], below(4) > 0);
-            match below(8) {
+                backup(number, [0, 40, 90, 100, 100, 100, 100, 100][random.usize(..8)], random.u8(..4) > 0);
+            match random.u8(..8) {
                 0 => new.cluster_id = "other".into(),
                 1 => new.prefix = b"cams/".into(),
                 _ => {}
@@ -559,12 +554,12 @@ mod tests {
                 Some(Bug::KeepForgotten) => policy.keep = Some(KEEP_DEFAULT.min(keep as u32)),
                 _ => {}
             }
-            if let Some(chosen) = backups.get(usize::from(below(12)))
+            if let Some(chosen) = backups.get(random.usize(..12))
                 && policy.release(&chosen.name)
             {
                 released.push(chosen.name.number);
             }
-            let is_disk_full = below(4) == 0;
+            let is_disk_full = random.u8(..4) == 0;
             if !is_disk_full {
                 history.push(new);
                 backups.push(seen.clone());

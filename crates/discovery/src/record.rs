@@ -230,27 +230,21 @@ mod tests {
     /// pure noise.
     #[test]
     fn noise_is_refused_or_reads_as_what_it_says() {
-        let mut seed = 0x9e37_79b9_7f4a_7c15_u64;
-        let mut random = move |below: usize| {
-            seed ^= seed << 13;
-            seed ^= seed >> 7;
-            seed ^= seed << 17;
-            (seed % below as u64) as usize
-        };
+        let mut random = fastrand::Rng::with_seed(1);
         let mut accepted = 0;
         for round in 0..100_000 {
             let mut noise = txt(&if round % 2 == 0 { blank() } else { longest() });
-            for _ in 0..=random(3) {
-                let key = ["v", "c", "i", "n", "h", "s", "b", "q"][random(8)].to_string();
+            for _ in 0..=random.usize(..3) {
+                let key = ["v", "c", "i", "n", "h", "s", "b", "q"][random.usize(..8)].to_string();
                 let value = noise.entry(key).or_default();
-                match random(4) {
-                    0 => *value = (0..random(70)).map(|_| random(256) as u8).collect(),
+                match random.usize(..4) {
+                    0 => *value = (0..random.usize(..70)).map(|_| random.u8(..)).collect(),
                     1 if !value.is_empty() => {
-                        let at = random(value.len());
-                        value[at] = random(256) as u8;
+                        let at = random.usize(..value.len());
+                        value[at] = random.u8(..);
                     }
-                    2 => value.push(random(128) as u8),
-                    _ => value.truncate(random(value.len() + 1)),
+                    2 => value.push(random.u8(..128)),
+                    _ => value.truncate(random.usize(..=value.len())),
                 }
             }
             if let Ok(record) = parse(&noise) {

@@ -352,21 +352,17 @@ fn a_command_of_a_later_format_is_refused_not_guessed() {
 
 #[test]
 fn damaged_bytes_are_malformed_or_a_command_but_no_panic() {
-    let mut seed = 1u64;
-    let mut draw = || {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (seed >> 33) as usize
-    };
+    let mut random = fastrand::Rng::with_seed(1);
     let commands: Vec<Vec<u8>> = some_commands().iter().map(Command::encode).collect();
     for round in 0..50_000 {
         let mut bytes = match round % 2 {
-            0 => (0..draw() % 80).map(|_| draw() as u8).collect(),
-            _ => commands[draw() % commands.len()].clone(),
+            0 => (0..random.usize(..80)).map(|_| random.u8(..)).collect(),
+            _ => commands[random.usize(..commands.len())].clone(),
         };
         if !bytes.is_empty() {
-            let at = draw() % bytes.len().min(60);
-            bytes[at] = draw() as u8;
-            bytes[0] = 1 + draw() as u8 % 2;
+            let at = random.usize(..bytes.len().min(60));
+            bytes[at] = random.u8(..);
+            bytes[0] = random.u8(1..=2);
         }
         if let Ok(command) = Command::decode(&bytes) {
             assert_eq!(Command::decode(&command.encode()).unwrap(), command);

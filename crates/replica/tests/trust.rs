@@ -511,33 +511,29 @@ fn snapshot_carries_the_trust_records() {
 
 /// Every kind of change, on so few names that they affect each other, with puts in between.
 fn many(count: u64) -> Vec<Command> {
-    let mut seed = 5u64;
-    let mut draw = |below: u64| {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (seed >> 33) % below
-    };
+    let mut random = fastrand::Rng::with_seed(5);
     let one = |i: u64| {
         // A tenth of the names come from a range that is larger than the table.
-        let name = if draw(10) == 0 { draw(256) as u8 } else { draw(70) as u8 };
+        let name = if random.u64(..10) == 0 { random.u8(..) } else { random.u8(..70) };
         let at = START + i / 2;
-        let change = match draw(16) {
-            0 if i > 20 => found(draw(4) as u8, 3, at),
-            1 => TrustChange::AddAuthority(authority(draw(4) as u8)),
-            2 if draw(12) == 0 => TrustChange::ShowNewest,
-            2 => drop_authority(draw(4) as u8),
-            3 => TrustChange::WantVoters(draw(4) as u8),
-            4 => TrustChange::Time { at: at - draw(9) },
-            5 if draw(2) == 0 => revoke(name),
+        let change = match random.u64(..16) {
+            0 if i > 20 => found(random.u8(..4), 3, at),
+            1 => TrustChange::AddAuthority(authority(random.u8(..4))),
+            2 if random.u64(..12) == 0 => TrustChange::ShowNewest,
+            2 => drop_authority(random.u8(..4)),
+            3 => TrustChange::WantVoters(random.u8(..4)),
+            4 => TrustChange::Time { at: at - random.u64(..9) },
+            5 if random.bool() => revoke(name),
             6 => return put(b"ttoken", &i.to_le_bytes()),
-            7..=10 => use_at(name, at - draw(9)),
+            7..=10 => use_at(name, at - random.u64(..9)),
             _ => {
-                let expires = (draw(2) == 0).then(|| at + draw(90));
-                let uses_left = (draw(2) == 0).then(|| draw(3) as u32);
+                let expires = random.bool().then(|| at + random.u64(..90));
+                let uses_left = random.bool().then(|| random.u32(..3));
                 TrustChange::AddToken(TokenRecord { expires, uses_left, ..token(name) })
             }
         };
-        let stamp = Stamp { session: draw(5), opened: 0, serial: i / 3 };
-        Command { session: (draw(2) == 0).then_some(stamp), ..bare(change) }
+        let stamp = Stamp { session: random.u64(..5), opened: 0, serial: i / 3 };
+        Command { session: random.bool().then_some(stamp), ..bare(change) }
     };
     (0..count).map(one).collect()
 }

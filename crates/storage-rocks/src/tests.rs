@@ -331,12 +331,9 @@ fn compactions_fit_into_spare_space() {
 
 /// Bytes that do not shrink, as those of pictures.
 pub(super) fn noise(seed: u64, len: usize) -> Vec<u8> {
-    let mut state = seed * 2 + 1;
-    let mut next = || {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (state >> 56) as u8
-    };
-    (0..len).map(|_| next()).collect()
+    let mut bytes = vec![0; len];
+    fastrand::Rng::with_seed(seed).fill(&mut bytes);
+    bytes
 }
 
 const FREE_BYTES: u64 = 20 << 20;

@@ -1,5 +1,6 @@
 //! Histories with a known verdict, and random ones whose verdict is determined by a slow, simple search.
 
+use fastrand::Rng;
 use linearizability::{Action, Call, Held, History, Operation, Reply, STEPS_MAX, Verdict, When, check};
 
 /// `(action, called, returned)` on key 1, each by its own client.
@@ -308,31 +309,19 @@ fn values_that_do_not_differ_prove_nothing() {
     let _ = check(&history(&[(write(1), 0, Some(1)), (write(1), 2, Some(3))]), STEPS_MAX);
 }
 
-/// A xorshift64* generator: good enough to vary small histories, and the same in every run.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33) % limit
-    }
-}
-
-fn random_history(random: &mut Random) -> Vec<(Action, u64, Option<u64>)> {
-    (0..1 + random.below(6))
+fn random_history(random: &mut Rng) -> Vec<(Action, u64, Option<u64>)> {
+    (0..random.u64(1..=6))
         .map(|number| {
-            let action = match random.below(8) {
+            let action = match random.u64(..8) {
                 0..3 => write(number),
                 3 => DELETED,
-                4 => Action::Delete { existed: [None, Some(false)][random.below(2) as usize] },
+                4 => Action::Delete { existed: [None, Some(false)][random.usize(..2)] },
                 5 => READ_NOTHING,
-                _ => read(random.below(6)),
+                _ => read(random.u64(..6)),
             };
-            let called = random.below(12);
-            let open = !matches!(action, Action::Read { .. }) && random.below(4) == 0;
-            let returned = (!open).then(|| called + 1 + random.below(5));
+            let called = random.u64(..12);
+            let open = !matches!(action, Action::Read { .. }) && random.u64(..4) == 0;
+            let returned = (!open).then(|| called + random.u64(1..=5));
             match (action, open) {
                 (Action::Delete { .. }, true) => (Action::Delete { existed: None }, called, None),
                 _ => (action, called, returned),
@@ -370,7 +359,7 @@ fn explained_by_some_order(
 
 #[test]
 fn verdicts_match_exhaustive_search() {
-    let mut random = Random(0x9e37_79b9_7f4a_7c15);
+    let mut random = Rng::with_seed(1);
     let mut counts = [0, 0];
     for round in 0..50_000 {
         let operations = random_history(&mut random);

@@ -299,29 +299,25 @@ fn retries_write_nothing_and_rejected_messages_do_not_block() {
 fn receiver_ends_up_with_the_truth() {
     let (mut repeats, mut dropped) = (0, 0);
     for seed in 1..=15u64 {
-        let mut random = seed;
-        let mut below = |bound: u64| {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (random >> 33) % bound
-        };
+        let mut random = fastrand::Rng::with_seed(seed);
         // Some runs have a receiver that is down for long, and enough boards to fill its outbox.
         let is_crowded = seed.is_multiple_of(8);
         let (mut world, mut leaders) = (World::new(), 0);
         for _ in 0..300 {
-            match below(8) {
+            match random.u64(..8) {
                 0 => {
                     world.change_leader();
                     leaders += 1;
                 }
-                1 => world.failure = (is_crowded || below(3) == 0).then_some(Failure::Timeout),
-                2 => world.loses_entries = below(4) == 0,
-                3 => world.is_unknown = below(4) == 0,
+                1 => world.failure = (is_crowded || random.u64(..3) == 0).then_some(Failure::Timeout),
+                2 => world.loses_entries = random.u64(..4) == 0,
+                3 => world.is_unknown = random.u64(..4) == 0,
                 _ => {
-                    let board = below(if is_crowded { 30 } else { 3 }).to_string();
+                    let board = random.u64(..if is_crowded { 30 } else { 3 }).to_string();
                     world.set(&board, !world.down.contains_key(&board));
                 }
             }
-            world.run(STEP_S << below(6));
+            world.run(STEP_S << random.u64(..6));
         }
         (world.failure, world.loses_entries, world.is_unknown) = (None, false, false);
         world.run(HOUR_S);

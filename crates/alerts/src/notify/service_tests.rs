@@ -99,11 +99,8 @@ async fn any_name_arrives_as_plain_text() {
         r"@everyone <!channel> <@1> @ * _ ` ~ || [a](b) # \ &amp; 📷 ü a".split(' ').collect();
     let mut cut = 0;
     for seed in 0..40_u64 {
-        let mut state = seed;
-        let piece = |_| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            pieces[(state >> 33) as usize % pieces.len()]
-        };
+        let mut random = fastrand::Rng::with_seed(seed);
+        let piece = |_| *random.choice(&pieces).unwrap();
         let name: String = (0..=seed * seed).map(piece).collect();
         let whole = format!("test {name} (home)\n{name}");
         for (format, service) in SERVICES {

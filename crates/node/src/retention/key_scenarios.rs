@@ -145,16 +145,6 @@ impl Scenario {
     }
 }
 
-/// Deterministic pseudo-random numbers.
-struct Numbers(u64);
-
-impl Numbers {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % end
-    }
-}
-
 #[test]
 fn a_key_ends_within_two_seconds_of_its_time_and_never_early_under_one_leader() {
     let mut scenario = Scenario::begin();
@@ -211,10 +201,10 @@ fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
 fn no_key_ends_early_whatever_becomes_of_the_leaders() {
     for seed in 0..100 {
         let mut scenario = Scenario::begin();
-        let mut numbers = Numbers(seed);
+        let mut random = fastrand::Rng::with_seed(seed);
         for _ in 0..400 {
-            let node = numbers.below(NODES as u64) as usize;
-            match numbers.below(12) {
+            let node = random.usize(..NODES);
+            match random.u64(..12) {
                 0 => {
                     // The next leader commits what it has of the previous leader's entries, or drops them.
                     if node.is_multiple_of(2) {
@@ -228,9 +218,9 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
                     scenario.restart(node);
                 }
                 // Nobody can write for up to a day.
-                2 => scenario.now_ms += numbers.below(DAY_MS),
-                3 => scenario.rules_s = [None, Some(60), Some(3_600)][numbers.below(3) as usize],
-                4 | 5 => scenario.set([1, 5, 90, 4_000, 500_000][numbers.below(5) as usize] * SECOND_MS),
+                2 => scenario.now_ms += random.u64(..DAY_MS),
+                3 => scenario.rules_s = [None, Some(60), Some(3_600)][random.usize(..3)],
+                4 | 5 => scenario.set([1, 5, 90, 4_000, 500_000][random.usize(..5)] * SECOND_MS),
                 // A node is too busy to check as often as it should.
                 6 if node != scenario.leader => assert_eq!(scenario.check_clock(node), None),
                 7 => {
@@ -238,8 +228,8 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
                     scenario.pending.extend(due.map(|due| due.at));
                 }
                 8 => scenario.settle(),
-                9 => scenario.pass(numbers.below(400_000)),
-                _ => scenario.pass(numbers.below(5_000)),
+                9 => scenario.pass(random.u64(..400_000)),
+                _ => scenario.pass(random.u64(..5_000)),
             }
         }
         assert!(!scenario.ended.is_empty());

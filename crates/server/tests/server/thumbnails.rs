@@ -31,11 +31,11 @@ fn answer(picture: &[u8]) -> (ExitStatus, Vec<u8>) {
 fn photo() -> Vec<u8> {
     const WIDTH: u32 = 4_000;
     const HEIGHT: u32 = 3_000;
-    let mut noise = 1_u32;
+    let mut noise = vec![0; (WIDTH * HEIGHT) as usize];
+    fastrand::Rng::with_seed(1).fill(&mut noise);
     let pixel = |index: u32| {
-        noise = noise.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         let (x, y) = (index % WIDTH, index / WIDTH);
-        let grain = (noise >> 26) as u8;
+        let grain = noise[index as usize] % 64;
         [(x / 24) as u8 + grain, (y / 18) as u8 + grain, ((x ^ y) / 32) as u8 + grain]
     };
     let pixels: Vec<[u8; 3]> = (0..WIDTH * HEIGHT).map(pixel).collect();

@@ -238,14 +238,7 @@ fn append(index: u64) -> Batch {
 
 /// 64 KiB of incompressible data.
 fn noise(seed: u64) -> Vec<u8> {
-    let mut x = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let mut next = || {
-        x ^= x << 13;
-        x ^= x >> 7;
-        x ^= x << 17;
-        x as u8
-    };
-    (0..64 << 10).map(|_| next()).collect()
+    super::noise(seed, 64 << 10)
 }
 
 fn formation() -> Formation {

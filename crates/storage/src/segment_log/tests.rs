@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use fastrand::Rng;
 use raft::{Batch, Entry, HardState, Index, Install, LogId, NodeId, Payload, Term, Terms};
 
 use super::{
@@ -592,23 +593,24 @@ fn a_value_that_looks_like_a_frame_is_none() {
 #[test]
 fn it_agrees_with_a_list_in_memory() {
     for seed in 1..=10u64 {
-        let mut draw = Draw(seed);
+        let mut random = Rng::with_seed(seed);
         let scratch = Scratch::create();
         let mut dir = scratch.join("0");
         let mut log = SegmentLog::create_with(&dir, &formation(), 4 << 10).unwrap();
         let mut model = Model::default();
         for step in 1..=150 {
             let before = model.clone();
-            let batches: Vec<Batch> = (0..1 + draw.below(3)).map(|_| draw.batch(&mut model)).collect();
+            let batches: Vec<Batch> =
+                (0..random.u64(1..=3)).map(|_| random_batch(&mut random, &mut model)).collect();
             log.persist(&batches).unwrap();
-            if draw.below(10) == 0 {
+            if random.u64(..10) == 0 {
                 let next = scratch.join(step.to_string());
                 copy_as_killed(&dir, &next);
                 // A segment gets its name only once it is complete, so a write that cuts the log is never
                 // torn.
                 let is_frame =
                     before != model && (before.mark, before.generation) == (model.mark, model.generation);
-                if is_frame && draw.below(2) == 0 {
+                if is_frame && random.bool() {
                     let end = log.writer().offset;
                     let file = fs::File::options().write(true).open(newest_segment(&next)).unwrap();
                     // The frame is followed by zeros, or by data from an earlier use of the file.
@@ -633,8 +635,8 @@ fn it_agrees_with_a_list_in_memory() {
             );
             if !model.entries.is_empty() {
                 let count = model.entries.len() as u64;
-                let from = draw.below(count);
-                let to = from + draw.below(count - from);
+                let from = random.u64(..count);
+                let to = random.u64(from..count);
                 let read =
                     log.entries(model.mark.index + 1 + from, model.mark.index + 1 + to, usize::MAX).unwrap();
                 assert!(
@@ -679,54 +681,44 @@ fn a_new_segment_continues_the_term_and_vote_of_the_one_before() {
     assert_eq!(open(&dir).hard_state(), hard);
 }
 
-/// A small pseudo-random generator: the same seed gives the same test.
-struct Draw(u64);
-
-impl Draw {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
+/// A random batch that is valid for the log in `model`, which is updated.
+fn random_batch(random: &mut Rng, model: &mut Model) -> Batch {
+    let term = model.hard.term.0.max(1) + random.u64(..2);
+    let hard = (random.u64(..3) == 0 || term > model.hard.term.0)
+        .then_some(HardState { term: Term(term), vote: None });
+    let install = (random.u64(..25) == 0).then(|| {
+        let index = model.mark.index + random.u64(..model.entries.len() as u64 + 3);
+        let own = model.at(index).filter(|_| random.bool());
+        Install { mark: own.unwrap_or(LogId::new(Term(term), index)), generation: model.generation + 1 }
+    });
+    if let Some(Install { mark, generation }) = install {
+        match model.at(mark.index) == Some(mark) {
+            true => model.forget_up_to(mark),
+            false => (model.entries, model.mark) = (Vec::new(), mark),
+        }
+        model.generation = generation;
     }
-
-    /// A random batch that is valid for the log in `model`, which is updated.
-    fn batch(&mut self, model: &mut Model) -> Batch {
-        let term = model.hard.term.0.max(1) + self.below(2);
-        let hard = (self.below(3) == 0 || term > model.hard.term.0)
-            .then_some(HardState { term: Term(term), vote: None });
-        let install = (self.below(25) == 0).then(|| {
-            let index = model.mark.index + self.below(model.entries.len() as u64 + 3);
-            let own = model.at(index).filter(|_| self.below(2) == 0);
-            Install { mark: own.unwrap_or(LogId::new(Term(term), index)), generation: model.generation + 1 }
-        });
-        if let Some(Install { mark, generation }) = install {
-            match model.at(mark.index) == Some(mark) {
-                true => model.forget_up_to(mark),
-                false => (model.entries, model.mark) = (Vec::new(), mark),
-            }
-            model.generation = generation;
-        }
-        let truncate = (self.below(4) == 0 && !model.entries.is_empty())
-            .then(|| 1 + self.below(model.entries.len() as u64 + 2));
-        if let Some(from) = truncate {
-            model.entries.truncate(from as usize - 1);
-        }
-        let truncate = truncate.map(|from| model.mark.index + from);
-        let first = model.mark.index + model.entries.len() as u64 + 1;
-        let entries: Vec<Entry> = (first..first + self.below(5))
-            .map(|index| {
-                let payload = vec![self.below(256) as u8; self.below(700) as usize];
-                Entry { id: LogId::new(Term(term), index), payload: Payload::Command(Arc::from(payload)) }
-            })
-            .collect();
-        model.entries.extend(entries.iter().cloned());
-        let cut = (self.below(12) == 0)
-            .then(|| model.at(model.mark.index + self.below(model.entries.len() as u64 + 1)).unwrap());
-        if let Some(cut) = cut {
-            model.forget_up_to(cut);
-        }
-        model.hard = hard.unwrap_or(model.hard);
-        Batch { hard, install, truncate, entries, cut }
+    let truncate = (random.u64(..4) == 0 && !model.entries.is_empty())
+        .then(|| random.u64(1..=model.entries.len() as u64 + 2));
+    if let Some(from) = truncate {
+        model.entries.truncate(from as usize - 1);
     }
+    let truncate = truncate.map(|from| model.mark.index + from);
+    let first = model.mark.index + model.entries.len() as u64 + 1;
+    let entries: Vec<Entry> = (first..first + random.u64(..5))
+        .map(|index| {
+            let payload = vec![random.u8(..); random.usize(..700)];
+            Entry { id: LogId::new(Term(term), index), payload: Payload::Command(Arc::from(payload)) }
+        })
+        .collect();
+    model.entries.extend(entries.iter().cloned());
+    let cut = (random.u64(..12) == 0)
+        .then(|| model.at(model.mark.index + random.u64(..=model.entries.len() as u64)).unwrap());
+    if let Some(cut) = cut {
+        model.forget_up_to(cut);
+    }
+    model.hard = hard.unwrap_or(model.hard);
+    Batch { hard, install, truncate, entries, cut }
 }
 
 /// What a log should hold.

@@ -81,15 +81,6 @@ fn name(scheme: u64, clock_s: i64, number: u64) -> String {
     }
 }
 
-pub(super) struct Draw(pub u64);
-
-impl Draw {
-    pub fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % end
-    }
-}
-
 /// When each picture was really taken, and when it was written.
 type Model = BTreeMap<String, (i64, i64)>;
 
@@ -105,36 +96,35 @@ fn assert_agrees(fixture: &Fixture, model: &Model, seed: u64) {
 fn newest_is_the_picture_taken_last() {
     let mut raced = 0;
     for seed in 0..8 * SCHEMES {
-        let (draw, scheme) = (&mut Draw(seed), seed % SCHEMES);
-        let zone_s = if scheme == UTC_SCHEME { 0 } else { (draw.below(26) as i64 - 11) * HOUR_S };
-        let (is_jumpy, upgrade) = (seed % 2 == 0, draw.below(40));
+        let mut random = fastrand::Rng::with_seed(seed);
+        let scheme = seed % SCHEMES;
+        let zone_s = if scheme == UTC_SCHEME { 0 } else { random.i64(-11..=14) * HOUR_S };
+        let (is_jumpy, upgrade) = (seed % 2 == 0, random.u64(..40));
         let (fixture, mut model) = (Fixture::applying([]), Model::new());
         let (mut now_s, mut error_s) = (NOW_S, 0);
         for step in 0..100 {
-            now_s += 10 + draw.below(3 * HOUR_S as u64) as i64;
+            now_s += 10 + random.i64(0..3 * HOUR_S);
             let mut batch = Vec::from_iter((step == upgrade).then_some(Operation::Level(LEVEL)));
-            if is_jumpy && draw.below(6) == 0 {
+            if is_jumpy && random.u64(..6) == 0 {
                 // Right again, or at 1970, 2000 or 2036.
-                let shown_s = [now_s, DAY_S, 946_684_800 + DAY_S, 2_085_978_496][draw.below(4) as usize];
+                let shown_s = [now_s, DAY_S, 946_684_800 + DAY_S, 2_085_978_496][random.usize(..4)];
                 error_s = shown_s - now_s;
             }
-            let (taken_s, error_s) = match draw.below(5) {
+            let (taken_s, error_s) = match random.u64(..5) {
                 // Next to a picture without a time, a delay of hours looks like a time zone.
-                0 if scheme != UNDATED_SCHEME && is_jumpy => {
-                    (NOW_S - 3 * DAY_S - draw.below(1 << 24) as i64, 0)
-                }
-                0 if scheme != UNDATED_SCHEME => (now_s - draw.below(2 * DAY_S as u64) as i64, 0),
+                0 if scheme != UNDATED_SCHEME && is_jumpy => (NOW_S - 3 * DAY_S - random.i64(0..1 << 24), 0),
+                0 if scheme != UNDATED_SCHEME => (now_s - random.i64(0..2 * DAY_S), 0),
                 _ => (now_s - 1, error_s),
             };
             let new = format!("cams/yard/{}", name(scheme, taken_s + error_s + zone_s, 80 + step));
-            let gone = match draw.below(6) {
+            let gone = match random.u64(..6) {
                 0 => model.iter().max_by_key(|(_, times)| **times),
-                1 => model.iter().nth(draw.below(20) as usize),
+                1 => model.iter().nth(random.usize(..20)),
                 _ => None,
             };
             let gone = gone.map(|(name, _)| name.clone()).filter(|gone| *gone != new);
             let about = Metadata::written(at(now_s));
-            match (draw.below(4), &gone) {
+            match (random.u64(..4), &gone) {
                 (0, Some(gone)) => {
                     let put = TransactionWrite::Put { value: JPEG.to_vec(), expires: None };
                     let writes = vec![(key(&new), put), (key(gone), TransactionWrite::Delete)];
@@ -157,7 +147,7 @@ fn newest_is_the_picture_taken_last() {
             model.retain(|name, _| Some(name) != gone.as_ref());
             batch.extend([
                 store("cams/yard/zz.txt", now_s),
-                Operation::IndexPictures { keys: draw.below(6) as u16 },
+                Operation::IndexPictures { keys: random.u16(..6) },
             ]);
             fixture.apply(batch);
             match state::has_picture_index(fixture.view().state).unwrap() {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use fastrand::Rng;
 use node::{media, picture_index::album_step};
 use replica::{
     Condition, Key, LEVEL, Metadata, Operation, Value, WallTime,
     state::{self, AccessRole, BucketChange},
 };
 
-use super::{Entry, File, Folder, Timeline, ZonedTime, albums, datetime, subalbums, test_newest::Draw};
+use super::{Entry, File, Folder, Timeline, ZonedTime, albums, datetime, subalbums};
 use crate::fixture::{Fixture, photograph};
 
 /// 2026-12-20T09:38:12Z
@@ -35,17 +36,17 @@ fn key(name: &str) -> Key {
 }
 
 /// Adds a file to the model if it is a picture or a video.
-fn write(draw: &mut Draw, number: u64, days: u64, model: &mut Model) -> Operation {
-    let (folder, album) = FOLDERS[draw.below(9).min(draw.below(12)) as usize];
+fn write(random: &mut Rng, number: u64, days: u64, model: &mut Model) -> Operation {
+    let (folder, album) = FOLDERS[random.usize(..9).min(random.usize(..12))];
     // Whole minutes, so that many files have the same time.
-    let at = (NOW_S - draw.below(days * DAY_S as u64) as i64) / 60 * 60;
+    let at = (NOW_S - random.u64(..days * DAY_S as u64) as i64) / 60 * 60;
     let clock = datetime::of_unix(at).unwrap();
     let (y, month, d) = clock.to_calendar_date();
     let m = u8::from(month);
     let (h, minute, _) = clock.as_hms();
     let mut about = Metadata::written(WallTime { ms: NOW_S as u64 * 1_000, is_certain: true });
     let mut bytes = b"GIF89a".to_vec();
-    let (name, time) = match draw.below(10) {
+    let (name, time) = match random.u64(..10) {
         0 => (format!("{y}-{m:02}-{d:02}T{h:02}-{minute:02}-00Z-{number}.jpg"), Some((at, true))),
         1 => (format!("IMG_{y}{m:02}{d:02}_{h:02}{minute:02}00_{number}.mp4"), Some((at, false))),
         2 => (format!("{y}/{m:02}/{d:02}/{h:02}{minute:02}00_{number}"), Some((at, false))),
@@ -77,10 +78,10 @@ fn write(draw: &mut Draw, number: u64, days: u64, model: &mut Model) -> Operatio
 }
 
 /// Deletes a file, or moves it to a name without a time.
-fn change(draw: &mut Draw, number: u64, fixture: &Fixture, model: &mut Model) -> Option<Operation> {
-    let from = model.keys().nth(draw.below(model.len().max(1) as u64) as usize)?.clone();
+fn change(random: &mut Rng, number: u64, fixture: &Fixture, model: &mut Model) -> Option<Operation> {
+    let from = random.choice(model.keys())?.clone();
     let (_, time) = model.remove(&from)?;
-    let (folder, album) = FOLDERS[draw.below(9) as usize];
+    let (folder, album) = FOLDERS[random.usize(..9)];
     let (to, head) = (format!("{folder}moved{number}.jpg"), fixture.view().head(&key(&from)).unwrap());
     if !state::is_same_bucket(from.as_bytes(), to.as_bytes()) {
         return Some(Operation::Delete { key: key(&from), condition: Condition::Always });
@@ -171,38 +172,40 @@ fn every_picture_is_on_its_day_exactly_once() {
     let sizes =
         [1, 2, 3, 5, 9, 30, 31, 60, 100, 101, 300, 1_000].repeat(3).into_iter().chain([5_001, 20_000]);
     for (seed, size) in (0..).zip(sizes) {
-        let (mut draw, mut model) = (Draw(seed), Model::new());
+        let mut random = Rng::with_seed(seed);
+        let mut model = Model::new();
         // Some of the files are from before an upgrade.
-        let (old, days) = (draw.below(2) * draw.below(size + 1), [1, 3, 400][draw.below(3) as usize]);
+        let (old, days) = (random.u64(..2) * random.u64(..=size), [1, 3, 400][random.usize(..3)]);
         let fixture = with_buckets(7);
-        fixture.apply((0..old).map(|number| write(&mut draw, number, days, &mut model)));
+        fixture.apply((0..old).map(|number| write(&mut random, number, days, &mut model)));
         fixture.apply([Operation::Level(LEVEL)]);
-        fixture.apply((old..size).map(|number| write(&mut draw, number, days, &mut model)));
+        fixture.apply((old..size).map(|number| write(&mut random, number, days, &mut model)));
         for number in size.. {
             let state = fixture.view().state;
             let from = state::album_build(state).unwrap();
-            let is_short = draw.below(2) == 0;
+            let is_short = random.bool();
             // Files change between the leader's look at them and its entry.
             let step = from.as_ref().map(|from| album_step(state, None, from, || is_short).unwrap());
-            let change = change(&mut draw, number, &fixture, &mut model);
+            let change = change(&mut random, number, &fixture, &mut model);
             fixture.apply(change.into_iter().chain(step.map(Operation::IndexAlbums)));
-            fixture.apply([write(&mut draw, number, days, &mut model)]);
+            fixture.apply([write(&mut random, number, days, &mut model)]);
             if from.is_none() && number >= size + size.min(100) / 2 {
                 break;
             }
         }
-        let now_s = (draw.below(105) as i64 - 48) * 900;
-        let then_s = now_s + (draw.below(3) as i64 - 1) * 3_600;
-        let most = if size > 1_000 { 500 } else { [1, 7, 60][draw.below(3) as usize] };
+        let now_s = random.i64(-48..=56) * 900;
+        let then_s = now_s + random.i64(-1..=1) * 3_600;
+        let most = if size > 1_000 { 500 } else { [1, 7, 60][random.usize(..3)] };
         assert!(browse(&fixture, now_s, then_s, most) == expected(&model, then_s), "seed {seed}");
     }
 }
 
 #[test]
 fn access_key_sees_only_its_part() {
-    let (mut draw, mut model) = (Draw(1), Model::new());
+    let mut random = Rng::with_seed(1);
+    let mut model = Model::new();
     let mut fixture = with_buckets(LEVEL);
-    fixture.apply((0..400).map(|number| write(&mut draw, number, 3, &mut model)));
+    fixture.apply((0..400).map(|number| write(&mut random, number, 3, &mut model)));
     let folder = Folder::open(fixture.view(), b"photos/").unwrap();
     let first = vec!["photos/2025/".to_owned(), "photos/2026 Wedding/".to_owned()];
     assert_eq!(subalbums(fixture.view(), &folder, 2).unwrap(), (first, true));

@@ -79,32 +79,20 @@ fn what_is_there_of_a_picture_is_shown() {
     }
 }
 
-/// Numbers that are the same at each run.
-struct Noise(u64);
-
-impl Noise {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
-    }
-}
-
 #[test]
 fn changed_and_random_bytes_do_no_harm() {
-    let mut noise = Noise(0x9E37_79B9_7F4A_7C15);
+    let mut noise = fastrand::Rng::with_seed(1);
     for (name, file) in Picture::of_size(64, 48).files() {
         let mut errors = 0;
         for _ in 0..1_000 {
             let mut changed = file.clone();
-            for _ in 0..=noise.next() % 8 {
-                let position = 12 + noise.next() as usize % (changed.len() - 12);
-                changed[position] = noise.next() as u8;
+            for _ in 0..=noise.usize(..8) {
+                let position = noise.usize(12..changed.len());
+                changed[position] = noise.u8(..);
             }
             errors += u32::from(thumbnail(&changed).is_err());
             let mut random = file[..12].to_vec();
-            random.extend((0..500).map(|_| noise.next() as u8));
+            random.extend((0..500).map(|_| noise.u8(..)));
             errors += u32::from(thumbnail(&random).is_err());
         }
         assert!(errors >= 1_000, "{name}: random bytes are no picture, but only {errors} errors");
@@ -113,7 +101,7 @@ fn changed_and_random_bytes_do_no_harm() {
 
 #[test]
 fn exif_data_that_makes_no_sense_turns_nothing() {
-    let mut noise = Noise(0x1234_5678_9ABC_DEF1);
+    let mut noise = fastrand::Rng::with_seed(1);
     let upright = orientation::of(b"");
     assert_eq!(orientation::of(b"II*\0\xFF\xFF\xFF\xFF"), upright, "a directory past the end");
     assert_eq!(orientation::of(b"II*\0\x08\0\0\0\xFF\xFF"), upright, "more entries than there are");
@@ -125,7 +113,7 @@ fn exif_data_that_makes_no_sense_turns_nothing() {
     assert_ne!(orientation::of(b"II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0"), upright);
     for _ in 0..100_000 {
         let mut data = b"MM\0*\0\0\0".to_vec();
-        data.extend((0..noise.next() % 64).map(|_| noise.next() as u8 % 20));
+        data.extend((0..noise.usize(..64)).map(|_| noise.u8(..20)));
         orientation::of(&data);
     }
 }

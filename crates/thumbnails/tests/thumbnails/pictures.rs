@@ -228,11 +228,8 @@ fn larger_sizes_nearly_fill_their_side() {
 
 #[test]
 fn detailed_pictures_get_a_lower_quality() {
-    let mut state = 1_u32;
-    let grain = |_| {
-        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-        [100 + (state >> 26) as u8; 3]
-    };
+    let mut random = fastrand::Rng::with_seed(1);
+    let grain = |_| [random.u8(100..164); 3];
     let file = encode(1280, &Vec::from_iter((0..1280 * 960).map(grain)));
     assert!(file.len() > Size::Medium.max_bytes() * 3 / 2, "{}", file.len());
     let small = thumbnails::thumbnail(&file, Size::Medium).unwrap();

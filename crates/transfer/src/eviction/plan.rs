@@ -61,14 +61,11 @@ mod tests {
 
     /// A bucket whose files were written in any order, and files to store, the newest first.
     fn case(seed: u64) -> (Space, Vec<Dated>, Vec<Dated>) {
-        let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
-        let mut byte = || {
-            let mut byte = [0];
-            random.fill(&mut byte);
-            u64::from(byte[0])
-        };
+        let mut random = fastrand::Rng::with_seed(seed);
         let mut files = |most: u64| -> Vec<Dated> {
-            (0..byte() % most).map(|_| Dated { bytes: 1 + byte(), time_ms: byte() }).collect()
+            (0..random.u64(..most))
+                .map(|_| Dated { bytes: random.u64(1..=256), time_ms: random.u64(..256) })
+                .collect()
         };
         let (mut stored, mut incoming) = (files(30), files(30));
         while total(&stored) > MAX_BYTES {

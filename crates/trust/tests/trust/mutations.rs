@@ -6,19 +6,19 @@ use crate::support::*;
 
 /// Every proper prefix of `good`, then copies with bits flipped or with bytes replaced, removed or inserted.
 fn mutated(good: &[u8], seed: u64, rounds: usize) -> impl Iterator<Item = Vec<u8>> {
-    let mut random = rng(seed);
+    let mut random = fastrand::Rng::with_seed(seed);
     let good = good.to_vec();
     let beginnings = good.clone();
     let cut = (0..good.len()).map(move |bytes| beginnings[..bytes].to_vec());
     let changed = (0..rounds).map(move |_| {
         let mut bytes = good.clone();
-        for _ in 0..=random(3) {
-            let at = random(bytes.len());
-            match random(4) {
-                0 => bytes[at] ^= 1 << random(8),
-                1 => bytes[at] = [0, 0x7f, 0x80, 0x82, 0x84, 0xff, 0x30, 0x03][random(8)],
-                2 => drop(bytes.drain(at..(at + 1 + random(8)).min(bytes.len()))),
-                _ => bytes.insert(at, random(256) as u8),
+        for _ in 0..=random.usize(..3) {
+            let at = random.usize(..bytes.len());
+            match random.usize(..4) {
+                0 => bytes[at] ^= 1 << random.usize(..8),
+                1 => bytes[at] = [0, 0x7f, 0x80, 0x82, 0x84, 0xff, 0x30, 0x03][random.usize(..8)],
+                2 => drop(bytes.drain(at..(at + random.usize(1..=8)).min(bytes.len()))),
+                _ => bytes.insert(at, random.u8(..)),
             }
             if bytes.is_empty() {
                 break;

@@ -1,6 +1,5 @@
+use fastrand::Rng;
 use trust::{Grant, PREFIX_MAX_BYTES, Role, Subject, Who};
-
-use crate::support::rng;
 
 const NODE: &str = "rusty-kv://0102030405060708090a0b0c0d0e0f10/node/00000000000000a1";
 const CLIENT: &str =
@@ -18,7 +17,7 @@ fn a_subject_has_one_spelling_and_it_is_this() {
 
 #[test]
 fn every_subject_survives_its_text() {
-    let mut random = rng(1);
+    let mut random = Rng::with_seed(1);
     for _ in 0..10_000 {
         let subject = any(&mut random);
         assert_eq!(subject.to_uri().parse(), Ok(subject));
@@ -73,16 +72,16 @@ fn every_malformed_subject_is_refused() {
 /// Mutated valid subjects reach further into the parser than random bytes.
 #[test]
 fn a_changed_subject_is_refused_or_is_what_it_says() {
-    let mut random = rng(2);
+    let mut random = Rng::with_seed(2);
     let mut accepted = 0;
     for _ in 0..50_000 {
         let mut text = any(&mut random).to_uri().into_bytes();
-        for _ in 0..=random(2) {
-            let at = random(text.len());
-            match random(3) {
-                0 => text[at] = b"0123456789abcdefF/?&=nrw"[random(24)],
+        for _ in 0..=random.usize(..2) {
+            let at = random.usize(..text.len());
+            match random.usize(..3) {
+                0 => text[at] = b"0123456789abcdefF/?&=nrw"[random.usize(..24)],
                 1 => drop(text.remove(at)),
-                _ => text.insert(at, b"0af/?&="[random(7)]),
+                _ => text.insert(at, b"0af/?&="[random.usize(..7)]),
             }
         }
         let text = String::from_utf8(text).unwrap();
@@ -130,15 +129,15 @@ fn a_prefix_narrows_every_role() {
     }
 }
 
-fn any(random: &mut impl FnMut(usize) -> usize) -> Subject {
+fn any(random: &mut Rng) -> Subject {
     let mut cluster_id = [0; 16];
-    cluster_id.fill_with(|| random(256) as u8);
-    let id = u64::from_be_bytes([0; 8].map(|_: u8| random(256) as u8)) >> random(64);
-    let who = match random(2) {
+    random.fill(&mut cluster_id);
+    let id = random.u64(..) >> random.usize(..64);
+    let who = match random.usize(..2) {
         0 => Who::Node(id),
         _ => {
-            let role = [Role::Read, Role::Write, Role::Admin][random(3)];
-            let prefix = (0..random(20)).map(|_| random(256) as u8).collect();
+            let role = [Role::Read, Role::Write, Role::Admin][random.usize(..3)];
+            let prefix = (0..random.usize(..20)).map(|_| random.u8(..)).collect();
             Who::Client { id, grant: Grant { role, prefix } }
         }
     };

@@ -248,16 +248,6 @@ pub fn assert_says(text: &str, part: &str) {
     assert!(text.contains(part), "`{text}` does not say `{part}`");
 }
 
-/// Pseudo-random numbers for loops that try many cases. They are the same in each run.
-pub fn rng(mut seed: u64) -> impl FnMut(usize) -> usize {
-    move |below| {
-        seed ^= seed << 13;
-        seed ^= seed >> 7;
-        seed ^= seed << 17;
-        (seed % below as u64) as usize
-    }
-}
-
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

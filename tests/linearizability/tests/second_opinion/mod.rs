@@ -4,15 +4,14 @@
 
 mod real;
 mod reference;
-mod rng;
 mod scene;
 
 use std::collections::BTreeMap;
 
+use fastrand::Rng;
 use linearizability::{Action, History, Operation, STEPS_MAX, Verdict, check};
 
 use real::Fault;
-use rng::Rng;
 use scene::{Scene, Size, Source};
 
 const HISTORIES: u64 = 120_000;
@@ -45,7 +44,7 @@ fn two_checkers_that_share_nothing_agree_on_every_history() {
     let mut rejected = 0;
     for seed in 0..HISTORIES {
         let source = SOURCES[(seed % SOURCES.len() as u64) as usize];
-        let scene = Scene::play(Rng::new(seed), SMALL, source);
+        let scene = Scene::play(Rng::with_seed(seed), SMALL, source);
         let history = History::from(scene.operations.clone());
         let verdict = check(&history, STEPS_MAX);
         let shown = || format!("seed {seed}, {source:?}:\n{}", lines(&scene));
@@ -83,7 +82,7 @@ fn two_checkers_that_share_nothing_agree_on_every_history() {
 fn long_histories_get_no_wrong_verdict() {
     let mut found_out = 0;
     for seed in 0..LONG_HISTORIES {
-        let sound = Scene::play(Rng::new(seed), LONG, Source::Sound).operations;
+        let sound = Scene::play(Rng::with_seed(seed), LONG, Source::Sound).operations;
         assert_eq!(check(&History::from(sound.clone()), LONG_STEPS_MAX), Verdict::Ok, "seed {seed}");
         let end = sound
             .iter()

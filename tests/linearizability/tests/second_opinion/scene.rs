@@ -6,10 +6,10 @@
 //! - A client's next call is later than its last answer. Other events may coincide.
 //! - If a history of a correct register is changed afterwards, it is marked as spoilt.
 
+use fastrand::Rng;
 use linearizability::{Action, Held, Operation, Reply, When};
 
 use super::real::{Fault, Real};
-use super::rng::Rng;
 
 /// The limit for invented revisions, and for values that are put into a read.
 const INVENTED_MAX: u64 = 8;
@@ -43,19 +43,19 @@ pub struct Scene {
 
 impl Scene {
     pub fn play(mut rng: Rng, size: Size, source: Source) -> Scene {
-        let clients = 1 + rng.below(size.clients_max);
-        let number = size.operations_min + rng.below(size.operations_max - size.operations_min + 1);
+        let clients = rng.u64(1..=size.clients_max);
+        let number = rng.u64(size.operations_min..=size.operations_max);
         let mut stage = Stage {
             source,
-            spoils: rng.below(number),
-            conditional: rng.percent(60),
+            spoils: rng.u64(..number),
+            conditional: rng.u8(..100) < 60,
             started: 0,
             number,
             executed: 0,
             next_client: clients,
             clock: 0,
             real: Real::default(),
-            seen_revisions: vec![1 + rng.below(INVENTED_MAX)],
+            seen_revisions: vec![rng.u64(1..=INVENTED_MAX)],
             abandoned: Vec::new(),
             clients: (0..clients).map(|number| Client { number, last_return: 0, running: None }).collect(),
             scene: Scene { operations: Vec::new(), spoilt: source == Source::Invented },
@@ -81,15 +81,16 @@ impl Scene {
         if reads.is_empty() {
             return;
         }
-        let action = &mut operations[rng.one_of(&reads)].action;
+        let action = &mut operations[rng.choice(&reads).copied().unwrap()].action;
         let before = *action;
-        let (value, revision) = (1 + rng.below(INVENTED_MAX), 1 + rng.below(INVENTED_MAX));
+        let (value, revision) = (rng.u64(1..=INVENTED_MAX), rng.u64(1..=INVENTED_MAX));
         match action {
-            Action::Read { found } => *found = rng.one_of(&[None, Some(value)]),
+            Action::Read { found } => *found = rng.choice([None, Some(value)]).unwrap(),
             Action::Get { found } => {
                 let same = found.map_or(revision, |held| held.revision);
-                *found =
-                    rng.one_of(&[None, Some(Held { value, revision: same }), Some(Held { value, revision })]);
+                *found = rng
+                    .choice([None, Some(Held { value, revision: same }), Some(Held { value, revision })])
+                    .unwrap();
             }
             other => unreachable!("no read: {other:?}"),
         }
@@ -102,7 +103,7 @@ impl Scene {
         if done.is_empty() {
             return;
         }
-        let (one, other) = (rng.one_of(&done), rng.one_of(&done));
+        let (one, other) = (rng.choice(&done).copied().unwrap(), rng.choice(&done).copied().unwrap());
         let (first, second) = (self.operations[one].action, self.operations[other].action);
         self.operations[one].action = second;
         self.operations[other].action = first;
@@ -144,13 +145,13 @@ struct Running {
 
 impl Stage {
     fn step(&mut self) {
-        if !self.abandoned.is_empty() && self.rng.percent(20) {
-            let which = self.rng.below(self.abandoned.len() as u64) as usize;
+        if !self.abandoned.is_empty() && self.rng.u8(..100) < 20 {
+            let which = self.rng.usize(..self.abandoned.len());
             let asked = self.abandoned.swap_remove(which);
             self.execute(asked);
         }
-        self.clock += self.rng.below(4).min(1);
-        let index = self.rng.below(self.clients.len() as u64) as usize;
+        self.clock += self.rng.u64(..4).min(1);
+        let index = self.rng.usize(..self.clients.len());
         let Some(running) = self.clients[index].running else {
             if self.started < self.number {
                 self.call(index);
@@ -158,7 +159,7 @@ impl Stage {
             return;
         };
         let may_be_abandoned = !matches!(running.asked, Action::Read { .. } | Action::Get { .. });
-        if may_be_abandoned && self.rng.percent(10) {
+        if may_be_abandoned && self.rng.u8(..100) < 10 {
             self.abandon(index, running);
             return;
         }
@@ -232,8 +233,8 @@ impl Stage {
     /// Omits parts of some answers, as real answers do.
     fn with_less_detail(&mut self, seen: Action) -> Action {
         match seen {
-            Action::Delete { .. } if self.rng.percent(40) => Action::Delete { existed: None },
-            Action::Put { value, when, reply: Some(Reply::Done { .. }) } if self.rng.percent(25) => {
+            Action::Delete { .. } if self.rng.u8(..100) < 40 => Action::Delete { existed: None },
+            Action::Put { value, when, reply: Some(Reply::Done { .. }) } if self.rng.u8(..100) < 25 => {
                 Action::Put { value, when, reply: Some(Reply::Done { revision: None }) }
             }
             all => all,
@@ -249,19 +250,19 @@ impl Stage {
             Action::Read { found: None },
         ];
         if !self.conditional {
-            return if self.rng.percent(12) {
+            return if self.rng.u8(..100) < 12 {
                 Action::Delete { existed: None }
             } else {
-                self.rng.one_of(&plain)
+                self.rng.choice(plain).unwrap()
             };
         }
-        let when = match self.rng.below(5) {
+        let when = match self.rng.u64(..5) {
             0 => When::Always,
             1 | 2 => When::Absent,
-            _ => When::Revision(self.rng.one_of(&self.seen_revisions)),
+            _ => When::Revision(self.rng.choice(&self.seen_revisions).copied().unwrap()),
         };
-        match self.rng.below(10) {
-            0..=1 => self.rng.one_of(&plain),
+        match self.rng.u64(..10) {
+            0..=1 => self.rng.choice(plain).unwrap(),
             2 => Action::Delete { existed: None },
             3..=6 => Action::Put { value, when, reply: None },
             7 => Action::Remove { when, reply: None },
@@ -271,21 +272,26 @@ impl Stage {
 
     fn invent(&mut self, asked: Action) -> Action {
         let rng = &mut self.rng;
-        let value = 1 + rng.below(self.started);
-        let revision = 1 + rng.below(self.started);
-        let refused = Reply::ConditionFalse { now: rng.one_of(&[None, Some(revision), Some(revision)]) };
+        let value = rng.u64(1..=self.started);
+        let revision = rng.u64(1..=self.started);
+        let refused =
+            Reply::ConditionFalse { now: rng.choice([None, Some(revision), Some(revision)]).unwrap() };
         match asked {
             Action::Write { .. } => asked,
-            Action::Delete { .. } => Action::Delete { existed: Some(rng.percent(50)) },
-            Action::Read { .. } => Action::Read { found: rng.one_of(&[None, Some(value), Some(value)]) },
-            Action::Get { .. } => Action::Get { found: rng.one_of(&[None, Some(Held { value, revision })]) },
+            Action::Delete { .. } => Action::Delete { existed: Some(rng.bool()) },
+            Action::Read { .. } => {
+                Action::Read { found: rng.choice([None, Some(value), Some(value)]).unwrap() }
+            }
+            Action::Get { .. } => {
+                Action::Get { found: rng.choice([None, Some(Held { value, revision })]).unwrap() }
+            }
             Action::Put { value, when, .. } => {
                 let done = Reply::Done { revision: Some(revision) };
-                Action::Put { value, when, reply: Some(rng.one_of(&[done, done, refused])) }
+                Action::Put { value, when, reply: rng.choice([done, done, refused]) }
             }
             Action::Remove { when, .. } => Action::Remove {
                 when,
-                reply: Some(rng.one_of(&[Reply::Done { revision: None }, refused, Reply::Absent])),
+                reply: rng.choice([Reply::Done { revision: None }, refused, Reply::Absent]),
             },
         }
     }

@@ -134,20 +134,12 @@ impl News {
 mod tests {
     use std::collections::BTreeMap;
 
+    use fastrand::Rng;
+
     use super::*;
 
     const KEYS: u64 = 12;
     const PAGE: usize = 3;
-
-    /// Seeded pseudo-random numbers.
-    struct Numbers(u64);
-
-    impl Numbers {
-        fn below(&mut self, end: u64) -> u64 {
-            self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (self.0 >> 33) % end
-        }
-    }
 
     /// A state that changes, and its history.
     #[derive(Default)]
@@ -161,11 +153,11 @@ mod tests {
             self.changes.len() as Index
         }
 
-        fn change(&mut self, numbers: &mut Numbers) {
+        fn change(&mut self, random: &mut Rng) {
             let revision = self.revision() + 1;
-            let key = Bytes::from(format!("{:02}", numbers.below(KEYS)));
+            let key = Bytes::from(format!("{:02}", random.u64(..KEYS)));
             let kind = match self.keys.remove(&key) {
-                Some(_) if numbers.below(2) == 0 => ChangeType::Delete,
+                Some(_) if random.bool() => ChangeType::Delete,
                 _ => {
                     self.keys.insert(key.clone(), revision);
                     ChangeType::Put
@@ -201,17 +193,18 @@ mod tests {
     #[test]
     fn changes_during_a_listing_are_sent_exactly_once() {
         for seed in 0..3_000 {
-            let (mut numbers, mut world) = (Numbers(seed), World::default());
-            (0..numbers.below(30)).for_each(|_| world.change(&mut numbers));
+            let mut random = Rng::with_seed(seed);
+            let mut world = World::default();
+            (0..random.u64(..30)).for_each(|_| world.change(&mut random));
             let mut listing = Listing { prefix: Bytes::new(), sent: None };
             let (mut client, mut seen) = (BTreeMap::new(), Vec::new());
             let mut from = world.revision();
             loop {
-                (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
+                (0..random.u64(..4)).for_each(|_| world.change(&mut random));
                 let before = world.revision();
-                (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
+                (0..random.u64(..4)).for_each(|_| world.change(&mut random));
                 let keys = world.page(listing.sent.as_ref());
-                (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
+                (0..random.u64(..4)).for_each(|_| world.change(&mut random));
                 let until = world.revision();
                 let page = Page { keys, between: (before, until) };
                 let mut news = News::since(&listing, &page);

@@ -51,19 +51,14 @@ mod tests {
     fn position_lacks_exactly_what_was_not_sent_until_it_has_too_many_gaps() {
         let mut has_crossed_limit = false;
         for seed in 0..20_u64 {
-            let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
-            let mut below = |end: u64| {
-                let mut bytes = [0; 8];
-                random.fill(&mut bytes);
-                u64::from_le_bytes(bytes) % end
-            };
+            let mut random = fastrand::Rng::with_seed(seed);
             let (mut position, mut is_sent) =
                 (MirrorPosition::default(), vec![false; REVISIONS as usize + 1]);
             let mut is_exact = true;
             for _ in 0..60 {
-                let after = below(REVISIONS);
-                let through = (after + below(100)).min(REVISIONS);
-                let left: Vec<u64> = (after + 1..=through).filter(|_| below(20) < seed / 2).collect();
+                let after = random.u64(..REVISIONS);
+                let through = (after + random.u64(..100)).min(REVISIONS);
+                let left: Vec<u64> = (after + 1..=through).filter(|_| random.u64(..20) < seed / 2).collect();
                 (after + 1..=through)
                     .for_each(|revision| is_sent[revision as usize] = !left.contains(&revision));
                 complete(&mut position, Revisions { after, through }, &left);

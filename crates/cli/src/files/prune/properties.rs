@@ -5,25 +5,11 @@ use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use fastrand::Rng;
+
 use super::decision::{Doubt, Entry, Evidence, PruneAction, Source, decide};
 
 const SEEDS: u64 = 3_000;
-
-struct Random(u64);
-
-impl Random {
-    /// SplitMix64.
-    fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ mixed >> 31) as usize % end
-    }
-
-    fn pick<T: Clone>(&mut self, all: &BTreeSet<T>) -> Option<T> {
-        all.iter().nth(self.below(all.len().max(1))).cloned()
-    }
-}
 
 /// What a folder looks like while its disk is away.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -85,18 +71,19 @@ struct World {
 }
 
 impl World {
-    fn new(random: &mut Random, bug: Option<Bug>) -> World {
+    fn new(random: &mut Rng, bug: Option<Bug>) -> World {
         let mut path = |number| {
-            let folders: PathBuf = (0..random.below(4)).map(|_| ["a", "ab"][random.below(2)]).collect();
+            let folders: PathBuf = (0..random.usize(..4)).map(|_| ["a", "ab"][random.usize(..2)]).collect();
             folders.join(format!("{number}.jpg"))
         };
         let keys: BTreeSet<PathBuf> = (0..12).map(&mut path).collect();
         let mut folders: BTreeSet<PathBuf> =
             keys.iter().flat_map(|key| key.ancestors().skip(1)).map(PathBuf::from).collect();
         let mut files = keys.clone();
-        for _ in 0..random.below(5) {
-            let (Some(file), Some(folder)) = (random.pick(&files), random.pick(&folders)) else { break };
-            match random.below(4) {
+        for _ in 0..random.usize(..5) {
+            let Some(file) = random.choice(&files).cloned() else { break };
+            let Some(folder) = random.choice(&folders).cloned() else { break };
+            match random.usize(..4) {
                 0 if folder.parent().is_some() => {
                     files.retain(|path| !path.starts_with(&folder));
                     folders.retain(|path| !path.starts_with(&folder));
@@ -109,12 +96,12 @@ impl World {
                 _ => drop(files.take(&file)),
             }
         }
-        let disk = random.pick(&folders).expect("the top is never removed");
+        let disk = random.choice(&folders).cloned().expect("the top is never removed");
         // If the top itself is missing or cannot be read, the command does not get this far.
-        let outage = OUTAGES[random.below(if disk.parent().is_none() { 3 } else { OUTAGES.len() })];
-        let (is_away, changes_in) = (random.below(2) == 0, (random.below(2) == 0).then(|| random.below(60)));
+        let outage = OUTAGES[random.usize(..if disk.parent().is_none() { 3 } else { OUTAGES.len() })];
+        let (is_away, changes_in) = (random.bool(), random.bool().then(|| random.usize(..60)));
         let (had_files, was_missing) = Default::default();
-        let is_recorded = random.below(2) == 0;
+        let is_recorded = random.bool();
         World {
             files,
             folders,
@@ -222,9 +209,9 @@ impl Source for World {
 
 /// The first property that does not hold for this seed.
 fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
-    let mut random = Random(seed);
+    let mut random = Rng::with_seed(seed);
     let mut world = World::new(&mut random, bug);
-    let evidence = if random.below(4) == 0 { Evidence::Confirmed } else { Evidence::None };
+    let evidence = if random.usize(..4) == 0 { Evidence::Confirmed } else { Evidence::None };
     let (was_away, is_steady) = (world.is_away, world.changes_in.is_none());
     for key in world.keys.clone() {
         let verdict = world.verdict(&key, evidence);

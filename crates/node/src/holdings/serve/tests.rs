@@ -1,5 +1,6 @@
 use std::{fs, path::PathBuf, time::Duration};
 
+use fastrand::Rng;
 use storage::{BLOB_BLOCK_BYTES, Blobs, testing::Scratch};
 use tokio::{runtime, time::timeout};
 
@@ -8,46 +9,28 @@ use crate::holdings::full_reads::ABANDONED_MAX_READS;
 
 const LARGE_BYTES: u64 = SMALL_BLOB_MAX_BYTES + 1;
 
-struct Random(blake3::OutputReader);
+/// Every other position is at the edge of a block.
+fn random_position(random: &mut Rng, size: u64) -> u64 {
+    let anywhere = random.u64(..size);
+    let edge = (anywhere.next_multiple_of(BLOB_BLOCK_BYTES) + random.u64(..3)).saturating_sub(1);
+    if random.bool() { anywhere } else { edge.min(size - 1) }
+}
 
-impl Random {
-    fn new(seed: u64) -> Random {
-        Random(blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof())
+/// Returns whether the file has changed.
+fn damage(random: &mut Rng, path: PathBuf) -> bool {
+    let Ok(intact) = fs::read(&path) else { return false };
+    let mut bytes = intact.clone();
+    let at = random_position(random, bytes.len().max(1) as u64) as usize;
+    match random.u64(..8) {
+        0 => bytes.truncate(at),
+        1 => bytes.clear(),
+        2 => bytes.push(0),
+        3 => bytes.iter_mut().skip(at).take(4096).for_each(|byte| *byte = 0),
+        4 => bytes.rotate_left(at),
+        _ => bytes.get_mut(at).into_iter().for_each(|byte| *byte ^= 1 << random.u64(..8)),
     }
-
-    fn bytes(&mut self, count: u64) -> Vec<u8> {
-        let mut bytes = vec![0; count as usize];
-        self.0.fill(&mut bytes);
-        bytes
-    }
-
-    fn below(&mut self, limit: u64) -> u64 {
-        u64::from_le_bytes(self.bytes(8).try_into().unwrap()) % limit
-    }
-
-    /// Every other position is at the edge of a block.
-    fn position(&mut self, size: u64) -> u64 {
-        let anywhere = self.below(size);
-        let edge = (anywhere.next_multiple_of(BLOB_BLOCK_BYTES) + self.below(3)).saturating_sub(1);
-        if self.below(2) == 0 { anywhere } else { edge.min(size - 1) }
-    }
-
-    /// Returns whether the file has changed.
-    fn damage(&mut self, path: PathBuf) -> bool {
-        let Ok(intact) = fs::read(&path) else { return false };
-        let mut bytes = intact.clone();
-        let at = self.position(bytes.len().max(1) as u64) as usize;
-        match self.below(8) {
-            0 => bytes.truncate(at),
-            1 => bytes.clear(),
-            2 => bytes.push(0),
-            3 => bytes.iter_mut().skip(at).take(4096).for_each(|byte| *byte = 0),
-            4 => bytes.rotate_left(at),
-            _ => bytes.get_mut(at).into_iter().for_each(|byte| *byte ^= 1 << self.below(8)),
-        }
-        fs::write(path, &bytes).unwrap();
-        bytes != intact
-    }
+    fs::write(path, &bytes).unwrap();
+    bytes != intact
 }
 
 /// A store with one blob.
@@ -63,7 +46,8 @@ impl Fixture {
     fn new(size: u64) -> Fixture {
         let dir = Scratch::create();
         let blobs = Blobs::open(&dir).unwrap();
-        let value = Random::new(size).bytes(size);
+        let mut value = vec![0; size as usize];
+        Rng::with_seed(size).fill(&mut value);
         let mut writer = blobs.create().unwrap();
         writer.write(&value).unwrap();
         let (hash, _) = writer.finish().unwrap();
@@ -111,20 +95,20 @@ async fn no_damage_lets_a_wrong_byte_out() {
     let mut failed = 0;
     let mut served_beside_damage = 0;
     for seed in 0..120 {
-        let mut random = Random::new(seed);
+        let mut random = Rng::with_seed(seed);
         let size = sizes[seed as usize % sizes.len()];
         let mut fixture = Fixture::new(size);
         let mut is_damaged = false;
         for _ in 0..10 {
-            match random.below(6) {
-                0 | 1 => is_damaged |= random.damage(fixture.blob_file()),
-                2 => drop(random.damage(fixture.checksums_file())),
+            match random.u64(..6) {
+                0 | 1 => is_damaged |= damage(&mut random, fixture.blob_file()),
+                2 => drop(damage(&mut random, fixture.checksums_file())),
                 3 => drop(fs::remove_file(fixture.checksums_file())),
                 4 => fixture.held = Arc::new(Holdings::new(Blobs::open(&fixture.dir).unwrap(), 1)),
                 _ => fixture.has_space = !fixture.has_space,
             }
-            let [one, other] = [(); 2].map(|()| random.position(size));
-            let range = if random.below(5) == 0 { 0..size } else { one.min(other)..one.max(other) + 1 };
+            let [one, other] = [(); 2].map(|()| random_position(&mut random, size));
+            let range = if random.u64(..5) == 0 { 0..size } else { one.min(other)..one.max(other) + 1 };
             let expected = &fixture.value[range.start as usize..range.end as usize];
             match all(fixture.serve(range)).await {
                 Ok(bytes) => {

@@ -113,24 +113,24 @@ fn cameras_lose_entries_and_values_by_age_before_another_trash_loses_any() {
 fn purge_for_space_frees_what_is_wanted_and_takes_earliest_versions_last() {
     let mut purged_earliest = 0;
     for seed in 0..60_u64 {
-        let mut state = seed;
-        let mut below = |end: u64| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (state >> 33) % end
-        };
+        let mut random = fastrand::Rng::with_seed(seed);
         let mut scenario = Scenario::begin();
         ["docs", "photos"]
             .into_iter()
             .for_each(|name| scenario.make_with_trash(name, BucketRules::default(), DAY_S));
-        for _ in 0..below(80) {
-            let name = format!("{}/{}", ["docs", "photos"][below(2) as usize], below(6));
+        for _ in 0..random.u64(..80) {
+            let name = format!("{}/{}", ["docs", "photos"][random.usize(..2)], random.u64(..6));
             // Few contents, so that keys and entries share blobs.
-            if below(4) == 0 { scenario.delete(&name) } else { scenario.write_blob(&name, below(30) as u8) }
+            if random.u64(..4) == 0 {
+                scenario.delete(&name)
+            } else {
+                scenario.write_blob(&name, random.u8(..30))
+            }
         }
         let keys = BTreeSet::from_iter(scenario.trashed());
         let names = scenario.names();
         let bytes = scenario.blob_bytes();
-        let wanted = (1 + below(20)) * MB;
+        let wanted = random.u64(1..=20) * MB;
         scenario.run_pass(wanted);
         let left = scenario.trashed();
         let freed = bytes - scenario.blob_bytes();
