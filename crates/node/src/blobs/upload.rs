@@ -21,13 +21,12 @@ use replica::BlobAcks;
 use storage::BlobHash;
 use tokio::{
     task::{JoinSet, spawn_blocking},
-    time::{Instant, sleep, timeout, timeout_at},
+    time::{Instant, sleep, timeout_at},
 };
 
 use super::{Push, push::AckRequest};
 use crate::{
     Error, Member, Node,
-    disk::SPACE_TIMEOUT,
     engine::EngineStatus,
     error::{not_executed, rejected},
     holdings::{Sink, SinkError},
@@ -115,7 +114,7 @@ impl Upload {
         if !self.node.disk.takes_data().await {
             return Err(UploadError::NoSpace);
         }
-        if quorum_needs_unfit_disk(&self.node).await {
+        if quorum_needs_unfit_disk(&self.node) {
             return Err(UploadError::QuorumNeedsUnfitDisk);
         }
         // Fail now and not after the last byte, so that the client can start again at the new leader.
@@ -233,12 +232,9 @@ impl Upload {
 }
 
 /// No eviction ends that, so the client is told before its timeout leaves the outcome unknown.
-async fn quorum_needs_unfit_disk(node: &Node) -> bool {
-    if node.disk.findings.lock().unwrap().review.unfit.is_empty() {
-        return false;
-    }
-    let mut status = node.member().expect("an upload runs on a member").engine.watch();
-    timeout(SPACE_TIMEOUT, status.wait_for(|status| !status.refusing)).await.is_err()
+fn quorum_needs_unfit_disk(node: &Node) -> bool {
+    let is_blocked = node.disk.findings.lock().unwrap().review.blocks_quorum;
+    is_blocked && node.member().is_some_and(|member| member.engine.status().refusing)
 }
 
 /// Returns once another node leads. A disk that hangs would keep an upload waiting long after that.

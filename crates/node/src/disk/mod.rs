@@ -47,6 +47,8 @@ pub struct Findings {
 pub struct DiskReview {
     pub crowded_voters: Vec<NodeId>,
     pub unfit: Vec<UnfitDisk>,
+    /// The quorum needs a disk that is full and does not fit, so waiting for space is of no use.
+    pub blocks_quorum: bool,
     pub shortened_by: Option<NodeId>,
     /// No measurement is outstanding.
     pub is_complete: bool,

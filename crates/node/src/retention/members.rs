@@ -1,7 +1,7 @@
 //! What the other members report about their disks.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -9,6 +9,7 @@ use std::{
 use dial::Channel;
 use proto::v1::{self as wire, raft_client::RaftClient};
 use raft::{Membership, NodeId};
+use replica::Input;
 use rules::health::is_far_behind;
 use tokio::{
     task::JoinSet,
@@ -35,6 +36,8 @@ pub struct DiskReports {
     reports: BTreeMap<NodeId, (Instant, Report)>,
     /// The members that the next request asks to measure their capacity, and whether all data fits there.
     to_measure: BTreeMap<NodeId, Option<bool>>,
+    /// The members that were last told that it does not.
+    too_small: BTreeSet<NodeId>,
 }
 
 /// What this node reports.
@@ -110,10 +113,21 @@ impl DiskReports {
         }
         self.to_measure =
             to_measure.into_iter().map(|id| (id, disks[&id].fits_backlog(low_mark_bytes))).collect();
+        if self.has_a_disk_come_to_fit() {
+            member.engine.inbox().complete([Input::CheckpointUnusable]);
+        }
         let reserve_bytes = node.disk.transfers.reserve_bytes.load(Ordering::Relaxed);
         let own = disks.get_mut(&node.id).expect("every report has a disk");
         own.spare_bytes = own.spare_bytes.saturating_sub_unsigned(reserve_bytes);
         disks
+    }
+
+    fn has_a_disk_come_to_fit(&mut self) -> bool {
+        let fits = |id: &NodeId| self.to_measure.get(id).copied().flatten();
+        let has_come_to_fit = self.too_small.iter().any(|id| fits(id) == Some(true));
+        let is_too_small = |id: &&NodeId| fits(id).map_or(self.too_small.contains(id), |fits| !fits);
+        self.too_small = self.to_measure.keys().filter(is_too_small).copied().collect();
+        has_come_to_fit
     }
 
     /// The report of the member that protects the most; `None` if none has answered.

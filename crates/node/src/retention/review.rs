@@ -60,6 +60,9 @@ pub fn review(disks: &[ClassifiedDisk], load: Load, buckets: &[Bucket], named: O
             review.crowded_voters.push(member.id);
         }
     }
+    let up = disks.iter().filter(|member| member.disk.role == DiskRole::Voter);
+    let usable = up.filter(|member| member.fit != DiskFit::TooSmall || member.disk.has_space);
+    review.blocks_quorum = !review.unfit.is_empty() && usable.count() < load.quorum;
     let least_used_bytes = voters().map(|(_, complete)| complete.used_bytes).min().unwrap_or(0);
     review.shortened_by = fullest
         .filter(|(member, disk)| shortens_history(*disk, least_used_bytes, load, named == Some(member.id)))

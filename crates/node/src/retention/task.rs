@@ -147,6 +147,7 @@ impl RetentionTask {
         };
         let awaits_measurement = !review.is_complete;
         node.disk.findings.lock().unwrap().review = review;
+        self.publish_reclaiming(node);
         node.disk.headroom.measured(can_free.then_some(target.headroom_bytes));
         // After a failure, the chooser has moved past entries that are still there.
         let is_done = self
@@ -162,6 +163,7 @@ impl RetentionTask {
     async fn run_as_follower(&mut self, node: &Arc<Node>, member: &Member) {
         self.leader = LeaderState::default();
         node.disk.findings.lock().unwrap().review = DiskReview::default();
+        self.publish_reclaiming(node);
         if self.view.has_delete_oldest_bucket() {
             self.adopt_leader_report(node, member).await;
         } else {
@@ -198,11 +200,16 @@ impl RetentionTask {
         node.disk.shared_bytes.store(shared_bytes, Ordering::Relaxed);
         node.counts.set_buckets(&self.view.buckets);
         node.timekeeper.set_pause(self.view.pause_s());
-        node.disk.is_reclaiming.store(self.view.held.total_bytes() > 0, Ordering::Relaxed);
+        self.publish_reclaiming(node);
         let low_mark_bytes = node.disk.space.borrow().low_mark_bytes;
         node.disk.allowance.reserve(self.view.reservation(low_mark_bytes));
         self.update_peak(node).await;
         Ok(())
+    }
+
+    fn publish_reclaiming(&self, node: &Node) {
+        let is_blocked = node.disk.findings.lock().unwrap().review.blocks_quorum;
+        node.disk.is_reclaiming.store(self.view.held.total_bytes() > 0 && !is_blocked, Ordering::Relaxed);
     }
 
     async fn update_peak(&mut self, node: &Node) {

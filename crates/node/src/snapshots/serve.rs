@@ -39,7 +39,7 @@ pub async fn give_offered(node: Arc<Node>, copy: Arc<dyn StateStore>, after: Vec
     };
     let state = node.state.get();
     if let (Ok(Ok(_)), Some(member)) = (spawn_blocking(move || state.get_local(&key)).await, node.member()) {
-        member.engine.inbox().complete([Input::CheckpointUnreadable]);
+        member.engine.inbox().complete([Input::CheckpointUnusable]);
     }
 }
 

@@ -76,8 +76,8 @@ pub enum Input {
     Flushed(LogId),
     /// A frozen copy of the state at this position can be fetched from this node.
     Checkpointed(LogId),
-    /// The frozen copy cannot be read to its end. A newer one is made for the peers that need it.
-    CheckpointUnreadable,
+    /// The frozen copy cannot be read to its end, or is too large for a peer. A newer one is made for those that need it.
+    CheckpointUnusable,
     /// Whether the disk needs the space that a frozen copy holds. Meanwhile, peers wait for their snapshot.
     CheckpointsPaused(bool),
     /// A fetched snapshot is verified, and durable under its generation.

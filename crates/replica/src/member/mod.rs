@@ -201,8 +201,8 @@ impl Replica {
             }
             Input::ApplyPostponed => self.applying = false,
             Input::CheckpointsPaused(paused) => self.checkpoints_paused = paused,
-            Input::CheckpointUnreadable if self.checkpointing => {}
-            Input::CheckpointUnreadable => self.drop_checkpoint(),
+            Input::CheckpointUnusable if self.checkpointing => {}
+            Input::CheckpointUnusable => self.drop_checkpoint(),
             Input::Flushed(flushed) => self.cut_log(flushed),
             Input::Checkpointed(mark) => {
                 self.checkpointing = false;

@@ -105,7 +105,7 @@ fn unreadable_checkpoint_is_replaced_while_a_peer_wants_it() {
         stage.give(Input::Checkpointed(id(stage.term(), stage.replica.applied())));
         lack(&mut stage);
         assert_eq!(stage.checkpoints, made);
-        stage.give(Input::CheckpointUnreadable);
+        stage.give(Input::CheckpointUnusable);
         for _ in 0..5 {
             stage.give(Input::Tick);
             lack(&mut stage);

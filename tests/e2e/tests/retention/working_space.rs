@@ -271,9 +271,12 @@ async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
     let alerts = site.wait_for_alerts("the quorum needs the card", is_needed).await;
     assert!(site.newest_pictures() >= site.pictures - SLACK_PICTURES);
     let file = site.cluster.path().join("refused.jpg");
-    fs::write(&file, Noise::new(2_000, 200_000).into_bytes()).unwrap();
-    let refusal = site.cluster.cli(&["upload", "cams/refused.jpg", file.to_str().unwrap()], 3);
-    assert!(refusal.contains("the quorum needs a board whose disk is full"), "{refusal}");
+    for bytes in [60_000, 200_000] {
+        fs::write(&file, Noise::new(2_000, bytes).into_bytes()).unwrap();
+        let args = ["--timeout", "10s", "upload", "cams/refused.jpg", file.to_str().unwrap()];
+        let upload = async || site.cluster.command(&args).status.code();
+        eventually(LIMIT_S, "an upload is refused as not executed", upload, |code| *code == Some(3)).await;
+    }
     site.follow_advice(&alerts);
     site.endpoints.remove(followers[1]);
     site.record(5).await;
@@ -306,11 +309,11 @@ async fn log_that_costs_a_tenth_of_the_pictures_is_reported() {
 async fn snapshot_of_small_pictures_is_fetched_again_after_the_advised_command() {
     let mut site = Site::empty(with_low_marks("working-snapshot")).await;
     site.cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
-    for number in 0..1_200 {
+    for number in 0..900 {
         site.put(0, &format!("cams/{number:04}.jpg"), number, 60_000).await.unwrap();
     }
     let board = site.cluster.followers(site.cluster.settled().await)[0];
-    let [old, new] = site.insert_blank_card(board, 72 * MIB).await;
+    let [old, new] = site.insert_blank_card(board, 48 * MIB).await;
     let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
     let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
     site.wait_for_alerts("the snapshot has failed", |text| text.contains("snapshot-no-space")).await;

@@ -378,7 +378,9 @@ impl World {
             return Ok(());
         }
         let lacks_much = |board: &Board| !board.is_off && self.missing_bytes(board) > 2 * LOW_MARK_BYTES;
-        let Some(at) = self.boards.iter().position(lacks_much) else { return Ok(()) };
+        // One that counts lacks files only while the others leave no quorum.
+        let mut left_out = (0..self.boards.len()).filter(|at| !self.counted.contains(&NodeId(*at as u64)));
+        let Some(at) = left_out.find(|at| lacks_much(&self.boards[*at])) else { return Ok(()) };
         let named = self.review.unfit.iter().find(|disk| disk.id == NodeId(at as u64));
         let remedy = &named.ok_or(Violation::UnfitDiskNotNamed)?.remedy;
         let Some((_, size)) = remedy.split_once("bucket set cams --max ") else { return Ok(()) };
