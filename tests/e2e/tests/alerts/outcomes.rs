@@ -96,17 +96,22 @@ async fn lost_quorum_is_resolved_although_its_sender_has_died() {
     expect(&hook, seen, &[&format!("resolved no-quorum {name}"), &down]).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[test]
 #[ignore = "end-to-end"]
-async fn address_that_nobody_holds_is_reported() {
-    let mut cluster = Cluster::new("alerts-address", 1, Discovery::Alone);
-    // Nothing assigns it, or connects to it.
-    cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", "192.0.2.50");
-    let (cluster, hook) = (formed(cluster).await, Webhook::start(Some(200)));
-    cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
-    let unable = format!("firing cannot-take-over {}", cluster.nodes[0].name);
-    expect(&hook, &mut 0, &[&format!("firing address-unheld {}", cluster.name()), &unable]).await;
-    assert!(cluster.cli(&["status", "--check"], 10).contains("no board holds the shared address"));
+fn address_that_nobody_holds_is_reported() {
+    e2e::in_sandbox(async || {
+        // The address has to be in a subnet of the board.
+        let mut ip = std::process::Command::new("ip");
+        assert!(ip.args(["address", "add", "192.0.2.1/24", "dev", "lo"]).status().unwrap().success());
+        let mut cluster = Cluster::new("alerts-address", 1, Discovery::Alone);
+        // Nothing assigns it, or connects to it.
+        cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", "192.0.2.50");
+        let (cluster, hook) = (formed(cluster).await, Webhook::start(Some(200)));
+        cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
+        let unable = format!("firing cannot-take-over {}", cluster.nodes[0].name);
+        expect(&hook, &mut 0, &[&format!("firing address-unheld {}", cluster.name()), &unable]).await;
+        assert!(cluster.cli(&["status", "--check"], 10).contains("no board holds the shared address"));
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
