@@ -30,7 +30,7 @@ pub enum Command {
     Soak(SoakArgs),
     /// Build the programs of released versions from their commits, for the stage `released`
     BuildReleased {
-        /// Such as 0.1.0 [default: all]
+        /// Such as 0.1.0, or `previous` [default: all]
         #[arg(value_name = "VERSION")]
         versions: Vec<String>,
     },
@@ -64,6 +64,9 @@ pub struct TestArgs {
     /// The stages to run, in this order
     #[arg(value_name = "STAGE", value_parser = stage_names(), default_values = stage::DEFAULT)]
     stages: Vec<String>,
+    /// Run the end-to-end tests whose names begin like this, such as ftp:: or cluster::kills::random
+    #[arg(long, value_name = "NAME", conflicts_with = "stages")]
+    pub only: Option<String>,
     /// Time limit for all stages together, as in 90s, 80m or 2h
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub deadline: Option<Duration>,
@@ -83,6 +86,9 @@ pub struct TestArgs {
 
 impl TestArgs {
     pub fn stages(&self) -> Vec<&'static Stage> {
+        if let Some(only) = &self.only {
+            return stage::ALL.iter().filter(|stage| stage.has_tests_like(only)).collect();
+        }
         // `all` leaves out `stories`, whose tests the other stages contain.
         let selects =
             |name: &str, stage: &Stage| stage.name == name || (name == "all" && stage.name != "stories");
@@ -238,6 +244,8 @@ mod tests {
         let stages = |line| test_args(line).stages().iter().map(|stage| stage.name).collect::<Vec<_>>();
         assert_eq!(stages("test cluster unit"), ["cluster", "unit"]);
         assert_eq!(stages("test"), stage::DEFAULT);
+        assert_eq!(stages("test --only ftp"), ["pictures"]);
+        assert_eq!(stages("test --only mirror::proof::"), ["keys"]);
         assert_eq!(
             stages("test all"),
             [

@@ -8,6 +8,7 @@ use std::process::Command;
 
 use crate::apt;
 use crate::args::{BenchArgs, Peer};
+use crate::http_clients;
 use crate::packages;
 use crate::shell;
 use crate::unpacked::Unpacked;
@@ -25,6 +26,9 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
     if args.options.cards {
         packages::install_missing(packages::CARDS)?;
+    }
+    if args.options.is_idle() {
+        http_clients::fetch_rclone();
     }
     Profile::Release.build(&["server", "client", "bench"])?;
     let mut bench = Command::new(Profile::Release.dir().join("bench"));

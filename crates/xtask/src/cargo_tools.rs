@@ -15,6 +15,8 @@ pub struct Tool {
 pub const CARGO_DEB: Tool = Tool { name: "cargo-deb", version: "3.8.0" };
 /// The newest release. `packaging/cross/shim` is written for it.
 pub const CROSS: Tool = Tool { name: "cross", version: "0.2.5" };
+/// Runs the end-to-end tests.
+pub const NEXTEST: Tool = Tool { name: "cargo-nextest", version: "0.9.143" };
 
 impl Tool {
     /// Returns the path of the program.

@@ -18,6 +18,9 @@ while read -r verb group; do
     forget) groups="${groups%% $group *} ${groups#* $group }" ;;
     esac
 done
+# nextest gives each test a group of its own, and needs a moment to pass the signal on.
+for group in $groups; do kill -s TERM -- "-$group" 2>/dev/null && grace=1; done
+sleep "${grace:-0}"
 for group in $groups; do kill -s KILL -- "-$group" 2>/dev/null; done
 if [ -n "$1" ]; then rm -rf -- "$1"; fi
 "#;
@@ -65,15 +68,6 @@ impl Drop for Janitor {
     }
 }
 
-/// Kills a child started by [`Janitor::spawn`], with its whole group.
-pub fn kill_group(child: &Child) {
-    let _ = Command::new("sh")
-        .arg("-c")
-        .arg(format!("kill -s KILL -- -{}", child.id()))
-        .stderr(Stdio::null())
-        .status();
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -99,7 +93,7 @@ mod tests {
         }
         for index in [1, 2] {
             assert!(children[index].try_wait().unwrap().is_none(), "child {index} lives on");
-            kill_group(&children[index]);
+            children[index].kill().unwrap();
             children[index].wait().unwrap();
         }
     }

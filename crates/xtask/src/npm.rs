@@ -9,7 +9,7 @@ use crate::shell;
 use crate::workspace;
 
 /// Fetches `packages`, each as `NAME@VERSION`, into `npm/<dir>/node_modules` in the target directory, unless
-/// they are there. Prints why they could not be fetched; the tests that need them report that they were skipped.
+/// they are there. Prints why they could not be fetched; the tests that need them then fail.
 pub fn fetch(dir: &str, packages: &[&str]) {
     if let Err(message) = install(dir, packages) {
         println!("{message}");

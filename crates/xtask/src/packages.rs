@@ -59,8 +59,23 @@ const XZ: Package =
 /// Needed by tests with the data of released versions.
 pub const CLUSTER: &[Package] = &[CURL, XZ];
 
-/// Needed by the stage `stories`, which has both power cuts and released data.
-pub const STORIES: &[Package] = &[E2FSPROGS, EATMYDATA, CURL, XZ];
+/// Needed by the light end-to-end tests.
+pub const STORIES: &[Package] = &[
+    E2FSPROGS,
+    EATMYDATA,
+    CURL,
+    XZ,
+    IPROUTE2,
+    KEEPALIVED,
+    PYTHON_VENV,
+    NPM,
+    OPENSSL,
+    CHROMIUM,
+    CHROMEDRIVER,
+    LFTP,
+    BUSYBOX,
+    UNZIP,
+];
 
 /// Needed by the benchmark on models of SD cards.
 pub const CARDS: &[Package] = &[
@@ -84,6 +99,9 @@ const KEEPALIVED: Package = Package {
     why: "moves the shared address",
     present: || has_system_tool("keepalived"),
 };
+
+/// Needed to give each end-to-end test a network of its own.
+pub const ISOLATION: &[Package] = &[IPROUTE2];
 
 /// Needed by tests that give nodes their own network.
 pub const LAN: &[Package] = &[IPROUTE2, CURL, KEEPALIVED, PYTHON_VENV];
@@ -148,6 +166,19 @@ const CHROMIUM: Package =
 const JDK: Package =
     Package { name: "default-jdk-headless", why: "builds clients in Java", present: || has_tool("javac") };
 
+const LFTP: Package =
+    Package { name: "lftp", why: "is an FTP client of the tests", present: || has_tool("lftp") };
+const BUSYBOX: Package =
+    Package { name: "busybox", why: "has the FTP client of many cameras", present: || has_tool("busybox") };
+const CHROMEDRIVER: Package = Package {
+    name: "chromium-driver",
+    why: "lets tests control the browser",
+    present: || has_tool("chromedriver"),
+};
+const OPENSSL: Package =
+    Package { name: "openssl", why: "makes the tests' certificates", present: || has_tool("openssl") };
+const UNZIP: Package = Package { name: "unzip", why: "reads zip archives", present: || has_tool("unzip") };
+
 /// Needed by the linters for scripts.
 pub const LINT: &[Package] = &[
     NPM,
@@ -163,8 +194,7 @@ pub const RELEASED: &[Package] =
     &[Package { name: "python3", why: "runs the comparison", present: || has_tool("python3") }];
 
 /// Needed by tests of notifications.
-pub const ALERTS: &[Package] =
-    &[Package { name: "openssl", why: "makes a certificate for ntfy", present: || has_tool("openssl") }];
+pub const ALERTS: &[Package] = &[OPENSSL];
 
 /// Needed by tests with HTTP and S3 clients.
 pub const HTTP: &[Package] = &[
@@ -174,7 +204,7 @@ pub const HTTP: &[Package] = &[
     PYTHON_VENV,
     CHROMIUM,
     Package { name: "libnss3-tools", why: "makes Chromium trust a CA", present: || has_tool("certutil") },
-    Package { name: "openssl", why: "signs certificates for public names", present: || has_tool("openssl") },
+    OPENSSL,
     Package { name: "gnutls-bin", why: "is a TLS client", present: || has_tool("gnutls-cli") },
     JDK,
     Package { name: "libmbedtls-dev", why: "builds a TLS client", present: || has_library("libmbedtls.so") },
@@ -189,15 +219,11 @@ pub const PICTURES: &[Package] = &[
     E2FSPROGS,
     IPROUTE2,
     NPM,
-    Package { name: "lftp", why: "is an FTP client of the tests", present: || has_tool("lftp") },
-    Package { name: "busybox", why: "has the FTP client of many cameras", present: || has_tool("busybox") },
+    LFTP,
+    BUSYBOX,
     Package { name: "ffmpeg", why: "takes pictures from a camera's stream", present: || has_tool("ffmpeg") },
     CHROMIUM,
-    Package {
-        name: "chromium-driver",
-        why: "lets tests control the browser",
-        present: || has_tool("chromedriver"),
-    },
+    CHROMEDRIVER,
     Package {
         name: "webkit2gtk-driver",
         why: "has Safari's engine",
@@ -209,7 +235,7 @@ pub const PICTURES: &[Package] = &[
         why: "lets WebKit play H.264",
         present: || has_library("gstreamer-1.0/libgstlibav.so"),
     },
-    Package { name: "unzip", why: "reads zip archives", present: || has_tool("unzip") },
+    UNZIP,
     Package { name: "libarchive-tools", why: "reads them as streams", present: || has_tool("bsdtar") },
     JDK,
 ];

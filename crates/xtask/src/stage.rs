@@ -1,4 +1,4 @@
-//! The stages of `cargo xtask test`: what each one runs and how long it may take.
+//! The stages of `cargo xtask test`: what each one needs and runs.
 //!
 //! All stages share one build with plain `cargo test`: they select the whole workspace, and set no RUSTFLAGS.
 //! Only the simulator and the control server are built separately, because they need the feature `planted`.
@@ -16,11 +16,12 @@ use crate::engine::Engine;
 use crate::http_clients;
 use crate::install;
 use crate::lint;
+use crate::nextest;
 use crate::npm;
 use crate::packages::{self, Package};
 use crate::pictures;
 use crate::released;
-use crate::shipped;
+use crate::selection::Selection;
 use crate::step::{Kind, RELEASE_VARIABLE, Step};
 use crate::unpacked::Unpacked;
 use crate::workspace::{self, Profile};
@@ -31,12 +32,12 @@ pub struct Stage {
     pub about: &'static str,
     /// Needed in addition to those for the build.
     pub packages: &'static [Package],
-    /// On two cores, once the programs are built.
-    minutes: u64,
+    /// How the names of its end-to-end tests begin.
+    tests: &'static [&'static str],
     steps: fn(Profile) -> Vec<Step>,
 }
 
-/// The stages that run when none is named. They test each guarantee once.
+/// The stages that run when none is named.
 pub const DEFAULT: [&str; 5] = ["unit", "sim", "stories", "robustness", "released"];
 
 pub const ALL: &[Stage] = &[
@@ -44,37 +45,37 @@ pub const ALL: &[Stage] = &[
         name: "unit",
         about: "rustfmt, clippy, and every test that needs no running cluster",
         packages: &[],
-        minutes: 8,
+        tests: &[],
         steps: unit,
     },
     Stage {
         name: "lint",
         about: "rustdoc, ShellCheck, actionlint, Ruff, mypy, ESLint and tsc",
         packages: packages::LINT,
-        minutes: 2,
+        tests: &[],
         steps: lint::steps,
     },
     Stage {
         name: "sim",
         about: "the simulator: thousands of seeds under every fault, planted bugs that must be found",
         packages: &[],
-        minutes: 5,
+        tests: &[],
         steps: simulation,
     },
     Stage {
         name: "stories",
-        about: "one end-to-end test for each guarantee, with a short round of power cuts; contained in \
-                the stages that follow",
+        about: "all light end-to-end tests, side by side, with a short round of power cuts; contained in the \
+                stages that follow",
         packages: packages::STORIES,
-        minutes: 7,
-        steps: smoke_tests,
+        tests: &[],
+        steps: light_tests,
     },
     Stage {
         name: "robustness",
         about: "cameras on three boards with full cards, under faults that a seed chooses, judged only by the \
                 outcome; needs root",
         packages: packages::ROBUSTNESS,
-        minutes: 9,
+        tests: &["robustness::"],
         steps: robustness,
     },
     Stage {
@@ -82,7 +83,7 @@ pub const ALL: &[Stage] = &[
         about: "the same commands and requests with each released version and with this one, compared; \
                 needs `cargo xtask build-released` first",
         packages: packages::RELEASED,
-        minutes: 3,
+        tests: &[],
         steps: released,
     },
     Stage {
@@ -90,14 +91,14 @@ pub const ALL: &[Stage] = &[
         about: "real processes: kills, restarts, discovery, uploads, membership, snapshots, damaged disks, \
                 bad input",
         packages: packages::CLUSTER,
-        minutes: 7,
+        tests: &["cluster::"],
         steps: cluster,
     },
     Stage {
         name: "keys",
         about: "watches, transactions, keys that expire, locks, backups, mirrors and damaged disks, while nodes die",
         packages: packages::KEYS,
-        minutes: 28,
+        tests: &["backup::", "commands::", "keys::", "manual::", "mirror::", "repair::"],
         steps: keys,
     },
     Stage {
@@ -105,7 +106,7 @@ pub const ALL: &[Stage] = &[
         about: "S3 clients and malformed requests, while the leader \
                 dies; writes 30 GB",
         packages: packages::HTTP,
-        minutes: 15,
+        tests: &["http::"],
         steps: http,
     },
     Stage {
@@ -113,21 +114,21 @@ pub const ALL: &[Stage] = &[
         about: "cameras: the web page in a browser, real pictures, cards that fill, many \
                 files, FTP, retention; writes 60 GB, and needs root for its disk images",
         packages: packages::PICTURES,
-        minutes: 45,
+        tests: &["ftp::", "page::", "pictures::", "retention::"],
         steps: cameras,
     },
     Stage {
         name: "alerts",
         about: "notifications to a webhook and a real ntfy server, while boards and cameras fail",
         packages: packages::ALERTS,
-        minutes: 7,
+        tests: &["alerts::"],
         steps: alerts,
     },
     Stage {
         name: "power",
         about: "power cuts of one node and of all under load; needs root, for its disk images",
         packages: packages::POWER,
-        minutes: 7,
+        tests: &["power::"],
         steps: power,
     },
     Stage {
@@ -135,7 +136,7 @@ pub const ALL: &[Stage] = &[
         about: "boards on a network inside this machine: formation, partitions, moving addresses, the \
                 shared address, slow cards, attackers; needs root",
         packages: packages::LAN,
-        minutes: 20,
+        tests: &["lan::", "stale_reads::"],
         steps: lan,
     },
     Stage {
@@ -143,7 +144,7 @@ pub const ALL: &[Stage] = &[
         about: "Debian packages: lintian, then install, upgrade, remove, purge on boards in containers; \
                 needs root and a container engine",
         packages: packages::PACKAGE,
-        minutes: 6,
+        tests: &["system::package::"],
         steps: package,
     },
     Stage {
@@ -151,7 +152,7 @@ pub const ALL: &[Stage] = &[
         about: "flashed boards, each a container with systemd: apt install, mDNS, power, addresses, \
                 the shared address, watchdog, cloud-init; needs root and a container engine",
         packages: packages::BOARDS,
-        minutes: 14,
+        tests: &["system::board::"],
         steps: board,
     },
     Stage {
@@ -159,7 +160,7 @@ pub const ALL: &[Stage] = &[
         about: "the container image and compose.yaml: health, stopping, volumes, one node growing to three; \
                 needs root and a container engine",
         packages: packages::CONTAINER,
-        minutes: 4,
+        tests: &["system::container::"],
         steps: container,
     },
     Stage {
@@ -167,7 +168,7 @@ pub const ALL: &[Stage] = &[
         about: "the Ansible collection: lints, then blank boards in containers to a cluster, changes and \
                 upgrades under load; needs root and a container engine",
         packages: packages::ANSIBLE,
-        minutes: 70,
+        tests: &["system::ansible"],
         steps: ansible,
     },
     Stage {
@@ -175,7 +176,7 @@ pub const ALL: &[Stage] = &[
         about: "the archive and `cargo install --git`, each with the README's example on a minimal Debian 12; \
                 compiles both programs again; needs root and a container engine",
         packages: packages::INSTALL,
-        minutes: 20,
+        tests: &["system::install::"],
         steps: without_packages,
     },
     Stage {
@@ -183,7 +184,7 @@ pub const ALL: &[Stage] = &[
         about: "the programs for the boards, cross-built: what they require of a board, and clusters of them \
                 under QEMU; needs docker",
         packages: packages::ARM64_TESTS,
-        minutes: 12,
+        tests: &["system::arm64::"],
         steps: arm64,
     },
     Stage {
@@ -191,7 +192,7 @@ pub const ALL: &[Stage] = &[
         about: "the arm64 packages on whole boards in QEMU, with Debian 13's kernels: the README, the shared address, \
                 power cuts, also during an upgrade; four parts of at most 45 minutes; needs root and docker",
         packages: packages::EMULATED,
-        minutes: 90,
+        tests: &[],
         steps: emulated,
     },
 ];
@@ -216,14 +217,9 @@ const PROMTOOL: Unpacked =
     Unpacked { dir: "prometheus", packages: &["prometheus"], program: "usr/bin/promtool" };
 
 impl Stage {
-    /// The expected duration, given what the target directory already contains.
-    pub fn budget_minutes(&self, profile: Profile) -> u64 {
-        self.minutes
-            + match self.name {
-                "sim" => 0,
-                "arm64" | "emulated" => profile.first_build_minutes() + shipped::first_build_minutes(),
-                _ => profile.first_build_minutes(),
-            }
+    /// Whether the name of one of its end-to-end tests could begin like this.
+    pub fn has_tests_like(&self, start: &str) -> bool {
+        self.tests.iter().any(|prefix| prefix.starts_with(start) || start.starts_with(prefix))
     }
 
     pub fn steps(&self, profile: Profile) -> Vec<Step> {
@@ -238,14 +234,13 @@ fn unit(profile: Profile) -> Vec<Step> {
     // editor's `cargo check`. Its incremental cache would cost more to write than one run gains from it.
     let mut clippy = Profile::Dev.cargo("clippy");
     clippy.args(["--all-targets", "--", "-D", "warnings"]).env("CARGO_INCREMENTAL", "0");
-    let mut doctests = profile.cargo("test");
-    doctests.arg("--doc");
+    // The README's command, with its doc tests. A test that skips itself says so in its output.
+    let mut tests = profile.cargo("test");
+    tests.args(["--no-fail-fast", "--", "--show-output"]);
     vec![
         if_installed("cargo-fmt", Step { name: "fmt", command: fmt, kind: Kind::Check }),
         if_installed("cargo-clippy", Step { name: "clippy", command: clippy, kind: Kind::Check }),
-        // `--all-targets` would also link a test binary without tests for each program and example.
-        Step { name: "test", command: timed_tests(profile, &["--tests"]), kind: Kind::Tests(&[]) },
-        Step { name: "examples", command: doctests, kind: Kind::Tests(&[]) },
+        Step { name: "test", command: tests, kind: Kind::Tests },
     ]
 }
 
@@ -262,7 +257,7 @@ fn simulation(_: Profile) -> Vec<Step> {
     run.args(["--quiet", "--", "stage"]);
     vec![
         Step { name: "build", command: simulator("build"), kind: Kind::Preparation },
-        Step { name: "simulate", command: run, kind: Kind::Tests(&[]) },
+        Step { name: "simulate", command: run, kind: Kind::Tests },
     ]
 }
 
@@ -270,102 +265,90 @@ fn simulation(_: Profile) -> Vec<Step> {
 /// in a cluster.
 const SHORT_ROUND_CUTS: &str = "25";
 
-fn smoke_tests(profile: Profile) -> Vec<Step> {
-    let mut tests = e2e_tests(
-        profile,
-        &[
-            "cluster::kills::random_node_kills",
-            "cluster::uploads::upload_survives_leader_kill",
-            "cluster::blob_repair::damaged_blob_is_fetched_again",
-            "cluster::closed::tokens_and_logins_control_access",
-            "cluster::membership::replace_wiped_node",
-            "cluster::snapshots::snapshot_survives_leader_kill",
-            "cluster::data_loss::lost_tail_or_anchor_makes_a_new_node",
-            "cluster::mdns::two_clusters_stay_apart",
-            "cluster::reads::",
-            "cluster::compatibility::",
-            "keys::backup::backup_under_load_is_consistent",
-            "keys::state_repair::damaged_tables_are_fetched_again",
-            "keys::value_repair::damage_on_every_node_is_repaired",
-            "keys::transactions::transfers_survive_leader_kills",
-            "keys::watch::changes_arrive_once_and_in_order",
-            "http::smoke::put_and_get_survive_leader_kill",
-            "pictures::eviction::oversized_file_is_rejected_on_every_path",
-            "pictures::eviction::old_files_do_not_evict_newer_ones",
-            "pictures::folders::interrupted_transfers_resume",
-            "power::single_node_power_cuts",
-            // The control experiment: a harness that cannot detect a loss proves nothing.
-            "power::missing_syncs_are_detected",
-        ],
-    );
+fn light_tests(profile: Profile) -> Vec<Step> {
+    fetch_for_cluster();
+    fetch_for_http();
+    fetch_for_keys();
+    fetch_for_ftp();
+    print_error(AVAHI.fetch());
+    let mut tests = e2e_tests(profile, Selection::Light);
     tests.command.env("RUSTY_KV_POWER_CUTS_OF_ONE", SHORT_ROUND_CUTS);
     vec![build(profile), tests]
 }
 
 fn robustness(profile: Profile) -> Vec<Step> {
-    vec![build(profile), e2e_tests(profile, &["robustness::"])]
+    vec![build(profile), tests_of("robustness", profile)]
 }
 
 fn released(profile: Profile) -> Vec<Step> {
     let mut command = released::script("compare.py");
     command.args(["server", "client"].map(|program| profile.dir().join(program)));
-    vec![build(profile), Step { name: "compare", command, kind: Kind::Tests(&[]) }]
+    vec![build(profile), Step { name: "compare", command, kind: Kind::Tests }]
+}
+
+/// The tests that need what could not be fetched fail, and the others still run.
+fn print_error<T>(fetched: Result<T, String>) {
+    if let Err(message) = fetched {
+        println!("{message}");
+    }
+}
+
+fn fetch_for_cluster() {
+    print_error(PROMTOOL.fetch());
+}
+
+fn fetch_for_http() {
+    http_clients::fetch();
+    npm::fetch("s3", &http_clients::IN_JAVASCRIPT);
+}
+
+fn fetch_for_keys() {
+    print_error(http_clients::python());
+    http_clients::fetch_rclone();
+    http_clients::fetch_remotes();
+}
+
+fn fetch_for_ftp() {
+    npm::fetch("ftp", &["basic-ftp@6.2.8"]);
 }
 
 fn cluster(profile: Profile) -> Vec<Step> {
-    if let Err(message) = PROMTOOL.fetch() {
-        // The tests that need promtool report that they were skipped.
-        println!("{message}");
-    }
-    vec![build(profile), e2e_tests(profile, &["cluster::"])]
+    fetch_for_cluster();
+    vec![build(profile), tests_of("cluster", profile)]
 }
 
 fn http(profile: Profile) -> Vec<Step> {
-    // The tests report the programs that are missing as skipped.
-    http_clients::fetch();
-    npm::fetch("s3", &http_clients::IN_JAVASCRIPT);
-    vec![build(profile), e2e_tests(profile, &["http::"])]
+    fetch_for_http();
+    vec![build(profile), tests_of("http", profile)]
 }
 
 fn keys(profile: Profile) -> Vec<Step> {
-    // The tests of the example in Python and of mirrors report what is missing as skipped.
-    if let Err(message) = http_clients::python() {
-        println!("{message}");
-    }
-    http_clients::fetch_rclone();
-    http_clients::fetch_remotes();
-    vec![build(profile), e2e_tests(profile, &["keys::"])]
+    fetch_for_keys();
+    vec![build(profile), tests_of("keys", profile)]
 }
 
 fn cameras(profile: Profile) -> Vec<Step> {
-    // The tests report what is missing as skipped.
     pictures::fetch();
     npm::fetch("axe", &["axe-core@4.14.1"]);
-    npm::fetch("ftp", &["basic-ftp@6.2.8"]);
-    vec![build(profile), e2e_tests(profile, &["pictures::"])]
+    fetch_for_ftp();
+    vec![build(profile), tests_of("pictures", profile)]
 }
 
 fn alerts(profile: Profile) -> Vec<Step> {
-    // Without it, the test that needs it reports that it was skipped.
     conda::program("ntfy", None);
-    vec![build(profile), e2e_tests(profile, &["alerts::"])]
+    vec![build(profile), tests_of("alerts", profile)]
 }
 
 fn power(profile: Profile) -> Vec<Step> {
     let [control, copy] = control_build(profile);
-    vec![control, copy, build(profile), e2e_tests(profile, &["power::"])]
+    vec![control, copy, build(profile), tests_of("power", profile)]
 }
 
 fn lan(profile: Profile) -> Vec<Step> {
-    if let Err(message) = http_clients::python() {
-        println!("{message}");
-    }
-    if let Err(message) = AVAHI.fetch() {
-        // The one test that needs avahi reports that it was skipped.
-        println!("{message}");
-    }
+    print_error(http_clients::python());
+    print_error(AVAHI.fetch());
     let [control, copy] = control_build(profile);
-    vec![control, copy, build(profile), e2e_tests(profile, &["stale_reads::", "lan::"])]
+    vec![control, copy, build(profile), tests_of("lan", profile)]
 }
 
 fn package(profile: Profile) -> Vec<Step> {
@@ -373,7 +356,7 @@ fn package(profile: Profile) -> Vec<Step> {
         build(profile),
         pack(profile),
         lintian(&dist::test_dir(profile), Arch::host()),
-        e2e_tests(profile, &["package::"]),
+        tests_of("package", profile),
     ]
 }
 
@@ -394,9 +377,8 @@ fn among_packages(dir: &Path, script: &str) -> Command {
 }
 
 fn board(profile: Profile) -> Vec<Step> {
-    // For rclone, without which the test of the mirror reports that it was skipped.
     http_clients::fetch_rclone();
-    vec![build(profile), pack(profile), e2e_tests(profile, &["board::"])]
+    vec![build(profile), pack(profile), tests_of("board", profile)]
 }
 
 fn container(profile: Profile) -> Vec<Step> {
@@ -408,7 +390,7 @@ fn container(profile: Profile) -> Vec<Step> {
         build(profile),
         pack(profile),
         Step { name: "image", command: image, kind: Kind::Packaging },
-        e2e_tests(profile, &["container::"]),
+        tests_of("container", profile),
     ]
 }
 
@@ -445,9 +427,20 @@ fn ansible(profile: Profile) -> Vec<Step> {
         step("ansible-lint", "ansible-lint --strict --offline", Kind::Check),
         build(profile),
         pack(profile),
-        e2e_tests(profile, &["ansible::", "ansible_boards::", "ansible_check::", "ansible_disks::"]),
+        e2e_tests(
+            profile,
+            Selection::Prefixes(&[
+                "system::ansible::",
+                "system::ansible_boards::",
+                "system::ansible_check::",
+                "system::ansible_disks::",
+            ]),
+        ),
     ];
-    steps.extend(install::with_previous(e2e_tests(profile, &["ansible_upgrade::"])));
+    steps.extend(install::with_previous(e2e_tests(
+        profile,
+        Selection::Prefixes(&["system::ansible_upgrade::"]),
+    )));
     steps
 }
 
@@ -457,7 +450,7 @@ fn without_packages(profile: Profile) -> Vec<Step> {
         pack(profile),
         install::archive(profile),
         install::with_cargo(profile),
-        e2e_tests(profile, &["install::"]),
+        tests_of("install", profile),
     ]
 }
 
@@ -501,7 +494,7 @@ fn emulated(profile: Profile) -> Vec<Step> {
     for name in emulated_parts(&std::env::var(EMULATED_PARTS_VARIABLE).unwrap_or_default()) {
         let mut command = among_packages(&dist::dir(), r#"exec python3 -B "$@""#);
         command.arg(tests.join("run.py")).arg(name).arg(&images).arg(".").arg(profile.dir().join("client"));
-        steps.push(Step { name, command, kind: Kind::Tests(&[]) });
+        steps.push(Step { name, command, kind: Kind::Tests });
     }
     steps
 }
@@ -519,10 +512,7 @@ fn arm64(profile: Profile) -> Vec<Step> {
     if dist.kind != Kind::Packaging {
         return vec![dist];
     }
-    if let Err(message) = emulators::fetch() {
-        // The tests that need the emulators report that they were skipped.
-        println!("{message}");
-    }
+    print_error(emulators::fetch());
     // The tests run what is packaged, and need its symbols.
     let mut unpack = among_packages(&dist::dir(), r#""$1" . arm64 "$2""#);
     unpack
@@ -533,7 +523,7 @@ fn arm64(profile: Profile) -> Vec<Step> {
         dist,
         Step { name: "unpack", command: unpack, kind: Kind::Preparation },
         lintian(&dist::dir(), Arch::Arm64),
-        e2e_tests(profile, &["arm64::"]),
+        tests_of("arm64", profile),
     ]
 }
 
@@ -558,25 +548,14 @@ fn control_build(profile: Profile) -> [Step; 2] {
     ]
 }
 
-/// Runs the tests in `tests/e2e/tests` whose names contain one of the filters.
-fn e2e_tests(profile: Profile, filters: &'static [&'static str]) -> Step {
-    let mut command = timed_tests(profile, &["--test", "processes"]);
-    // One test at a time, because each runs several nodes, and two clusters at once would slow each other
-    // down on a small machine.
-    command.args(["--ignored", "--test-threads", "1"]).args(filters);
-    Step { name: "test", command, kind: Kind::Tests(filters) }
+/// Runs the end-to-end tests of the stage with this name.
+fn tests_of(name: &str, profile: Profile) -> Step {
+    let stage = ALL.iter().find(|stage| stage.name == name).expect("it is a stage");
+    e2e_tests(profile, Selection::Prefixes(stage.tests))
 }
 
-/// Runs the tests of these targets and makes each one report how long it took. Test binaries offer this only
-/// as an unstable option, which RUSTC_BOOTSTRAP enables. It is set only for the test binaries: if the compiler
-/// saw it, it would build everything again. Further arguments go to the test binaries.
-fn timed_tests(profile: Profile, targets: &[&str]) -> Command {
-    let mut tests = profile.cargo("test");
-    tests.args(["--config", r#"target."cfg(all())".runner = ["env", "RUSTC_BOOTSTRAP=1"]"#]);
-    tests.arg("--no-fail-fast").args(targets);
-    // The output is shown because a test that cannot run on a machine says so there.
-    tests.args(["--", "-Zunstable-options", "--report-time", "--show-output"]);
-    tests
+fn e2e_tests(profile: Profile, selection: Selection) -> Step {
+    Step { name: "test", command: nextest::command(profile), kind: Kind::EndToEnd(selection) }
 }
 
 /// Marks the step as missing if the toolchain lacks this cargo subcommand, as a minimal one does. The tool
@@ -587,4 +566,22 @@ fn if_installed(tool: &'static str, step: Step) -> Step {
         return step;
     }
     Step { kind: Kind::Missing("this toolchain lacks it: rustup component add rustfmt clippy"), ..step }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_module_of_end_to_end_tests_is_in_a_stage() {
+        for (file, parent) in [("main.rs", ""), ("system/mod.rs", "system::")] {
+            let text = std::fs::read_to_string(workspace::root().join("tests/e2e/tests").join(file)).unwrap();
+            for module in text.lines().filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';')) {
+                assert!(
+                    ALL.iter().any(|stage| stage.has_tests_like(&format!("{parent}{module}::"))),
+                    "{module}"
+                );
+            }
+        }
+    }
 }

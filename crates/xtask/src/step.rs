@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use crate::selection::Selection;
+
 /// Passes the directory of `--from` to the steps of a stage.
 pub const RELEASE_VARIABLE: &str = "RUSTY_KV_TEST_RELEASE";
 
@@ -13,8 +15,10 @@ pub struct Step {
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Kind {
-    /// Prints the result lines of test binaries, which are counted. Each of these filters must match a test.
-    Tests(&'static [&'static str]),
+    /// Prints the result lines of test binaries, which are counted.
+    Tests,
+    /// nextest, to be given these tests.
+    EndToEnd(Selection),
     /// Counts as one test.
     Check,
     /// Is counted only if it fails.

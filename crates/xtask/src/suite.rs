@@ -1,257 +1,210 @@
-//! `cargo xtask test`: runs stages one after the other within a deadline, and reports the result of each.
+//! `cargo xtask test`: runs stages one after the other, and reports the result of each.
 //!
-//! - A default stage always starts, so that a slow machine cannot pass without it. Any other starts only if its
-//!   time budget fits into the remaining time, and otherwise counts as one skipped test.
-//! - A stage that is still running at the deadline is killed and counts as failed.
-//! - A stage fails if it names a test that does not exist.
-//! - With `--no-skips`, the run fails if anything was skipped.
-//! - The output ends with a report: each stage with its time and, below it, the tests that were skipped or
-//!   failed; then the slowest tests, and the simulator's seeds and planted bugs. The very last line contains only
-//!   the totals of the tests: `N passed, N failed, N skipped`.
+//! - A stage that has not ended by the deadline fails.
+//! - The run fails if it has tested nothing, and with `--no-skips` if anything was skipped.
+//! - The output ends with a report: each stage with its time and, below it, the steps that were skipped or failed.
+//!   The very last line contains only the totals: `N passed, N failed, N skipped`.
 
-use std::io::{BufRead, BufReader, Read};
-use std::process::{ExitCode, ExitStatus, Stdio};
+use std::io::{self, BufRead, BufReader, Read};
+use std::process::{Command, ExitCode, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::args::{PROFILE_VARIABLE, TestArgs};
-use crate::failures::Failures;
-use crate::janitor::{self, Janitor};
+use crate::janitor::Janitor;
+use crate::nextest;
 use crate::packages;
 use crate::shell;
-use crate::stage::{self, Stage};
+use crate::stage::Stage;
 use crate::step::{Kind, RELEASE_VARIABLE, Step};
-use crate::tally::Tally;
-use crate::times::Times;
+use crate::totals::Totals;
 
-const POLL_MS: u64 = 50;
+const POLL: Duration = Duration::from_millis(50);
 
 pub fn run(args: &TestArgs) -> ExitCode {
     let deadline = args.deadline.map(|allowed| Instant::now() + allowed);
     let start = Instant::now();
-    let (mut total, mut times) = (Tally::default(), Times::default());
+    let mut totals = Totals::default();
     let mut report = Vec::new();
     if let Err(message) = packages::install_missing(packages::BUILD) {
-        println!("{message}");
-        total.failed += 1;
+        totals.failed += 1;
         report.push(format!("install    FAILED: {message}"));
     } else {
         for stage in args.stages() {
-            let (tally, lines) = run_stage(stage, args, deadline, &mut times);
-            total.add(tally);
-            report.extend(lines);
+            let start = Instant::now();
+            let result = run_stage(stage, args, deadline);
+            let verdict = if result.totals.failed == 0 { "ok" } else { "FAILED" };
+            let took = minutes_and_seconds(start.elapsed());
+            report.push(format!("{:<11}{verdict} in {took} ({})", stage.name, result.totals));
+            report.extend(result.notes.iter().map(|note| format!("{:<11}{note}", "")));
+            totals.add(result.totals);
         }
     }
-    println!();
-    for line in report {
-        println!("{line}");
-    }
+    println!("\n{}", report.join("\n"));
     println!("{:<11}{}", "in all", minutes_and_seconds(start.elapsed()));
-    for line in times.lines() {
-        println!("slowest    {line}");
-    }
-    if let Some(line) = total.simulation() {
-        println!("simulator  {line}");
-    }
-    if args.no_skips && total.skipped > 0 {
+    let has_forbidden_skips = args.no_skips && totals.skipped > 0;
+    if has_forbidden_skips {
         println!("FAILED: --no-skips allows no skipped test");
     }
-    println!("{}", total.tests());
-    if total.is_success(args.no_skips) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let is_empty = totals == Totals::default();
+    if is_empty {
+        println!("FAILED: no test was selected; a name begins with its folder in tests/e2e/tests");
+    }
+    println!("{totals}");
+    if totals.failed > 0 || has_forbidden_skips || is_empty { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-/// Returns the counts of the stage and its lines in the report.
-fn run_stage(
-    stage: &Stage,
-    args: &TestArgs,
-    deadline: Option<Instant>,
-    times: &mut Times,
-) -> (Tally, Vec<String>) {
-    let profile = args.profile();
-    let needed = stage.budget_minutes(profile);
-    if let Some(left) = deadline.map(minutes_left).filter(|left| !should_start(stage.name, needed, *left)) {
-        let line = format!("{:<11}skipped: needs {needed} min, {left:.1} min left", stage.name);
-        println!("\n== {line}");
-        return (Tally::one_skipped(), vec![line]);
+#[derive(Default)]
+struct StageResult {
+    totals: Totals,
+    notes: Vec<String>,
+}
+
+impl StageResult {
+    fn fail(&mut self, step: &str, reason: &str) {
+        self.totals.failed += 1;
+        self.notes.push(format!("{step}: FAILED: {reason}"));
     }
-    println!("\n== stage {} (about {needed} min)", stage.name);
-    let start = Instant::now();
-    let mut tally = Tally::default();
-    let mut notes = Vec::new();
+
+    fn skip(&mut self, step: &str, tests: usize, reason: &str) {
+        self.totals.skipped += tests as u64;
+        self.notes.push(format!("{step}: {tests} skipped: {reason}"));
+    }
+}
+
+fn run_stage(stage: &Stage, args: &TestArgs, deadline: Option<Instant>) -> StageResult {
+    println!("\n== stage {}", stage.name);
+    let mut result = StageResult::default();
+    if has_passed(deadline) {
+        result.fail("start", "the deadline has passed");
+        return result;
+    }
     if let Err(message) = packages::install_missing(stage.packages) {
-        // The tests check for what they need themselves, and report what they had to skip.
+        // Only the tests that need them fail.
         println!("{message}");
-        notes.push(format!("           install: {message}"));
+        result.notes.push(format!("install: {message}"));
     }
-    for mut step in stage.steps(profile) {
+    for mut step in stage.steps(args.profile()) {
         match &args.from {
             Some(_) if step.kind == Kind::Packaging => continue,
             Some(release) => step.command.env(RELEASE_VARIABLE, release),
             None => step.command.env_remove(RELEASE_VARIABLE),
         };
         let name = step.name;
-        let outcome = run_step(step, deadline);
-        tally.add(outcome.tally);
-        times.add(outcome.times);
-        notes.extend(outcome.notes.into_iter().map(|note| format!("           {name}: {note}")));
-        if outcome.blocks_the_rest {
+        if let Err(reason) = run_step(step, args, deadline, &mut result) {
+            result.fail(name, &reason);
             break;
         }
     }
-    let verdict = if tally.failed == 0 { "ok" } else { "FAILED" };
-    let took = minutes_and_seconds(start.elapsed());
-    let mut lines = vec![format!("{:<11}{verdict} in {took} ({})", stage.name, tally.tests())];
-    lines.extend(notes);
-    (tally, lines)
+    result
 }
 
-fn should_start(name: &str, minutes_needed: u64, minutes_left: f64) -> bool {
-    stage::DEFAULT.contains(&name) || minutes_needed as f64 <= minutes_left
-}
-
-#[derive(Default)]
-struct Outcome {
-    tally: Tally,
-    notes: Vec<String>,
-    times: Times,
-    /// The names of the tests that were started.
-    tests: Vec<String>,
-    /// The steps after this one cannot succeed.
-    blocks_the_rest: bool,
-}
-
-fn run_step(mut step: Step, deadline: Option<Instant>) -> Outcome {
-    if let Kind::Missing(reason) = step.kind {
-        println!("-- {} skipped: {reason}", step.name);
-        let tally = Tally::one_skipped();
-        return Outcome { tally, notes: vec![format!("skipped: {reason}")], ..Outcome::default() };
+/// Returns an error if the steps after this one cannot succeed.
+fn run_step(
+    step: Step,
+    args: &TestArgs,
+    deadline: Option<Instant>,
+    result: &mut StageResult,
+) -> Result<(), String> {
+    let Step { name, mut command, kind } = step;
+    if let Kind::Missing(reason) = kind {
+        result.skip(name, 1, reason);
+        return Ok(());
     }
-    println!("-- {}: {}", step.name, shell::command_line(&step.command));
-    let mut outcome = Outcome::default();
-    let success = match watch(&mut step, deadline, &mut outcome) {
-        Ok(Ended::ByItself(status)) => status.success(),
-        Ok(Ended::ByDeadline) => {
-            outcome.notes.push("FAILED: ended by the deadline".into());
-            outcome.tally.failed += 1;
-            outcome.blocks_the_rest = true;
-            return outcome;
+    println!("-- {name}: {}", shell::command_line(&command));
+    if let Kind::EndToEnd(selection) = kind {
+        let only = args.only.as_deref().unwrap_or("");
+        let (runnable, impossible) = nextest::add_tests(&mut command, args.profile(), selection, only)?;
+        if impossible > 0 {
+            result.skip(name, impossible, "they need root or Docker");
         }
-        Err(error) => {
-            outcome.notes.push(format!("FAILED to run: {error}"));
-            false
+        if runnable == 0 {
+            return Ok(());
+        }
+    }
+    let (is_success, output) = watch(command, deadline).map_err(|error| error.to_string())?;
+    let totals = match kind {
+        Kind::EndToEnd(_) => Totals::of_nextest(&output),
+        Kind::Tests => Totals::of_cargo(&output),
+        Kind::Check => Totals { passed: is_success.into(), ..Totals::default() },
+        Kind::Preparation | Kind::Packaging | Kind::Missing(_) => {
+            return if is_success { Ok(()) } else { Err("see its output".into()) };
         }
     };
-    match (step.kind, success) {
-        (Kind::Check, true) => outcome.tally.passed += 1,
-        (Kind::Tests(_), false) if outcome.tally.failed > 0 => {}
-        (Kind::Tests(_), true) if outcome.tally.is_blank() => {
-            outcome.tally.failed += 1;
-            outcome.notes.push("FAILED: no test was run".into());
-        }
-        (_, false) => {
-            outcome.tally.failed += 1;
-            outcome.notes.push("FAILED".into());
-            outcome.blocks_the_rest = matches!(step.kind, Kind::Preparation | Kind::Packaging);
-        }
-        _ => {}
+    result.totals.add(totals);
+    if totals.failed > 0 {
+        result.notes.push(format!("{name}: FAILED: its output ends with the names of the tests"));
+    } else if !is_success {
+        result.fail(name, "see its output");
+    } else if totals == Totals::default() {
+        result.fail(name, "no test was run");
     }
-    if let Kind::Tests(filters) = step.kind
-        && !outcome.tests.is_empty()
-    {
-        for filter in filters.iter().filter(|filter| !outcome.tests.iter().any(|test| test.contains(*filter)))
-        {
-            outcome.tally.failed += 1;
-            outcome.notes.push(format!("FAILED: no test matches {filter}"));
-        }
-    }
-    if outcome.tally.ignored > 0 && matches!(step.kind, Kind::Tests(_)) {
-        outcome.notes.push(format!(
-            "{} tests left out here: other stages, or other tests, run them",
-            outcome.tally.ignored
-        ));
-    }
-    outcome
+    Ok(())
 }
 
-enum Ended {
-    ByItself(ExitStatus),
-    ByDeadline,
-}
-
-/// Runs the step, prints its output as it arrives, and counts the tests.
-fn watch(step: &mut Step, deadline: Option<Instant>, outcome: &mut Outcome) -> std::io::Result<Ended> {
+/// Runs the command, and prints its output as it arrives. Returns whether it succeeded, and that output.
+fn watch(mut command: Command, deadline: Option<Instant>) -> io::Result<(bool, String)> {
     let mut janitor = Janitor::start(None)?;
+    let (output, writer) = io::pipe()?;
     // The programs under test would read it as one of their own settings.
-    step.command.env_remove(PROFILE_VARIABLE);
-    let mut child = janitor.spawn(step.command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
-    let output = child.stdout.take().expect("piped");
-    let reader = thread::spawn(move || read_output(output));
-    let ended = loop {
+    command.env_remove(PROFILE_VARIABLE);
+    // Colours would hide the summary lines.
+    command.env("CARGO_TERM_COLOR", "never");
+    let mut child = janitor.spawn(command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer))?;
+    // It holds the pipe open.
+    drop(command);
+    let reader = thread::spawn(move || echo(output));
+    while !has_passed(deadline) {
         if let Some(status) = child.try_wait()? {
-            break Ended::ByItself(status);
+            janitor.forget(&child);
+            return Ok((status.success(), reader.join().expect("the reader does not panic")));
         }
-        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            janitor::kill_group(&child);
-            child.wait()?;
-            break Ended::ByDeadline;
-        }
-        thread::sleep(Duration::from_millis(POLL_MS));
-    };
-    janitor.forget(&child);
-    *outcome = reader.join().expect("the reader does not panic");
-    Ok(ended)
+        thread::sleep(POLL);
+    }
+    // The janitor ends the command.
+    drop(janitor);
+    child.wait()?;
+    Err(io::Error::other("ended by the deadline"))
 }
 
-/// Prints the output, and collects the tests with their results and times from it.
-fn read_output(output: impl Read) -> Outcome {
-    let (mut outcome, mut failures) = (Outcome::default(), Failures::default());
+fn echo(output: impl Read) -> String {
+    let mut text = String::new();
     for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
         println!("{line}");
-        let test = line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... "));
-        outcome.tests.extend(test.map(|(name, _)| name.to_owned()));
-        outcome.notes.extend(outcome.tally.read(&line).map(|reason| format!("skipped: {reason}")));
-        failures.read(&line);
-        outcome.times.read(&line);
+        text.extend([&*line, "\n"]);
     }
-    outcome.notes.extend(failures.lines());
-    outcome
+    text
+}
+
+fn has_passed(deadline: Option<Instant>) -> bool {
+    deadline.is_some_and(|deadline| Instant::now() >= deadline)
 }
 
 fn minutes_and_seconds(time: Duration) -> String {
     format!("{}m{:02}s", time.as_secs() / 60, time.as_secs() % 60)
 }
 
-fn minutes_left(deadline: Instant) -> f64 {
-    deadline.saturating_duration_since(Instant::now()).as_secs_f64() / 60.0
-}
-
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
+    use clap::Parser;
 
     use super::*;
+    use crate::args;
 
-    fn outcome_with(filters: &'static [&'static str]) -> Outcome {
-        let mut command = Command::new("printf");
-        command.arg("test a::b ... ok <0.1s>\ntest a::c ... ok\ntest result: ok. 2 passed; 0 failed\n");
-        run_step(Step { name: "test", command, kind: Kind::Tests(filters) }, None)
+    fn failures_of(script: &str, deadline: Option<Instant>) -> Result<u64, String> {
+        let args::Command::Test(args) = args::Command::parse_from(["xtask", "test"]) else { unreachable!() };
+        let mut command = Command::new("sh");
+        command.args(["-c", script]);
+        let mut result = StageResult::default();
+        run_step(Step { name: "test", command, kind: Kind::Tests }, &args, deadline, &mut result)?;
+        Ok(result.totals.failed)
     }
 
     #[test]
-    fn default_stages_start_however_little_time_is_left() {
-        for name in stage::DEFAULT {
-            assert!(should_start(name, 9, 0.0), "{name}");
-        }
-        assert!(should_start("pictures", 45, 45.0));
-        assert!(!should_start("pictures", 45, 44.9));
-    }
-
-    #[test]
-    fn missing_test_fails_the_step() {
-        assert_eq!(outcome_with(&["a::", "a::c"]).tally.failed, 0);
-        let outcome = outcome_with(&["a::b", "a::renamed"]);
-        assert_eq!((outcome.tally.passed, outcome.tally.failed), (2, 1));
-        assert_eq!(outcome.notes, ["FAILED: no test matches a::renamed"]);
+    fn a_step_fails_if_it_crashes_runs_no_test_or_outlasts_the_deadline() {
+        assert_eq!(failures_of("exit 3", None), Ok(1));
+        assert_eq!(failures_of("true", None), Ok(1));
+        assert_eq!(failures_of("sleep 600", Some(Instant::now())), Err("ended by the deadline".into()));
     }
 }

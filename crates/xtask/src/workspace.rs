@@ -29,7 +29,7 @@ impl Profile {
         }
     }
 
-    /// The directory of this profile's programs.
+    /// Where cargo promises to put this profile's programs. Nothing else in the target directory has a stable place.
     pub fn dir(self) -> PathBuf {
         target_dir().join(if self == Profile::Dev { "debug" } else { "release" })
     }
@@ -43,7 +43,7 @@ impl Profile {
     }
 
     /// How many minutes longer than usual the next build takes on two cores, if it is the first one.
-    pub fn first_build_minutes(self) -> u64 {
+    fn first_build_minutes(self) -> u64 {
         if self.dir().join("server").is_file() {
             return 0;
         }

@@ -1,0 +1,97 @@
+//! Which end-to-end tests a stage runs, and which of those a machine can. Pure.
+//!
+//! A test is named by the beginning of its name. One that matches nothing is an error, so a renamed test cannot drop
+//! out of a stage or a list unnoticed.
+
+const HEAVY: &str = include_str!("../../../tests/e2e/heavy.txt");
+const PENDING: &str = include_str!("../../../tests/e2e/pending.txt");
+const NEEDS_ROOT: &str = include_str!("../../../tests/e2e/needs-root.txt");
+const NEEDS_DOCKER: &str = "system::";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Selection {
+    /// All that need no Docker, and are listed neither as heavy nor as pending.
+    Light,
+    Prefixes(&'static [&'static str]),
+}
+
+#[derive(Clone, Copy)]
+pub struct Machine {
+    pub has_root: bool,
+    pub has_docker: bool,
+}
+
+impl Selection {
+    /// Those of `all` tests that are selected, and whose names begin with `only`.
+    pub fn among<'a>(self, all: &'a [String], only: &str) -> Result<Vec<&'a str>, String> {
+        let own = match self {
+            Selection::Light => &[],
+            Selection::Prefixes(prefixes) => prefixes,
+        };
+        let mut named = all_entries().chain(own.iter().copied()).chain([only]);
+        if let Some(stale) = named.find(|prefix| !all.iter().any(|test| test.starts_with(prefix))) {
+            return Err(format!("no test's name begins with {stale}"));
+        }
+        Ok(all.iter().map(String::as_str).filter(|test| test.starts_with(only) && self.has(test)).collect())
+    }
+
+    fn has(self, test: &str) -> bool {
+        match self {
+            Selection::Light => {
+                !test.starts_with(NEEDS_DOCKER) && !is_listed(HEAVY, test) && !is_listed(PENDING, test)
+            }
+            Selection::Prefixes(prefixes) => prefixes.iter().any(|prefix| test.starts_with(prefix)),
+        }
+    }
+}
+
+pub fn can_run(test: &str, machine: Machine) -> bool {
+    (machine.has_root || !is_listed(NEEDS_ROOT, test))
+        && (machine.has_docker || !test.starts_with(NEEDS_DOCKER))
+}
+
+fn is_listed(list: &str, test: &str) -> bool {
+    entries(list).any(|prefix| test.starts_with(prefix))
+}
+
+fn all_entries<'a>() -> impl Iterator<Item = &'a str> {
+    [HEAVY, PENDING, NEEDS_ROOT].into_iter().flat_map(entries)
+}
+
+fn entries(list: &str) -> impl Iterator<Item = &str> {
+    list.lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn all() -> Vec<String> {
+        all_entries().chain(["new::test", "system::new"]).map(String::from).collect()
+    }
+
+    #[test]
+    fn a_new_test_is_light_unless_it_needs_docker() {
+        let all = all();
+        let light = Selection::Light.among(&all, "").unwrap();
+        assert!(light.contains(&"new::test") && !light.contains(&"system::new"));
+        assert!(!light.contains(&"robustness::"));
+        assert_eq!(Selection::Light.among(&all, "new").unwrap(), ["new::test"]);
+    }
+
+    #[test]
+    fn a_name_without_a_test_is_an_error() {
+        assert!(Selection::Prefixes(&["renamed::"]).among(&all(), "").is_err());
+        assert!(Selection::Light.among(&all(), "new::typo").is_err());
+        assert!(Selection::Light.among(&["new::test".into()], "").is_err(), "the lists are stale");
+    }
+
+    #[test]
+    fn a_machine_runs_what_it_can() {
+        let runs = |has_root| {
+            ["new::test", "lan::new", "system::new"]
+                .map(|test| can_run(test, Machine { has_root, has_docker: false }))
+        };
+        assert_eq!([runs(false), runs(true)], [[true, false, false], [true, true, false]]);
+    }
+}
