@@ -26,7 +26,7 @@ pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: Fatal, s
     while !shutdown.is_stopping() {
         sleep(Duration::from_secs(PERIOD_S)).await;
         let state = state.get();
-        let space = *disk.space.borrow();
+        let space = disk.space_for_compaction(*disk.space.borrow());
         let compacted = spawn_blocking(move || {
             if !timing.is_time(state.has_reclaimable_space(&space), state.deferrable_bytes(&space)) {
                 return Ok((timing, None));

@@ -188,6 +188,17 @@ impl Disk {
         *self.capacity_requested_at.lock().unwrap() = Some(Instant::now());
     }
 
+    /// The reading that decides whether deleted small values are worth a compaction. While another disk is compared
+    /// with this one, it is that of a full card. With plenty of space, evictions for that disk would free nothing here,
+    /// and so be repeated.
+    pub fn space_for_compaction(&self, space: SpaceReport) -> SpaceReport {
+        if !self.is_capacity_requested() {
+            return space;
+        }
+        let nearly_full_bytes = space.low_mark_bytes + space.low_mark_bytes / 4;
+        SpaceReport { free_bytes: space.free_bytes.min(nearly_full_bytes), ..space }
+    }
+
     /// Takes the leader's word on whether all data fits on this disk.
     pub fn record_fit(&self, fits: bool) {
         if self.was_too_small.swap(!fits, Ordering::Relaxed) && fits {

@@ -1,6 +1,7 @@
 //! Measures what fills the disk while it is short of space, or while the leader asks for that: the store, or other files.
 
 use std::{
+    collections::BTreeSet,
     fs, io,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
@@ -41,7 +42,8 @@ pub async fn keep_usage_measured(disk: Arc<Disk>, data_dir: PathBuf) {
 fn measure(data_dir: &Path, low_mark_bytes: u64) -> io::Result<(DiskUsage, i64)> {
     let before = rustix::fs::statvfs(data_dir)?;
     let parts = fs::read_dir(data_dir)?.flatten().filter(|item| DataDir::is_store(&item.file_name()));
-    let store_bytes = parts.map(|item| allocated_bytes(&item)).sum();
+    let mut linked = BTreeSet::new();
+    let store_bytes = parts.map(|item| allocated_bytes(&item, &mut linked)).sum();
     let disk = rustix::fs::statvfs(data_dir)?;
     let used_bytes = disk.f_blocks.saturating_sub(disk.f_bfree) * disk.f_frsize;
     let usage = DiskUsage { store_bytes, other_bytes: used_bytes.saturating_sub(store_bytes) };
@@ -50,13 +52,36 @@ fn measure(data_dir: &Path, low_mark_bytes: u64) -> io::Result<(DiskUsage, i64)>
     Ok((usage, free_bytes.cast_signed() - low_mark_bytes.cast_signed()))
 }
 
-/// Files may be created or deleted during the scan. Those that a checkpoint shares with its state count once.
-fn allocated_bytes(item: &fs::DirEntry) -> u64 {
+/// Files may be created or deleted during the scan. Those that a checkpoint shares with its state count once, even if
+/// the scan misses the checkpoint: a board that joins causes both at the same moment. `linked` has their inodes.
+fn allocated_bytes(item: &fs::DirEntry, linked: &mut BTreeSet<u64>) -> u64 {
     match item.metadata() {
         Ok(meta) if meta.is_dir() => {
-            fs::read_dir(item.path()).into_iter().flatten().flatten().map(|item| allocated_bytes(&item)).sum()
+            let items = fs::read_dir(item.path()).into_iter().flatten().flatten();
+            items.map(|item| allocated_bytes(&item, linked)).sum()
         }
-        Ok(meta) => meta.blocks() * BLOCK_BYTES / meta.nlink().max(1),
-        Err(_) => 0,
+        Ok(meta) if meta.nlink() == 1 || linked.insert(meta.ino()) => meta.blocks() * BLOCK_BYTES,
+        _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_linked_file_counts_once_whether_its_other_names_are_seen_or_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let table_in = |name: &str| {
+            fs::create_dir(dir.path().join(name)).unwrap();
+            dir.path().join(name).join("1.sst")
+        };
+        let table = table_in("state.0");
+        fs::write(&table, [7; 1 << 16]).unwrap();
+        for name in ["state.0.checkpoint.1", "unseen"] {
+            fs::hard_link(&table, table_in(name)).unwrap();
+            let (usage, _) = measure(dir.path(), 0).unwrap();
+            assert_eq!(usage.store_bytes, table.metadata().unwrap().blocks() * BLOCK_BYTES);
+        }
     }
 }

@@ -40,7 +40,8 @@ pub async fn watch_disk(
                 report = disk.0.read()?;
             }
             keep_reserve(&disk.1, &report);
-            let reclaimed = if state.has_reclaimable_space(&report) { swept.min(compacted) } else { swept };
+            let awaits_compaction = state.has_reclaimable_space(&owner.disk.space_for_compaction(report));
+            let reclaimed = if awaits_compaction { swept.min(compacted) } else { swept };
             Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes, frozen))
         });
         match looked.await {
@@ -85,7 +86,7 @@ fn uncollected_bytes(node: &Node, state: &dyn StateStore) -> u64 {
         let is_referenced = replica::state::refers_to(state, hash).ok()?;
         if is_referenced { None } else { node.blobs.files.has(&BlobHash(*hash)).ok()? }
     });
-    let space = *node.disk.space.borrow();
+    let space = node.disk.space_for_compaction(*node.disk.space.borrow());
     blob_bytes + state.reclaimable_bytes(&space)
 }
 

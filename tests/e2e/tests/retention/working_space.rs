@@ -8,6 +8,7 @@ use e2e::web::Endpoint;
 use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, required};
 
 const MIB: u64 = 1 << 20;
+const SMALL_BYTES: u64 = 60_000;
 const CARD_BYTES: u64 = 256 * MIB;
 const SMALLER_CARD_BYTES: u64 = 240 * MIB;
 const FAR_SMALLER_CARD_BYTES: u64 = 176 * MIB;
@@ -71,14 +72,28 @@ impl Site {
         let mut site = Site::empty(cluster).await;
         let status = site.cluster.leader_status().await;
         site.record((status.free_bytes - status.low_mark_bytes * 3 / 2) / MIB).await;
-        // The nodes forget how fast these came. Otherwise they would evict early, for more at that rate.
-        site.cluster.nodes.iter_mut().for_each(|node| node.kill());
-        site.cluster.start();
-        site.cluster.settled().await;
-        site.cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
-        let knows = async || (0..3).all(|index| site.peak(index).is_some());
+        site.start_evicting().await
+    }
+
+    /// The cards have plenty of space left.
+    async fn with_small_pictures(test: &str, pictures: u64) -> Site {
+        let mut site = Site::empty(with_low_marks(test)).await;
+        for number in 0..pictures {
+            site.put(0, &format!("cams/{number:04}.jpg"), number, SMALL_BYTES).await.unwrap();
+        }
+        site.pictures = pictures;
+        site.start_evicting().await
+    }
+
+    async fn start_evicting(mut self) -> Site {
+        // The nodes forget how fast the pictures came. Otherwise they would evict early, for more at that rate.
+        self.cluster.nodes.iter_mut().for_each(|node| node.kill());
+        self.cluster.start();
+        self.cluster.settled().await;
+        self.cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
+        let knows = async || (0..3).all(|index| self.peak(index).is_some());
         eventually(LIMIT_S, "all boards know the peak", knows, |knows| *knows).await;
-        site
+        self
     }
 
     /// Each picture is stored sooner or later.
@@ -155,8 +170,8 @@ impl Site {
     }
 
     /// The board comes back with an empty, smaller card.
-    async fn replace(&mut self, index: usize) {
-        let [old, new] = self.insert_blank_card(index, SMALLER_CARD_BYTES).await;
+    async fn replace(&mut self, index: usize, bytes: u64) {
+        let [old, new] = self.insert_blank_card(index, bytes).await;
         self.cluster
             .cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}"), "--no-wait"], 0);
         self.wait_for_voter(new).await;
@@ -218,12 +233,12 @@ async fn smaller_card_replaces_a_board_and_learns_the_peak() {
     let (board, peak) = (site.cluster.followers(leader)[0], site.peak(leader).unwrap());
     let before = site.newest_pictures();
     assert!(before * MIB >= peak * 7 / 8, "the new rule has evicted what nothing needed");
-    site.replace(board).await;
+    site.replace(board, SMALLER_CARD_BYTES).await;
     // If all pictures fit below its low mark, the card can become a voter before the leader evicts any.
     let kept = async || site.newest_pictures() * MIB;
     eventually(LIMIT_S, "pictures have made space", kept, |bytes| *bytes < (before - 5) * MIB).await;
     // This one never sees the pictures at their peak.
-    site.replace(board).await;
+    site.replace(board, SMALLER_CARD_BYTES).await;
     let learned = async || site.peak(board);
     eventually(LIMIT_S, "the new board knows the peak", learned, |known| *known >= Some(peak * 15 / 16))
         .await;
@@ -271,7 +286,7 @@ async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
     let alerts = site.wait_for_alerts("the quorum needs the card", is_needed).await;
     assert!(site.newest_pictures() >= site.pictures - SLACK_PICTURES);
     let file = site.cluster.path().join("refused.jpg");
-    for bytes in [60_000, 200_000] {
+    for bytes in [SMALL_BYTES, 200_000] {
         fs::write(&file, Noise::new(2_000, bytes).into_bytes()).unwrap();
         let args = ["--timeout", "10s", "upload", "cams/refused.jpg", file.to_str().unwrap()];
         let upload = async || site.cluster.command(&args).status.code();
@@ -307,17 +322,25 @@ async fn log_that_costs_a_tenth_of_the_pictures_is_reported() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn snapshot_of_small_pictures_is_fetched_again_after_the_advised_command() {
-    let mut site = Site::empty(with_low_marks("working-snapshot")).await;
-    site.cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
-    for number in 0..900 {
-        site.put(0, &format!("cams/{number:04}.jpg"), number, 60_000).await.unwrap();
-    }
+    let mut site = Site::with_small_pictures("working-snapshot", 700).await;
     let board = site.cluster.followers(site.cluster.settled().await)[0];
-    let [old, new] = site.insert_blank_card(board, 48 * MIB).await;
+    let [old, new] = site.insert_blank_card(board, 52 * MIB).await;
     let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
     let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
     site.wait_for_alerts("the snapshot has failed", |text| text.contains("snapshot-no-space")).await;
+    assert_eq!(site.newest_pictures(), site.pictures);
     site.follow_advice(&refusal);
     site.wait_for_voter(new).await;
+    site.cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn small_pictures_are_evicted_only_once_for_a_smaller_card() {
+    let mut site = Site::with_small_pictures("working-once", 700).await;
+    let board = site.cluster.followers(site.cluster.settled().await)[0];
+    site.replace(board, 74 * MIB).await;
+    let evicted_bytes = (site.pictures - site.newest_pictures()) * SMALL_BYTES;
+    assert!(evicted_bytes <= 13 * MIB, "{evicted_bytes} is more than the working space and a portion");
     site.cluster.assert_no_panics();
 }
