@@ -78,7 +78,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              \"A copied card\" in members.md has the commands that make a copy a new board."
         }
         Condition::SnapshotNoSpace => {
-            "Delete other programs' files there, but nothing in its data directory, and restart its node. If that \
+            "It cannot stand in for another board, so switch all others on. If it has `disk-crowded` too, follow that. \
+             Otherwise, delete other programs' files there, but nothing in its data directory, and restart its node. If that \
              is not enough, replace its card with a blank one. Keep the old card until `rusty-kv status` is \
              healthy."
         }
