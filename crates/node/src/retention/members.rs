@@ -71,6 +71,7 @@ pub fn space_report(node: &Node) -> Report {
         // The scrub has one folder at a time checked again.
         is_checking_blobs: unchecked_folders > 1,
         cache_bytes,
+        node_id: node.id.0,
     }
 }
 
@@ -182,5 +183,6 @@ async fn request_report(
         None => RaftClient::new(dial_services(node, id).await?),
     };
     let report = client.tell_room(request).await.ok()?.into_inner();
-    Some((client, report))
+    // In an open cluster, a new card answers at the address of the voter that it replaces.
+    [0, id.0].contains(&report.node_id).then_some((client, report))
 }
