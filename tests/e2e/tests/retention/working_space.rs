@@ -76,8 +76,8 @@ impl Site {
     }
 
     /// The cards have plenty of space left.
-    async fn with_small_pictures(test: &str, pictures: u64) -> Site {
-        let mut site = Site::empty(with_low_marks(test)).await;
+    async fn with_small_pictures(cluster: Cluster, pictures: u64) -> Site {
+        let mut site = Site::empty(cluster).await;
         for number in 0..pictures {
             site.put(0, &format!("cams/{number:04}.jpg"), number, SMALL_BYTES).await.unwrap();
         }
@@ -322,7 +322,7 @@ async fn log_that_costs_a_tenth_of_the_pictures_is_reported() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn snapshot_of_small_pictures_is_fetched_again_after_the_advised_command() {
-    let mut site = Site::with_small_pictures("working-snapshot", 700).await;
+    let mut site = Site::with_small_pictures(with_low_marks("working-snapshot"), 700).await;
     let board = site.cluster.followers(site.cluster.settled().await)[0];
     let [old, new] = site.insert_blank_card(board, 52 * MIB).await;
     let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
@@ -337,7 +337,10 @@ async fn snapshot_of_small_pictures_is_fetched_again_after_the_advised_command()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn small_pictures_are_evicted_only_once_for_a_smaller_card() {
-    let mut site = Site::with_small_pictures("working-once", 700).await;
+    let mut cluster = with_low_marks("working-once");
+    // A disk with plenty of space tolerates four write buffers of garbage, which is then more than is evicted.
+    cluster.set("RUSTY_KV_STORAGE_WRITE_BUFFER_MIB", "4");
+    let mut site = Site::with_small_pictures(cluster, 700).await;
     let board = site.cluster.followers(site.cluster.settled().await)[0];
     site.replace(board, 74 * MIB).await;
     let evicted_bytes = (site.pictures - site.newest_pictures()) * SMALL_BYTES;
