@@ -5,7 +5,8 @@ use client::{Client, Value};
 use e2e::call_raw;
 use tonic::transport::Channel;
 
-use super::{VALUE_BYTES, nats::NatsClient};
+use super::nats::NatsClient;
+use crate::VALUE_BYTES;
 
 #[derive(Clone)]
 pub enum Caller {

@@ -26,7 +26,8 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Caller, Connections, Store, VALUE_BYTES};
+use super::{Caller, Connections, Store};
+use crate::VALUE_BYTES;
 
 const STREAM: &str = "kv";
 /// Names have printable characters, so this many random bytes make one as long as the other stores' keys.

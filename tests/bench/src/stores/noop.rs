@@ -13,9 +13,10 @@ use tonic::{Request, Response, body::Body, codegen::http, server::Grpc, transpor
 use tower::service_fn;
 
 use super::{
-    Caller, Connections, Store, VALUE_BYTES,
+    Caller, Connections, Store,
     store::{METHODS, plain_callers},
 };
+use crate::VALUE_BYTES;
 
 /// Makes this program the service, at that address.
 const ADDRESS_VARIABLE: &str = "RUSTY_KV_BENCH_NOOP";

@@ -1,0 +1,13 @@
+//! The stores that are compared, behind one interface, and their clients.
+
+mod caller;
+mod etcd;
+mod nats;
+mod noop;
+mod store;
+
+pub use caller::Caller;
+pub use etcd::Etcd;
+pub use nats::Nats;
+pub use noop::Noop;
+pub use store::{Api, Connections, OtherStore, RustyKv, Store};
