@@ -70,7 +70,7 @@ const CLOSED: &[(&str, &str)] = &[
     ("raft", ""),
     ("space-model", ""),
     // A third-party checker, with which the tests compare ours.
-    ("linearizability", "stateright"),
+    ("linearizability", "fastrand stateright"),
     // These are compiled before clang and protoc are installed.
     ("xtask", "clap serde_json tempfile proc-macro2 png"),
     ("bench-options", "clap"),
