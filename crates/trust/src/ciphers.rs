@@ -21,8 +21,13 @@ pub fn crypto_provider() -> CryptoProvider {
     provider_for(has_aes_instructions())
 }
 
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, which our older nodes lack as well")]
+fn ring_defaults() -> CryptoProvider {
+    ring::default_provider()
+}
+
 fn provider_for(has_aes: bool) -> CryptoProvider {
-    let mut provider = ring::default_provider();
+    let mut provider = ring_defaults();
     provider.cipher_suites.sort_by_key(|suite| CHACHA20.contains(&suite.suite()) == has_aes);
     provider
 }
@@ -110,14 +115,14 @@ mod tests {
     #[test]
     fn older_peers_follow_the_newer_end() {
         for has_aes in [true, false] {
-            assert_eq!(uses_chacha20(ring::default_provider(), current_server(has_aes)), [!has_aes; 2]);
-            assert_eq!(uses_chacha20(provider_for(has_aes), server(ring::default_provider())), [!has_aes; 2]);
+            assert_eq!(uses_chacha20(ring_defaults(), current_server(has_aes)), [!has_aes; 2]);
+            assert_eq!(uses_chacha20(provider_for(has_aes), server(ring_defaults())), [!has_aes; 2]);
         }
     }
 
     #[test]
     fn camera_without_chacha20_connects() {
-        let mut camera = ring::default_provider();
+        let mut camera = ring_defaults();
         camera.cipher_suites.retain(|suite| !CHACHA20.contains(&suite.suite()));
         assert_eq!(uses_chacha20(camera, current_server(false)), [false; 2]);
     }

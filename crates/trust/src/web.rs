@@ -479,6 +479,7 @@ mod tests {
         let server = authority.server_config("pi1", &names, &addresses, NOW).unwrap();
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from(authority.root_der().to_vec())).unwrap();
+        #[expect(deprecated, reason = "a client without post-quantum key exchange")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut config = ClientConfig::builder_with_details(provider, Arc::new(GivenTime(Arc::new(|| NOW))))
             .with_protocol_versions(&[version])

@@ -167,6 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(deprecated, reason = "a client without post-quantum key exchange")]
     fn tls_and_http_begin_with_different_bytes() {
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()

@@ -248,6 +248,7 @@ pub fn assert_says(text: &str, part: &str) {
     assert!(text.contains(part), "`{text}` does not say `{part}`");
 }
 
+#[expect(deprecated, reason = "a client without post-quantum key exchange")]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
