@@ -28,8 +28,8 @@ impl Credentials {
         expires(&self.leaf)
     }
 
-    /// When to renew the certificate. For a client, that is after a twelfth of its lifetime, so that a login lasts
-    /// eleven months from its last use. For a node, it is after two thirds.
+    /// When to renew the certificate. For a client, that is after a twelfth of its lifetime, so that most of it
+    /// is left after each use. For a node, it is after two thirds.
     pub fn renew_at(&self) -> Result<UnixSecs, Error> {
         let (start, end) = (issued(&self.leaf)?.0, self.expires()?.0);
         let life = end.saturating_sub(start);

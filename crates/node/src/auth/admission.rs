@@ -14,7 +14,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use proto::v1::{self as wire, Reason, admit_request::Who as Applicant};
 use replica::state::{self, AuthorityRecord, Login, TokenGrant, TokenRecord, TrustChange, TrustOutcome};
 use tokio::{sync::Mutex, time::Instant};
-use trust::{Authority, CLIENT_LIFE_S, Grant, NODE_LIFE_S, Subject, UnixSecs, Who};
+use trust::{Authority, Grant, NODE_LIFE_S, Subject, UnixSecs, Who};
 
 use super::{charged::Charged, cluster_time, guesses::Guesses, logins, tokens};
 use crate::{
@@ -136,10 +136,9 @@ pub async fn admit(
             let id = client_id(node, &token.id, &request.csr);
             let login = Login { token: Some(token.id), ..logins::record(node, id, name, &grant) };
             let subject = Subject { cluster_id: signer.cluster_id, who: Who::Client { id, grant } };
-            // Signed first, so that a malformed request leaves no record. It is sent only once there is one.
+            let now = UnixSecs(cluster_time::now(node));
             let certificate =
-                signer.sign(&request.csr, &subject, UnixSecs(cluster_time::now(node)), CLIENT_LIFE_S)?;
-            logins::issue(node, login).await?;
+                logins::issue(node, login, |life_s| signer.sign(&request.csr, &subject, now, life_s)).await?;
             log::info!(address:% = remote.ip(); "a client logged in");
             Ok(response(node, &signer, certificate))
         }
@@ -213,22 +212,22 @@ pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire
         return Err(malformed("the certificate request is too large"));
     }
     let signer = signer_for_others(node)?;
-    let (who, life_s) = match &caller.proven {
+    let now = UnixSecs(cluster_time::now(node));
+    let sign = |who, life_s| signer.sign(csr, &Subject { cluster_id: signer.cluster_id, who }, now, life_s);
+    let leaf = match &caller.proven {
         Proven::Node(id) => {
             if state::is_removed(&*node.state.get(), *id).map_err(|error| unreadable(&error))? {
                 return Err(rejected(Reason::Removed, format!("node {id} was removed from this cluster")));
             }
-            (Who::Node(id.0), NODE_LIFE_S)
+            sign(Who::Node(id.0), NODE_LIFE_S)?
         }
-        Proven::Client { id, grant } => (Who::Client { id: *id, grant: grant.clone() }, CLIENT_LIFE_S),
+        Proven::Client { id, grant } => {
+            let login = logins::unnamed(node, *id, grant, caller.remote.map(|remote| remote.ip()));
+            let who = Who::Client { id: *id, grant: grant.clone() };
+            logins::issue(node, login, |life_s| sign(who, life_s)).await?
+        }
         _ => return Err(rejected(Reason::Permission, "there is no certificate to be renewed")),
     };
-    let subject = Subject { cluster_id: signer.cluster_id, who };
-    let leaf = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), life_s)?;
-    if let Proven::Client { id, grant } = &caller.proven {
-        logins::issue(node, logins::unnamed(node, *id, grant, caller.remote.map(|remote| remote.ip())))
-            .await?;
-    }
     Ok(certificate(node, &signer, leaf))
 }
 

@@ -4,7 +4,8 @@
 //! - from feature level 7 on, a login is in the log before a certificate for it is sent, also at a renewal. So
 //!   the log orders each certificate against a revocation, and a login that outlasts a rotation of the authority
 //!   is listed;
-//! - logins from a node's own socket are not recorded: root makes one for every command.
+//! - only such a certificate lasts until it is revoked, and its record lasts as long;
+//! - logins from a node's own socket are not recorded: root makes one for every command. They last a day.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -13,7 +14,7 @@ use replica::{
     Operation, WallTime, levels,
     state::{self, LOGIN_NAME_MAX_BYTES, LOGINS_MAX, Login, LoginChange, ObjectOutcome, Outcome, Used},
 };
-use trust::{CLIENT_LIFE_S, Grant, Role, UnixSecs};
+use trust::{CLIENT_LIFE_S, Grant, RECORDED_CLIENT_LIFE_S, Role, UnixSecs};
 
 use super::{cluster_time, tokens};
 use crate::{
@@ -53,8 +54,9 @@ pub fn record(node: &Node, id: u64, name: &str, grant: &Grant) -> Login {
     }
 }
 
+/// Assumes the longest lifetime: after a restore or a recovery, a login may have certificates that no record knows.
 fn valid_until(node: &Node) -> u64 {
-    cluster_time::now(node).saturating_add(CLIENT_LIFE_S)
+    cluster_time::now(node).saturating_add(RECORDED_CLIENT_LIFE_S)
 }
 
 /// The same for a login that may be from an earlier version, which kept no names. Its address is the only hint.
@@ -75,14 +77,24 @@ pub fn note_login(node: &Node, id: u64, grant: &Grant, leaf: &[u8], from: IpAddr
     }
 }
 
-/// Returns once a certificate for this login may be sent. It must be signed before the call, so that the
-/// record names its authority or a newer one.
-pub async fn issue(node: &Arc<Node>, login: Login) -> Result<(), Error> {
-    if login.id <= LOCAL_ID_MAX || !is_active(node, levels::LOGINS).await? {
-        return if node.revocations.contains(login.id) { Err(revoked()) } else { Ok(()) };
+/// Returns a certificate for this login, once it may be sent. `sign` makes one with the given lifetime in seconds.
+pub async fn issue(
+    node: &Arc<Node>,
+    login: Login,
+    sign: impl FnOnce(u64) -> Result<Vec<u8>, Error>,
+) -> Result<Vec<u8>, Error> {
+    let is_local = login.id <= LOCAL_ID_MAX;
+    if is_local || !is_active(node, levels::LOGINS).await? {
+        if node.revocations.contains(login.id) {
+            return Err(revoked());
+        }
+        return sign(if is_local { LOCAL_LIFE_S } else { CLIENT_LIFE_S });
     }
+    // Signed first, so that a malformed request leaves no record, and the record names the certificate's authority
+    // or a newer one.
+    let certificate = sign(RECORDED_CLIENT_LIFE_S)?;
     match change(node, LoginChange::Issue(login)).await? {
-        ObjectOutcome::Changed => Ok(()),
+        ObjectOutcome::Changed => Ok(certificate),
         ObjectOutcome::SourceChanged => {
             Err(not_admitted("this token was revoked; `rusty-kv token new` makes another"))
         }
@@ -118,11 +130,11 @@ pub async fn log_out(node: &Arc<Node>, caller: &Caller) -> Result<(), Error> {
 async fn revoke(node: &Arc<Node>, login: Login, with_token: bool) -> Result<(), Error> {
     let (node, id) = (node.clone(), format!("{:016x}", login.id));
     // In a task of its own, because a login that revokes itself ends the request.
-    let revoking = tokio::spawn(async move {
+    let revoking = tokio::spawn(crate::current_login::inherit(async move {
         change(&node, LoginChange::Revoke { login, at: clock::now(), with_token }).await?;
         log::info!(login = id.as_str(); "a login was revoked");
         Ok(())
-    });
+    }));
     revoking.await.unwrap_or_else(|_| Err(crate::requests::fate_unknown()))
 }
 

@@ -156,7 +156,7 @@ impl SavedAuthority {
     }
 }
 
-async fn until_active(node: &Arc<Node>, level: u32) -> Result<(), Error> {
+pub(super) async fn until_active(node: &Arc<Node>, level: u32) -> Result<(), Error> {
     let understood = async {
         while !is_active(node, level).await? {
             sleep(Duration::from_millis(PAUSE_MS)).await;

@@ -43,7 +43,7 @@ async fn python_examples_reach_a_closed_cluster() {
     let (printed, _) = eventually(LIMIT_S, "both CAs are exported", export, |(_, cas)| *cas == 2).await;
     let expires_ms = serde_json::from_str::<Value>(&printed).unwrap()["expires_ms"].as_u64().unwrap();
     let days_left = (expires_ms / 1_000 - UNIX_EPOCH.elapsed().unwrap().as_secs()) / DAY_S;
-    assert!((364..=365).contains(&days_left), "{printed}");
+    assert!((36_499..=36_500).contains(&days_left), "{printed}");
     for name in ["ca.pem", "cert.pem", "key.pem"] {
         let mode = fs::metadata(home.join("tls").join(name)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{name}");

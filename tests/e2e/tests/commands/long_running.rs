@@ -28,7 +28,7 @@ const WAKEUPS_MAX_PER_S: u64 = 30;
 enum User {
     /// On the first board, with a certificate for a day.
     Root,
-    /// With a certificate for a year, and without `--addr`.
+    /// With a login of its own, and without `--addr`.
     LoggedIn,
 }
 
@@ -213,9 +213,9 @@ fn commands_of_root_outlive_a_day() {
 
 #[test]
 #[ignore = "end-to-end"]
-fn logins_survive_a_pause_of_ten_months() {
+fn logins_outlive_a_year() {
     at_site("long-year", User::LoggedIn, async |site| {
-        let [camera, unused, laptop] = ["camera", "unused", "laptop"].map(|name| site.log_in(name));
+        let [unused, laptop] = ["unused", "laptop"].map(|name| site.log_in(name));
         let old_watch = site.with_clock(laptop.clone()).start(&["watch", "none/", "--from", "0"]);
         eventually(LIMIT_S, "it watches", async || old_watch.printed(), |[out, _]| out.contains("current"))
             .await;
@@ -225,17 +225,13 @@ fn logins_survive_a_pause_of_ten_months() {
         let stored_id = || client::Logins::at(logins.clone()).load()[0].id();
         let new_id = stored_id();
 
-        site.pass_time(1, 60 * DAY_S).await;
-        camera.run_ok(&["set", "season", "autumn"]);
+        // A new authority makes the running commands renew their logins.
+        site.as_root(&["ca", "rotate"]).await;
         site.idle_for_hours().await;
         assert_eq!(stored_id(), new_id, "renewing the old login must not replace the new one");
 
-        site.pass_time(2, 310 * DAY_S).await;
-        camera.run_ok(&["set", "season", "summer"]);
-        assert!(
-            !unused.run(&["set", "season", "none"]).status.success(),
-            "the first certificates have expired"
-        );
+        site.pass_time(2, 370 * DAY_S).await;
+        unused.run_ok(&["set", "season", "summer"]);
         site.assert_all_survive_new_connections().await;
     });
 }
