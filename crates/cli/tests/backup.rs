@@ -262,6 +262,7 @@ fn revoked_keys_stay_revoked_at_level_4() {
     run(&user, &old, &["backup"], 0);
     let (_, said) = run(&user, &new, &["restore", "--access-keys", "--number", "1"], 0);
     assert_eq!(ids(&new), ["RKGOOD"]);
+    assert!(said.contains("are unknown: see `rusty-kv key list`"), "{said}");
     assert!(said.contains("fencing numbers of locks may be lower"), "{said}");
 
     expect(user.shell(&old.addr, "truncate --size 9 */moments/000002-*"), 0);

@@ -87,6 +87,7 @@ fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
     assert!(stderr.contains("42, this machine (stopped)"), "{stderr}");
     assert!(stderr.contains("only these nodes hold is lost, acknowledged or not: pi3\n"), "{stderr}");
     assert!(stderr.contains("No reachable node holds more"), "{stderr}");
+    assert!(stderr.contains("Revocations that this node has missed are lost"), "{stderr}");
 
     let (stdout, _) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic", "-o", "json"]), 0);
     let printed: Value = serde_json::from_slice(stdout.split(|byte| *byte == b'\n').next().unwrap()).unwrap();

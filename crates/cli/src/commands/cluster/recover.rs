@@ -321,6 +321,8 @@ fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
              that first.\n"
         );
     }
+    text += "Revocations that this node has missed are lost too. Afterwards, see `rusty-kv login list` and `rusty-kv \
+             key list`, and repeat them: logins and access keys do not expire.\n";
     text + "All other nodes must then be restarted with empty data directories."
 }
 

@@ -65,6 +65,12 @@ impl Run<'_> {
         if self.args.access_keys {
             self.access_keys = plan.access_keys.restore(&target).await?;
         }
+        if self.is_other_cluster && self.access_keys > 0 {
+            target.progress.warn(&format!(
+                "access keys: revocations and rotations after {} are unknown: see `rusty-kv key list`, and repeat them",
+                plan.known_until
+            ));
+        }
         restorer.keys(&mut self.tally()).await?;
         self.bar.clear();
         self.cameras = plan.cameras.restore(&target).await?;
