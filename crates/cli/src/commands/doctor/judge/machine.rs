@@ -6,13 +6,14 @@ use crate::{
         finding::{Finding, State},
         reconnect, units,
     },
-    terminal::text::name_or_id,
+    terminal::text::{age, name_or_id},
 };
 
 const YEAR_S: u64 = 31_556_952;
-const HOUR_S: u64 = 3_600;
-/// The cluster learns the time once an hour, from the leader's clock.
-const BEHIND_CLUSTER_S: u64 = 2 * HOUR_S;
+const DAY_S: u64 = 86_400;
+/// Clocks that are further apart disagree. This is far more than the time between reading them, and less than the
+/// 15 minutes at which S3 signatures fail.
+const CLOCKS_APART_MAX_S: u64 = 600;
 const TESTED_PAGES_BYTES: [u64; 2] = [4_096, 16_384];
 
 /// The last file by name wins, over all directories: Raspberry Pi OS has one with 40, and raspi-config writes
@@ -34,8 +35,8 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
         )];
     };
     let is_for_a_node = facts.node.is_some() || machine.board.is_some();
-    let own_clock = clock(machine, cluster_time_s(facts), is_for_a_node);
-    let mut findings = vec![with_clocks_of_boards(own_clock, machine, facts)];
+    let clocks = disagreeing_clocks(machine, facts).unwrap_or_else(|| clock(machine, is_for_a_node));
+    let mut findings = vec![with_clocks_of_boards(clocks, machine, facts)];
     if is_for_a_node {
         findings.extend([system(machine), processor(machine), pages(machine)]);
         findings.extend(power(machine));
@@ -49,34 +50,66 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// The latest time that any node reports; 0 if none does.
-fn cluster_time_s(facts: &Facts) -> u64 {
+/// Compares the boards' clocks with each other and with this machine's. Cluster time would not do: it stands still
+/// while the boards are off, as their clocks do.
+fn disagreeing_clocks(machine: &Machine, facts: &Facts) -> Option<Finding> {
+    let own_s = machine.clock.now_s;
+    if own_s < rules::board::CLOCK_SET_FROM_MS / 1_000 {
+        return None;
+    }
     let answers = facts.cluster.survey.iter().flat_map(|survey| &survey.answers);
-    answers.map(|(_, status)| status.cluster_time_s).max().unwrap_or_default()
+    // Nodes before 0.3.0 report no clock.
+    let mut boards: Vec<_> =
+        answers.map(|(_, status)| status).filter(|status| status.clock_ms != 0).collect();
+    let times_s = boards.iter().map(|board| board.clock_ms / 1_000).chain([own_s]);
+    if times_s.clone().max()? - times_s.min()? <= CLOCKS_APART_MAX_S {
+        return None;
+    }
+    // Of two clocks that disagree, at least one is this far from any third.
+    boards.retain(|board| own_s.abs_diff(board.clock_ms / 1_000) > CLOCKS_APART_MAX_S / 2);
+    let mut offsets = Vec::new();
+    for board in &boards {
+        let name = name_or_id(&board.name, board.node_id);
+        offsets.push(format!("{name} is {}", offset(board.clock_ms / 1_000, own_s)));
+    }
+    let found = format!("compared with this machine, {}", offsets.join(", "));
+    let advice = "A board with a wrong clock names and dates new pictures wrongly, and browsers may refuse its \
+                  HTTPS certificate. A board without a battery needs a reachable time server.";
+    let next = if boards.iter().all(|board| board.clock_synchronized) {
+        step_for_own_clock(machine)
+    } else {
+        "check `date` here and on these boards; where it is wrong, with a reachable time server: sudo timedatectl \
+         set-ntp true"
+    };
+    Some(Finding::attention("clock", found, advice, next))
 }
 
-fn clock(machine: &Machine, cluster_time_s: u64, is_for_a_node: bool) -> Finding {
+fn offset(board_s: u64, own_s: u64) -> String {
+    let apart_s = board_s.abs_diff(own_s);
+    let amount =
+        if apart_s >= 2 * DAY_S { format!("{} days", apart_s / DAY_S) } else { age(apart_s * 1_000) };
+    format!("{amount} {}", if board_s < own_s { "behind" } else { "ahead" })
+}
+
+fn step_for_own_clock(machine: &Machine) -> &'static str {
+    match (machine.is_container, machine.clock.is_kept) {
+        (true, _) => "set the clock of the machine that this container runs on",
+        (false, Some(false)) => "sudo timedatectl set-ntp true",
+        (false, _) => "timedatectl timesync-status",
+    }
+}
+
+fn clock(machine: &Machine, is_for_a_node: bool) -> Finding {
     const CHECK: &str = "clock";
     const COSTS: &str = "The store does not depend on clocks, but what a board stores meanwhile gets no \
                          reliable date, the journal shows wrong times, and apt rejects its sources. A board \
                          without a battery needs a reachable time server.";
-    let Clock { now_s, is_synchronised, is_kept } = machine.clock;
-    let next = match (machine.is_container, is_kept) {
-        (true, _) => "set the clock of the machine that this container runs on",
-        (false, Some(false)) => "sudo timedatectl set-ntp true",
-        (false, _) => "timedatectl timesync-status",
-    };
-    let behind_s = cluster_time_s.saturating_sub(now_s);
+    let Clock { now_s, is_synchronised, .. } = machine.clock;
+    let next = step_for_own_clock(machine);
     match is_synchronised {
         _ if now_s < rules::board::CLOCK_SET_FROM_MS / 1_000 => Finding::attention(
             CHECK,
             format!("it says that it is the year {}", 1970 + now_s / YEAR_S),
-            COSTS,
-            next,
-        ),
-        _ if behind_s > BEHIND_CLUSTER_S => Finding::attention(
-            CHECK,
-            format!("it is {} hours behind the cluster's", behind_s / HOUR_S),
             COSTS,
             next,
         ),
@@ -301,13 +334,37 @@ mod tests {
         assert_eq!(only(in_container).state, State::Unknown);
     }
 
-    #[test]
-    fn a_clock_behind_the_cluster_is_found() {
+    /// The finding about the clock if the boards are ahead of this machine by so much.
+    fn with_offsets(offsets_s: [i64; 3], are_synchronized: bool) -> Finding {
         let mut facts = board(pi4());
-        for (_, status) in &mut facts.cluster.survey.as_mut().unwrap().answers {
-            status.cluster_time_s = facts.machine.as_ref().unwrap().clock.now_s + 50 * HOUR_S;
+        let own_s = pi4().clock.now_s;
+        for ((_, status), offset_s) in
+            facts.cluster.survey.as_mut().unwrap().answers.iter_mut().zip(offsets_s)
+        {
+            status.clock_ms = own_s.saturating_add_signed(offset_s) * 1_000;
+            status.clock_synchronized = are_synchronized;
+            status.cluster_time_s = own_s + YEAR_S;
         }
-        assert_eq!(judge(&facts)[0].detail, "it is 50 hours behind the cluster's");
+        judge(&facts).remove(0)
+    }
+
+    #[test]
+    fn clocks_are_compared_with_each_other_and_not_with_cluster_time() {
+        assert_eq!(with_offsets([0, 600, 0], false).state, State::Ok);
+        for (offsets_s, expected) in [
+            ([0, 601, 0], "pi2 is 10 min ahead"),
+            ([-360, 0, 360], "pi1 is 6 min behind, pi3 is 6 min ahead"),
+            ([-425 * 86_400; 3], "pi1 is 425 days behind, pi2 is 425 days behind, pi3 is 425 days behind"),
+        ] {
+            let clock = with_offsets(offsets_s, false);
+            assert_eq!(clock.detail, format!("compared with this machine, {expected}"));
+            assert!(clock.state == State::Attention && clock.next.contains("these boards"), "{clock:?}");
+        }
+    }
+
+    #[test]
+    fn this_machine_is_suspected_if_the_boards_are_synchronized() {
+        assert_eq!(with_offsets([7_200; 3], true).next, "timedatectl timesync-status");
     }
 
     #[test]
