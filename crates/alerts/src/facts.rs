@@ -139,6 +139,13 @@ pub fn is_plausible(ms: u64) -> bool {
     ms >= rules::board::CLOCK_SET_FROM_MS
 }
 
+/// Whether a stored time is so far ahead that a clock was or is wrong, and its age is unknown.
+pub fn is_in_future(ms: u64, now_ms: u64) -> bool {
+    /// Without a time server, each power cut sets the boards back by some hours.
+    const SLACK_MS: u64 = 24 * 3_600 * 1_000;
+    ms.saturating_sub(now_ms) > SLACK_MS
+}
+
 /// Whether an age falls clearly short of `--keep`.
 pub fn is_short(age_s: u64, keep_s: u64) -> bool {
     age_s < keep_s - keep_s / RETENTION_SLACK_DIVISOR

@@ -60,5 +60,5 @@ fn folders_of<'a>(backup: &ProtectedBackup, data: &'a Data) -> Option<&'a String
 /// Whether a directory has had no backup for so long that it may be gone.
 fn is_abandoned(facts: &Facts, reported: WallTime) -> bool {
     is_plausible(reported.ms)
-        && facts.now().is_some_and(|now| now.ms.abs_diff(reported.ms) > PROTECTED_QUIET_S * 1_000)
+        && facts.now().is_some_and(|now| now.ms.saturating_sub(reported.ms) > PROTECTED_QUIET_S * 1_000)
 }

@@ -14,7 +14,9 @@ use super::{
     verdicts::{AlertCheck, Subject, Verdicts},
 };
 use crate::{
-    facts::{BucketFacts, CameraClock, CameraFacts, Facts, MirrorFacts, is_plausible, is_short},
+    facts::{
+        BucketFacts, CameraClock, CameraFacts, Facts, MirrorFacts, is_in_future, is_plausible, is_short,
+    },
     report::Alert,
 };
 
@@ -90,10 +92,11 @@ fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> A
     let now = facts.now().filter(|now| now.is_certain && last.is_certain && !camera.saw_arrival);
     let by_clock = Duration::from_millis(now.map_or(0, |now| now.ms.saturating_sub(last.ms)));
     let silence = camera.quiet.max(by_clock);
+    let is_past = facts.now().is_some_and(|now| last.ms <= now.ms);
     if silence.as_secs() >= limit_s && facts.serving.as_secs() >= limit_s.min(CAMERA_GRACE_MAX_S) {
         let message = format!("the camera {} has sent nothing for more than {}", camera.name, span(limit_s));
-        let since_ms =
-            facts.ago_ms(silence).map(|ms| ms.max(last.ms.min(facts.now().map_or(0, |now| now.ms))));
+        // The silence began no earlier than the last file, unless that is dated ahead of the clocks.
+        let since_ms = facts.ago_ms(silence).map(|ms| if is_past { ms.max(last.ms) } else { ms });
         return AlertCheck::Holds { message, since_ms };
     }
     // Only a new file or the owner ends the alert. A restart does not, nor does retention that deletes its last files.
@@ -101,8 +104,12 @@ fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> A
     let has_ended = |since_ms: u64| {
         let lasted_ms = facts.now().and_then(|now| now.ms.checked_sub(since_ms));
         let is_allowed = camera.is_limit_set && lasted_ms.is_some_and(|ms| ms / 1_000 < limit_s);
+        // A file that is dated ahead of the clocks may be the one with which the silence began.
+        if last.ms > since_ms {
+            return is_allowed || is_past || is_sending;
+        }
         // A node that catches up sees the camera's last file arrive late.
-        is_allowed || last.ms > since_ms || is_sending && since_ms - last.ms > SAME_FILE_MS
+        is_allowed || is_sending && since_ms - last.ms > SAME_FILE_MS
     };
     match open {
         Some(open) if !open.since_ms.map_or(is_sending, has_ended) => AlertCheck::Unknown,
@@ -128,9 +135,10 @@ fn retention_short(bucket: &BucketFacts, is_open: bool) -> AlertCheck {
     })
 }
 
-/// A clock that has jumped either way ends the alert, rather than keeping it for years.
+/// A loss that is dated in the future counts as recent. An admin can end that alert by setting the trash.
 fn trash_purged(facts: &Facts, name: &str, purged: Purged) -> AlertCheck {
-    let is_recent = facts.now().is_none_or(|now| now.ms.abs_diff(purged.last.ms) < PURGE_QUIET_S * 1_000);
+    let is_recent =
+        facts.now().is_none_or(|now| now.ms.saturating_sub(purged.last.ms) < PURGE_QUIET_S * 1_000);
     AlertCheck::when(is_recent, || {
         format!("the disks are nearly full, so the trash of {name} has lost files before their time")
     })
@@ -142,8 +150,11 @@ fn backup_old(facts: &Facts, last_ms: Option<u64>, open: Option<&Alert>) -> Aler
     let due_ms = last_ms.saturating_add(BACKUP_OLD_S * 1_000);
     // Only a new backup ends the alert, not a clock that goes back.
     let is_same_backup = open.is_some_and(|open| open.since_ms == Some(due_ms));
-    if !is_same_backup && facts.now().is_none_or(|now| now.ms <= due_ms) {
-        return AlertCheck::Clear;
+    let now_ms = facts.now().map_or(0, |now| now.ms);
+    if !is_same_backup && now_ms <= due_ms {
+        return AlertCheck::when(is_in_future(last_ms, now_ms), || {
+            "the last backup is dated in the future, so its age is unknown; check the boards' clocks".into()
+        });
     }
     let message = format!("the last backup is more than {} old", span(BACKUP_OLD_S));
     AlertCheck::Holds { message, since_ms: Some(due_ms) }

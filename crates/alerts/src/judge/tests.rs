@@ -538,7 +538,47 @@ fn backup_is_old_until_there_is_a_new_one() {
     facts.recorded = judge(&facts).alerts;
     facts.of(1).clock_ms = ago(2 * DAY_S).ms;
     assert_eq!(facts.alerts(), ["backup-old home"]);
+    facts.stored().last_backup_ms = Some(ago(2 * DAY_S).ms);
+    assert_eq!(facts.alerts(), NONE);
+}
+
+const NEXT_YEAR: WallTime = WallTime { ms: NOW_MS + 365 * DAY_S * 1_000, is_certain: false };
+
+#[test]
+fn backup_dated_in_the_future_counts_as_old() {
+    let mut facts = healthy();
+    facts.stored().last_backup_ms = Some(NOW_MS + DAY_S * 1_000);
+    assert_eq!(facts.alerts(), NONE);
+    facts.stored().last_backup_ms = Some(NOW_MS + DAY_S * 1_000 + 1);
+    assert_eq!(facts.alerts(), ["backup-old home"]);
+    facts.recorded = judge(&facts).alerts;
     facts.stored().last_backup_ms = Some(NOW_MS);
+    assert_eq!(facts.alerts(), NONE);
+}
+
+#[test]
+fn losses_dated_in_the_future_are_reported() {
+    let mut facts = healthy();
+    facts.stored().purged = vec![("photos".into(), replica::state::Purged { last: NEXT_YEAR, files: 2 })];
+    assert_eq!(facts.alerts(), ["trash-purged photos"]);
+
+    let mut facts = healthy();
+    let directory = "/disk".into();
+    let backup =
+        replica::state::ProtectedBackup { directory, number: 1, lost_files: 20, reported: NEXT_YEAR };
+    facts.stored().protected_backups.push(backup);
+    assert_eq!(facts.alerts(), ["backup-protected backup-1"]);
+}
+
+#[test]
+fn picture_dated_in_the_future_ends_no_silence_at_a_restart() {
+    let mut facts = with_camera(Some(600), 0);
+    facts.stored().cameras[0].last_write = Some(NEXT_YEAR);
+    facts.stored().cameras[0].quiet = Duration::from_secs(600);
+    facts.recorded = judge(&facts).alerts;
+    facts.stored().cameras[0].quiet = Duration::ZERO;
+    assert_eq!(facts.alerts(), ["camera-silent front"]);
+    facts.stored().cameras[0].saw_arrival = true;
     assert_eq!(facts.alerts(), NONE);
 }
 

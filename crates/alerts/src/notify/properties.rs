@@ -251,6 +251,20 @@ fn missed_reminders_are_made_up_for_once() {
     }
 }
 
+#[test]
+fn delivery_dated_in_the_future_skips_no_reminder() {
+    let mut world = World::new();
+    world.set("full", true);
+    world.run(HOUR_S);
+    world.is_unknown = true;
+    world.run(49 * HOUR_S);
+    world.is_unknown = false;
+    world.progress.last_success = Some(WallTime { ms: 1_000 * HOUR_S * 1_000, is_certain: false });
+    world.change_leader();
+    world.run(2 * HOUR_S);
+    assert_eq!(world.hours("full"), [0, 50]);
+}
+
 fn status(status: u16, retry_after_s: u64) -> Failure {
     Failure::Status(ErrorResponse {
         status,

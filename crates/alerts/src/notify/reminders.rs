@@ -14,7 +14,7 @@ use super::{
     message::reminder_text,
     plan::{Observation, boot_grace, enqueue, is_announced},
 };
-use crate::{Condition, Severity};
+use crate::{Condition, Severity, facts::is_in_future};
 
 const PERIOD_MS: u64 = 24 * 3_600 * 1_000;
 
@@ -65,7 +65,8 @@ impl Reminder {
     fn first(announced: &Announced, progress: &Progress, now: &Observation) -> Reminder {
         let age_ms = now.wall_ms.saturating_sub(announced.since_ms);
         let today_ms = age_ms % PERIOD_MS;
-        let has_heard_today = progress.last_success.is_some_and(|last| last.ms >= now.wall_ms - today_ms);
+        let last_success = progress.last_success.filter(|last| !is_in_future(last.ms, now.wall_ms));
+        let has_heard_today = last_success.is_some_and(|last| last.ms >= now.wall_ms - today_ms);
         let wait_ms = if age_ms < PERIOD_MS || has_heard_today { PERIOD_MS - today_ms } else { 0 };
         Reminder { due: now.at + Duration::from_millis(wait_ms), number: None }
     }
