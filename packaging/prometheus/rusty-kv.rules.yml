@@ -99,8 +99,9 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} has no space for the snapshot that it needs"
           description: >-
-            Delete other programs' files there, but nothing in its data directory, and restart its node. If that is not enough,
-            replace its card with a blank one. Keep the old card until `rusty-kv status` is healthy.
+            It cannot stand in for another board, so switch all others on. If it has RustyKvDiskCrowded too, follow that.
+            Otherwise, delete other programs' files there, but nothing in its data directory, and restart its node. If that
+            is not enough, replace its card with a blank one. Keep the old card until `rusty-kv status` is healthy.
 
       - alert: RustyKvSnapshotTooSlow
         expr: max by (subject) (rusty_kv_alert{alert="snapshot-too-slow"})
