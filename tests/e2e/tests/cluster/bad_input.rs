@@ -28,18 +28,29 @@ const MIB: u64 = 1024 * 1024;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn invalid_requests() {
-    let cluster = Cluster::of_three("bad-requests").await;
+    let cluster = Cluster::new("bad-requests", 3, Discovery::Peers).with_slow_timing().formed().await;
     let leader = cluster.settled().await;
     let kv = cluster.kv(leader);
     kv.set(b"key", "value").await.unwrap();
-    let before = log_end(&kv, 2).await;
 
+    assert_appends_nothing(&kv, async || send_invalid_requests(&kv).await).await;
+    assert_eq!(kv.get(b"key").await.unwrap().as_deref(), Some(&b"value"[..]));
+    // The largest permitted keys and values work, with any bytes.
+    let longest: Vec<u8> = (0..KEY_MAX_BYTES).map(|byte| byte as u8).collect();
+    for key in [&b"\0"[..], &longest] {
+        kv.set(key, vec![0xff; INLINE_MAX_BYTES]).await.unwrap();
+        assert_eq!(kv.get(key).await.unwrap().map(|value| value.len()), Some(INLINE_MAX_BYTES));
+    }
+    cluster.assert_no_panics();
+}
+
+async fn send_invalid_requests(kv: &Kv) {
     for key in [vec![], vec![b'k'; KEY_MAX_BYTES + 1]] {
         rejected(kv.set(&key, "value").await, Reason::KeySize);
         rejected(kv.delete(&key).await, Reason::KeySize);
         rejected(kv.get(&key).await, Reason::KeySize);
         rejected(kv.digest(&key).await, Reason::KeySize);
-        rejected(upload(&kv, vec![header(&key), chunk(b"value"), end(b"value")]).await, Reason::KeySize);
+        rejected(upload(kv, vec![header(&key), chunk(b"value"), end(b"value")]).await, Reason::KeySize);
     }
     rejected(kv.set(b"key", vec![0; INLINE_MAX_BYTES + 1]).await, Reason::ValueSize);
 
@@ -57,6 +68,7 @@ async fn invalid_requests() {
         "/rustykv.v1.Kv/Upload",
         "/rustykv.v1.Raft/Identify",
         "/rustykv.v1.Raft/Converse",
+        "/rustykv.v1.Raft/Relay",
     ] {
         let error =
             call_raw(kv.channel(), path, Bytes::from_static(&[0x0a, 0xff, 0xff, 0xff, 0xff, 0x7f, 1, 2, 3]))
@@ -82,7 +94,7 @@ async fn invalid_requests() {
         (vec![header(b"key"), chunk(&vec![0; 300 << 10])], Outcome::Rejected, Reason::Malformed),
     ];
     for (number, (parts, outcome, reason)) in uploads.into_iter().enumerate() {
-        let failure = upload(&kv, parts).await.expect_err("nothing to store");
+        let failure = upload(kv, parts).await.expect_err("nothing to store");
         assert_eq!(
             (failure.outcome, failure.reason),
             (outcome, reason),
@@ -90,26 +102,15 @@ async fn invalid_requests() {
             failure.message
         );
     }
-
-    assert_eq!(log_end(&kv, before).await, before, "something that was refused reached the log");
-    assert_eq!(kv.get(b"key").await.unwrap().as_deref(), Some(&b"value"[..]));
-    // The largest permitted keys and values work, with any bytes.
-    let longest: Vec<u8> = (0..KEY_MAX_BYTES).map(|byte| byte as u8).collect();
-    for key in [&b"\0"[..], &longest] {
-        kv.set(key, vec![0xff; INLINE_MAX_BYTES]).await.unwrap();
-        assert_eq!(kv.get(key).await.unwrap().map(|value| value.len()), Some(INLINE_MAX_BYTES));
-    }
-    cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn invalid_batched_calls() {
-    let cluster = Cluster::of_three("bad-calls").await;
+    let cluster = Cluster::new("bad-calls", 3, Discovery::Peers).with_slow_timing().formed().await;
     let leader = cluster.settled().await;
     let kv = cluster.kv(leader);
     kv.set(b"key", "value").await.unwrap();
-    let before = log_end(&kv, 2).await;
 
     // Each call is refused separately, and the stream continues.
     let mut calls = Calls::open(&kv).await.unwrap();
@@ -129,13 +130,15 @@ async fn invalid_batched_calls() {
         ),
         (None, Reason::Malformed),
     ];
-    for (tag, (call, reason)) in (u64::MAX - 10..).zip(invalid) {
-        calls.send(tag, call).await.unwrap();
-        let (answered, answer) = calls.next().await.unwrap();
-        assert_eq!(answered, tag);
-        rejected(answer, reason);
-    }
-    assert_eq!(log_end(&kv, before).await, before, "something that was refused reached the log");
+    assert_appends_nothing(&kv, async || {
+        for (tag, (call, reason)) in (u64::MAX - 10..).zip(invalid.clone()) {
+            calls.send(tag, call).await.unwrap();
+            let (answered, answer) = calls.next().await.unwrap();
+            assert_eq!(answered, tag);
+            rejected(answer, reason);
+        }
+    })
+    .await;
 
     // Several calls with the same tag are all answered with that tag.
     for value in ["a", "b", "c"] {
@@ -355,6 +358,18 @@ async fn invalid_peers() {
     };
     let refused = kv.raft().pull_blob(pull).await.expect_err("of another cluster");
     assert_eq!(Failure::from(refused).reason, Reason::OtherCluster);
+
+    let header = |cluster_id| v1::RelayRequest { cluster_id, from: other, ..Default::default() };
+    let refused = kv.raft().relay(tokio_stream::once(header(vec![9; 16].into()))).await;
+    assert_eq!(Failure::from(refused.expect_err("of another cluster")).reason, Reason::OtherCluster);
+    // A malformed write does not end the stream that it shares with others.
+    let write = |tag| v1::RelayRequest { tag, command: "x".into(), ..Default::default() };
+    let writes = tokio_stream::iter([header(status.cluster_id.clone()), write(1), write(2)]);
+    let mut responses = kv.raft().relay(writes).await.unwrap().into_inner();
+    for _ in 0..2 {
+        let response = responses.message().await.unwrap().expect("each write has a response");
+        assert_eq!(response.error.unwrap().reason(), Reason::Malformed);
+    }
 
     assert_eq!(kv.status().await.unwrap().term, status.term, "an impostor unseated the leader");
     kv.set(b"key", "value").await.unwrap();
@@ -620,15 +635,26 @@ fn rejected<T: std::fmt::Debug>(answer: Result<T, Failure>, reason: Reason) {
     assert!(!failure.message.is_empty());
 }
 
-/// The last log index, once the node's status has reached `at_least`.
-async fn log_end(kv: &Kv, at_least: u64) -> u64 {
-    let reported = eventually(
-        10,
-        "the log grows",
-        || kv.status(),
-        |status| status.as_ref().is_ok_and(|status| status.last_index >= at_least),
-    );
-    reported.await.unwrap().last_index
+/// Checks that the log has no entry between a write before the requests and one after them. A new cluster appends a few
+/// entries of its own, so this may take several rounds. A request that reaches the log does so in every round.
+async fn assert_appends_nothing(kv: &Kv, mut send_requests: impl AsyncFnMut()) {
+    within(10, "refused requests stay out of the log", async {
+        loop {
+            let before = append_marker(kv).await;
+            send_requests().await;
+            if append_marker(kv).await == before + 1 {
+                return;
+            }
+        }
+    })
+    .await;
+}
+
+/// Writes a key, and returns the index of that log entry.
+async fn append_marker(kv: &Kv) -> u64 {
+    let request = v1::SetRequest { key: "marker".into(), ..Default::default() };
+    let response = kv.service().set(request).await.unwrap().into_inner();
+    response.meta.expect("the key exists").modify_revision
 }
 
 fn header(key: &[u8]) -> UploadRequest {
