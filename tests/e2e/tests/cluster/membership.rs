@@ -86,7 +86,8 @@ async fn grow_and_shrink() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn concurrent_removals_keep_quorum() {
-    let mut cluster = Cluster::new("removed-at-once", MOST, Discovery::Peers);
+    // Only the leader that removes a node tells it so. After an election, it may never learn of its removal.
+    let mut cluster = Cluster::new("removed-at-once", MOST, Discovery::Peers).with_slow_timing();
     cluster.start();
     let leader = cluster.settled().await;
     let followers = cluster.followers(leader);
