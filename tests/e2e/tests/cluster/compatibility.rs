@@ -10,7 +10,7 @@ use std::process::Command;
 
 use e2e::web::Program;
 use e2e::{
-    Node, Scratch, client, client_command, client_ok, eventually, expect_exit, installed, with_fixed_ports,
+    Node, Scratch, client, client_command, client_ok, eventually, expect_exit, required, with_fixed_ports,
 };
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
@@ -78,7 +78,7 @@ fn released_login_can_be_revoked() {
 }
 
 fn check_release(release: Release) {
-    assert!(installed("curl").is_some(), "curl is missing; run `sudo apt install curl`");
+    required("curl");
     let scratch = unpacked(release);
     with_fixed_ports(PORTS, || {
         OpenCluster::start(&scratch, "open", 42_051).check(release);
@@ -317,7 +317,7 @@ fn check_closed_cluster(scratch: &Scratch, release: Release) {
 
 /// Unpacks the data of the released version.
 fn unpacked(release: Release) -> Scratch {
-    assert!(installed("xz").is_some(), "xz is missing; run `sudo apt install xz-utils`");
+    required("xz");
     let scratch = Scratch::new(release.commit);
     let archive = tests().join(format!("released/{}.tar.xz", release.commit));
     assert!(archive.is_file(), "{} is missing", archive.display());
