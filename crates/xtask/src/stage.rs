@@ -268,7 +268,7 @@ const SHORT_ROUND_CUTS: &str = "25";
 fn light_tests(profile: Profile) -> Vec<Step> {
     fetch_for_cluster();
     fetch_for_http();
-    fetch_for_keys();
+    http_clients::fetch_remotes();
     fetch_for_ftp();
     print_error(AVAHI.fetch());
     let mut tests = e2e_tests(profile, Selection::Light);
@@ -302,12 +302,6 @@ fn fetch_for_http() {
     npm::fetch("s3", &http_clients::IN_JAVASCRIPT);
 }
 
-fn fetch_for_keys() {
-    print_error(http_clients::python());
-    http_clients::fetch_rclone();
-    http_clients::fetch_remotes();
-}
-
 fn fetch_for_ftp() {
     npm::fetch("ftp", &["basic-ftp@6.2.8"]);
 }
@@ -323,7 +317,9 @@ fn http(profile: Profile) -> Vec<Step> {
 }
 
 fn keys(profile: Profile) -> Vec<Step> {
-    fetch_for_keys();
+    print_error(http_clients::python());
+    http_clients::fetch_rclone();
+    http_clients::fetch_remotes();
     vec![build(profile), tests_of("keys", profile)]
 }
 
