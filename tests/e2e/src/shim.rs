@@ -34,6 +34,39 @@ impl SlowSync {
     }
 }
 
+/// A disk on which the syncs of one folder can hang, while all others work. It needs no root.
+#[derive(Debug)]
+pub struct HungSync {
+    library: PathBuf,
+    flag: PathBuf,
+    folder: String,
+}
+
+impl HungSync {
+    /// Compiles the library into `dir`. `folder`: how its name begins.
+    pub fn new(dir: &Path, folder: &str) -> HungSync {
+        HungSync { library: compile("hung_sync", dir), flag: dir.join("syncs_hang"), folder: folder.into() }
+    }
+
+    /// The environment variables that a node needs for this.
+    pub fn env(&self) -> [(String, String); 3] {
+        [
+            ("LD_PRELOAD".into(), text(&self.library)),
+            ("HUNG_SYNC_WHILE".into(), text(&self.flag)),
+            ("HUNG_SYNC_PATH".into(), format!("/{}", self.folder)),
+        ]
+    }
+
+    pub fn begin(&self) {
+        std::fs::write(&self.flag, "").expect("the scratch directory is writable");
+    }
+
+    /// Also completes the syncs that hang.
+    pub fn end(&self) {
+        std::fs::remove_file(&self.flag).expect("syncs hang");
+    }
+}
+
 /// The monotonic clock of some processes. The machine's clocks stay as they are.
 #[derive(Debug)]
 pub struct FakeClock {

@@ -1,11 +1,53 @@
 //! What a follower does with the writes of a plain gRPC client.
 
+mod elections;
+mod expiry;
+mod revoked_keys;
+mod revoked_logins;
+
 use std::time::Duration;
 
 use e2e::{Cluster, Discovery, Failure, Kv, Noise, eventually};
+use proto::v1::admin_client::AdminClient;
+use proto::v1::keys_client::KeysClient;
 use proto::v1::upload_request::{End, Header, Part};
 use proto::v1::{self, Outcome, Reason};
 use tokio::task::JoinSet;
+
+/// Waits until every node knows that all features of its version are active.
+async fn await_level(cluster: &Cluster) {
+    let members = cluster.leader_status().await.members;
+    let level = members.iter().filter_map(|member| member.feature_level).max().unwrap();
+    let levels = async || {
+        Vec::from_iter(cluster.statuses().await.into_iter().map(|status| Some(status?.feature_level)))
+    };
+    eventually(20, "the level is active", levels, |levels| levels.iter().all(|known| *known == Some(level)))
+        .await;
+}
+
+/// Returns once all nodes follow `heir`. A transfer is repeated, because a busy machine may miss its timeout.
+async fn make_leader(nodes: &[Kv], heir: usize) {
+    let node_id = nodes[heir].status().await.unwrap().node_id;
+    let transfer = async || {
+        let mut all_follow = true;
+        for kv in nodes {
+            if !kv.status().await.is_ok_and(|status| status.leader_id == node_id) {
+                all_follow = false;
+                let request = v1::TransferLeaderRequest { node_id };
+                let _only_the_leader_accepts = AdminClient::new(kv.channel()).transfer_leader(request).await;
+            }
+        }
+        all_follow
+    };
+    eventually(20, "the leader has changed", transfer, |all_follow| *all_follow).await;
+}
+
+/// Stores one key, and returns its revision. With a `ttl_s` of 0, it does not expire.
+async fn transact(kv: &Kv, key: &'static str, ttl_s: u64) -> Result<u64, Failure> {
+    let writes = vec![v1::transact_request::Write { key: key.into(), value: Some("1".into()), ttl_s }];
+    let request = v1::TransactRequest { writes, ..Default::default() };
+    Ok(KeysClient::new(kv.channel()).transact(request).await?.into_inner().revision)
+}
 
 async fn upload(kv: &Kv, bytes: u64, hash: [u8; 32]) -> Result<v1::UploadResponse, Failure> {
     let parts = [
