@@ -191,7 +191,7 @@ pub const KEYS: &[Package] = &[PYTHON_VENV, E2FSPROGS, IPROUTE2];
 
 /// Needed by the comparison with released versions.
 pub const RELEASED: &[Package] =
-    &[Package { name: "python3", why: "runs the comparison", present: || has_tool("python3") }];
+    &[Package { name: "python3", why: "runs the comparison", present: || has_tool("python3") }, CURL];
 
 /// Needed by tests of notifications.
 pub const ALERTS: &[Package] = &[OPENSSL];

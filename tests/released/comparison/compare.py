@@ -51,6 +51,7 @@ PARALLEL_RUNS = 6
 EXIT_UNKNOWN = "4"
 # Selects the mixed clusters, as the name of a script selects that script.
 MIXED = "mixed"
+LAST_WITHOUT_RELAY_STREAM = "0.6.0"
 
 # The node and the client of each version.
 Programs = dict[str, list[Path]]
@@ -103,12 +104,15 @@ def observe_all(folder: Path, programs: Programs, shim: Path, scripts: list[Path
 
 
 def check_mixed_clusters(folder: Path, programs: Programs, shim: Path) -> Results:
-    def check(release: Release) -> tuple[str, list[str]]:
-        done = run_in_sandbox(folder, "mixed.py", *programs[NEW], shim, *programs[release.version])
-        return f"{MIXED}::works_beside_{release.version}", [done.stderr] if done.returncode != 0 else []
+    def check(run: tuple[str, str, str]) -> tuple[str, list[str]]:
+        name, module, version = run
+        done = run_in_sandbox(folder, module, *programs[NEW], shim, *programs[version])
+        return f"{MIXED}::{name}_{version}", [done.stderr] if done.returncode != 0 else []
 
+    runs = [("works_beside", "mixed.py", release.version) for release in RELEASES]
+    runs.append(("relays_beside", "relayed.py", LAST_WITHOUT_RELAY_STREAM))
     with ThreadPoolExecutor(PARALLEL_RUNS) as pool:
-        return dict(pool.map(check, RELEASES))
+        return dict(pool.map(check, runs))
 
 
 def unknown_outcomes(observed: judge.Observed) -> set[str]:

@@ -99,13 +99,17 @@ class Cluster:
         self.check_values(OLD_CLIENT, by_new)
 
 
-def main() -> None:
+def cluster_from_arguments() -> Cluster:
     home, server, client, shim, old_server, old_client = map(Path, sys.argv[1:])
     cluster = Cluster(Shell(home, server, client, shim))
     (home / OLD).mkdir()
     (home / OLD / "kvd").symlink_to(old_server)
     (home / OLD_CLIENT).symlink_to(old_client)
+    return cluster
 
+
+def main() -> None:
+    cluster = cluster_from_arguments()
     for node in NODES:
         cluster.start(node)
     cluster.await_healthy()
