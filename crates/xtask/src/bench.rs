@@ -14,8 +14,9 @@ use crate::shell;
 use crate::unpacked::Unpacked;
 use crate::workspace::Profile;
 
-/// The most common alternative to this store.
-const ETCD: Unpacked = Unpacked { dir: "etcd", packages: &["etcd-server"], program: "usr/bin/etcd" };
+/// The most common alternative to this store. Debian 12 has 3.4, which earlier runs may have left in `etcd`.
+const ETCD: Unpacked =
+    Unpacked { dir: "etcd-3.5", packages: &["etcd-server/trixie"], program: "usr/bin/etcd" };
 
 /// The fastest alternative found. The version in Debian 12 cannot sync each message.
 const NATS: Unpacked =
@@ -33,8 +34,8 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
     Profile::Release.build(&["server", "client", "bench"])?;
     let mut bench = Command::new(Profile::Release.dir().join("bench"));
     match args.beside {
-        Some(Peer::Etcd) => drop(bench.arg("--beside-etcd").arg(ETCD.fetch()?)),
-        Some(Peer::Nats) => drop(bench.arg("--beside-nats").arg(fetch_nats()?)),
+        Some(Peer::Etcd) => drop(bench.arg("--beside-etcd").arg(fetch_from_debian_13(&ETCD)?)),
+        Some(Peer::Nats) => drop(bench.arg("--beside-nats").arg(fetch_from_debian_13(&NATS)?)),
         None => {}
     }
     // The first two words are `xtask bench`.
@@ -54,11 +55,11 @@ fn forwarded(mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
     kept
 }
 
-fn fetch_nats() -> Result<PathBuf, String> {
-    if NATS.program().is_file() {
-        return Ok(NATS.program());
+fn fetch_from_debian_13(store: &Unpacked) -> Result<PathBuf, String> {
+    if store.program().is_file() {
+        return Ok(store.program());
     }
-    NATS.fetch_with(Some(&apt::config_for("debian-13", &["trixie"])?))
+    store.fetch_with(Some(&apt::config_for("debian-13", &["trixie"])?))
 }
 
 #[cfg(test)]
