@@ -22,7 +22,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::transport::{self, Endpoint, Uri};
-use tower::{Service as _, ServiceExt as _};
+use tower::ServiceExt as _;
 
 mod cause;
 mod channel;
@@ -50,9 +50,15 @@ pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Socket for T {}
 
+/// Opens a TCP connection to `host:port`, as every channel does. If a name has addresses of both IP versions, and
+/// the preferred one is silent for 300 ms, the other one is tried too: a firewall may drop all of IPv6.
+pub async fn tcp(address: &str) -> io::Result<TcpStream> {
+    open_socket(format!("http://{address}").parse().map_err(io::Error::other)?).await
+}
+
 /// Connects without TLS.
 pub async fn plain(endpoint: Endpoint) -> Result<Channel, transport::Error> {
-    named(endpoint).tcp_nodelay(true).connect().await.map(checked)
+    plain_wrapped(endpoint, identity).await
 }
 
 /// Like [`plain`], but passes each TCP connection of the channel through `wrap`.
@@ -60,9 +66,7 @@ pub async fn plain_wrapped<S: Socket>(
     endpoint: Endpoint,
     wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
 ) -> Result<Channel, transport::Error> {
-    let mut tcp = HttpConnector::new();
-    tcp.set_nodelay(true);
-    let connector = tcp.map_response(|socket: TokioIo<TcpStream>| TokioIo::new(wrap(socket.into_inner())));
+    let connector = tower::service_fn(open_socket).map_response(|socket| TokioIo::new(wrap(socket)));
     named(endpoint).connect_with_connector(connector).await.map(checked)
 }
 
@@ -70,15 +74,13 @@ pub async fn plain_wrapped<S: Socket>(
 /// has already asked the node for its identity could continue with another node that now has the same
 /// address.
 pub async fn plain_until(endpoint: Endpoint, is_known: Arc<AtomicBool>) -> Result<Channel, transport::Error> {
-    let mut tcp = HttpConnector::new();
-    tcp.set_nodelay(true);
     let connector = tower::service_fn(move |uri: Uri| {
-        let reached = (!is_known.load(Ordering::Relaxed)).then(|| tcp.call(uri));
+        let has_ended = is_known.load(Ordering::Relaxed);
         async move {
-            match reached {
-                Some(reached) => reached.await.map_err(io::Error::other),
-                None => Err(ended()),
+            if has_ended {
+                return Err(ended());
             }
+            open_socket(uri).await.map(TokioIo::new)
         }
     });
     named(endpoint).connect_with_connector(connector).await.map(checked)
@@ -144,7 +146,7 @@ async fn connect<S: Socket>(
             if !is_allowed {
                 return Err(ended());
             }
-            let socket = wrap(open_socket(&uri).await?);
+            let socket = wrap(open_socket(uri).await?);
             let session = TlsConnector::from(config).connect(name, socket).await?;
             *noted.lock().unwrap() = Some(proof_of(&session)?);
             Ok::<_, io::Error>(TokioIo::new(session))
@@ -165,11 +167,10 @@ fn ended() -> io::Error {
     io::Error::new(io::ErrorKind::ConnectionAborted, ENDED)
 }
 
-async fn open_socket(uri: &Uri) -> io::Result<TcpStream> {
-    let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
-    let socket = TcpStream::connect((host, uri.port_u16().unwrap_or_default())).await?;
-    socket.set_nodelay(true)?;
-    Ok(socket)
+async fn open_socket(uri: Uri) -> io::Result<TcpStream> {
+    let mut connector = HttpConnector::new();
+    connector.set_nodelay(true);
+    connector.oneshot(uri).await.map(TokioIo::into_inner).map_err(io::Error::other)
 }
 
 fn proof_of(session: &TlsStream<impl Socket>) -> io::Result<Proof> {

@@ -5,6 +5,7 @@ mod addresses;
 mod avahi;
 mod clones;
 mod credentials;
+mod dropped_ipv6;
 pub mod failover;
 mod first_steps;
 mod floods;

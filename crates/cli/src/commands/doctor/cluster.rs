@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use proto::v1::{AccessKey, AccessRole, Receiver, ReceiverFormat};
 use tokio::{
-    net::TcpStream,
     task::JoinSet,
     time::{Instant, timeout},
 };
@@ -124,11 +123,11 @@ async fn filtered_ports(survey: &Survey, time: Duration) -> Vec<(String, u16)> {
     for (peer, status) in &survey.answers {
         let ports = status.shared.iter().flat_map(|shared| [shared.http_port, shared.ftp_port]);
         for port in ports.filter_map(|port| u16::try_from(port).ok()).filter(|port| *port != 0) {
-            let connect = TcpStream::connect((peer.host.clone(), port));
+            let address = Peer { host: peer.host.clone(), port }.to_string();
             let name = status.name.clone();
-            probes.spawn(
-                async move { timeout(CONNECT_TIMEOUT, connect).await.is_err().then_some((name, port)) },
-            );
+            probes.spawn(async move {
+                timeout(CONNECT_TIMEOUT, dial::tcp(&address)).await.is_err().then_some((name, port))
+            });
         }
     }
     let mut filtered: Vec<_> = probes.join_all().await.into_iter().flatten().collect();
