@@ -63,6 +63,12 @@ impl Error {
         Some(Error { kind, detail: Box::new(detail) })
     }
 
+    /// Names the field of the request that has caused this error.
+    pub fn in_field(mut self, field: &str) -> Error {
+        self.detail.message = format!("`{field}`: {}", self.detail.message);
+        self
+    }
+
     pub fn kind(&self) -> Kind {
         self.kind
     }
@@ -126,8 +132,15 @@ pub fn stopping() -> Error {
 }
 
 /// The request must go to this leader. `address` is empty if it is not known.
+///
+/// The message ends with the address, and programs that cannot read the details rely on its last words.
 pub fn redirect(leader: raft::NodeId, address: String) -> Error {
-    let mut error = not_executed(Reason::NotLeader, format!("node {leader} leads"));
+    let message = if address.is_empty() {
+        format!("node {leader} leads")
+    } else {
+        format!("node {leader} leads at {address}")
+    };
+    let mut error = not_executed(Reason::NotLeader, message);
     (error.detail.leader_id, error.detail.leader_address) = (leader.0, address);
     error
 }

@@ -109,17 +109,28 @@ impl kv_server::Kv for Services {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
         let request = request.into_inner();
-        let Put { key, condition, session } = Put::parse(&request.to, request.condition, request.session)?;
-        let store = store.for_call(session, deadline);
-        let from = messages::key(&request.from)?;
-        let changed =
-            || not_executed(Reason::Changed, "the source key was changed or deleted; read it again");
+        let from = messages::key(&request.from).map_err(|error| error.in_field("from"))?;
+        let key = messages::key(&request.to).map_err(|error| error.in_field("to"))?;
+        let condition = node::convert::condition(request.condition).map_err(malformed)?;
+        let store = store.for_call(node::convert::stamp(request.session), deadline);
+        let mut revision = request.revision;
+        // A missing source is reported below, where a repeated move gets the outcome of its first attempt.
+        if revision == 0
+            && let Some(source) = optional(store.copy_source(&from, &key).await).map_err(failure)?
+        {
+            revision = source.record.modified;
+        }
+        let changed = || {
+            not_executed(
+                Reason::Changed,
+                "the key `from` does not exist, or has another `revision` by now; read it again",
+            )
+        };
         if request.is_move {
             store.check_space_to_move(&from, &key).await.map_err(failure)?;
         }
         if request.is_move
-            && let Some(moved) =
-                store.move_in_bucket(&from, request.revision, &key, condition).await.transpose()
+            && let Some(moved) = store.move_in_bucket(&from, revision, &key, condition).await.transpose()
         {
             if let Err(store::Error::SourceChanged) = moved {
                 return Err(changed().into());
@@ -128,8 +139,9 @@ impl kv_server::Kv for Services {
             return Ok(Response::new(wire::CopyResponse { result, meta, moved: is_done }));
         }
         let source = optional(store.copy_source(&from, &key).await).map_err(failure)?;
-        let source =
-            source.filter(|source| source.record.modified == request.revision).ok_or_else(changed)?;
+        let source = source
+            .filter(|source| request.revision == 0 || source.record.modified == revision)
+            .ok_or_else(changed)?;
         let about = Metadata { written: now(), ..source.record.about.clone().unwrap_or_default() };
         let (result, meta) = match store.copy(&source, key, condition, about).await {
             Err(store::Error::SourceChanged) => Err(changed()),
@@ -156,9 +168,9 @@ async fn next_part(
         // The upload arrived too slowly, or there was no memory for it.
         Err(ours) if !ours.details().is_empty() => Err(ours),
         Err(_) | Ok(None) => Err(truncated().into()),
-        Ok(Some(request)) => {
-            Ok(request.part.ok_or_else(|| malformed("an upload message without content"))?)
-        }
+        Ok(Some(request)) => Ok(request
+            .part
+            .ok_or_else(|| malformed("an upload message must have `header`, `chunk` or `end`"))?),
     }
 }
 
@@ -168,7 +180,8 @@ async fn receive(
     deadline: Option<Instant>,
 ) -> Result<wire::UploadResponse, Status> {
     use wire::upload_request::Part;
-    let out_of_order = || malformed("unexpected message: an upload must be one header, chunks, and one end");
+    let out_of_order =
+        || malformed("unexpected message: an upload must be one `header`, each `chunk`, and one `end`");
     let Part::Header(header) = next_part(&mut parts).await? else { return Err(out_of_order().into()) };
     let Put { key, condition, session } = Put::parse(&header.key, header.condition, header.session)?;
     let store = store.for_call(session, deadline);
@@ -185,16 +198,27 @@ async fn receive(
             Part::Header(_) => return Err(out_of_order().into()),
         }
     };
-    let promised = node::convert::hash(&promised).map_err(malformed)?;
+    let promised = promised_hash(&promised)?;
     if let Some(announced) = header.size.filter(|size| *size != upload.size()) {
-        let message = format!("{} bytes arrived where {announced} were announced", upload.size());
+        let message = format!("{} bytes arrived where {announced} were announced in `size`", upload.size());
         return Err(rejected(Reason::Truncated, message).into());
     }
-    let mut uploaded = upload.finish(Some(promised)).await.map_err(refused)?;
+    let mut uploaded = upload.finish(promised).await.map_err(refused)?;
     let about = dates::with_mtime(Metadata::written(now()), header.mtime_ns);
     let written = messages::written(store.put(key, &mut uploaded, condition, about).await);
     let (result, meta) = written.map_err(|error| refusal(&store, &header.key, error))?;
     Ok(wire::UploadResponse { result, meta })
+}
+
+/// The hash is optional, because few languages come with BLAKE3.
+fn promised_hash(bytes: &[u8]) -> Result<Option<[u8; 32]>, node::Error> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    let hash = node::convert::hash(bytes).map_err(|_| {
+        malformed(format!("`hash` has {} bytes, but must be the 32 bytes of BLAKE3, or empty", bytes.len()))
+    })?;
+    Ok(Some(hash))
 }
 
 /// Counts the error of a write for the alert about refused cameras, and returns it.

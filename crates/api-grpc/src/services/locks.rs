@@ -89,13 +89,11 @@ impl locks_server::Locks for Services {
 
 fn wanted(request: wire::TakeLockRequest) -> Result<Lock, Error> {
     let holder = <[u8; 16]>::try_from(&request.holder[..]).map_err(|_| {
-        malformed(format!("the holder's id has {} bytes, but must be 16 random bytes", request.holder.len()))
+        malformed(format!("`holder` has {} bytes, but must be 16 random bytes", request.holder.len()))
     })?;
     if request.who.len() > LOCK_WHO_MAX_BYTES {
-        let message = format!(
-            "the holder's description has {} bytes, but must have at most {LOCK_WHO_MAX_BYTES}",
-            request.who.len()
-        );
+        let message =
+            format!("`who` has {} bytes, but must have at most {LOCK_WHO_MAX_BYTES}", request.who.len());
         return Err(malformed(message));
     }
     let silence_s = if request.lease_s == 0 { LEASE_DEFAULT_S } else { request.lease_s };

@@ -52,6 +52,8 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<Changes>
         return Err(malformed(format!("there is no such revision yet; the newest one is {newest}")).into());
     }
     let watcher = changes.watch(prefix.clone(), begin).map_err(|refusal| match refusal {
+        // A request template has this mark, and its user has asked for no revision.
+        Refusal::Missed(missed) if begin == Some(0) => missed_by(node, missed).in_field("listed"),
         Refusal::Missed(missed) => missed_by(node, missed),
         Refusal::TooMany => not_executed(
             Reason::Overloaded,

@@ -30,7 +30,7 @@ pub enum Moved {
 }
 
 impl Client {
-    /// Gives `to` the value that `from` has at this revision.
+    /// Gives `to` the value that `from` has at this revision. Nodes after 0.6.0 take 0 for the current one.
     pub async fn copy(
         &self,
         from: &[u8],

@@ -202,12 +202,17 @@ pub fn condition(condition: Option<wire::Condition>) -> Result<Condition, Malfor
         Some(wire::Condition { when: Some(wire::condition::When::Revision(revision)) }) => {
             Ok(Condition::Revision(revision))
         }
-        Some(_) => Err(Malformed("condition")),
+        Some(_) => {
+            Err(Malformed("`condition`: set `absent` to true, set `revision`, or leave the condition out"))
+        }
     }
 }
 
+/// A session of zeros, as in a request template, is no session. Otherwise all writes with it would count as retries
+/// of the first one. The library's serial numbers have begun at 1 in every release.
 pub fn stamp(session: Option<wire::Session>) -> Option<Stamp> {
-    session.map(|session| Stamp { session: session.id, opened: session.opened, serial: session.serial })
+    let session = session.filter(|session| *session != wire::Session::default())?;
+    Some(Stamp { session: session.id, opened: session.opened, serial: session.serial })
 }
 
 pub fn time_to_wire(time: WallTime) -> wire::WallTime {
@@ -447,6 +452,14 @@ pub fn shown_camera(camera: replica::state::Camera) -> wire::Camera {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_session_of_zeros_is_none() {
+        assert!(stamp(Some(wire::Session::default())).is_none());
+        for (id, opened, serial) in [(1, 0, 0), (0, 1, 0), (0, 0, 1)] {
+            assert!(stamp(Some(wire::Session { id, opened, serial })).is_some());
+        }
+    }
 
     #[test]
     fn a_token_for_a_role_of_the_future_is_none_for_a_board() {
