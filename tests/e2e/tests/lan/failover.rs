@@ -1,6 +1,7 @@
 //! Cameras that know only the shared address keep uploading while boards fail. Real keepalived moves the
 //! address; the stage `board` covers its systemd unit.
 
+mod services;
 mod settings;
 
 use std::fs;
@@ -255,11 +256,15 @@ impl Site {
         for service in &self.services {
             service.logged("Entering BACKUP STATE", LIMIT_S).await;
         }
+        self.transfer_leadership(leader).await;
+        cameras.steady(Instant::now()).await;
+        assert_eq!((self.holder().await, self.cluster.settled().await), (holder, leader));
+    }
+
+    async fn transfer_leadership(&self, leader: usize) {
         let transfer =
             async || self.cluster.command(&["leader", "transfer", &self.cluster.nodes[leader].name]);
         eventually(LIMIT_S, "leadership is transferred", transfer, |output| output.status.success()).await;
-        cameras.steady(Instant::now()).await;
-        assert_eq!((self.holder().await, self.cluster.settled().await), (holder, leader));
     }
 
     /// The cable goes first, because a board without power does not close its connections.
