@@ -4,6 +4,7 @@
 //! - Only one renewal runs at a time. Other connections continue with the old login, which stays valid long
 //!   enough.
 //! - A node that cannot renew the login costs only a moment: the next connection tries again.
+//! - Root's login lasts only a day, and its board may be cut off for longer. Then the node's socket gives a new one.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use proto::v1::{RenewRequest, StatusResponse};
 use tokio::time::timeout;
 use trust::KeyPair;
 
+use crate::login::admission::log_in_locally;
 use crate::login::file::Login;
 
 const RENEWAL_TIMEOUT_MS: u64 = 1_000;
@@ -30,6 +32,16 @@ impl ActiveLogin {
 
     pub fn current(&self) -> Login {
         self.login.lock().unwrap().clone()
+    }
+
+    /// Replaces root's login after a node has refused it. Returns the new one.
+    pub async fn replace_local(&self) -> Option<Login> {
+        let old = self.current();
+        let new = log_in_locally(old.socket.as_ref()?, Duration::from_millis(RENEWAL_TIMEOUT_MS)).await;
+        // The board may have joined another cluster.
+        let new = new.ok().filter(|new| new.cluster_id == old.cluster_id)?;
+        *self.login.lock().unwrap() = new.clone();
+        Some(new)
     }
 
     /// Renews the login at this node if the node's status shows that it is due.

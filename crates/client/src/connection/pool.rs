@@ -427,7 +427,13 @@ impl Pool {
         let login = self.login.as_ref().map(ActiveLogin::current);
         // With a login, a node must prove its identity, even on this machine: while the node is down, any
         // program may use its port.
-        let (channel, identity) = identified(peer, login.as_ref()).await?;
+        let mut connected = identified(peer, login.as_ref()).await;
+        if let (Err(NodeError::LockedOut(_)), Some(login)) = (&connected, &self.login)
+            && let Some(new) = Box::pin(login.replace_local()).await
+        {
+            connected = identified(peer, Some(&new)).await;
+        }
+        let (channel, identity) = connected?;
         self.admit(peer, &identity)?;
         if let Some(login) = &self.login {
             login.renew_if_due(&channel, &identity).await;

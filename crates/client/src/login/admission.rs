@@ -194,6 +194,7 @@ async fn admitted_locally(socket: &Path) -> Result<Login, Error> {
     let mut login = Login::of(answer, &key)?;
     let own = Peer { host: "127.0.0.1".into(), port: u16::try_from(status.port).unwrap_or_default() };
     login.peers.insert(0, own);
+    login.socket = Some(socket.into());
     Ok(login)
 }
 

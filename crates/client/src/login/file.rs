@@ -49,6 +49,8 @@ pub struct Login {
     time_s: u64,
     /// Where the login is stored, if it is.
     store: Option<Logins>,
+    /// The node's socket, if the login came from there.
+    pub(crate) socket: Option<PathBuf>,
 }
 
 /// The logins of a user, by cluster.
@@ -108,6 +110,7 @@ impl Login {
             },
             time_s: certificate.time_s,
             store: None,
+            socket: None,
         };
         match login.check() {
             Ok(()) => Ok(login),
@@ -128,6 +131,7 @@ impl Login {
             credentials,
             time_s: stored.time_s,
             store: None,
+            socket: None,
         })
     }
 
@@ -202,6 +206,7 @@ impl Login {
         let mut login = Login::of(answer, key)?;
         login.peers.clone_from(&self.peers);
         login.store.clone_from(&self.store);
+        login.socket.clone_from(&self.socket);
         if let Some(logins) = &self.store
             && logins.contains(self)
         {
@@ -359,6 +364,7 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
         credentials,
         time_s: disk.stored.time_s,
         store: None,
+        socket: None,
     };
     login.check().map_err(|why| damaged(&why))?;
     Ok(login)

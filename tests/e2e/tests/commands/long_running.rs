@@ -206,7 +206,8 @@ fn commands_of_root_outlive_a_day() {
     at_site("long-day", User::Root, async |site| {
         site.pass_time(1, 17 * HOUR_S).await;
         site.idle_for_hours().await;
-        site.pass_time(2, 17 * HOUR_S).await;
+        // As if their board had been cut off, they get no chance to renew in time.
+        site.pass_time(2, 3 * DAY_S).await;
         site.assert_all_survive_new_connections().await;
     });
 }
