@@ -187,6 +187,10 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
     client.rotate_authority(RotationStep::Show).await?;
     until_all(client, force, timeout, |status| status.shown_authority == *newest).await?;
     let dropped = client.rotate_authority(RotationStep::Drop).await?;
+    // Each node closes its connections when it follows, which would fail the next command. The step is committed, so a
+    // node that is late changes nothing.
+    let _may_be_late =
+        until_all(client, force, timeout, |status| status.authorities == dropped.authorities).await;
     done(console, dropped.changed, &dropped)?;
     console.message(
         "the old authority is no longer trusted. Earlier tokens are invalid (`rusty-kv token new`); a \
