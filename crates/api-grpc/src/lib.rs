@@ -5,6 +5,7 @@
 //! - `services`: the services for clients.
 
 pub mod listener;
+mod router;
 mod server;
 mod services;
 

@@ -3,9 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use alerts::Monitor;
-use node::{
-    Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES, startup::ServiceState,
-};
+use node::{Node, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES, startup::ServiceState};
 use proto::v1::{
     DESCRIPTORS, admin_server::AdminServer, alerts_server::AlertsServer, backup_server::BackupServer,
     cameras_server::CamerasServer, keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer,
@@ -15,14 +13,12 @@ use proto::v1::{
     trust_server::TrustServer,
 };
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{
-    Request, codec::CompressionEncoding, service::interceptor::InterceptedService, transport::Server,
-};
+use tonic::{codec::CompressionEncoding, transport::Server};
 use tonic_health::server::HealthReporter;
-use trust::Role;
 
 use crate::{
     listener::{Connection, Gate, SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES},
+    router::Router,
     services::Services,
 };
 
@@ -89,14 +85,7 @@ pub async fn serve(
     let raft = RaftServer::new(RaftService::new(node.clone()))
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
-    // These library services do not check their callers themselves. Nodes do not need them.
-    let known = |request: Request<()>| {
-        Caller::of(&request).may_somewhere(Role::Read)?;
-        Ok(request)
-    };
-    let streams_max = node.config().limits.streams_per_connection;
-    let served = limited(streams_max, Duration::from_millis(CONNECTION_AGE_MS))
-        .layer(Gate::new(&LARGE_METHODS))
+    let router = Router::default()
         .add_service(accepting!(KvServer::new(ours.clone()), CLIENT_MESSAGE_MAX_BYTES))
         .add_service(raft)
         .add_service(accepting!(AdminServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
@@ -114,10 +103,13 @@ pub async fn serve(
         .add_service(accepting!(ScrubServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(TrustServer::new(ours.clone()), TRUST_MESSAGE_MAX_BYTES))
         .add_service(accepting!(LoginsServer::new(ours.clone()), LOGINS_MESSAGE_MAX_BYTES))
-        .add_service(InterceptedService::new(accepting!(health_service, ADMIN_MESSAGE_MAX_BYTES), known))
-        .add_service(InterceptedService::new(accepting!(reflection_v1, ADMIN_MESSAGE_MAX_BYTES), known))
-        .add_service(InterceptedService::new(accepting!(reflection_v1alpha, ADMIN_MESSAGE_MAX_BYTES), known))
-        .serve_with_incoming_shutdown(callers, node.stopped())
+        .add_service(accepting!(health_service, ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(reflection_v1, ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(reflection_v1alpha, ADMIN_MESSAGE_MAX_BYTES));
+    let streams_max = node.config().limits.streams_per_connection;
+    let served = limited(streams_max, Duration::from_millis(CONNECTION_AGE_MS))
+        .layer(Gate::new(&LARGE_METHODS))
+        .serve_with_incoming_shutdown(router, callers, node.stopped())
         .await;
     health_watch.abort();
     if let Err(error) = served {

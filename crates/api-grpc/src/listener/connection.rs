@@ -32,7 +32,7 @@ use tokio::{
 };
 use tonic::transport::server::Connected;
 
-use super::{Activity, turns::Share};
+use super::{Activity, turns::Share, write_buffer::WriteBuffer};
 
 /// How long the whole preface may take to arrive.
 const PREFACE_TIMEOUT_MS: u64 = 5_000;
@@ -106,7 +106,7 @@ impl Connection {
         let idle = (!matches!(caller.proven, Proven::Node(_))).then(|| (after(timeouts.idle), timeouts.idle));
         let preface = Some((PREFACE_BYTES, after(timeouts.preface)));
         Connection {
-            wire: Box::new(wire),
+            wire: Box::new(WriteBuffer::new(wire)),
             caller,
             activity: Activity::default(),
             traffic: Traffic::default(),
@@ -218,6 +218,9 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if let Some(over) = self.is_over(cx) {
+            return Poll::Ready(Err(over.into()));
+        }
         Pin::new(&mut self.wire).poll_shutdown(cx)
     }
 
@@ -333,7 +336,7 @@ mod tests {
 
     #[tokio::test]
     async fn revocation_ends_a_silent_connection() {
-        let (_far, connection) = connected(client()).await;
+        let (mut far, connection) = connected(client()).await;
         let (sender, revocation) = oneshot::channel::<()>();
         let mut connection = connection.until_revoked(Some(revocation));
         let _watch = connection.activity.begin(1).unwrap();
@@ -342,6 +345,9 @@ mod tests {
         let (read, ()) = tokio::join!(biased; connection.read(&mut byte), async { drop(sender) });
         assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
         assert_eq!(connection.write(b"x").await.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
+        assert!(connection.flush().await.is_err() && connection.shutdown().await.is_err());
+        drop(connection);
+        assert_eq!(far.read(&mut byte).await.unwrap(), 0, "what was buffered is not sent either");
     }
 
     #[tokio::test]

@@ -3,7 +3,7 @@
 //! - A caller without a certificate may ask to be admitted, and nothing else; the peers' service, whose messages
 //!   may be large, is for nodes. The services check both again; here it is checked before a message is read into
 //!   memory.
-//! - A revoked login gets an error that says so, whatever it asks.
+//! - A revoked login gets an error that says so, whatever it asks. The writes of any other take it to the leader.
 //! - A stream counts as open on its connection until it has ended.
 //! - The incoming bytes of a client's request are counted, and must not arrive too slowly; see `inflow`.
 //! - A large request waits for its turn; see `turns`.
@@ -19,6 +19,7 @@ use std::{
 
 use node::{
     caller::{Caller, Proven, WITHOUT_LOGIN, revoked},
+    current_login,
     error::{forbidden, not_executed, rejected, too_late},
 };
 use proto::v1::Reason;
@@ -30,6 +31,7 @@ use tonic::{
     service::AxumBody,
 };
 use tower::Layer;
+use trust::Role;
 
 use super::{
     Met, OpenStream,
@@ -46,6 +48,8 @@ const INCOMING_MAX_BYTES: usize = 64 << 20;
 
 const ADMISSION: &str = "/rustykv.v1.Trust/Admit";
 const PEERS: &str = "/rustykv.v1.Raft/";
+/// Health and reflection, which do not check their callers themselves. Nodes do not need them.
+const LIBRARY_SERVICES: &str = "/grpc.";
 /// Methods whose streams may be silent for as long as the client likes.
 const SILENT: [&str; 2] = ["/rustykv.v1.Kv/Calls", "/grpc.reflection."];
 
@@ -111,8 +115,14 @@ where
             Ok(passed) => passed,
             Err(refusal) => return Box::pin(async move { Ok(form.give(refusal.into_http(), None)) }),
         };
+        let login = request.extensions().get::<Caller>().and_then(Caller::login);
         let Some((&(_, max_bytes), discarding)) = large.zip(discarding) else {
-            return Box::pin(respond(self.inner.call(request), time, form, open_stream));
+            return Box::pin(respond(
+                current_login::scope(login, self.inner.call(request)),
+                time,
+                form,
+                open_stream,
+            ));
         };
         // The service that was polled is the one that is ready.
         let unpolled = self.inner.clone();
@@ -131,7 +141,7 @@ where
             };
             inner.call(http::Request::from_parts(head, Body::new(AxumBody::from_stream(body)))).await
         };
-        Box::pin(respond(answer, time, form, open_stream))
+        Box::pin(respond(current_login::scope(login, answer), time, form, open_stream))
     }
 }
 
@@ -196,6 +206,7 @@ fn may_pass(caller: &Caller, path: &str) -> Result<(), Status> {
         Proven::Unauthenticated { .. } if path.starts_with(PEERS) => Err(only_nodes()),
         Proven::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
         Proven::Client { .. } | Proven::Local if path.starts_with(PEERS) => Err(only_nodes()),
+        _ if path.starts_with(LIBRARY_SERVICES) => Ok(caller.may_somewhere(Role::Read)?),
         _ => Ok(()),
     }
 }
@@ -210,7 +221,7 @@ mod tests {
     use raft::NodeId;
     use tokio::time::Instant;
     use tonic::Code;
-    use trust::{Grant, Role};
+    use trust::Grant;
 
     use super::*;
     use crate::listener::Activity;
@@ -273,9 +284,11 @@ mod tests {
                 Some(Code::PermissionDenied),
                 "{path}"
             );
-            for known in [client(), Proven::Open, Proven::Local, Proven::Node(NodeId(1))] {
+            for known in [client(), Proven::Open, Proven::Local] {
                 assert_eq!(asked(&met(known), path, &reached).await, None, "{path}");
             }
+            let refusal = path.contains("Health").then_some(Code::PermissionDenied);
+            assert_eq!(asked(&met(Proven::Node(NodeId(1))), path, &reached).await, refusal, "{path}");
         }
         for path in services.into_iter().chain([peers, ADMISSION]) {
             assert_eq!(asked(&met(Proven::Revoked), path, &reached).await, Some(Code::Unauthenticated));

@@ -14,6 +14,7 @@ mod gate;
 mod handshakes;
 mod inflow;
 mod turns;
+mod write_buffer;
 
 use std::{
     io,
