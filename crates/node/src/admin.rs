@@ -9,7 +9,7 @@ use rules::health::is_far_behind;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    Error, Node,
+    Error, Node, current_login,
     engine::{self, EngineStatus},
     error::{not_executed, rejected},
     membership::changes::{BUSY_TIMEOUT_MS, CHANGE_TIMEOUT_MS, ask, durable, led},
@@ -24,9 +24,8 @@ pub async fn transfer_leader(
     to: Option<NodeId>,
 ) -> Result<wire::TransferLeaderResponse, Error> {
     led(node)?;
-    match ask(node, Duration::from_millis(CHANGE_TIMEOUT_MS), |reply| engine::Request::Transfer { to, reply })
-        .await?
-    {
+    let transfer = |reply| engine::Request::Transfer { to, login: current_login::get(), reply };
+    match ask(node, Duration::from_millis(CHANGE_TIMEOUT_MS), transfer).await? {
         Reply::Transferring(heir) => Ok(wire::TransferLeaderResponse { node_id: heir.0 }),
         Reply::NotExecuted(Failure::Invalid(why)) if to.is_some() => Err(rejected(Reason::NotAMember, why)),
         Reply::NotExecuted(Failure::Invalid(why)) => Err(not_executed(Reason::NotCaughtUp, why)),

@@ -57,6 +57,13 @@ impl Caller {
         request.extensions().get::<Caller>().cloned().expect("every connection of ours says who called")
     }
 
+    pub fn login(&self) -> Option<u64> {
+        match self.proven {
+            Proven::Client { id, .. } => Some(id),
+            _ => None,
+        }
+    }
+
     pub fn actor(&self) -> Actor {
         match self.proven {
             Proven::Local => Actor::Board,

@@ -4,7 +4,8 @@
 //! The modules form layers, and each imports only from those before it:
 //!
 //! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`tasks`]; [`clock`]; [`convert`] to and from
-//!    protobuf; [`credentials`]; the [`caller`] of a connection; [`net`] listeners; [`stream`]s of responses.
+//!    protobuf; [`credentials`]; the [`caller`] of a connection and the [`current_login`];
+//!    [`net`] listeners; [`stream`]s of responses.
 //! 2. **Components.** The [`engine`] that owns the replica; the [`changes`] that watches read; the
 //!    `address_book`; [`counters`]; the [`revocations`] of logins; the [`disk`] and the other `hardware`; the blobs in
 //!    its [`holdings`]; [`uploads`] in flight; the [`thumbnail_cache`]; the [`custom_certificate`]; and the [`shared`]
@@ -27,6 +28,7 @@ pub mod clock;
 pub mod convert;
 pub mod counters;
 pub mod credentials;
+pub mod current_login;
 pub mod custom_certificate;
 pub mod disk;
 pub mod engine;

@@ -1,13 +1,13 @@
 //! The peers' service: identity, Raft messages, blobs and snapshots.
 
+mod relayed;
+
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use futures_util::stream::BoxStream;
 use proto::v1::{self as wire, Reason, raft_server};
-use raft::{NodeId, Term};
-use replica::{
-    BlobAcks, Command, Operation, Proposer,
-    state::{self, BlobRef},
-};
+use raft::NodeId;
+use replica::state::{self, BlobRef};
 use storage::BlobHash;
 use tokio::{
     sync::mpsc,
@@ -28,7 +28,7 @@ use crate::{
     peers::listen,
     recovery::{Turns, serve_state},
     repair::serve_copy,
-    requests::{blocking, read_state, write},
+    requests::{blocking, member, read_state},
     retention::space_report,
     shared::unformed::Hello,
     snapshots,
@@ -147,6 +147,7 @@ impl RaftService {
 impl raft_server::Raft for RaftService {
     type ConverseStream = ReceiverStream<Result<wire::PeerWelcome, Status>>;
     type PullSnapshotStream = ResponseStream<wire::PullSnapshotResponse>;
+    type RelayStream = BoxStream<'static, Result<wire::RelayResponse, Status>>;
     type PullBlobStream = ResponseStream<wire::PullBlobResponse>;
     type RenewStateStream = ResponseStream<wire::RenewStateResponse>;
 
@@ -302,20 +303,34 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
-        let command = Command::decode(&request.command).map_err(malformed)?.owned();
-        if command.operation.spec().proposer != Proposer::AnyNode {
-            return Err(rejected(Reason::Malformed, "only the leader proposes this command").into());
-        }
-        let acks = request.answers.map(|answers| BlobAcks {
-            term: Term(answers.term),
-            collect: answers.collect,
-            nodes: answers.nodes.into_iter().map(NodeId).collect(),
-        });
-        let outcome = match command.operation {
-            Operation::Used { used, .. } => crate::uses::append(&self.node, used).await?,
-            _ => write(&self.node, command, acks).await?,
+        let request =
+            wire::RelayRequest { command: request.command, answers: request.answers, ..Default::default() };
+        Ok(Response::new(wire::ProposeResponse { outcome: relayed::write(&self.node, request).await? }))
+    }
+
+    async fn relay(&self, request: Request<Streaming<wire::RelayRequest>>) -> Reply<Self::RelayStream> {
+        let caller = Caller::of(&request);
+        let mut requests = request.into_inner();
+        let header = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), requests.message()).await;
+        let header = header.map_err(|_| not_executed(Reason::TooSlow, "no header in time"))??;
+        let header = header.ok_or_else(|| malformed("no header: relayed writes must start with one"))?;
+        let from = NodeId(header.from);
+        self.member_of(&caller, &header.cluster_id, from).await?;
+        let service = self.clone();
+        let write = move |request| {
+            let service = service.clone();
+            let caller = caller.clone();
+            async move {
+                // The stream may outlast the sender's membership.
+                if !member(&service.node)?.engine.status().membership.members().any(|id| id == from) {
+                    service.not_removed(&caller, from).await?;
+                }
+                relayed::write(&service.node, request).await
+            }
         };
-        Ok(Response::new(wire::ProposeResponse { outcome: outcome.encode().into() }))
+        let node = self.node.clone();
+        let stopped = async move { node.stopped().await };
+        Ok(Response::new(Box::pin(relayed::responses(requests, stopped, write))))
     }
 
     async fn tell_room(&self, request: Request<wire::TellRoomRequest>) -> Reply<wire::TellRoomResponse> {

@@ -14,6 +14,8 @@ use tokio::{
 
 use crate::{
     Error, Member, Node,
+    caller::revoked,
+    current_login,
     engine::Request,
     error::{
         not_executed, redirect, rejected, session_expired, space_reserved, stopping, unknown, unreadable,
@@ -79,7 +81,7 @@ pub fn count_write(node: &Node, begun: Instant, error: Option<&ErrorDetail>) {
 async fn propose(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
     let engine = &member(node)?.engine;
     let answer = engine
-        .request(|reply| Request::Write { command, acks, reply })
+        .request(|reply| Request::Write { command, acks, login: current_login::get(), reply })
         .map_err(|_| refused(node, Failure::Overloaded))?;
     match timeout_at(Instant::now() + WRITE_TIMEOUT, answer).await {
         Ok(Ok(Reply::Written(Outcome::Expired { index }))) => Err(session_expired(index)),
@@ -177,6 +179,7 @@ pub fn refused(node: &Node, failure: Failure) -> Error {
              data or free space there. If none is, a quorum has not reported its space yet; try again",
         ),
         Failure::SpaceReserved => space_reserved(),
+        Failure::Revoked => revoked(),
         Failure::LevelInactive => {
             not_executed(Reason::Busy, "the cluster is still enabling this feature; try again")
         }

@@ -63,3 +63,6 @@ pub const VERIFIED_RANGES: u32 = 9;
 
 /// Damage in backup directories, and the folders for which backups are protected.
 pub const BACKUP_FINDINGS: u32 = 10;
+
+/// Nodes relay writes over a stream. The leader checks their logins, and accepts values that expire.
+pub const RELAY_STREAM: u32 = 11;

@@ -43,4 +43,4 @@ pub use state::{
 
 /// The feature level of this version: it understands the commands and records of this level and of all below.
 /// Nodes that announce no level have level 0.
-pub const LEVEL: u32 = 10;
+pub const LEVEL: u32 = 11;

@@ -10,7 +10,7 @@ use node::{
     caller::Caller,
     media::{self, StoredValue},
     membership::features::{is_active, needs_upgrade},
-    objects::{self, Confirmed},
+    objects::{self, Confirmed, Proposal},
     requests::{blocking, member, not_leader, read_barrier},
 };
 use replica::{
@@ -258,15 +258,19 @@ impl Handle {
             _ => None,
         };
         let origin = origin.map(|origin| Origin { media, ..origin });
+        let session = match self.route {
+            Route::Direct(session) => session,
+            Route::Relayed | Route::Plain(_) => None,
+        };
+        let node = self.node();
+        let proposal = Proposal::new(Command { session, operation, origin });
+        let needs_leader = proposal.expires() && !is_active(node, levels::RELAY_STREAM).await?;
         let outcome = match self.route {
-            Route::Relayed => objects::write_as(self.node(), origin, operation, blob).await,
-            Route::Plain(deadline) => {
-                let command = Command { session: None, operation, origin };
-                objects::write_for_plain_client(self.node(), command, blob, deadline).await
+            Route::Relayed if !needs_leader => objects::write_proposal(node, proposal, blob).await,
+            Route::Plain(deadline) if !needs_leader => {
+                objects::write_for_plain_client(node, proposal, blob, deadline).await
             }
-            Route::Direct(session) => {
-                objects::write_here(self.node(), Command { session, operation, origin }, blob).await
-            }
+            _ => objects::write_here(node, proposal, blob).await,
         };
         self.expire_barrier();
         if let (Some(key), Ok(_)) = (camera_picture, &outcome) {

@@ -264,12 +264,12 @@ impl Handle {
         let mut tasks = JoinSet::new();
         for (position, entry) in entries.into_iter().enumerate() {
             let store = self.clone();
-            tasks.spawn(async move {
+            tasks.spawn(node::current_login::inherit(async move {
                 match entry {
                     Ok((entry, value)) => (position, store.restore_entry(entry, value, overwrite).await),
                     Err(failed) => (position, Ok(failed)),
                 }
-            });
+            }));
             // If only some fit, those are the first ones, as a dry run has said.
             if may_overfill {
                 results.extend(node::tasks::join_all(std::mem::take(&mut tasks)).await);

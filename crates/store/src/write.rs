@@ -2,13 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node::{
-    Node,
-    clock::now,
-    error::rejected,
-    objects,
-    retention::{self, Limit},
-};
+use node::{Node, clock::now, error::rejected, objects, retention::Limit};
 use proto::v1::Reason;
 use raft::Index;
 use replica::{
@@ -215,36 +209,21 @@ impl Handle {
 
     /// Applies all writes if all conditions hold. Returns the revision, or the position of a false condition.
     ///
-    /// `expires` of each write is its time to live in seconds. The leader turns it into an expiry time here, so
+    /// `expires` of each write is its time to live in seconds. The leader turns it into an expiry time, so
     /// that all members delete the value at the same entry.
     pub async fn transact(
         &self,
         conditions: Vec<(Key, Check)>,
-        mut writes: Vec<(Key, TransactionWrite)>,
+        writes: Vec<(Key, TransactionWrite)>,
     ) -> Result<Result<Index, u32>> {
         self.principal().check_any(Access::Change)?;
         writes.iter().try_for_each(|(key, _)| self.principal().check(Access::Change, key.as_bytes()))?;
         conditions.iter().try_for_each(|(key, _)| self.principal().check(Access::Read, key.as_bytes()))?;
         self.check_leader()?;
         self.store.require_level(levels::TRANSACTIONS).await?;
-        let mut expiries: Vec<&mut u64> = writes
-            .iter_mut()
-            .filter_map(|(_, write)| match write {
-                TransactionWrite::Put { expires, .. } => expires.as_mut(),
-                TransactionWrite::Delete => None,
-            })
-            .collect();
-        if !expiries.is_empty() {
-            let now = retention::date(self.node()).await?;
-            expiries.iter_mut().for_each(|expires| **expires = now.saturating_add(**expires));
-        }
-        let first_expiry = expiries.into_iter().map(|expires| *expires).min();
         let sizes = bytes_by_bucket(&writes);
         let transaction = Transaction::new(conditions, writes, Metadata::written(now())).map_err(unsound)?;
         let outcome = self.commit(Operation::Transact(transaction), None).await?;
-        if let Some(expires) = first_expiry {
-            self.node().timekeeper().ends(expires);
-        }
         match outcome {
             Outcome::Committed { revision } => Ok(Ok(revision)),
             Outcome::ConditionFailed { condition } => Ok(Err(condition.into())),

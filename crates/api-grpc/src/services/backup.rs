@@ -113,7 +113,8 @@ impl backup_server::Backup for Services {
         let mut writes = JoinSet::new();
         for (index, record) in records.into_iter().enumerate() {
             let node = self.node.clone();
-            writes.spawn(async move { (index, restore(&node, record, overwrite, None).await) });
+            let write = async move { (index, restore(&node, record, overwrite, None).await) };
+            writes.spawn(node::current_login::inherit(write));
         }
         while let Some(ended) = writes.join_next().await {
             let (index, result) = ended.map_err(|_| stopping())?;
@@ -213,13 +214,14 @@ impl backup_server::Backup for Services {
 /// anything: the client sends it again, and would count what is there by then as unchanged.
 async fn ask_for_time(node: &Node, records: &[Restored]) -> Result<(), Error> {
     if records.iter().any(|record| record.left_s.is_some()) {
-        retention::date(node).await?;
+        objects::date(node).await?;
     }
     Ok(())
 }
 
 fn access_key(sent: wire::SecretAccessKey) -> Result<AccessKey, Error> {
-    let malformed = || rejected(Reason::Malformed, "an access key that this node does not understand");
+    let malformed =
+        || rejected(Reason::Malformed, "`keys` has an access key that this node does not understand");
     let wire::SecretAccessKey { key: Some(known), secret } = sent else { return Err(malformed()) };
     let role = match known.role() {
         wire::AccessRole::Read => AccessRole::Read,

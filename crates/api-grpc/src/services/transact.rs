@@ -23,7 +23,9 @@ fn condition(condition: wire::transact_request::Condition) -> Result<(Key, Check
         Some(Must::Absent(false)) => Check::Present,
         Some(Must::Revision(revision)) => Check::Revision(revision),
         Some(Must::Value(value)) => Check::Value(value.into()),
-        None => return Err(malformed("a condition has no check").into()),
+        None => {
+            return Err(malformed("an item of `conditions` must have `absent`, `revision` or `value`").into());
+        }
     };
     Ok((messages::key(&condition.key)?, check))
 }
@@ -34,7 +36,9 @@ fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite
             let expires = (write.ttl_s > 0).then_some(write.ttl_s);
             TransactionWrite::Put { value: value.into(), expires }
         }
-        None if write.ttl_s > 0 => return Err(malformed("a delete cannot have a time to live").into()),
+        None if write.ttl_s > 0 => {
+            return Err(malformed("a write without `value` deletes, and cannot have `ttl_s`").into());
+        }
         None => TransactionWrite::Delete,
     };
     Ok((messages::key(&write.key)?, change))

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use proto::v1::{Reason, RestoreResult};
 use replica::{
-    Actor, Condition, Key, Operation, Origin, Value, levels,
+    Actor, Command, Condition, Key, Operation, Origin, Value, levels,
     state::{
         self, AccessChange, AccessKey, BlobRef, Check, Head, HeadValue, ObjectOutcome, Outcome, Transaction,
         TransactionWrite,
@@ -26,7 +26,6 @@ use crate::{
     media::{StoredValue, decide},
     objects::{self, Confirmed},
     requests::{fate_unknown, member, read_current, read_state},
-    retention,
 };
 
 /// Maximum number of checks of a key that is being written concurrently.
@@ -71,13 +70,14 @@ pub async fn restore(
         }
         // Only the leader knows the exact time; other nodes respond with a redirect.
         let expires = match wanted.left_s {
-            Some(left_s) => Some(retention::date(node).await?.saturating_add(left_s)),
+            Some(left_s) => Some(objects::date(node).await?.saturating_add(left_s)),
             None => None,
         };
         let operation = operation(&wanted, condition, expires, node.features.level())?;
         let origin = node.features.origin(Actor::Backup, true);
         let origin = origin.map(|origin| Origin { media: Some(Vec::from_iter(media)), ..origin });
-        match objects::write_as(node, origin, operation, blob.take().as_mut()).await? {
+        let proposal = objects::Proposal::dated(Command { session: None, operation, origin });
+        match objects::write_proposal(node, proposal, blob.take().as_mut()).await? {
             Outcome::Done(_) | Outcome::Committed { .. } => {
                 if let Some(at) = expires {
                     node.timekeeper.ends(at);

@@ -32,15 +32,15 @@ const QUIET_REQUESTS_MAX: usize = 8;
 /// Iterations that another thread runs before it leaves the rest to the engine's own thread.
 const TURNS_MAX: usize = 4;
 
-/// A client's request and where to send the reply.
+/// A client's request and where to send the reply. The leader refuses it if its `login` is revoked.
 // Most requests are writes, so shrinking the other variants would save nothing.
 #[allow(clippy::large_enum_variant)]
 #[derive(Debug)]
 pub enum Request {
-    Write { command: Command, acks: Option<BlobAcks>, reply: ReplyTo },
+    Write { command: Command, acks: Option<BlobAcks>, login: Option<u64>, reply: ReplyTo },
     Read { reply: ReplyTo },
-    Change { change: raft::Change, reply: ReplyTo },
-    Transfer { to: Option<raft::NodeId>, reply: ReplyTo },
+    Change { change: raft::Change, login: Option<u64>, reply: ReplyTo },
+    Transfer { to: Option<raft::NodeId>, login: Option<u64>, reply: ReplyTo },
     Compact { reply: ReplyTo },
 }
 
@@ -69,6 +69,15 @@ impl ReplyTo {
 }
 
 impl Request {
+    pub(super) fn login(&self) -> Option<u64> {
+        match self {
+            Request::Write { login, .. }
+            | Request::Change { login, .. }
+            | Request::Transfer { login, .. } => *login,
+            Request::Read { .. } | Request::Compact { .. } => None,
+        }
+    }
+
     /// Replies to a request that was not accepted.
     pub fn refuse(self, failure: Failure) {
         let (Request::Write { reply, .. }
@@ -136,9 +145,13 @@ impl Inbox {
         if mail.requests.len() >= self.requests_max {
             return Err(Full);
         }
+        // Whoever has queued the first request makes the engine run, and each wakeup is a system call.
+        let is_first = mail.requests.is_empty();
         mail.requests.push(request);
         drop(mail);
-        self.attend_if_quiet();
+        if is_first {
+            self.attend_if_quiet();
+        }
         Ok(())
     }
 

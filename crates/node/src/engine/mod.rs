@@ -144,7 +144,7 @@ impl Engine {
             inbox: inbox.clone(),
             blobs: around.blobs.clone(),
             changes: around.changes,
-            revocations: around.revocations,
+            revocations: around.revocations.clone(),
             settings: around.settings,
             status: status.clone(),
             waiting_since: None,
@@ -180,6 +180,7 @@ impl Engine {
             next_ticket: 1,
             waiting: HeldWrites::new(around.is_reclaiming),
             allowance: around.allowance,
+            revocations: around.revocations,
             generation,
             blobs: around.blobs,
             offered: offered.clone(),
@@ -273,8 +274,9 @@ impl Engine {
     /// Transfers leadership to a suitable voter, and waits until another node leads.
     pub async fn hand_over(&self, limit: Duration) -> Result<NodeId, NoHeir> {
         let mut statuses = self.watch();
-        let answer =
-            self.request(|reply| Request::Transfer { to: None, reply }).map_err(|_| NoHeir::TooSlow)?;
+        let answer = self
+            .request(|reply| Request::Transfer { to: None, login: None, reply })
+            .map_err(|_| NoHeir::TooSlow)?;
         let handed_over = async {
             match answer.await {
                 Ok(Reply::Transferring(_)) => {}

@@ -14,7 +14,10 @@ use super::{
     Condemn, EngineStatus, OfferedSnapshot, Outbound, ReplyTo, Request, Wanted, Worker, apply,
     apply_pace::ApplyPace, inbox::Mail, maintenance, persist, ticker::Ticker, waiting::HeldWrites,
 };
-use crate::{disk::allowance::Allowance, events, fatal::Fatal, holdings::inventory::Inventory};
+use crate::{
+    disk::allowance::Allowance, events, fatal::Fatal, holdings::inventory::Inventory,
+    revocations::Revocations,
+};
 
 /// Limit on the requests that wait for their commit or their read index; further ones are refused as
 /// overloaded.
@@ -45,6 +48,7 @@ pub(super) struct Run {
     pub next_ticket: Ticket,
     pub waiting: HeldWrites,
     pub allowance: Arc<Allowance>,
+    pub revocations: Arc<Revocations>,
     /// Generation of the current state.
     pub generation: u64,
     pub blobs: Arc<Inventory>,
@@ -131,14 +135,17 @@ impl Run {
     fn admit(&mut self, request: Request) {
         #[cfg(feature = "planted")]
         let Some(request) = self.answer_at_once(request) else { return };
+        if let Some(failure) = request.login().and_then(|login| self.login_failure(login)) {
+            return request.refuse(failure);
+        }
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         let overloaded = self.tickets.len() >= TICKETS_MAX;
         let (reply, input) = match request {
-            Request::Write { command, acks, reply } => (reply, Input::Write { ticket, command, acks }),
+            Request::Write { command, acks, reply, .. } => (reply, Input::Write { ticket, command, acks }),
             Request::Read { reply } => (reply, Input::Read { ticket }),
-            Request::Change { change, reply } => (reply, Input::Change { ticket, change }),
-            Request::Transfer { to, reply } => (reply, Input::Transfer { ticket, to }),
+            Request::Change { change, reply, .. } => (reply, Input::Change { ticket, change }),
+            Request::Transfer { to, reply, .. } => (reply, Input::Transfer { ticket, to }),
             Request::Compact { reply } => (reply, Input::Compact { ticket }),
         };
         if overloaded {
@@ -156,6 +163,14 @@ impl Run {
         }
         self.tickets.insert(ticket, reply);
         self.replica.handle(input);
+    }
+
+    /// A new leader knows all revocations once it has applied the first entry of its term.
+    fn login_failure(&self, login: u64) -> Option<replica::Failure> {
+        if self.replica.applied() < self.replica.node().leads_since()? {
+            return Some(replica::Failure::Busy);
+        }
+        self.revocations.contains(login).then_some(replica::Failure::Revoked)
     }
 
     /// The planted fault: a follower answers a read without asking the leader.

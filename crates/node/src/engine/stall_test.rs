@@ -154,7 +154,7 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     let mut written = 0;
     while Instant::now() < until || written < 3 {
         let answer = engines[&leader]
-            .request(|reply| Request::Write { command: put(written), acks: None, reply })
+            .request(|reply| Request::Write { command: put(written), acks: None, login: None, reply })
             .unwrap();
         assert!(matches!(answer.blocking_recv(), Ok(Reply::Written(_))), "a slow disk loses no write");
         written += 1;

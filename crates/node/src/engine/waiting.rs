@@ -108,7 +108,12 @@ mod tests {
 
     fn request(operation: Operation) -> Request {
         let reply = ReplyTo::Queue(0, unbounded_channel().0);
-        Request::Write { command: Command { session: None, operation, origin: None }, acks: None, reply }
+        Request::Write {
+            command: Command { session: None, operation, origin: None },
+            acks: None,
+            login: None,
+            reply,
+        }
     }
 
     fn put() -> Request {

@@ -18,6 +18,7 @@ use super::{
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
+    current_login,
     engine::{self, EngineStatus, NoHeir, ReplyTo},
     error::{not_executed, rejected, unknown},
     requests::{member, not_leader, refused},
@@ -278,7 +279,8 @@ async fn unless(
     why_not: impl Fn(&EngineStatus, &dyn Fn(NodeId) -> bool) -> Option<String>,
 ) -> Result<(), Error> {
     let engine = &member(node)?.engine;
-    let write = engine.request(|reply| engine::Request::Write { command: nothing(), acks: None, reply });
+    let write =
+        engine.request(|reply| engine::Request::Write { command: nothing(), acks: None, login: None, reply });
     let write = write.map_err(|_| refused(node, Failure::Overloaded))?;
     let not_taken = async {
         match write.await {
@@ -321,6 +323,7 @@ async fn change(
         };
         let removes_last_voter = matches!(step, Change::Remove(id) if now.membership.voters.iter().eq([&id]));
         let reply = ask(node, Duration::from_millis(CHANGE_TIMEOUT_MS), |reply| engine::Request::Change {
+            login: current_login::get(),
             change: step,
             reply,
         })

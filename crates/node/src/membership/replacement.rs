@@ -76,7 +76,9 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
         if next_change() != Some(change) {
             continue;
         }
-        let Ok(answer) = member.engine.request(|reply| Request::Change { change, reply }) else { continue };
+        let Ok(answer) = member.engine.request(|reply| Request::Change { change, login: None, reply }) else {
+            continue;
+        };
         let answer = timeout(Duration::from_millis(CHANGE_TIMEOUT_MS), answer).await;
         if let Ok(Ok(Reply::Changed(_))) = answer {
             log_change(change);

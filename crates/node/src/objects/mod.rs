@@ -4,15 +4,18 @@
 //! any node. So this node forwards and retries on their behalf.
 
 mod expiry;
+mod forward;
 mod intake;
 mod outgoing;
+mod proposal;
 mod relay;
 mod threshold;
 
 pub use expiry::expire_uploads;
 pub use intake::{Confirmed, Intake, Received};
 pub use outgoing::{Outgoing, is_lost, outgoing, outgoing_blobs};
-pub use relay::{write, write_as, write_for_plain_client, write_here};
+pub use proposal::{Proposal, date};
+pub use relay::{write, write_for_plain_client, write_here, write_proposal};
 
 /// The bucket for what users want to keep. No rule deletes anything there.
 pub const KEPT_BUCKET: &str = "kept";

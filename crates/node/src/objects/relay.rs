@@ -10,19 +10,16 @@
 
 use std::{future::pending, sync::Arc, time::Duration};
 
-use dial::Channel;
-use proto::v1::{self as wire, Reason, raft_client::RaftClient};
-use raft::NodeId;
-use replica::{BlobAcks, Command, Operation, Origin, Proposer, state::Outcome};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use proto::v1::{self as wire, Reason};
+use replica::{BlobAcks, Command, Operation, Proposer, state::Outcome};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::intake::Confirmed;
+use super::{forward::forward, intake::Confirmed, proposal::Proposal};
 use crate::{
     Error, Node,
     blobs::{confirm, upload_failed},
-    error::{not_executed, unknown},
-    peers::dial_known,
-    requests::{self, WRITE_TIMEOUT, member, not_leader, try_permit, unconfirmed_write},
+    error::unknown,
+    requests::{member, not_leader, try_permit, unconfirmed_write},
 };
 
 /// How long a write is retried whose caller has set no deadline.
@@ -41,59 +38,62 @@ pub async fn write(
     operation: Operation,
     blob: Option<&mut Confirmed>,
 ) -> Result<Outcome, Error> {
-    write_as(node, None, operation, blob).await
+    write_proposal(node, Proposal::new(Command { session: None, operation, origin: None }), blob).await
 }
 
-/// As [`write()`], for an operation that may delete or replace values.
-pub async fn write_as(
+/// As [`write()`], for a command with an origin.
+pub async fn write_proposal(
     node: &Arc<Node>,
-    origin: Option<Origin>,
-    operation: Operation,
+    proposal: Proposal,
     blob: Option<&mut Confirmed>,
 ) -> Result<Outcome, Error> {
     // The future is large, and would otherwise be part of every request's.
-    Box::pin(relay(node, Command { session: None, operation, origin }, blob, None)).await
+    Box::pin(relay(node, proposal, blob, None)).await
 }
 
 /// Writes for a gRPC client that has no session. What the leader would not accept from this node gets a redirect.
 pub async fn write_for_plain_client(
     node: &Arc<Node>,
-    command: Command,
+    proposal: Proposal,
     mut blob: Option<&mut Confirmed>,
     deadline: Option<Instant>,
 ) -> Result<Outcome, Error> {
-    if command.spec().proposer == Proposer::Leader {
-        return write_here(node, command, blob).await;
+    if proposal.command.spec().proposer == Proposer::Leader {
+        return write_here(node, proposal, blob).await;
     }
-    // A single attempt needs no session, which would cost a record.
-    if member(node)?.engine.status().leader == Some(node.id) {
-        match write_here(node, command.clone(), blob.as_deref_mut()).await {
-            Err(error) if has_lost_leadership(&error) => {}
+    // A single attempt needs no session, which would cost a record. But a new leader refuses writes until a quorum has
+    // answered it, and so has reported its free space.
+    if member(node)?.engine.status().settled_leader {
+        match write_here(node, proposal.clone(), blob.as_deref_mut()).await {
+            Err(error) if may_be_election(&error) => {}
             outcome => return outcome,
         }
     }
     let _permit = try_permit(&node.relay.calls, "relayed writes")?;
-    Box::pin(relay(node, command, blob, deadline)).await
+    Box::pin(relay(node, proposal, blob, deadline)).await
 }
 
-fn has_lost_leadership(error: &Error) -> bool {
+fn may_be_election(error: &Error) -> bool {
     error.outcome() == wire::Outcome::NotExecuted
-        && matches!(error.reason(), Reason::NotLeader | Reason::NoLeader | Reason::LeaderChanged)
+        && matches!(
+            error.reason(),
+            Reason::NotLeader | Reason::NoLeader | Reason::LeaderChanged | Reason::Busy
+        )
 }
 
 async fn relay(
     node: &Arc<Node>,
-    mut command: Command,
+    mut proposal: Proposal,
     mut blob: Option<&mut Confirmed>,
     deadline: Option<Instant>,
 ) -> Result<Outcome, Error> {
     let deadline = deadline.unwrap_or_else(|| Instant::now() + RETRY_TIMEOUT);
     let mut session = node.relay.session(member(node)?.engine.status().applied)?;
-    command.session = Some(session.stamp);
+    proposal.command.session = Some(session.stamp);
     let mut doubt = None;
     let mut refused_since = None;
     loop {
-        let attempt = async { propose(node, &command, acks(node, blob.as_deref_mut()).await?).await };
+        let attempt = async { propose(node, &proposal, acks(node, blob.as_deref_mut()).await?).await };
         let error = match timeout_at(deadline, attempt).await {
             Ok(Ok(outcome)) => return Ok(outcome),
             Ok(Err(error)) => error,
@@ -105,7 +105,7 @@ async fn relay(
             // Another session would not show what became of the first attempt.
             (wire::Outcome::NotExecuted, Reason::SessionExpired) if doubt.is_none() => {
                 session.reopen(error.detail().session_index)?;
-                command.session = Some(session.stamp);
+                proposal.command.session = Some(session.stamp);
             }
             (wire::Outcome::NotExecuted, Reason::SessionExpired) => return Err(doubt.unwrap_or(error)),
             (wire::Outcome::NotExecuted, _) if is_full && doubt.is_none() => return Err(error),
@@ -128,10 +128,10 @@ fn lacks_space(refused_since: &mut Option<Instant>, reason: Reason, now: Instant
 /// Writes once, if this node leads. For a client that follows redirects and retries by itself.
 pub async fn write_here(
     node: &Arc<Node>,
-    command: Command,
+    proposal: Proposal,
     blob: Option<&mut Confirmed>,
 ) -> Result<Outcome, Error> {
-    requests::write(node, command, acks(node, blob).await?).await
+    proposal.write(node, acks(node, blob).await?).await
 }
 
 /// The acknowledgements that the first attempt needs are those of the upload.
@@ -146,13 +146,13 @@ async fn acks(node: &Arc<Node>, blob: Option<&mut Confirmed>) -> Result<Option<B
     }
 }
 
-async fn propose(node: &Arc<Node>, command: &Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
+async fn propose(node: &Arc<Node>, proposal: &Proposal, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
     let mut status = member(node)?.engine.watch();
     let leader = status.borrow().leader.ok_or_else(|| not_leader(node, None))?;
     let attempt = async {
         match leader == node.id {
-            true => requests::write(node, command.clone(), acks).await,
-            false => ask(node, leader, command, acks).await,
+            true => proposal.clone().write(node, acks).await,
+            false => forward(node, leader, proposal, acks).await,
         }
     };
     let replaced = async {
@@ -168,55 +168,6 @@ async fn propose(node: &Arc<Node>, command: &Command, acks: Option<BlobAcks>) ->
         // The entry may be committed. If so, a retry with the same stamp gets its outcome from the new leader.
         () = replaced => Err(unknown(Reason::LeaderChanged, "the leader changed")),
     }
-}
-
-async fn ask(
-    node: &Arc<Node>,
-    leader: NodeId,
-    command: &Command,
-    acks: Option<BlobAcks>,
-) -> Result<Outcome, Error> {
-    let request = wire::ProposeRequest {
-        cluster_id: member(node)?.cluster_id.to_vec().into(),
-        from: node.id.0,
-        command: command.encode().into(),
-        answers: acks.map(|acks| wire::HaveAnswers {
-            term: acks.term.0,
-            collect: acks.collect,
-            nodes: acks.nodes.into_iter().map(|id| id.0).collect(),
-        }),
-    };
-    let mut client = connect(node, leader).await?;
-    let answer = match timeout(2 * WRITE_TIMEOUT, client.propose(request)).await {
-        Ok(Ok(answer)) => answer.into_inner(),
-        failed => {
-            // In an open cluster, another node may answer at the leader's address by now.
-            node.relay.leader.lock().unwrap().take();
-            let error = match failed {
-                Ok(Err(status)) => Error::from_peer(&status),
-                _ => None,
-            };
-            return Err(error.unwrap_or_else(|| unknown(Reason::LeaderChanged, "the leader did not answer")));
-        }
-    };
-    Outcome::decode(&answer.outcome)
-        .map_err(|_| unknown(Reason::Malformed, "the leader's answer is not understood"))
-}
-
-async fn connect(node: &Arc<Node>, leader: NodeId) -> Result<RaftClient<Channel>, Error> {
-    let known = || node.relay.leader.lock().unwrap().clone().filter(|(id, _)| *id == leader);
-    if let Some((_, client)) = known() {
-        return Ok(client);
-    }
-    let _dialing = node.relay.dialing.lock().await;
-    if let Some((_, client)) = known() {
-        return Ok(client);
-    }
-    let client = Box::pin(dial_known(node, leader))
-        .await
-        .map_err(|_| not_executed(Reason::NoLeader, format!("node {leader} leads and cannot be reached")))?;
-    *node.relay.leader.lock().unwrap() = Some((leader, client.clone()));
-    Ok(client)
 }
 
 #[cfg(test)]

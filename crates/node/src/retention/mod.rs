@@ -54,7 +54,7 @@ pub use limit::Limit;
 pub use members::{disk_of, space_report};
 pub(crate) use space::margin;
 pub use task::enforce_bucket_rules;
-pub use timekeeper::{date, run_expiry_clock};
+pub use timekeeper::run_expiry_clock;
 
 /// How much more of this disk the cache of thumbnails may take now.
 pub fn cache_growth_bytes(node: &Node) -> u64 {

@@ -1,19 +1,16 @@
-//! Advances the expiry clock, and provides the exact time to writers of values with a time to live. The rules are
-//! in [`Clock`].
+//! Advances the expiry clock. The rules are in [`Clock`](crate::shared::expiry_clock::Clock).
 //!
 //! The leader wakes when the next key expires, so a key is deleted within about a second of its expiry.
 
 use std::{sync::Arc, time::Duration};
 
-use proto::v1::Reason;
 use raft::{Index, Term};
 use replica::{Command, Operation, levels, state};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::{
     Error, Member, Node,
-    error::not_executed,
-    requests::{member, not_leader, read_barrier, read_state, write},
+    requests::{read_barrier, read_state, write},
     shared::expiry_clock::View,
 };
 
@@ -24,9 +21,6 @@ const PERIOD: Duration = Duration::from_secs(5);
 const FAST_PERIOD: Duration = Duration::from_secs(1);
 /// After an entry, the leader pauses for this multiple of the time it took: thousands of keys may expire at once.
 const REST_FACTOR: u32 = 3;
-/// How long a write waits for the entry that must come before it.
-const DATE_TIMEOUT: Duration = Duration::from_secs(5);
-const DATE_POLL_PERIOD: Duration = Duration::from_millis(10);
 
 /// The state at an index, and the term in which this node led then.
 #[derive(Default)]
@@ -34,28 +28,6 @@ struct ClockState {
     applied: Index,
     time: u64,
     leads: Option<Term>,
-}
-
-/// The expiry time now, rounded up to a second, for values that are written now. Only the leader knows it.
-pub async fn date(node: &Node) -> Result<u64, Error> {
-    let engine = &member(node)?.engine;
-    let deadline = Instant::now() + DATE_TIMEOUT;
-    loop {
-        let status = engine.status();
-        if status.leader != Some(node.id) {
-            return Err(not_leader(node, status.leader));
-        }
-        if let Some(now) = node.timekeeper.known().clock.date(status.term, Instant::now()) {
-            return Ok(now);
-        }
-        if Instant::now() >= deadline {
-            let message =
-                "the leader could not start the expiry clock: fewer than a quorum of nodes answer it";
-            return Err(not_executed(Reason::TimedOut, message));
-        }
-        node.timekeeper.wake.notify_one();
-        sleep(DATE_POLL_PERIOD).await;
-    }
 }
 
 /// Follows the expiry clock, and advances it while this node is the leader. Runs as long as the node.

@@ -10,6 +10,7 @@ pub mod feature_level;
 pub mod last_backup;
 pub mod lost_blob;
 pub mod relay;
+pub mod relay_stream;
 pub mod removal;
 pub mod settings;
 pub mod shutdown;

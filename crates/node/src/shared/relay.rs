@@ -6,8 +6,9 @@ use dial::Channel;
 use proto::v1::{Reason, raft_client::RaftClient};
 use raft::{Index, NodeId};
 use replica::Stamp;
-use tokio::sync::Semaphore;
+use tokio::sync::{OnceCell, Semaphore};
 
+use super::relay_stream::RelayStream;
 use crate::{Error, error::not_executed};
 
 /// Idle sessions kept for later writes. The state remembers 10,000, and each new one beyond that evicts another.
@@ -20,9 +21,17 @@ const CALLS_MAX: usize = 768;
 pub struct Relay {
     sessions: Mutex<Vec<Stamp>>,
     pub calls: Arc<Semaphore>,
-    pub leader: Mutex<Option<(NodeId, RaftClient<Channel>)>>,
+    pub leader: Mutex<Option<Arc<LeaderConnection>>>,
     /// Held during a dial, so that hundreds of writes share one new connection.
     pub dialing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug)]
+pub struct LeaderConnection {
+    pub leader: NodeId,
+    pub client: RaftClient<Channel>,
+    /// Opened by the first write after all members support it.
+    pub stream: OnceCell<RelayStream>,
 }
 
 /// The stamp of one write.
@@ -45,6 +54,16 @@ impl Default for Relay {
 }
 
 impl Relay {
+    pub fn connection_to(&self, leader: NodeId) -> Option<Arc<LeaderConnection>> {
+        let is_broken =
+            |connection: &LeaderConnection| connection.stream.get().is_some_and(RelayStream::is_broken);
+        self.leader
+            .lock()
+            .unwrap()
+            .clone()
+            .filter(|connection| connection.leader == leader && !is_broken(connection))
+    }
+
     /// An idle session, or a new one that is opened at this applied index.
     pub fn session(&self, applied: Index) -> Result<Session<'_>, Error> {
         let stamp = match self.sessions.lock().unwrap().pop() {

@@ -173,6 +173,8 @@ pub enum Failure {
     NoSpace,
     /// The remaining disk space is for the buckets that delete their oldest values. The driver decides that.
     SpaceReserved,
+    /// The login that asks for it is revoked. The driver decides that.
+    Revoked,
     /// Another leader's entry replaced it in the log.
     Overwritten,
     /// As far as this leader has applied its log, the feature level of the command is not active.

@@ -75,9 +75,10 @@ impl<B: AsRef<[u8]>> Operation<B> {
             Self::Put { key, value, expires: None, .. } => {
                 spec(levels::BASE, Leader, Shared).storing(key, value)
             }
-            Self::Put { key, value, expires: Some(_), .. } | Self::StoreUntil { key, value, .. } => {
+            Self::Put { key, value, expires: Some(_), .. } => {
                 spec(levels::EXPIRY, Leader, Shared).storing(key, value)
             }
+            Self::StoreUntil { key, value, .. } => spec(levels::EXPIRY, AnyNode, Shared).storing(key, value),
             Self::Store { key, value, .. } => spec(levels::OBJECTS, AnyNode, Shared).storing(key, value),
             Self::Restore { key, value, .. } => spec(levels::PICTURES, AnyNode, Shared).storing(key, value),
             Self::Delete { .. } => spec(levels::BASE, AnyNode, Shared),

@@ -114,6 +114,14 @@ impl Transaction {
         &self.writes
     }
 
+    /// The expiry times of the values that have one.
+    pub fn expiries_mut(&mut self) -> impl Iterator<Item = &mut u64> {
+        self.writes.iter_mut().filter_map(|(_, write)| match write {
+            TransactionWrite::Put { expires, .. } => expires.as_mut(),
+            TransactionWrite::Delete => None,
+        })
+    }
+
     pub fn conditions(&self) -> &[(Key, Check)] {
         &self.conditions
     }

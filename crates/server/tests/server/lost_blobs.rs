@@ -62,7 +62,8 @@ async fn removal_does_not_trust_the_record_of_a_clean_stop() {
         let membership = cluster.node(stays).member()?.engine.status().membership.clone();
         for index in (0..NODES).filter(|_| membership.contains(id)) {
             let engine = &cluster.node(index).member()?.engine;
-            let _ = engine.request(|reply| Request::Change { change: Change::Remove(id), reply });
+            let _ =
+                engine.request(|reply| Request::Change { change: Change::Remove(id), login: None, reply });
         }
         (!membership.contains(id)).then_some(())
     })

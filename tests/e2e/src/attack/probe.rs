@@ -85,6 +85,7 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
     let mark = Some(v1::LogId { term: to.term, index: to.snapshot_index });
     let snapshot =
         v1::PullSnapshotRequest { cluster_id: cluster_id.clone(), from: me, mark, after: Default::default() };
+    let relay = v1::RelayRequest { cluster_id: cluster_id.clone(), from: me, ..Default::default() };
     let blob = v1::PullBlobRequest { cluster_id, from: me, hash: vec![7; 32].into(), offset: 0, length: 0 };
     vec![
         probe("Raft.Identify", raft.identify(v1::IdentifyRequest { me: Some(identity) }).await),
@@ -93,6 +94,7 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
         probe("Raft.PushBlob", raft.push_blob(once(push)).await),
         probe("Raft.PullBlob", raft.pull_blob(blob).await),
         probe("Raft.PullSnapshot", raft.pull_snapshot(snapshot).await),
+        probe("Raft.Relay", raft.relay(once(relay)).await),
     ]
 }
 

@@ -238,7 +238,7 @@ impl Calls {
         let (number, reply) = self.number();
         self.writes_bytes += write.bytes;
         self.writes.insert(number, write);
-        arrivals.requests.push(Request::Write { command, acks: None, reply });
+        arrivals.requests.push(Request::Write { command, acks: None, login: self.caller.login(), reply });
     }
 
     fn number(&mut self) -> (u64, ReplyTo) {

@@ -1,0 +1,121 @@
+//! Sends one attempt of a write to the leader, over a connection that all writes share.
+//!
+//! This node may not know yet that the write's login is revoked. So the leader checks it. In a cluster with older members,
+//! this node catches up and checks it again.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use proto::v1::{self as wire, Reason};
+use raft::NodeId;
+use replica::{BlobAcks, levels, state::Outcome};
+use tokio::time::timeout;
+
+use super::proposal::Proposal;
+use crate::{
+    Error, Node,
+    caller::revoked,
+    current_login,
+    error::{not_executed, unknown},
+    peers::dial_known,
+    requests::{WRITE_TIMEOUT, member, not_leader, read_barrier},
+    shared::{
+        relay::LeaderConnection,
+        relay_stream::{RelayStream, no_response},
+    },
+};
+
+/// A leader that works responds sooner, if only with a timeout.
+const RESPONSE_TIMEOUT: Duration = WRITE_TIMEOUT.saturating_mul(2);
+
+pub async fn forward(
+    node: &Arc<Node>,
+    leader: NodeId,
+    proposal: &Proposal,
+    acks: Option<BlobAcks>,
+) -> Result<Outcome, Error> {
+    let request = wire::RelayRequest {
+        command: proposal.command.encode().into(),
+        answers: acks.map(|acks| wire::HaveAnswers {
+            term: acks.term.0,
+            collect: acks.collect,
+            nodes: acks.nodes.into_iter().map(|id| id.0).collect(),
+        }),
+        login: current_login::get(),
+        has_ttl: proposal.has_ttl,
+        ..Default::default()
+    };
+    let connection = match node.relay.connection_to(leader) {
+        Some(connection) => connection,
+        None => Box::pin(connect(node, leader)).await?,
+    };
+    let response = async {
+        if node.features.level() < levels::RELAY_STREAM {
+            return Box::pin(call_older_leader(node, &connection, request)).await;
+        }
+        let open = || Box::pin(open_stream(node, &connection));
+        connection.stream.get_or_try_init(open).await?.send(request).await
+    };
+    let response = timeout(RESPONSE_TIMEOUT, response).await.unwrap_or_else(|_| Err(no_response()));
+    // In an open cluster, another node may answer at the leader's address by now.
+    if response.as_ref().is_err_and(|error| !comes_from_a_leader(error)) {
+        node.relay.leader.lock().unwrap().take_if(|current| Arc::ptr_eq(current, &connection));
+    }
+    Outcome::decode(&response?)
+        .map_err(|_| unknown(Reason::Malformed, "the leader's answer is not understood"))
+}
+
+fn comes_from_a_leader(error: &Error) -> bool {
+    use Reason::{Busy, NoRoom, NotAdmitted, Overloaded, SessionExpired};
+    matches!(error.reason(), Busy | NoRoom | NotAdmitted | Overloaded | SessionExpired)
+}
+
+async fn connect(node: &Node, leader: NodeId) -> Result<Arc<LeaderConnection>, Error> {
+    let _dialing = node.relay.dialing.lock().await;
+    if let Some(connection) = node.relay.connection_to(leader) {
+        return Ok(connection);
+    }
+    let client = dial_known(node, leader).await.map_err(|_| unreachable_leader(leader))?;
+    let connection = Arc::new(LeaderConnection { leader, client, stream: Default::default() });
+    *node.relay.leader.lock().unwrap() = Some(connection.clone());
+    Ok(connection)
+}
+
+async fn open_stream(node: &Node, connection: &LeaderConnection) -> Result<RelayStream, Error> {
+    let cluster_id = member(node)?.cluster_id.to_vec().into();
+    let header = wire::RelayRequest { cluster_id, from: node.id.0, ..Default::default() };
+    let opened = RelayStream::open(connection.client.clone(), header).await;
+    opened
+        .map_err(|status| Error::from_peer(&status).unwrap_or_else(|| unreachable_leader(connection.leader)))
+}
+
+async fn call_older_leader(
+    node: &Arc<Node>,
+    connection: &LeaderConnection,
+    request: wire::RelayRequest,
+) -> Result<Bytes, Error> {
+    // It would take the time to live for an expiry time that has long passed.
+    if request.has_ttl {
+        return Err(not_leader(node, Some(connection.leader)));
+    }
+    if let Some(login) = request.login {
+        read_barrier(node).await?;
+        if node.revocations.contains(login) {
+            return Err(revoked());
+        }
+    }
+    let request = wire::ProposeRequest {
+        cluster_id: member(node)?.cluster_id.to_vec().into(),
+        from: node.id.0,
+        command: request.command,
+        answers: request.answers,
+    };
+    match connection.client.clone().propose(request).await {
+        Ok(response) => Ok(response.into_inner().outcome),
+        Err(status) => Err(Error::from_peer(&status).unwrap_or_else(no_response)),
+    }
+}
+
+fn unreachable_leader(leader: NodeId) -> Error {
+    not_executed(Reason::NoLeader, format!("node {leader} leads and cannot be reached"))
+}

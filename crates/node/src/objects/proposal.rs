@@ -1,0 +1,91 @@
+//! A command on its way to the leader, and one attempt to write it there.
+//!
+//! Only the leader knows the exact expiry time. It dates a time to live at each attempt, so the time that earlier attempts
+//! took does not count against it.
+
+use std::{sync::Arc, time::Duration};
+
+use proto::v1::Reason;
+use replica::{BlobAcks, Command, Operation, state::Outcome};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Error, Node,
+    error::not_executed,
+    requests::{self, member, not_leader},
+};
+
+/// How long a write waits for the entry that starts the expiry clock.
+const DATE_TIMEOUT: Duration = Duration::from_secs(5);
+const DATE_POLL_PERIOD: Duration = Duration::from_millis(10);
+
+#[derive(Clone, Debug)]
+pub struct Proposal {
+    pub(crate) command: Command,
+    /// The command is a transaction whose expiry times are still times to live.
+    pub(crate) has_ttl: bool,
+}
+
+impl Proposal {
+    /// In a transaction, `expires` of each write is its time to live in seconds.
+    pub fn new(mut command: Command) -> Proposal {
+        let has_ttl = expiries(&mut command).next().is_some();
+        Proposal { command, has_ttl }
+    }
+
+    /// For a command whose expiry times are final.
+    pub(crate) fn dated(command: Command) -> Proposal {
+        Proposal { command, has_ttl: false }
+    }
+
+    /// Whether it stores a value that expires.
+    pub fn expires(&self) -> bool {
+        self.has_ttl || matches!(self.command.operation, Operation::StoreUntil { .. })
+    }
+
+    /// Writes once, if this node leads.
+    pub(crate) async fn write(mut self, node: &Arc<Node>, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
+        if self.has_ttl {
+            let now = date(node).await?;
+            for expires in expiries(&mut self.command) {
+                *expires = now.saturating_add(*expires);
+            }
+        }
+        let first_expiry = expiries(&mut self.command).map(|expires| *expires).min();
+        let outcome = requests::write(node, self.command, acks).await?;
+        if let Some(expires) = first_expiry {
+            node.timekeeper.ends(expires);
+        }
+        Ok(outcome)
+    }
+}
+
+fn expiries(command: &mut Command) -> impl Iterator<Item = &mut u64> {
+    let expiries = match &mut command.operation {
+        Operation::Transact(transaction) => Some(transaction.expiries_mut()),
+        _ => None,
+    };
+    expiries.into_iter().flatten()
+}
+
+/// The expiry time now, rounded up to a second, for values that are written now. Only the leader knows it.
+pub async fn date(node: &Node) -> Result<u64, Error> {
+    let engine = &member(node)?.engine;
+    let deadline = Instant::now() + DATE_TIMEOUT;
+    loop {
+        let status = engine.status();
+        if status.leader != Some(node.id) {
+            return Err(not_leader(node, status.leader));
+        }
+        if let Some(now) = node.timekeeper.known().clock.date(status.term, Instant::now()) {
+            return Ok(now);
+        }
+        if Instant::now() >= deadline {
+            let message =
+                "the leader could not start the expiry clock: fewer than a quorum of nodes answer it";
+            return Err(not_executed(Reason::TimedOut, message));
+        }
+        node.timekeeper.wake.notify_one();
+        sleep(DATE_POLL_PERIOD).await;
+    }
+}
