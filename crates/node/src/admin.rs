@@ -9,24 +9,25 @@ use rules::health::is_far_behind;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    Error, Node, current_login,
+    Error, Node,
     engine::{self, EngineStatus},
     error::{not_executed, rejected},
-    membership::changes::{BUSY_TIMEOUT_MS, CHANGE_TIMEOUT_MS, ask, durable, led},
+    membership::changes::{BUSY_TIMEOUT, CHANGE_TIMEOUT, durable, leader_status, request_from_engine},
     requests::{member, refused},
+    security::current_login,
 };
 
-const COMPACT_TIMEOUT_MS: u64 = 60_000;
+const COMPACT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts a leadership transfer: to the given node, or else to the most suitable voter.
 pub async fn transfer_leader(
     node: &Arc<Node>,
     to: Option<NodeId>,
 ) -> Result<wire::TransferLeaderResponse, Error> {
-    led(node)?;
+    leader_status(node)?;
     let transfer = |reply| engine::Request::Transfer { to, login: current_login::get(), reply };
-    match ask(node, Duration::from_millis(CHANGE_TIMEOUT_MS), transfer).await? {
-        Reply::Transferring(heir) => Ok(wire::TransferLeaderResponse { node_id: heir.0 }),
+    match request_from_engine(node, CHANGE_TIMEOUT, transfer).await? {
+        Reply::Transferring(successor) => Ok(wire::TransferLeaderResponse { node_id: successor.0 }),
         Reply::NotExecuted(Failure::Invalid(why)) if to.is_some() => Err(rejected(Reason::NotAMember, why)),
         Reply::NotExecuted(Failure::Invalid(why)) => Err(not_executed(Reason::NotCaughtUp, why)),
         Reply::NotExecuted(failure) => Err(refused(node, failure)),
@@ -37,14 +38,12 @@ pub async fn transfer_leader(
 /// Compacts this node's log now.
 pub async fn compact(node: &Arc<Node>) -> Result<wire::CompactResponse, Error> {
     let before = member(node)?.engine.status().mark.index;
-    match ask(node, Duration::from_millis(COMPACT_TIMEOUT_MS), |reply| engine::Request::Compact { reply })
-        .await?
-    {
+    match request_from_engine(node, COMPACT_TIMEOUT, |reply| engine::Request::Compact { reply }).await? {
         Reply::Compacted(mark) => {
             // Waits until the status shows the compaction, so that the next status request reports it.
             let mut statuses = member(node)?.engine.watch();
             let seen = statuses.wait_for(|status| status.mark >= mark);
-            let _ = timeout_at(Instant::now() + Duration::from_millis(BUSY_TIMEOUT_MS), seen).await;
+            let _ = timeout_at(Instant::now() + BUSY_TIMEOUT, seen).await;
             let freed_entries = mark.index.saturating_sub(before);
             Ok(wire::CompactResponse { mark_index: mark.index, freed_entries })
         }
@@ -55,24 +54,24 @@ pub async fn compact(node: &Arc<Node>) -> Result<wire::CompactResponse, Error> {
 
 /// This node must be the leader.
 pub fn can_stop(node: &Arc<Node>, id: NodeId) -> Result<wire::CanStopResponse, Error> {
-    let now = led(node)?;
-    let why = why_not_stop(&now, node.id, id);
+    let status = leader_status(node)?;
+    let why = why_not_stop(&status, node.id, id);
     Ok(wire::CanStopResponse { yes: why.is_none(), why: why.unwrap_or_default() })
 }
 
 /// Why a node must not be stopped now, as far as this leader knows; `None` if it may be stopped. `rusty-kv
 /// can-stop` does not rely on one node's answer: it asks all of them and demands more
 /// (`ClusterView::why_not_stop`).
-fn why_not_stop(now: &EngineStatus, me: NodeId, id: NodeId) -> Option<String> {
-    if now.changing {
+fn why_not_stop(status: &EngineStatus, me: NodeId, id: NodeId) -> Option<String> {
+    if status.changing {
         return Some("a change of the membership is in progress".into());
     }
     let fit = |other: NodeId| {
         other == me
-            || durable(now, me, other)
-                .is_some_and(|durable| !is_far_behind(now.commit.saturating_sub(durable)))
+            || durable(status, me, other)
+                .is_some_and(|durable| !is_far_behind(status.commit.saturating_sub(durable)))
     };
-    let survives = now.membership.has_quorum(|other| other != id && fit(other));
-    (now.membership.is_voter(id) && !survives)
+    let survives = status.membership.has_quorum(|other| other != id && fit(other));
+    (status.membership.is_voter(id) && !survives)
         .then(|| "the other voters that are up and caught up are not a quorum".into())
 }

@@ -44,7 +44,9 @@ impl Error {
             Kind::Invalid | Kind::Forbidden | Kind::Unauthenticated => Outcome::Rejected,
             Kind::Unknown | Kind::DeadlineExceeded => Outcome::Unknown,
         };
-        let (outcome, reason, message) = (outcome.into(), reason.into(), message.into());
+        let outcome = outcome.into();
+        let reason = reason.into();
+        let message = message.into();
         Error { kind, detail: Box::new(ErrorDetail { outcome, reason, message, ..Default::default() }) }
     }
 
@@ -141,7 +143,8 @@ pub fn redirect(leader: raft::NodeId, address: String) -> Error {
         format!("node {leader} leads at {address}")
     };
     let mut error = not_executed(Reason::NotLeader, message);
-    (error.detail.leader_id, error.detail.leader_address) = (leader.0, address);
+    error.detail.leader_id = leader.0;
+    error.detail.leader_address = address;
     error
 }
 

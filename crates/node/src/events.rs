@@ -77,9 +77,10 @@ mod tests {
     fn source(dir: &Path, text: &mut String) {
         for item in fs::read_dir(dir).unwrap() {
             let path = item.unwrap().path();
-            match path.is_dir() {
-                true => source(&path, text),
-                false => text.push_str(&fs::read_to_string(path).unwrap()),
+            if path.is_dir() {
+                source(&path, text)
+            } else {
+                text.push_str(&fs::read_to_string(path).unwrap())
             }
         }
     }

@@ -26,17 +26,17 @@ pub fn abort_on_panic() {
 }
 
 #[derive(Clone, Debug)]
-pub struct Fatal(UnboundedSender<String>);
+pub struct FatalErrors(UnboundedSender<String>);
 
-impl Fatal {
-    pub fn channel() -> (Fatal, UnboundedReceiver<String>) {
+impl FatalErrors {
+    pub fn channel() -> (FatalErrors, UnboundedReceiver<String>) {
         let (sender, receiver) = unbounded_channel();
-        (Fatal(sender), receiver)
+        (FatalErrors(sender), receiver)
     }
 
     /// Reports a blob file error as fatal, unless the disk is full or the bytes are wrong, which fails only that
     /// transfer. Any other failed write or sync may have lost existing data.
-    pub fn judge_blob(&self, error: &storage::Error) {
+    pub fn report_blob_error(&self, error: &storage::Error) {
         if !matches!(error, storage::Error::NoSpace { .. } | storage::Error::Corrupt { .. }) {
             self.report("the store of large values", error);
         }

@@ -1,41 +1,62 @@
 //! The node: threads, files and peer connections around a replica. It speaks no client protocol: those are
 //! separate crates, above the `store` crate.
 //!
-//! The modules form layers, and each imports only from those before it:
+//! To follow a node's life, begin at [`startup`]. To follow a write, read [`objects`], [`requests`] and [`engine`].
 //!
-//! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`tasks`]; [`clock`]; [`convert`] to and from
-//!    protobuf; [`credentials`]; the [`caller`] of a connection and the [`current_login`];
-//!    [`net`] listeners; [`stream`]s of responses.
-//! 2. **Components.** The [`engine`] that owns the replica; the [`changes`] that watches read; the
-//!    `address_book`; [`counters`]; the [`revocations`] of logins; the [`disk`] and the other `hardware`; the blobs in
-//!    its [`holdings`]; [`uploads`] in flight; the [`thumbnail_cache`]; the [`custom_certificate`]; and the [`shared`]
-//!    data. [`Node`] holds them together, and none of them knows it.
-//! 3. **Requests.** [`requests`] to the engine; connections to [`peers`]; [`blobs`] and [`objects`].
-//! 4. **Features.** [`retention`], [`locks`], [`membership`], [`auth`], [`web_access`], [`backup`], [`scrub`],
-//!    `repair` of single values, `recovery` of a damaged state, `snapshots`, the `picture_index`, last `uses`,
-//!    the cluster's [`settings`].
-//! 5. **Operation.** [`status`], [`admin`], [`metrics`], [`supervision`] by systemd, the [`peer_service`], and
-//!    [`startup`].
+//! The modules form five layers, and none imports from a later one. [`Node`] holds the components, which do not
+//! know it. So a feature whose data is in the node has two parts: that data in layer 2, and its tasks above.
+//!
+//! | layer | module | purpose |
+//! |---|---|---|
+//! | 1. Basics | [`error`], [`fatal`] | errors that fail a request, and those that end the process |
+//! | | [`events`] | ids of the log lines for the operator |
+//! | | [`clock`], [`tasks`] | wall-clock time; waiting for tasks |
+//! | | [`convert`] | to and from protobuf |
+//! | | [`net`] | listeners, connection limits and streamed responses |
+//! | 2. Components | [`engine`] | the replica, and the threads that do its disk work |
+//! | | [`watch`] | recent changes of keys, for watchers |
+//! | | `address_book` | which node was found at which address |
+//! | | [`security`] | this node's credentials, and the identity of callers |
+//! | | [`local_blobs`] | the large values on this disk |
+//! | | [`expiry_clock`] | the time by which values and uploads expire |
+//! | | [`disk`], `hardware`, [`counters`] | measurements of free space, of the board, and of requests |
+//! | | [`thumbnail_cache`] | the thumbnails on this disk |
+//! | | [`live_state`] | smaller data in memory that several features use |
+//! | 3. Replication | [`requests`] | reads and writes through the engine |
+//! | | [`peers`] | finding the other nodes, and connections to them |
+//! | | [`blobs`] | replicating and collecting large values |
+//! | 4. Features | [`objects`] | clients' values of any size, at any node |
+//! | | [`retention`] | expiry, and eviction from full disks |
+//! | | [`media`] | kind, album and time of pictures and videos |
+//! | | [`locks`] | leases and wait queues |
+//! | | [`membership`] | adding and replacing members; feature levels |
+//! | | [`auth`] | closed clusters: joining, tokens, logins and certificates |
+//! | | [`web_access`] | certificates for https, and browser sessions |
+//! | | [`settings`] | the cluster's shared address, name and FTP port |
+//! | | [`backup`] | the node's side of backup and restore |
+//! | | `snapshots` | sending the whole state to a member that lags |
+//! | 5. Operation | [`status`], [`metrics`], [`admin`] | what operators read, and their commands |
+//! | | [`systemd`] | readiness, the status line and the watchdog |
+//! | | [`integrity`] | finding and repairing damage on the disk |
+//! | | [`peer_service`] | the gRPC service that other nodes call |
+//! | | [`startup`] | starting and stopping all of the above |
 
 pub mod admin;
 pub mod auth;
 pub mod backup;
 pub mod blobs;
-pub mod bucket_name;
-pub mod caller;
-pub mod changes;
 pub mod clock;
 pub mod convert;
 pub mod counters;
-pub mod credentials;
-pub mod current_login;
-pub mod custom_certificate;
 pub mod disk;
 pub mod engine;
 pub mod error;
 pub mod events;
+pub mod expiry_clock;
 pub mod fatal;
-pub mod holdings;
+pub mod integrity;
+pub mod live_state;
+pub mod local_blobs;
 pub mod locks;
 pub mod media;
 pub mod membership;
@@ -48,27 +69,35 @@ pub mod peers;
 pub mod planted;
 pub mod requests;
 pub mod retention;
-pub mod revocations;
-pub mod scrub;
+pub mod security;
 pub mod settings;
-pub mod shared;
 pub mod startup;
 pub mod status;
-pub mod stream;
-pub mod supervision;
+pub mod systemd;
 pub mod tasks;
 pub mod thumbnail_cache;
-pub mod uploads;
+pub mod watch;
 pub mod web_access;
 
 mod address_book;
 mod hardware;
 mod node;
-pub mod picture_index;
-mod recovery;
-mod repair;
 mod snapshots;
-mod uses;
 
 pub use error::Error;
-pub use node::{Member, Node, Parts, VERSION};
+pub use node::{Member, Node, NodeParts, VERSION};
+
+// Former paths, which other crates still use.
+pub use self::{
+    integrity::scrub,
+    live_state::uploads,
+    local_blobs as holdings,
+    media::picture_index,
+    net::stream,
+    objects::bucket_name,
+    security::{caller, credentials, current_login, revocations},
+    systemd as supervision, watch as changes,
+};
+pub mod shared {
+    pub use crate::{live_state::*, security::tls};
+}

@@ -15,34 +15,32 @@ use storage::{Blobs, SpaceReport, StateStore};
 use tokio::sync::watch;
 
 use crate::{
-    address_book::Book,
-    changes::Changes,
+    address_book::AddressBook,
     convert::{Identity, PROTOCOL_VERSION},
-    counters::Counts,
-    custom_certificate::CertificateStore,
+    counters::Counters,
     disk::Disk,
     engine::Engine,
-    fatal::Fatal,
+    expiry_clock::timekeeper::Timekeeper,
+    fatal::FatalErrors,
     hardware::Hardware,
-    holdings::Holdings,
-    revocations::Revocations,
-    shared::{
+    live_state::{
         active_state::ActiveState,
         alerts::Alerts,
         damage::Damage,
-        feature_level::Features,
+        feature_level::FeatureLevel,
         last_backup::LastBackup,
+        last_used::PendingUses,
         relay::Relay,
         removal::Removal,
         settings::{LiveSettings, ftp_listener},
         shutdown::Shutdown,
-        timekeeper::Timekeeper,
-        tls::Tls,
-        unformed::Unformed,
-        uses::Uses,
+        unformed::FormationState,
+        uploads::Uploads,
     },
+    local_blobs::LocalBlobs,
+    security::{custom_certificate::CertificateStore, revocations::Revocations, tls::Tls},
     thumbnail_cache::ThumbnailCache,
-    uploads::Uploads,
+    watch::ChangeHistory,
 };
 
 /// Version shown to people and peers.
@@ -58,24 +56,24 @@ pub struct Node {
     pub(crate) board: Option<u64>,
     pub(crate) config: Config,
     /// The other nodes.
-    pub(crate) book: Arc<Book>,
-    pub(crate) blobs: Arc<Holdings>,
+    pub(crate) book: Arc<AddressBook>,
+    pub(crate) blobs: Arc<LocalBlobs>,
     pub(crate) state: ActiveState,
     /// Recent key changes, for watches.
-    pub(crate) changes: Arc<Changes>,
+    pub(crate) changes: Arc<ChangeHistory>,
     pub(crate) last_backup: LastBackup,
-    pub(crate) fatal: Fatal,
+    pub(crate) fatal: FatalErrors,
     pub(crate) disk: Arc<Disk>,
-    pub(crate) counts: Arc<Counts>,
+    pub(crate) counts: Arc<Counters>,
     /// This node's part in a closed cluster.
     pub(crate) tls: Tls,
     pub(crate) custom_certificate: CertificateStore,
     pub(crate) revocations: Arc<Revocations>,
     pub(crate) settings: Arc<LiveSettings>,
-    pub(crate) uses: Uses,
-    pub(crate) unformed: Unformed,
+    pub(crate) uses: PendingUses,
+    pub(crate) unformed: FormationState,
     pub(crate) removal: Removal,
-    pub(crate) features: Features,
+    pub(crate) features: FeatureLevel,
     pub(crate) relay: Relay,
     pub(crate) timekeeper: Timekeeper,
     pub(crate) damage: Arc<Damage>,
@@ -95,27 +93,27 @@ pub struct Member {
 }
 
 /// What a node starts with.
-pub struct Parts {
+pub struct NodeParts {
     pub id: NodeId,
     pub boot: u64,
     pub board: Option<u64>,
     pub config: Config,
-    pub book: Arc<Book>,
+    pub book: Arc<AddressBook>,
     pub blobs: Blobs,
     pub state: ActiveState,
-    pub fatal: Fatal,
+    pub fatal: FatalErrors,
     pub space: SpaceReport,
     pub tls: Tls,
 }
 
 impl Node {
-    pub fn new(parts: Parts) -> Node {
+    pub fn new(parts: NodeParts) -> Node {
         Node {
             id: parts.id,
             boot: parts.boot,
             started: Instant::now(),
             board: parts.board,
-            blobs: Arc::new(Holdings::new(parts.blobs, parts.config.limits.uploads)),
+            blobs: Arc::new(LocalBlobs::new(parts.blobs, parts.config.limits.uploads)),
             thumbnails: ThumbnailCache::new(
                 &parts.config.data_dir,
                 parts.config.storage.thumbnail_cache_bytes,
@@ -133,10 +131,10 @@ impl Node {
             tls: parts.tls,
             custom_certificate: CertificateStore::default(),
             revocations: Arc::default(),
-            uses: Uses::default(),
-            unformed: Unformed::default(),
+            uses: PendingUses::default(),
+            unformed: FormationState::default(),
             removal: Removal::default(),
-            features: Features::default(),
+            features: FeatureLevel::default(),
             relay: Relay::default(),
             timekeeper: Timekeeper::default(),
             damage: Arc::default(),
@@ -179,27 +177,27 @@ impl Node {
         &self.revocations
     }
 
-    pub fn uses(&self) -> &Uses {
+    pub fn uses(&self) -> &PendingUses {
         &self.uses
     }
 
-    pub fn book(&self) -> &Book {
+    pub fn book(&self) -> &AddressBook {
         &self.book
     }
 
-    pub fn blobs(&self) -> &Holdings {
+    pub fn blobs(&self) -> &LocalBlobs {
         &self.blobs
     }
 
-    pub fn changes(&self) -> &Arc<Changes> {
+    pub fn changes(&self) -> &Arc<ChangeHistory> {
         &self.changes
     }
 
-    pub fn counts(&self) -> &Arc<Counts> {
+    pub fn counts(&self) -> &Arc<Counters> {
         &self.counts
     }
 
-    pub fn features(&self) -> &Features {
+    pub fn features(&self) -> &FeatureLevel {
         &self.features
     }
 
@@ -243,7 +241,7 @@ impl Node {
 
     /// Whether a node that reports this cluster name and id can never belong to the same cluster as this
     /// node.
-    pub fn is_apart_from(&self, cluster_name: &str, cluster_id: Option<[u8; 16]>) -> bool {
+    pub fn is_other_cluster(&self, cluster_name: &str, cluster_id: Option<[u8; 16]>) -> bool {
         let ids = self.member().map(|member| member.cluster_id).zip(cluster_id);
         cluster_name != self.config.cluster_name.as_str() || ids.is_some_and(|(ours, theirs)| ours != theirs)
     }

@@ -20,22 +20,26 @@ use crate::{
     Error, Member, Node,
     address_book::{Address, Origin},
     blobs::is_here,
-    caller::{Caller, Proven},
     convert::PROTOCOL_VERSION,
     error::{malformed, not_executed, rejected, stopping},
-    holdings::{CHUNK_BYTES, Sink, SinkError, serve},
-    net::traffic::Incoming,
+    integrity::{
+        state_repair::{TransferSlot, serve_state},
+        value_repair::serve_copy,
+    },
+    live_state::unformed::Hello,
+    local_blobs::{BlobWriteError, BlobWriter, CHUNK_BYTES, serve},
+    net::{
+        stream::{Reply, ResponseStream, response_stream},
+        traffic::Incoming,
+    },
     peers::listen,
-    recovery::{Turns, serve_state},
-    repair::serve_copy,
     requests::{blocking, member, read_state},
     retention::space_report,
-    shared::unformed::Hello,
+    security::caller::{Caller, ProvenIdentity},
     snapshots,
-    stream::{Reply, ResponseStream, response_stream},
 };
 
-const HELLO_TIMEOUT_MS: u64 = 5_000;
+const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// A push fails if nothing of it arrives for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pages read from a snapshot and not yet sent.
@@ -45,19 +49,19 @@ const PAGES_QUEUED: usize = 1;
 pub struct RaftService {
     node: Arc<Node>,
     /// Which board with a damaged state may receive a new one.
-    turns: Turns,
+    transfer_slot: TransferSlot,
 }
 
 impl RaftService {
     pub fn new(node: Arc<Node>) -> RaftService {
-        RaftService { node, turns: Turns::default() }
+        RaftService { node, transfer_slot: TransferSlot::default() }
     }
 
     /// This node's membership, if the peer belongs to the same cluster. Any node of the cluster may send
     /// messages unless it was removed; which nodes count is decided by the Raft configuration. Otherwise a
     /// node that was off while others were replaced could never catch up.
     async fn member_of(&self, caller: &Caller, cluster_id: &[u8], from: NodeId) -> Result<&Member, Error> {
-        self.speaks_for(caller, from)?;
+        self.check_caller(caller, from)?;
         let member = self
             .node
             .member()
@@ -74,16 +78,16 @@ impl RaftService {
                 "the caller has this node's own id, but must be another node",
             ));
         }
-        self.not_removed(caller, from).await?;
+        self.check_not_removed(caller, from).await?;
         Ok(member)
     }
 
     /// Checks that the connection has proven the caller to be node `id`. A failure is counted.
-    fn speaks_for(&self, caller: &Caller, id: NodeId) -> Result<(), Error> {
+    fn check_caller(&self, caller: &Caller, id: NodeId) -> Result<(), Error> {
         caller.is_node(id).inspect_err(|refusal| self.count(caller, refusal.message()))
     }
 
-    fn is_addressed(&self, to: u64) -> Result<(), Error> {
+    fn check_recipient(&self, to: u64) -> Result<(), Error> {
         match to == self.node.id.0 {
             true => Ok(()),
             false => {
@@ -98,7 +102,7 @@ impl RaftService {
         }
     }
 
-    async fn not_removed(&self, caller: &Caller, from: NodeId) -> Result<(), Error> {
+    async fn check_not_removed(&self, caller: &Caller, from: NodeId) -> Result<(), Error> {
         // If a worn SD card cannot be read, a healthy member must not be told that it was removed.
         if read_state(&self.node, move |state| state::is_removed(state, from)).await? {
             if let Some(remote) = caller.remote {
@@ -113,7 +117,7 @@ impl RaftService {
     }
 
     async fn admit(&self, caller: &Caller, hello: &wire::peer_frame::Hello) -> Result<&Member, Error> {
-        self.speaks_for(caller, NodeId(hello.from))?;
+        self.check_caller(caller, NodeId(hello.from))?;
         if hello.protocol_version != PROTOCOL_VERSION {
             let message = format!(
                 "node {:016x} speaks protocol version {}, this node {PROTOCOL_VERSION}; upgrade the older \
@@ -122,10 +126,10 @@ impl RaftService {
             );
             return Err(rejected(Reason::ProtocolVersion, message));
         }
-        self.is_addressed(hello.to)?;
+        self.check_recipient(hello.to)?;
         if self.node.member().is_none() && self.node.tls.current().is_none() {
             let cluster_id = crate::convert::cluster_id(&hello.cluster_id).map_err(malformed)?;
-            self.node.unformed.note_hello(Hello {
+            self.node.unformed.record_hello(Hello {
                 from: NodeId(hello.from),
                 cluster_id,
                 cluster_name: hello.cluster_name.clone(),
@@ -134,8 +138,8 @@ impl RaftService {
         self.member_of(caller, &hello.cluster_id, NodeId(hello.from)).await
     }
 
-    /// Notes the address where a caller may itself listen.
-    fn note_caller(&self, remote: Option<SocketAddr>, port: u32) -> Option<Address> {
+    /// Records the address where a caller may itself listen.
+    fn record_caller(&self, remote: Option<SocketAddr>, port: u32) -> Option<Address> {
         let port = u16::try_from(port).ok().filter(|port| *port != 0)?;
         let address = Address::from(SocketAddr::new(remote?.ip(), port));
         self.node.book.suggest(address.clone(), Origin::Heard);
@@ -155,22 +159,22 @@ impl raft_server::Raft for RaftService {
         let proven = Caller::of(&request);
         let remote = proven.remote;
         match &proven.proven {
-            Proven::Open => {}
-            Proven::Node(id) => self.not_removed(&proven, *id).await?,
-            _ => self.speaks_for(&proven, self.node.id)?,
+            ProvenIdentity::Open => {}
+            ProvenIdentity::Node(id) => self.check_not_removed(&proven, *id).await?,
+            _ => self.check_caller(&proven, self.node.id)?,
         }
         if let Some(caller) = request.into_inner().me {
             let caller = crate::convert::identity_from_wire(caller).map_err(malformed)?;
-            self.speaks_for(&proven, caller.id)?;
+            self.check_caller(&proven, caller.id)?;
             // It may have heard this node's announcement, while this node has missed its own.
             if let Some(remote) = remote.filter(|_| self.node.is_cloned_by(&caller)) {
                 self.node.book.clones.suspect(SocketAddr::new(remote.ip(), caller.port).into());
             }
             if caller.id != self.node.id
-                && !self.node.is_apart_from(&caller.cluster_name, caller.cluster_id)
-                && let Some(address) = self.note_caller(remote, caller.port.into())
+                && !self.node.is_other_cluster(&caller.cluster_name, caller.cluster_id)
+                && let Some(address) = self.record_caller(remote, caller.port.into())
             {
-                self.node.book.called(address, caller);
+                self.node.book.record_caller(address, caller);
             }
         }
         Ok(Response::new(wire::IdentifyResponse {
@@ -182,7 +186,7 @@ impl raft_server::Raft for RaftService {
         let proven = Caller::of(&request);
         let remote = proven.remote;
         let mut frames = Incoming::of(request);
-        let first = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), frames.messages.message()).await;
+        let first = timeout(HELLO_TIMEOUT, frames.messages.message()).await;
         let hello = match first.map_err(|_| rejected(Reason::TooSlow, "no hello in time"))?? {
             Some(wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(hello)) }) => hello,
             _ => return Err(malformed("no hello: a stream between nodes must start with one").into()),
@@ -192,7 +196,7 @@ impl raft_server::Raft for RaftService {
             return Err(refusal.into());
         }
         let from = NodeId(hello.from);
-        self.note_caller(remote, hello.port);
+        self.record_caller(remote, hello.port);
         let (welcomes, stream) = mpsc::channel(1);
         let welcome = wire::PeerWelcome { me: Some(crate::convert::identity_to_wire(&self.node.identity())) };
         welcomes.try_send(Ok(welcome)).expect("the queue is new");
@@ -217,33 +221,34 @@ impl raft_server::Raft for RaftService {
             return Err(malformed("no header: a blob transfer must start with one").into());
         };
         self.member_of(&caller, &header.cluster_id, NodeId(header.from)).await?;
-        self.is_addressed(header.to)?;
-        let open = || Sink::open(&self.node.blobs, &self.node.fatal);
-        let mut sink = None;
+        self.check_recipient(header.to)?;
+        let open = || BlobWriter::open(&self.node.blobs, &self.node.fatal);
+        let mut writer = None;
         let push = self.node.blobs.downlink.begin_push(Instant::now());
         loop {
             // This is checked for each chunk, because a long transfer could fill the disk.
-            if !self.node.disk.takes_data().await {
+            if !self.node.disk.accepts_data().await {
                 return Err(not_executed(Reason::NoRoom, "this node is short of disk space").into());
             }
             match next_part(&mut parts).await? {
                 Some(Part::Chunk(chunk)) if chunk.len() <= CHUNK_BYTES => {
-                    push.note_chunk(chunk.len(), Instant::now());
-                    sink.get_or_insert_with(open).write(chunk).await.map_err(|error| not_stored(&error))?
+                    push.record_chunk(chunk.len(), Instant::now());
+                    writer.get_or_insert_with(open).write(chunk).await.map_err(|error| not_stored(&error))?
                 }
                 Some(Part::End(question)) => {
                     let hash = crate::convert::hash(&question.hash).map_err(malformed)?;
                     let blob = BlobRef { hash, size: question.size };
                     let promise = || self.promise(BlobHash(hash), question.collect);
                     let mut is_promised = false;
-                    if sink.is_some() || !is_here(&self.node, blob).await {
+                    if writer.is_some() || !is_here(&self.node, blob).await {
                         // A request without chunks only asks whether the blob is here, unless the blob is empty.
-                        if sink.is_none() && blob.size > 0 {
+                        if writer.is_none() && blob.size > 0 {
                             let message = format!("blob {} is not on this disk", BlobHash(hash));
                             return Err(not_executed(Reason::BlobMissing, message).into());
                         }
-                        let (sink, promise) = (sink.unwrap_or_else(open), promise());
-                        let stored = sink.finish(BlobHash(hash), || matches!(promise(), Ok(true))).await;
+                        let writer = writer.unwrap_or_else(open);
+                        let promise = promise();
+                        let stored = writer.finish(BlobHash(hash), || matches!(promise(), Ok(true))).await;
                         is_promised = stored.map_err(|error| not_stored(&error))?;
                     }
                     // After a failure, the second attempt gives the reason.
@@ -311,7 +316,7 @@ impl raft_server::Raft for RaftService {
     async fn relay(&self, request: Request<Streaming<wire::RelayRequest>>) -> Reply<Self::RelayStream> {
         let caller = Caller::of(&request);
         let mut requests = request.into_inner();
-        let header = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), requests.message()).await;
+        let header = timeout(HELLO_TIMEOUT, requests.message()).await;
         let header = header.map_err(|_| not_executed(Reason::TooSlow, "no header in time"))??;
         let header = header.ok_or_else(|| malformed("no header: relayed writes must start with one"))?;
         let from = NodeId(header.from);
@@ -323,7 +328,7 @@ impl raft_server::Raft for RaftService {
             async move {
                 // The stream may outlast the sender's membership.
                 if !member(&service.node)?.engine.status().membership.members().any(|id| id == from) {
-                    service.not_removed(&caller, from).await?;
+                    service.check_not_removed(&caller, from).await?;
                 }
                 relayed::write(&service.node, request).await
             }
@@ -372,7 +377,7 @@ impl raft_server::Raft for RaftService {
             not_executed(Reason::UnknownNode, format!("there is no snapshot at {mark} here (any more)"))
         })?;
         let (pages, read) = mpsc::channel(PAGES_QUEUED);
-        tokio::spawn(snapshots::give_offered(self.node.clone(), copy, request.after.to_vec(), pages));
+        tokio::spawn(snapshots::send_offered_copy(self.node.clone(), copy, request.after.to_vec(), pages));
         let (parts, stream) = response_stream();
         tokio::spawn(async move { parts.give_all(read, |page| page).await });
         Ok(Response::new(stream))
@@ -383,7 +388,7 @@ impl raft_server::Raft for RaftService {
         let request = request.into_inner();
         let from = NodeId(request.from);
         self.member_of(&caller, &request.cluster_id, from).await?;
-        Ok(Response::new(serve_state(&self.node, &self.turns, from, request.asks_only).await?))
+        Ok(Response::new(serve_state(&self.node, &self.transfer_slot, from, request.asks_only).await?))
     }
 }
 
@@ -408,7 +413,7 @@ async fn next_part(
         .and_then(|request| request.part))
 }
 
-fn not_stored(error: &SinkError) -> Error {
+fn not_stored(error: &BlobWriteError) -> Error {
     log::warn!(error:%; "a blob from a peer could not be stored");
     not_executed(Reason::NoRoom, error.to_string())
 }

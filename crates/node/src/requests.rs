@@ -14,12 +14,11 @@ use tokio::{
 
 use crate::{
     Error, Member, Node,
-    caller::revoked,
-    current_login,
     engine::Request,
     error::{
         not_executed, redirect, rejected, session_expired, space_reserved, stopping, unknown, unreadable,
     },
+    security::{caller::revoked, current_login},
 };
 
 /// A write whose entry is not applied after this time has an unknown outcome.
@@ -59,16 +58,16 @@ pub fn try_permit(permits: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphore
 
 /// Proposes a command and returns once it is applied here. Only the leader accepts it.
 pub async fn write(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let written = propose(node, command, acks).await;
-    count_write(node, begun, written.as_ref().err().map(Error::detail));
+    count_write(node, started_at, written.as_ref().err().map(Error::detail));
     written
 }
 
 /// Each write is counted once, when it is answered.
-pub fn count_write(node: &Node, begun: Instant, error: Option<&ErrorDetail>) {
+pub fn count_write(node: &Node, started_at: Instant, error: Option<&ErrorDetail>) {
     match error.map(|error| (error.outcome(), error.reason())) {
-        None => node.counts.writes.add(begun.elapsed()),
+        None => node.counts.writes.add(started_at.elapsed()),
         Some((wire::Outcome::Unknown, _)) => node.counts.writes_unknown.add_one(),
         // A caller that is redirected to the leader retries its write there.
         Some((wire::Outcome::NotExecuted, reason)) if reason != Reason::NotLeader => {

@@ -19,41 +19,42 @@ use trust::Role;
 use crate::{
     Error, Node, VERSION,
     address_book::Address,
-    caller::{Caller, Proven},
     convert::Identity,
     engine::EngineStatus,
-    membership::{board, changes::not_removed, newcomers::UPGRADE, pending::outside},
+    live_state::lost_blob::LostBlob,
+    membership::{board, changes::check_not_removed, newcomers::UPGRADE, pending::outside},
     peers::{StatusPoller, shared_endpoint},
-    shared::lost_blob::Named,
+    security::caller::{Caller, ProvenIdentity},
 };
 
 /// Two followers do not exchange messages, but a stream between them is pinged at this interval.
-const PINGED_MS: u64 = 2_000;
+const PING_PERIOD: Duration = Duration::from_secs(2);
 /// Keys and multipart uploads listed for one lost blob.
 const LOST_KEYS_MAX: usize = 16;
 
 /// The status, as far as the caller may see it.
 pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusResponse, Error> {
     caller.may(Role::Read, None)?;
-    if let Proven::Node(id) = caller.proven {
-        not_removed(node, id).await?;
+    if let ProvenIdentity::Node(id) = caller.proven {
+        check_not_removed(node, id).await?;
     }
     let mut status = snapshot(node);
     let lost = node.blobs.lost();
     if !status.pending.is_empty() && node.member().is_some() {
-        let (state, mut pending) = (node.state.get(), status.pending.clone());
-        let noted = spawn_blocking(move || {
-            note_removed(&mut pending, |id| state::is_removed(&*state, id).unwrap_or(false));
+        let state = node.state.get();
+        let mut pending = status.pending.clone();
+        let marked = spawn_blocking(move || {
+            mark_removed(&mut pending, |id| state::is_removed(&*state, id).unwrap_or(false));
             pending
         });
-        status.pending = noted.await.unwrap_or(status.pending);
+        status.pending = marked.await.unwrap_or(status.pending);
     }
     // A caller that is restricted to a prefix must not learn of any other key.
     status
         .buckets
         .retain(|bucket| caller.may(Role::Read, Some(format!("{}/", bucket.name).as_bytes())).is_ok());
     // Another node needs all refusals and remedies, for its alerts.
-    if !matches!(caller.proven, Proven::Node(_)) {
+    if !matches!(caller.proven, ProvenIdentity::Node(_)) {
         status.camera_refusals.retain(|refusals| {
             let folder = format!("{}/{}/", state::CAMERA_BUCKET, refusals.camera);
             caller.may(Role::Read, Some(folder.as_bytes())).is_ok()
@@ -65,15 +66,16 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
     }
     if !lost.is_empty() || status.values_damaged > 0 {
         let state = node.state.get();
-        let named = spawn_blocking(move || {
-            let unnamed = |hash| Named { hash, keys: Vec::new(), uploads: Vec::new() };
-            let one = |hash| Named::of(&*state, hash, LOST_KEYS_MAX).unwrap_or_else(|_| unnamed(hash));
-            lost.into_iter().map(one).collect::<Vec<_>>()
+        let lost_blobs = spawn_blocking(move || {
+            let unnamed = |hash| LostBlob { hash, keys: Vec::new(), uploads: Vec::new() };
+            let describe =
+                |hash| LostBlob::of(&*state, hash, LOST_KEYS_MAX).unwrap_or_else(|_| unnamed(hash));
+            lost.into_iter().map(describe).collect::<Vec<_>>()
         });
-        let mut named = named.await.unwrap_or_default();
-        named.extend(node.damage.lost());
-        status.blobs_lost = named.iter().map(Named::to_wire).collect();
-        let parts = named.iter().flat_map(Named::parts_to_wire);
+        let mut lost_blobs = lost_blobs.await.unwrap_or_default();
+        lost_blobs.extend(node.damage.lost());
+        status.blobs_lost = lost_blobs.iter().map(LostBlob::to_wire).collect();
+        let parts = lost_blobs.iter().flat_map(LostBlob::parts_to_wire);
         status.parts_lost = parts.filter(|part| caller.may(Role::Read, Some(&part.key)).is_ok()).collect();
         if caller.may(Role::Read, Some(b"")).is_err() {
             status
@@ -81,7 +83,7 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
                 .iter_mut()
                 .for_each(|lost| lost.keys.retain(|key| caller.may(Role::Read, Some(key)).is_ok()));
             // Another node needs only the hashes, for its alerts.
-            let is_node = matches!(caller.proven, Proven::Node(_));
+            let is_node = matches!(caller.proven, ProvenIdentity::Node(_));
             status.blobs_lost.retain(|lost| is_node || !lost.keys.is_empty());
         }
     }
@@ -91,8 +93,8 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
 /// The status for this node's own use. It reads no disk, so lost blobs have no keys.
 pub fn local(node: &Node) -> wire::StatusResponse {
     let lost =
-        node.blobs.lost().into_iter().map(|hash| Named { hash, keys: Vec::new(), uploads: Vec::new() });
-    let blobs_lost = lost.chain(node.damage.lost()).map(|named| named.to_wire()).collect();
+        node.blobs.lost().into_iter().map(|hash| LostBlob { hash, keys: Vec::new(), uploads: Vec::new() });
+    let blobs_lost = lost.chain(node.damage.lost()).map(|blob| blob.to_wire()).collect();
     wire::StatusResponse { blobs_lost, ..snapshot(node) }
 }
 
@@ -107,8 +109,8 @@ pub async fn is_incomplete(node: &Arc<Node>, poller: &mut StatusPoller) -> bool 
 /// What is known without reading the disk.
 fn snapshot(node: &Node) -> wire::StatusResponse {
     let space = *node.disk.space.borrow();
-    let secured = node.tls.current();
-    let authorities = secured.iter().flat_map(|secured| &secured.credentials.tls.authorities);
+    let tls_configs = node.tls.current();
+    let authorities = tls_configs.iter().flat_map(|configs| &configs.credentials.tls.authorities);
     let now = crate::clock::now();
     let mut response = wire::StatusResponse {
         node_id: node.id.0,
@@ -119,17 +121,21 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         free_bytes: space.free_bytes,
         low_mark_bytes: space.low_mark_bytes,
         room_low: space.state != storage::SpaceState::Enough,
-        insecure: secured.is_none() && node.config.network.listen == Listen::Any,
+        insecure: tls_configs.is_none() && node.config.network.listen == Listen::Any,
         pending: pending(node),
         waits_for: node.unformed.waits_for(),
         blobs_missing: node.blobs.missing(),
         refill: node.blobs.refill_progress(),
         port: node.config.port.into(),
-        closed: secured.is_some(),
+        closed: tls_configs.is_some(),
         certificate_left_s: node.tls.certificate_left_s(),
         refused: node.tls.refused_count(),
         authorities: authorities.map(|authority| trust::hash_of(authority).to_vec().into()).collect(),
-        shown_authority: secured.as_ref().map(|secured| secured.signer.to_vec()).unwrap_or_default().into(),
+        shown_authority: tls_configs
+            .as_ref()
+            .map(|configs| configs.signer.to_vec())
+            .unwrap_or_default()
+            .into(),
         cluster_time_s: node.tls.time().0,
         clock_ms: now.ms,
         clock_synchronized: now.is_certain,
@@ -153,7 +159,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         custom_certificate: node.custom_certificate.status(),
         health: Some(wire::BoardHealth {
             under_voltage: node.hardware.under_voltage(Instant::now()),
-            sync_p99_us: node.hardware.sync_p99_us(&node.counts.log_syncs.tally()),
+            sync_p99_us: node.hardware.sync_p99_us(&node.counts.log_syncs.totals()),
             data_in_memory: node.hardware.data_in_memory(),
             blobs_damaged: node.blobs.damaged(),
             values_repaired: node.damage.repaired.get(),
@@ -175,7 +181,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         response.applied_index = status.applied;
         response.state_hash = status.state_hash.to_vec().into();
         response.entries_sent = status.peers.iter().map(|peer| peer.entries_sent).sum();
-        response.members = status.membership.members().map(|id| one(node, id, &status)).collect();
+        response.members = status.membership.members().map(|id| member_to_wire(node, id, &status)).collect();
         response.snapshot_index = member.engine.offered().mark().map_or(0, |mark| mark.index);
         response.mark_index = status.mark.index;
         response.membership_change = change_in_progress(&status.membership, status.changing);
@@ -193,7 +199,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
 }
 
 /// Marks the pending nodes that were removed from this cluster. They can return only under another id.
-fn note_removed(pending: &mut [wire::Pending], is_removed: impl Fn(NodeId) -> bool) {
+fn mark_removed(pending: &mut [wire::Pending], is_removed: impl Fn(NodeId) -> bool) {
     for node in pending.iter_mut().filter(|node| is_removed(NodeId(node.node_id))) {
         node.removed = true;
         node.why = "was removed; wipe its board, it then has a new id".into();
@@ -226,7 +232,7 @@ fn change_in_progress(membership: &Membership, changing: bool) -> String {
     }
 }
 
-fn one(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Member {
+fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Member {
     let me = id == node.id;
     let known = status.peers.iter().find(|peer| peer.id == id);
     let since =
@@ -263,20 +269,22 @@ fn one(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Member {
         snapshot_under_way: known.is_some_and(|peer| peer.needs_snapshot),
         stays_behind: known.is_some_and(|peer| peer.stays_behind),
         feature_level: if me { Some(LEVEL) } else { node.book.level_of(id) },
-        down_since_ms: node.alerts.down_since_ms(id).filter(|_| since.is_none_or(|ms| ms > PINGED_MS)),
+        down_since_ms: node
+            .alerts
+            .down_since_ms(id)
+            .filter(|_| since.is_none_or(|ms| Duration::from_millis(ms) > PING_PERIOD)),
     }
 }
 
 fn since_contact(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
     let heard = node.book.since_contact(id);
-    let pinged = (status.role != RoleName::Leader && node.book.is_reached(id))
-        .then_some(Duration::from_millis(PINGED_MS));
+    let pinged = (status.role != RoleName::Leader && node.book.is_reached(id)).then_some(PING_PERIOD);
     heard.into_iter().chain(pinged).min()
 }
 
 fn pending(node: &Node) -> Vec<wire::Pending> {
     let status = node.member().map(|member| member.engine.status());
-    let shown = |(address, other): (Address, Identity)| {
+    let to_wire = |(address, other): (Address, Identity)| {
         let why = match (other.cluster_id.is_some(), other.promised.is_some()) {
             (true, _) => "belongs to this cluster and is not, or no longer, a member".into(),
             (false, true) => "is forming a cluster".into(),
@@ -286,7 +294,7 @@ fn pending(node: &Node) -> Vec<wire::Pending> {
             (false, false) => "belongs to no cluster".into(),
         };
         let earlier_id =
-            status.as_ref().and_then(|status| earlier_self(node, status, &other)).map_or(0, |id| id.0);
+            status.as_ref().and_then(|status| predecessor(node, status, &other)).map_or(0, |id| id.0);
         wire::Pending {
             node_id: other.id.0,
             name: other.name,
@@ -296,14 +304,14 @@ fn pending(node: &Node) -> Vec<wire::Pending> {
             earlier_id,
         }
     };
-    outside(node).into_values().map(shown).collect()
+    outside(node).into_values().map(to_wire).collect()
 }
 
 /// The voter that a pending node should replace. Users see it long before the node would get that slot by itself,
 /// so any other member from the same board, even a silent one, rules the match out.
-fn earlier_self(node: &Node, status: &EngineStatus, other: &Identity) -> Option<NodeId> {
+fn predecessor(node: &Node, status: &EngineStatus, other: &Identity) -> Option<NodeId> {
     let is_silent = |id| id != node.id && since_contact(node, id, status).is_none_or(|since| since >= SILENT);
-    board::earlier_self(node, &status.membership, other.board?, is_silent, |_| true)
+    board::predecessor(node, &status.membership, other.board?, is_silent, |_| true)
 }
 
 fn role(role: RoleName) -> wire::Role {
@@ -326,7 +334,7 @@ mod tests {
             ..wire::Pending::default()
         };
         let mut pending = [entry(1), entry(2)];
-        note_removed(&mut pending, |id| id == NodeId(2));
+        mark_removed(&mut pending, |id| id == NodeId(2));
         assert_eq!(pending[0], entry(1));
         assert!(pending[1].removed && pending[1].why.contains("wipe its board"), "{:?}", pending[1]);
     }

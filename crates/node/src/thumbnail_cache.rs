@@ -37,13 +37,13 @@ pub struct ThumbnailCache {
     larger: CacheFile,
     bytes: AtomicU64,
     /// The steps within the last [`READING_DELAY`].
-    recent_steps: Mutex<Vec<Step>>,
+    recent_steps: Mutex<Vec<GrowthStep>>,
     arrivals: broadcast::Sender<Key>,
     last_arrival: Mutex<Option<Instant>>,
 }
 
 /// One growth of a file.
-struct Step {
+struct GrowthStep {
     at: Instant,
     bytes: u64,
 }
@@ -51,7 +51,8 @@ struct Step {
 impl ThumbnailCache {
     pub fn new(data_dir: &Path, wanted_bytes: u64, space: &SpaceReport) -> ThumbnailCache {
         let budget = wanted_bytes.min((space.free_bytes + space.used_bytes) / DISK_SHARE_DIVISOR);
-        let (dir, for_tiles) = (DataDir::thumbnails_path(data_dir), budget / TILES_SHARE_DIVISOR);
+        let dir = DataDir::thumbnails_path(data_dir);
+        let for_tiles = budget / TILES_SHARE_DIVISOR;
         ThumbnailCache {
             tiles: CacheFile::new(dir.join("tiles"), for_tiles),
             larger: CacheFile::new(dir.join("larger"), budget - for_tiles),
@@ -87,7 +88,7 @@ impl ThumbnailCache {
         let bytes = wanted_bytes.min(growth_bytes.saturating_sub(spent_bytes));
         if bytes > 0 {
             self.grow(file, bytes);
-            recent_steps.push(Step { at: now, bytes });
+            recent_steps.push(GrowthStep { at: now, bytes });
         }
         let result = file.put(key, jpeg);
         result.inspect_err(|error| log::debug!(error:%; "a thumbnail was not cached")).unwrap_or(false)
@@ -95,7 +96,8 @@ impl ThumbnailCache {
 
     /// Removes what the disk has no space for, or what an earlier budget has left. Returns whether that freed space.
     pub fn trim(&self, space: &SpaceReport) -> bool {
-        let (mut kept, mut has_freed) = (0, false);
+        let mut kept = 0;
+        let mut has_freed = false;
         for file in [&self.tiles, &self.larger] {
             let bytes = file.bytes();
             let allowed = if space.state == SpaceState::Enough { file.budget_bytes() } else { 0 };
@@ -110,7 +112,7 @@ impl ThumbnailCache {
         has_freed
     }
 
-    /// Notes that this board has stored a camera's picture.
+    /// Records that this board has stored a camera's picture.
     pub fn note_arrival(&self, key: Key, now: Instant) {
         *self.last_arrival.lock().unwrap() = Some(now);
         // Nobody listens if background thumbnails are off.
@@ -177,7 +179,8 @@ mod tests {
 
     #[test]
     fn one_reading_of_free_space_is_spent_once() {
-        let (dir, now) = (tempfile::tempdir().unwrap(), Instant::now());
+        let dir = tempfile::tempdir().unwrap();
+        let now = Instant::now();
         let cache = ThumbnailCache::new(dir.path(), 1024 * MIB, &space(SpaceState::Enough));
         for (at, expected) in [(now, MIB), (now + READING_DELAY / 2, MIB), (now + READING_DELAY, 2 * MIB)] {
             assert!(cache.put(&[1; 32], Size::Medium, &vec![0; 700_000], MIB, at));

@@ -139,9 +139,11 @@ fn modules_have_no_import_cycles() {
 }
 
 #[test]
-fn s3_modules_have_no_import_cycles() {
-    let cycles = imports::cycles_below(&root().join("crates/api-http/src/s3"));
-    assert!(cycles.is_empty(), "\n{}", cycles.join("\n"));
+fn large_modules_have_no_import_cycles() {
+    for folder in ["crates/api-http/src/s3", "crates/node/src/auth", "crates/node/src/retention"] {
+        let cycles = imports::cycles_below(&root().join(folder));
+        assert!(cycles.is_empty(), "{folder}:\n{}", cycles.join("\n"));
+    }
 }
 
 /// A build of the workspace unifies features, so a single dependency on `planted` would reach the server.

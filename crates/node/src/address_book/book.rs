@@ -22,15 +22,15 @@ use config::Shared;
 use raft::NodeId;
 use tokio::sync::watch;
 
-use super::{Address, Clones, Streams};
+use super::{Address, CloneSuspects, PeerStreams};
 use crate::convert::Identity;
 
 /// Addresses kept, including those at which a node has answered.
 const CANDIDATES_MAX: usize = 256;
 /// Backoff for probing an address of another cluster; it doubles up to the maximum. DHCP may give the address to
 /// a member later.
-const APART_PAUSE_FIRST_MS: u64 = 1_000;
-const APART_PAUSE_LONGEST_MS: u64 = 60_000;
+const OTHER_CLUSTER_PAUSE_MIN: Duration = Duration::from_secs(1);
+const OTHER_CLUSTER_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// During a search, an address at which this node or a reachable member answered last is probed this often.
 const UNLIKELY_PERIOD: Duration = Duration::from_secs(5);
 /// Callers remembered for display. Beyond this number, the least recently seen is evicted.
@@ -48,21 +48,21 @@ pub enum Origin {
 }
 
 #[derive(Debug)]
-pub struct Book {
+pub struct AddressBook {
     me: NodeId,
     shared: Shared,
-    pages: Mutex<Pages>,
+    state: Mutex<BookState>,
     /// Nodes to which this node's stream is up.
-    pub streams: Arc<Streams>,
-    pub(crate) clones: Clones,
+    pub streams: Arc<PeerStreams>,
+    pub(crate) clones: CloneSuspects,
     /// Counts changes, so that other tasks can wait for one.
     changes: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
-struct Pages {
+struct BookState {
     /// The shared address and name that are in effect.
-    moving: Shared,
+    floating: Shared,
     candidates: BTreeMap<Address, Candidate>,
     names: BTreeMap<NodeId, String>,
     /// The board that each node said it runs on, also from earlier runs of this node.
@@ -80,26 +80,26 @@ struct Candidate {
     answer: Option<(Identity, Instant)>,
     /// Proven in an earlier run.
     remembered: Option<NodeId>,
-    asked: Option<Instant>,
-    suggested: Instant,
+    probed_at: Option<Instant>,
+    suggested_at: Instant,
     /// How long to wait before asking again, because another cluster answered there.
     pause: Duration,
 }
 
-impl Book {
-    pub fn new(me: NodeId, shared: Shared) -> Book {
-        Book {
+impl AddressBook {
+    pub fn new(me: NodeId, shared: Shared) -> AddressBook {
+        AddressBook {
             me,
             shared,
-            pages: Mutex::default(),
+            state: Mutex::default(),
             streams: Arc::default(),
-            clones: Clones::default(),
+            clones: CloneSuspects::default(),
             changes: watch::Sender::new(0),
         }
     }
 
-    pub fn note_moving(&self, shared: Shared) {
-        self.pages.lock().unwrap().moving = shared;
+    pub fn set_floating(&self, shared: Shared) {
+        self.state.lock().unwrap().floating = shared;
     }
 
     /// Adds an address where a node may listen.
@@ -107,40 +107,45 @@ impl Book {
         if address.is_shared(&self.shared) {
             return;
         }
-        let mut pages = self.pages.lock().unwrap();
+        let mut state = self.state.lock().unwrap();
         let now = Instant::now();
-        if let Some(known) = pages.candidates.get_mut(&address) {
-            known.suggested = now;
-            known.pause = Duration::ZERO;
+        if let Some(candidate) = state.candidates.get_mut(&address) {
+            candidate.suggested_at = now;
+            candidate.pause = Duration::ZERO;
             if origin == Origin::Fixed {
-                known.origin = Origin::Fixed;
+                candidate.origin = Origin::Fixed;
             }
             return;
         }
-        if pages.candidates.len() >= CANDIDATES_MAX {
-            let loose = pages.candidates.iter().filter(|(_, known)| known.origin == Origin::Heard);
+        if state.candidates.len() >= CANDIDATES_MAX {
+            let evictable =
+                state.candidates.iter().filter(|(_, candidate)| candidate.origin == Origin::Heard);
             // Addresses that responded are evicted last. They cannot stay forever: a board has many over the
             // years.
-            let use_of = |known: &Candidate| (known.answer.as_ref().map(|(_, at)| *at), known.suggested);
-            let stalest = loose.min_by_key(|(_, known)| use_of(known)).map(|(address, _)| address.clone());
+            let last_activity = |candidate: &Candidate| {
+                (candidate.answer.as_ref().map(|(_, at)| *at), candidate.suggested_at)
+            };
+            let stalest = evictable
+                .min_by_key(|(_, candidate)| last_activity(candidate))
+                .map(|(address, _)| address.clone());
             let Some(stalest) = stalest else { return };
-            pages.candidates.remove(&stalest);
+            state.candidates.remove(&stalest);
         }
         let fresh = Candidate {
             origin,
             answer: None,
             remembered: None,
-            asked: None,
-            suggested: now,
+            probed_at: None,
+            suggested_at: now,
             pause: Duration::ZERO,
         };
-        pages.candidates.insert(address, fresh);
-        drop(pages);
+        state.candidates.insert(address, fresh);
+        drop(state);
         self.changed();
     }
 
     /// Adds addresses at which `id` answered in an earlier run of this node.
-    pub fn recall(
+    pub fn restore(
         &self,
         id: NodeId,
         name: String,
@@ -149,61 +154,63 @@ impl Book {
     ) {
         for address in addresses {
             self.suggest(address.clone(), Origin::Remembered);
-            if let Some(known) = self.pages.lock().unwrap().candidates.get_mut(&address) {
-                known.remembered = Some(id);
+            if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(&address) {
+                candidate.remembered = Some(id);
             }
         }
-        let mut pages = self.pages.lock().unwrap();
-        pages.names.insert(id, name);
+        let mut state = self.state.lock().unwrap();
+        state.names.insert(id, name);
         if let Some(board) = board {
-            pages.boards.insert(id, board);
+            state.boards.insert(id, board);
         }
     }
 
-    /// Notes that a node answered at this address.
-    pub fn answered(&self, address: &Address, identity: Identity) {
-        let mut pages = self.pages.lock().unwrap();
+    /// Records that a node answered at this address.
+    pub fn record_identity(&self, address: &Address, identity: Identity) {
+        let mut state = self.state.lock().unwrap();
         let now = Instant::now();
         // An address that keeps answering with new ids must not fill the memory.
-        if pages.names.len() < CANDIDATES_MAX || pages.names.contains_key(&identity.id) {
-            pages.names.insert(identity.id, identity.name.clone());
+        if state.names.len() < CANDIDATES_MAX || state.names.contains_key(&identity.id) {
+            state.names.insert(identity.id, identity.name.clone());
             if let Some(board) = identity.board {
-                pages.boards.insert(identity.id, board);
+                state.boards.insert(identity.id, board);
             }
-            pages.contacts.insert(identity.id, now);
+            state.contacts.insert(identity.id, now);
         }
-        let Some(known) = pages.candidates.get_mut(address) else { return };
-        let news = known.answer.as_ref().is_none_or(|(before, _)| *before != identity);
-        known.answer = Some((identity, now));
-        known.remembered = None;
-        known.pause = Duration::ZERO;
-        drop(pages);
-        if news {
+        let Some(candidate) = state.candidates.get_mut(address) else { return };
+        let has_changed = candidate.answer.as_ref().is_none_or(|(before, _)| *before != identity);
+        candidate.answer = Some((identity, now));
+        candidate.remembered = None;
+        candidate.pause = Duration::ZERO;
+        drop(state);
+        if has_changed {
             self.changed();
         }
     }
 
-    /// Notes that the node at this address belongs to another cluster, or cannot communicate with this one.
-    pub fn apart(&self, address: &Address) {
-        if let Some(known) = self.pages.lock().unwrap().candidates.get_mut(address) {
-            (known.answer, known.remembered, known.asked) = (None, None, Some(Instant::now()));
-            if known.origin != Origin::Fixed {
-                let longest = Duration::from_millis(APART_PAUSE_LONGEST_MS);
-                known.pause = (known.pause * 2).clamp(Duration::from_millis(APART_PAUSE_FIRST_MS), longest);
+    /// Records that the node at this address belongs to another cluster, or cannot communicate with this one.
+    pub fn record_other_cluster(&self, address: &Address) {
+        if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(address) {
+            candidate.answer = None;
+            candidate.remembered = None;
+            candidate.probed_at = Some(Instant::now());
+            if candidate.origin != Origin::Fixed {
+                candidate.pause =
+                    (candidate.pause * 2).clamp(OTHER_CLUSTER_PAUSE_MIN, OTHER_CLUSTER_PAUSE_MAX);
             }
         }
     }
 
-    /// Notes that no node of this cluster answered at this address just now.
-    pub fn silent(&self, address: &Address) {
-        if let Some(known) = self.pages.lock().unwrap().candidates.get_mut(address) {
-            known.asked = Some(Instant::now());
+    /// Records that no node of this cluster answered at this address just now.
+    pub fn record_no_answer(&self, address: &Address) {
+        if let Some(candidate) = self.state.lock().unwrap().candidates.get_mut(address) {
+            candidate.probed_at = Some(Instant::now());
         }
     }
 
     /// Records contact with a member, by any means.
-    pub fn contact(&self, id: NodeId) {
-        self.pages.lock().unwrap().contacts.insert(id, Instant::now());
+    pub fn record_contact(&self, id: NodeId) {
+        self.state.lock().unwrap().contacts.insert(id, Instant::now());
     }
 
     /// Whether this node's stream to another is up.
@@ -213,55 +220,60 @@ impl Book {
 
     /// The addresses to probe for their identity: those that were not asked for `max_age`. If `is_likely` rejects an
     /// address's last answer, it waits for `UNLIKELY_PERIOD` instead, because DHCP may have reassigned it since.
-    pub fn to_ask(&self, max_age: Duration, is_likely: impl Fn(Option<&Identity>) -> bool) -> Vec<Address> {
-        let mut pages = self.pages.lock().unwrap();
+    pub fn due_for_probe(
+        &self,
+        max_age: Duration,
+        is_likely: impl Fn(Option<&Identity>) -> bool,
+    ) -> Vec<Address> {
+        let mut state = self.state.lock().unwrap();
         let now = Instant::now();
         let mut due = Vec::new();
-        for (address, known) in &mut pages.candidates {
-            let answer = known.answer.as_ref();
+        for (address, candidate) in &mut state.candidates {
+            let answer = candidate.answer.as_ref();
             let max_age =
                 if is_likely(answer.map(|(identity, _)| identity)) { max_age } else { UNLIKELY_PERIOD };
-            let rested = known.asked.is_none_or(|asked| now - asked >= max_age.max(known.pause))
-                && answer.is_none_or(|(_, at)| now - *at >= max_age);
-            if rested {
-                known.asked = Some(now);
+            let is_due =
+                candidate.probed_at.is_none_or(|probed_at| now - probed_at >= max_age.max(candidate.pause))
+                    && answer.is_none_or(|(_, at)| now - *at >= max_age);
+            if is_due {
+                candidate.probed_at = Some(now);
                 due.push(address.clone());
             }
         }
         due
     }
 
-    /// Notes a node that asked for this node's identity and gave its own.
-    pub fn called(&self, address: Address, identity: Identity) {
+    /// Records a node that asked for this node's identity and gave its own.
+    pub fn record_caller(&self, address: Address, identity: Identity) {
         if address.is_shared(&self.shared) {
             return;
         }
-        let mut pages = self.pages.lock().unwrap();
-        pages.callers.insert(identity.id, (address, identity, Instant::now()));
-        if pages.callers.len() > CALLERS_MAX
-            && let Some(quietest) = pages.callers.iter().min_by_key(|(_, (.., at))| *at).map(|(id, _)| *id)
+        let mut state = self.state.lock().unwrap();
+        state.callers.insert(identity.id, (address, identity, Instant::now()));
+        if state.callers.len() > CALLERS_MAX
+            && let Some(quietest) = state.callers.iter().min_by_key(|(_, (.., at))| *at).map(|(id, _)| *id)
         {
-            pages.callers.remove(&quietest);
+            state.callers.remove(&quietest);
         }
     }
 
     /// Nodes that called within `freshness`.
     pub fn callers(&self, freshness: Duration) -> Vec<(Address, Identity)> {
-        let pages = self.pages.lock().unwrap();
-        let fresh = pages.callers.values().filter(|(.., at)| at.elapsed() <= freshness);
+        let state = self.state.lock().unwrap();
+        let fresh = state.callers.values().filter(|(.., at)| at.elapsed() <= freshness);
         fresh.map(|(address, identity, _)| (address.clone(), identity.clone())).collect()
     }
 
     /// Other nodes that answered within `freshness`, each with its latest answer. `listed_only`: only those
     /// at an address that the operator configured.
-    pub fn seen(&self, freshness: Duration, listed_only: bool) -> Vec<(Address, Identity)> {
-        let pages = self.pages.lock().unwrap();
+    pub fn recently_seen(&self, freshness: Duration, listed_only: bool) -> Vec<(Address, Identity)> {
+        let state = self.state.lock().unwrap();
         let mut latest: BTreeMap<NodeId, (Instant, &Address, &Identity)> = BTreeMap::new();
-        for (address, known) in &pages.candidates {
-            if let Some((identity, at)) = &known.answer
+        for (address, candidate) in &state.candidates {
+            if let Some((identity, at)) = &candidate.answer
                 && identity.id != self.me
                 && at.elapsed() <= freshness
-                && (known.origin == Origin::Fixed || !listed_only)
+                && (candidate.origin == Origin::Fixed || !listed_only)
                 && latest.get(&identity.id).is_none_or(|(before, ..)| before < at)
             {
                 latest.insert(identity.id, (*at, address, identity));
@@ -272,47 +284,53 @@ impl Book {
 
     /// An address that the operator configured for another node, but that is this node's own.
     pub fn listed_self(&self) -> Option<Address> {
-        let pages = self.pages.lock().unwrap();
-        let mut listed = pages.candidates.iter().filter(|(_, known)| known.origin == Origin::Fixed);
+        let state = self.state.lock().unwrap();
+        let mut listed = state.candidates.iter().filter(|(_, candidate)| candidate.origin == Origin::Fixed);
         listed
-            .find(|(_, known)| known.answer.as_ref().is_some_and(|(identity, _)| identity.id == self.me))
+            .find(|(_, candidate)| {
+                candidate.answer.as_ref().is_some_and(|(identity, _)| identity.id == self.me)
+            })
             .map(|(address, _)| address.clone())
     }
 
     /// The addresses where a node may be reached, the most recently proven first.
     pub fn addresses_of(&self, id: NodeId) -> Vec<Address> {
-        let pages = self.pages.lock().unwrap();
+        let state = self.state.lock().unwrap();
         let mut found: Vec<(Option<Instant>, Address)> = Vec::new();
-        for (address, known) in &pages.candidates {
-            match &known.answer {
+        for (address, candidate) in &state.candidates {
+            match &candidate.answer {
                 Some((identity, at)) if identity.id == id => found.push((Some(*at), address.clone())),
-                None if known.remembered == Some(id) => found.push((None, address.clone())),
+                None if candidate.remembered == Some(id) => found.push((None, address.clone())),
                 _ => {}
             }
         }
-        found.sort_by_key(|(proven, address)| (address.is_shared(&pages.moving), std::cmp::Reverse(*proven)));
+        found.sort_by_key(|(proven, address)| {
+            (address.is_shared(&state.floating), std::cmp::Reverse(*proven))
+        });
         found.into_iter().map(|(_, address)| address).collect()
     }
 
     /// Whether a node has answered at this IP address, on any port.
     pub fn has_node_at(&self, address: IpAddr) -> bool {
-        let pages = self.pages.lock().unwrap();
-        let mut proven =
-            pages.candidates.iter().filter(|(_, known)| known.answer.is_some() || known.remembered.is_some());
+        let state = self.state.lock().unwrap();
+        let mut proven = state
+            .candidates
+            .iter()
+            .filter(|(_, candidate)| candidate.answer.is_some() || candidate.remembered.is_some());
         proven.any(|(other, _)| other.is_at(address))
     }
 
     /// Whether a node of this cluster was reported at this IP address, even if it has not answered there.
     pub fn has_candidate_at(&self, address: IpAddr) -> bool {
-        let pages = self.pages.lock().unwrap();
-        pages.candidates.iter().any(|(other, known)| known.pause.is_zero() && other.is_at(address))
+        let state = self.state.lock().unwrap();
+        state.candidates.iter().any(|(other, candidate)| candidate.pause.is_zero() && other.is_at(address))
     }
 
     /// The name in the node's last answer; if it never answered, the name that it gave when it called.
     pub fn name_of(&self, id: NodeId) -> Option<String> {
-        let pages = self.pages.lock().unwrap();
-        let known = pages.names.get(&id).filter(|name| !name.is_empty());
-        known.or_else(|| pages.callers.get(&id).map(|(_, identity, _)| &identity.name)).cloned()
+        let state = self.state.lock().unwrap();
+        let name = state.names.get(&id).filter(|name| !name.is_empty());
+        name.or_else(|| state.callers.get(&id).map(|(_, identity, _)| &identity.name)).cloned()
     }
 
     /// A list for a message. A node whose name is not known appears with its id.
@@ -328,19 +346,19 @@ impl Book {
     }
 
     fn level_answered(&self, id: NodeId) -> Option<u32> {
-        let pages = self.pages.lock().unwrap();
-        let answers = pages.candidates.values().filter_map(|known| known.answer.as_ref());
+        let state = self.state.lock().unwrap();
+        let answers = state.candidates.values().filter_map(|candidate| candidate.answer.as_ref());
         let latest = answers.filter(|(identity, _)| identity.id == id).max_by_key(|(_, at)| *at);
         latest.map(|(identity, _)| identity.level)
     }
 
     pub fn board_of(&self, id: NodeId) -> Option<u64> {
-        self.pages.lock().unwrap().boards.get(&id).copied()
+        self.state.lock().unwrap().boards.get(&id).copied()
     }
 
     /// Time since the last contact with a node in this run.
     pub fn since_contact(&self, id: NodeId) -> Option<Duration> {
-        self.pages.lock().unwrap().contacts.get(&id).map(Instant::elapsed)
+        self.state.lock().unwrap().contacts.get(&id).map(Instant::elapsed)
     }
 
     /// Counts changes; wait on it instead of polling.
@@ -378,44 +396,44 @@ mod tests {
     fn shared_address_and_name_are_never_entered() {
         let shared =
             Shared { name: Some("cams".into()), address: Some([10, 0, 0, 50].into()), router_id: None };
-        let book = Book::new(NodeId(1), shared);
+        let book = AddressBook::new(NodeId(1), shared);
         let all = ["10.0.0.50:7", "Cams.local:7", "10.0.0.5:7"].map(|text| Address::from(text.to_owned()));
-        book.recall(NodeId(2), "pi2".into(), None, all.clone());
-        book.called(all[0].clone(), identity(2, "pi2"));
+        book.restore(NodeId(2), "pi2".into(), None, all.clone());
+        book.record_caller(all[0].clone(), identity(2, "pi2"));
         assert_eq!(book.addresses_of(NodeId(2)), all[2..]);
         assert!(book.callers(Duration::MAX).is_empty());
     }
 
     #[test]
     fn foreign_address_backs_off_until_named_again() {
-        let book = Book::new(NodeId(1), Shared::default());
+        let book = AddressBook::new(NodeId(1), Shared::default());
         let address = Address::from("10.0.0.2:7".to_owned());
-        let asked = || book.to_ask(Duration::ZERO, |_| true) == [address.clone()];
+        let is_probed = || book.due_for_probe(Duration::ZERO, |_| true) == [address.clone()];
         book.suggest(address.clone(), Origin::Heard);
-        book.answered(&address, identity(2, "pi2"));
-        assert!(asked());
+        book.record_identity(&address, identity(2, "pi2"));
+        assert!(is_probed());
         let pauses: Vec<u64> = (0..8)
             .map(|_| {
-                book.apart(&address);
-                assert!(!asked());
-                book.pages.lock().unwrap().candidates[&address].pause.as_secs()
+                book.record_other_cluster(&address);
+                assert!(!is_probed());
+                book.state.lock().unwrap().candidates[&address].pause.as_secs()
             })
             .collect();
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
         assert_eq!(book.addresses_of(NodeId(2)), [], "no member is dialled there any more");
         book.suggest(address.clone(), Origin::Heard);
-        assert!(asked());
+        assert!(is_probed());
     }
 
     #[test]
     fn level_comes_from_the_stream_or_the_latest_response() {
-        let book = Book::new(NodeId(1), Shared::default());
+        let book = AddressBook::new(NodeId(1), Shared::default());
         let level = |level| Identity { level, ..identity(2, "pi2") };
         let [lan, wlan] = ["10.0.0.2:7", "10.0.1.2:7"].map(|address| Address::from(address.to_owned()));
         assert_eq!(book.level_of(NodeId(2)), None);
         for (address, level) in [(&lan, level(1)), (&wlan, level(0))] {
             book.suggest(address.clone(), Origin::Heard);
-            book.answered(address, level);
+            book.record_identity(address, level);
         }
         assert_eq!(book.level_of(NodeId(2)), Some(0), "it was downgraded since it answered at the first one");
         let stream = book.streams.open(NodeId(2), 1);
@@ -426,11 +444,11 @@ mod tests {
 
     #[test]
     fn one_that_called_and_died_before_it_answered_keeps_its_name() {
-        let book = Book::new(NodeId(1), Shared::default());
+        let book = AddressBook::new(NodeId(1), Shared::default());
         assert_eq!(book.name_of(NodeId(2)), None);
-        book.called(Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2"));
+        book.record_caller(Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2"));
         assert_eq!(book.name_of(NodeId(2)).as_deref(), Some("pi2"));
-        book.answered(&Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2-renamed"));
+        book.record_identity(&Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2-renamed"));
         assert_eq!(
             book.name_of(NodeId(2)).as_deref(),
             Some("pi2-renamed"),
@@ -440,13 +458,13 @@ mod tests {
 
     #[test]
     fn an_unlikely_address_is_probed_again_after_a_while() {
-        let book = Book::new(NodeId(1), Shared::default());
+        let book = AddressBook::new(NodeId(1), Shared::default());
         let address = Address::from("pi2:50051".to_owned());
         book.suggest(address.clone(), Origin::Heard);
-        book.silent(&address);
-        assert_eq!(book.to_ask(Duration::ZERO, |_| false), []);
-        book.pages.lock().unwrap().candidates.get_mut(&address).unwrap().asked =
+        book.record_no_answer(&address);
+        assert_eq!(book.due_for_probe(Duration::ZERO, |_| false), []);
+        book.state.lock().unwrap().candidates.get_mut(&address).unwrap().probed_at =
             Some(Instant::now() - UNLIKELY_PERIOD);
-        assert_eq!(book.to_ask(Duration::ZERO, |_| false), [address]);
+        assert_eq!(book.due_for_probe(Duration::ZERO, |_| false), [address]);
     }
 }

@@ -23,14 +23,14 @@ const PROBES_AFTER_PROOF: u32 = 200;
 const PROOF_LIFETIME: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
-pub struct Clones {
+pub struct CloneSuspects {
     /// With the number of probes that are left.
     suspects: Mutex<BTreeMap<Address, u32>>,
     proof: Mutex<Option<(ClonedCard, Instant)>>,
     pub suspected: Notify,
 }
 
-impl Clones {
+impl CloneSuspects {
     pub fn suspect(&self, address: Address) {
         let mut suspects = self.suspects.lock().unwrap();
         if suspects.len() < SUSPECTS_MAX {
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn suspects_probes_and_proofs_are_bounded() {
-        let clones = Clones::default();
+        let clones = CloneSuspects::default();
         let address = |port: usize| Address::from(format!("pi:{port}"));
         (0..=SUSPECTS_MAX).for_each(|port| clones.suspect(address(port)));
         let now = Instant::now();

@@ -2,12 +2,12 @@
 
 mod address;
 mod book;
+mod cache;
 mod clones;
-mod memory;
 mod streams;
 
 pub use address::Address;
-pub use book::{Book, Origin};
-pub(crate) use clones::Clones;
-pub use memory::Memory;
-pub use streams::Streams;
+pub use book::{AddressBook, Origin};
+pub use cache::AddressCache;
+pub(crate) use clones::CloneSuspects;
+pub use streams::PeerStreams;

@@ -11,10 +11,10 @@ use std::{
 use raft::NodeId;
 
 #[derive(Debug, Default)]
-pub struct Streams(Mutex<Open>);
+pub struct PeerStreams(Mutex<OpenStreams>);
 
 #[derive(Debug, Default)]
-struct Open {
+struct OpenStreams {
     /// Number of streams opened so far; the source of stream ids.
     opened: u64,
     /// The newest stream to each node: its number, and the reported level.
@@ -23,19 +23,19 @@ struct Open {
 
 /// A stream counts as up as long as this lives.
 #[derive(Debug)]
-pub struct Up {
-    streams: Arc<Streams>,
+pub struct StreamGuard {
+    streams: Arc<PeerStreams>,
     id: NodeId,
     number: u64,
 }
 
-impl Streams {
-    pub fn open(self: &Arc<Streams>, id: NodeId, level: u32) -> Up {
+impl PeerStreams {
+    pub fn open(self: &Arc<PeerStreams>, id: NodeId, level: u32) -> StreamGuard {
         let mut open = self.0.lock().unwrap();
         open.opened += 1;
         let number = open.opened;
         open.newest.insert(id, (number, level));
-        Up { streams: self.clone(), id, number }
+        StreamGuard { streams: self.clone(), id, number }
     }
 
     /// The feature level that the node understands; `None` if there is no stream to it.
@@ -44,7 +44,7 @@ impl Streams {
     }
 }
 
-impl Drop for Up {
+impl Drop for StreamGuard {
     /// An old stream may end after a newer one to the same node has come up.
     fn drop(&mut self) {
         let newest = &mut self.streams.0.lock().unwrap().newest;
@@ -60,7 +60,8 @@ mod tests {
 
     #[test]
     fn reported_level_ends_with_its_own_stream() {
-        let (streams, node) = (Arc::<Streams>::default(), NodeId(2));
+        let streams = Arc::<PeerStreams>::default();
+        let node = NodeId(2);
         let before = streams.open(node, 1);
         assert_eq!(streams.level_of(node), Some(1));
         let downgraded = streams.open(node, 0);

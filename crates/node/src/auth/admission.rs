@@ -16,16 +16,18 @@ use replica::state::{self, AuthorityRecord, Login, TokenGrant, TokenRecord, Trus
 use tokio::{sync::Mutex, time::Instant};
 use trust::{Authority, Grant, NODE_LIFE_S, Subject, UnixSecs, Who};
 
-use super::{charged::Charged, cluster_time, guesses::Guesses, logins, tokens};
+use super::{cluster_time, logins, proof_limiter::ProofLimiter, token_uses::CountedTokenUses, trust_state};
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
-    caller::{Caller, Proven},
     convert::{PROTOCOL_VERSION, logins::stored_role},
     error::{malformed, not_admitted, not_executed, rejected, unreadable},
     membership::changes::add_learner,
     requests::{leads, member, read_barrier},
-    shared::tls::Secured,
+    security::{
+        caller::{Caller, ProvenIdentity},
+        tls::TlsConfigs,
+    },
 };
 
 /// Requests for certificates are small.
@@ -33,7 +35,7 @@ const CSR_MAX_BYTES: usize = 8 << 10;
 /// How long after installing a new authority this node assumes that every reachable node trusts it. The log
 /// spreads the authority as fast as any write, and nodes poll for it every second. A client with a certificate of
 /// the new authority may connect to any node.
-const HEARD_BY_ALL_S: u64 = 5;
+const AUTHORITY_SPREAD_TIME: Duration = Duration::from_secs(5);
 const TOKEN_USED_UP: &str = "this token is used up; `rusty-kv token new` makes another";
 const TOKEN_EXPIRED: &str = "this token has expired; `rusty-kv token new` makes another";
 
@@ -65,10 +67,10 @@ impl Signer {
 /// What a node remembers between admissions. All its listeners must share one.
 #[derive(Default)]
 pub struct Admissions {
-    guesses: Guesses,
+    proof_limiter: ProofLimiter,
     /// Held during an admission, so that callers with the same token are handled one after another: a board
     /// becomes a member before its use of the token is counted.
-    charged: Mutex<Charged>,
+    token_uses: Mutex<CountedTokenUses>,
 }
 
 /// Admits a board or a client that has a valid token.
@@ -78,7 +80,7 @@ pub async fn admit(
     caller: &Caller,
     request: wire::AdmitRequest,
 ) -> Result<wire::AdmitResponse, Error> {
-    let (Proven::Unauthenticated { exporter }, Some(remote)) = (&caller.proven, caller.remote) else {
+    let (ProvenIdentity::Unauthenticated { exporter }, Some(remote)) = (&caller.proven, caller.remote) else {
         return Err(malformed("admission requires a TLS connection without a client certificate"));
     };
     if request.csr.len() > CSR_MAX_BYTES {
@@ -92,26 +94,29 @@ pub async fn admit(
         Ok(known.filter(|token| trust::verify_proof(&token.secret_hash, exporter, &request.csr, &proof)))
     };
     // A caller that knows the secret is not guessing, so wrong guesses of others do not lock it out.
-    let may_try = || match proven()?.is_some() || admissions.guesses.may_try(remote.ip(), Instant::now()) {
-        true => Ok(()),
-        false => Err(not_executed(Reason::Overloaded, "too many wrong tokens lately; try again in a minute")),
+    let may_try = || {
+        if proven()?.is_some() || admissions.proof_limiter.may_try(remote.ip(), Instant::now()) {
+            Ok(())
+        } else {
+            Err(not_executed(Reason::Overloaded, "too many wrong tokens lately; try again in a minute"))
+        }
     };
     may_try()?;
     // Only the leader admits callers, because it knows every use of the token.
     leads(node)?;
-    let mut paid = admissions.charged.lock().await;
+    let mut token_uses = admissions.token_uses.lock().await;
     // Check again: many callers may have been waiting for the lock, and their wrong proofs have been counted since.
     may_try()?;
     read_barrier(node).await?;
     let Some(token) = proven()? else {
-        admissions.guesses.note(remote.ip(), Instant::now());
+        admissions.proof_limiter.record_failure(remote.ip(), Instant::now());
         node.tls.refused(remote.ip(), "a wrong token");
         return Err(not_admitted(
             "this token is not known here: it was revoked or belongs to another cluster; `rusty-kv token \
              new` makes one",
         ));
     };
-    if token.uses_left == Some(0) && !paid.has(&token.id, &request.csr) {
+    if token.uses_left == Some(0) && !token_uses.contains(&token.id, &request.csr) {
         return Err(not_admitted(TOKEN_USED_UP));
     }
     if token.expires.is_some_and(|expires| expires <= cluster_time::now(node)) {
@@ -119,14 +124,14 @@ pub async fn admit(
     }
     match (request.who, &token.grants) {
         (Some(Applicant::Node(applicant)), TokenGrant::Node) => {
-            admit_node(node, &mut paid, &token.id, applicant, &request.csr, remote.ip()).await
+            admit_node(node, &mut token_uses, &token.id, applicant, &request.csr, remote.ip()).await
         }
         (
             Some(Applicant::Client(applicant)),
             TokenGrant::Client { role, prefix } | TokenGrant::NamedClient { role, prefix, .. },
         ) => {
             let role = stored_role(*role).map_err(|error| unreadable(&error))?;
-            use_token(node, &mut paid, &token.id, &request.csr).await?;
+            use_token(node, &mut token_uses, &token.id, &request.csr).await?;
             let signer = signer(node)?;
             let grant = Grant { role, prefix: prefix.clone() };
             let name = match &token.grants {
@@ -154,7 +159,7 @@ pub async fn admit(
 
 async fn admit_node(
     node: &Arc<Node>,
-    paid: &mut Charged,
+    token_uses: &mut CountedTokenUses,
     token: &[u8; 8],
     applicant: wire::NodeApplicant,
     csr: &[u8],
@@ -188,17 +193,17 @@ async fn admit_node(
     }
     let address = Address::from(std::net::SocketAddr::new(from, me.port));
     node.book.suggest(address.clone(), Origin::Heard);
-    node.book.called(address.clone(), me.clone());
+    node.book.record_caller(address.clone(), me.clone());
     // The board is running, so its silence is measured from now on.
-    node.book.contact(me.id);
-    let wanted = trust_of(node)?.voters_wanted;
-    let on_their_way =
+    node.book.record_contact(me.id);
+    let wanted = trust_state::read(node)?.voters_wanted;
+    let future_voters =
         membership.learners.values().filter(|intent| **intent == raft::Intent::Promote).count();
-    let as_voter = membership.leave_joint().voters.len() + on_their_way < usize::from(wanted);
+    let as_voter = membership.leave_joint().voters.len() + future_voters < usize::from(wanted);
     // This comes before the token is used: another membership change may be in progress, and a failure because
     // of that must not use up a token for one board.
     add_learner(node, me.id, me.level, as_voter, &address).await?;
-    use_token(node, paid, token, csr).await?;
+    use_token(node, token_uses, token, csr).await?;
     let signer = signer(node)?;
     let subject = Subject { cluster_id: signer.cluster_id, who: Who::Node(me.id.0) };
     let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), NODE_LIFE_S)?;
@@ -215,13 +220,13 @@ pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire
     let now = UnixSecs(cluster_time::now(node));
     let sign = |who, life_s| signer.sign(csr, &Subject { cluster_id: signer.cluster_id, who }, now, life_s);
     let leaf = match &caller.proven {
-        Proven::Node(id) => {
+        ProvenIdentity::Node(id) => {
             if state::is_removed(&*node.state.get(), *id).map_err(|error| unreadable(&error))? {
                 return Err(rejected(Reason::Removed, format!("node {id} was removed from this cluster")));
             }
             sign(Who::Node(id.0), NODE_LIFE_S)?
         }
-        Proven::Client { id, grant } => {
+        ProvenIdentity::Client { id, grant } => {
             let login = logins::unnamed(node, *id, grant, caller.remote.map(|remote| remote.ip()));
             let who = Who::Client { id: *id, grant: grant.clone() };
             logins::issue(node, login, |life_s| sign(who, life_s)).await?
@@ -234,18 +239,18 @@ pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire
 /// The signer, made from the authorities in the replicated state.
 pub fn signer(node: &Arc<Node>) -> Result<Signer, Error> {
     member(node)?;
-    let trust = trust_of(node)?;
-    let newest = trust.authorities.first().ok_or_else(|| tokens::no_authority(node))?;
-    let heard_by_all = Duration::from_secs(HEARD_BY_ALL_S);
-    let is_settled = |secured: Arc<Secured>| {
-        secured.credentials.tls.authorities.contains(&newest.cert)
-            && secured.since.is_none_or(|since| since.elapsed() >= heard_by_all)
+    let trust = trust_state::read(node)?;
+    let newest = trust.authorities.first().ok_or_else(|| trust_state::no_authority(node))?;
+    let is_settled = |tls_configs: Arc<TlsConfigs>| {
+        tls_configs.credentials.tls.authorities.contains(&newest.cert)
+            && tls_configs.since.is_none_or(|since| since.elapsed() >= AUTHORITY_SPREAD_TIME)
     };
     let newest = if node.tls.current().is_some_and(is_settled) { newest } else { trust.shown() };
     let authority = |AuthorityRecord { cert, key, .. }: &AuthorityRecord| {
         Authority::from_der(cert, key).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
     };
-    let (for_nodes, for_clients) = (authority(trust.shown())?, authority(newest)?);
+    let for_nodes = authority(trust.shown())?;
+    let for_clients = authority(newest)?;
     Ok(Signer {
         cluster_id: for_nodes.cluster_id(),
         for_nodes,
@@ -259,10 +264,11 @@ pub fn signer(node: &Arc<Node>) -> Result<Signer, Error> {
 /// trusts any more.
 pub fn signer_for_others(node: &Arc<Node>) -> Result<Signer, Error> {
     member(node)?;
-    let trust = trust_of(node)?;
-    let is_known =
-        |secured: Arc<Secured>| trust.authorities.iter().any(|authority| authority.hash == secured.signer);
-    if node.tls.current().is_some_and(is_known) { signer(node) } else { Err(tokens::no_authority(node)) }
+    let trust = trust_state::read(node)?;
+    let is_known = |tls_configs: Arc<TlsConfigs>| {
+        trust.authorities.iter().any(|authority| authority.hash == tls_configs.signer)
+    };
+    if node.tls.current().is_some_and(is_known) { signer(node) } else { Err(trust_state::no_authority(node)) }
 }
 
 pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitResponse {
@@ -299,24 +305,23 @@ pub fn certificate(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::Certifi
     wire::Certificate { leaf: leaf.into(), authorities, time_s: cluster_time::now(node) }
 }
 
-pub fn trust_of(node: &Node) -> Result<state::Trust, Error> {
-    state::trust(&*node.state.get())
-        .map_err(|error| unreadable(&error))?
-        .ok_or_else(|| tokens::no_authority(node))
-}
-
-async fn use_token(node: &Arc<Node>, paid: &mut Charged, id: &[u8; 8], csr: &[u8]) -> Result<(), Error> {
-    if paid.has(id, csr) {
+async fn use_token(
+    node: &Arc<Node>,
+    token_uses: &mut CountedTokenUses,
+    id: &[u8; 8],
+    csr: &[u8],
+) -> Result<(), Error> {
+    if token_uses.contains(id, csr) {
         return Ok(());
     }
-    match tokens::change(node, TrustChange::UseToken { id: *id, at: cluster_time::now(node) }).await? {
+    match trust_state::change(node, TrustChange::UseToken { id: *id, at: cluster_time::now(node) }).await? {
         TrustOutcome::TokenExpired => Err(not_admitted(TOKEN_EXPIRED)),
         TrustOutcome::TokenUsedUp => Err(not_admitted(TOKEN_USED_UP)),
         TrustOutcome::TokenUnknown => {
             Err(not_admitted("this token was revoked; `rusty-kv token new` makes another"))
         }
         _ => {
-            paid.note(id, csr);
+            token_uses.insert(id, csr);
             Ok(())
         }
     }

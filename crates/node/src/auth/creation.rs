@@ -22,9 +22,9 @@ use trust::{Authority, Credentials, KeyPair, NODE_LIFE_S, Subject, UnixSecs, Who
 use super::{SavedAuthority, saved_authority::until_active, tokens};
 use crate::{
     Error, Node, clock,
-    credentials::{Founding, NodeCredentials},
     error::{malformed, not_executed, rejected},
     requests::write,
+    security::credentials::{FounderKeys, NodeCredentials},
 };
 
 const VOTERS_DEFAULT: u8 = 3;
@@ -42,7 +42,7 @@ pub async fn create(
     voters: u32,
     earlier: Option<SavedAuthority>,
 ) -> Result<wire::CreateClusterResponse, Error> {
-    let _alone = node.tls.entering.lock().await;
+    let _guard = node.tls.entering.lock().await;
     let voters = match voters {
         0 => VOTERS_DEFAULT,
         1..=VOTERS_MAX => voters as u8,
@@ -52,8 +52,8 @@ pub async fn create(
             )));
         }
     };
-    if let (Some(earlier), Some(secured)) = (&earlier, node.tls.current())
-        && !secured.credentials.tls.authorities.contains(&earlier.signs.cert)
+    if let (Some(earlier), Some(tls_configs)) = (&earlier, node.tls.current())
+        && !tls_configs.credentials.tls.authorities.contains(&earlier.authority.cert)
     {
         return Err(rejected(
             Reason::OtherCluster,
@@ -99,11 +99,11 @@ pub async fn create(
     }
     let cluster_id = match node.tls.current() {
         // An earlier attempt was interrupted after it wrote the credentials and before the formation record.
-        Some(secured) if secured.credentials.founding.is_some() => secured.credentials.formed_id,
+        Some(tls_configs) if tls_configs.credentials.founding.is_some() => tls_configs.credentials.formed_id,
         Some(_) => return Err(rejected(Reason::OtherCluster, "this node is just joining a cluster")),
         None => {
             if let Some(earlier) = &earlier {
-                earlier.is_unused(node).await?;
+                earlier.check_unused(node).await?;
                 earlier.refuse_revoked(node);
             }
             make_credentials(node, voters, earlier.as_ref()).await?
@@ -140,7 +140,7 @@ async fn make_credentials(
         let mut formed_id = [0; 16];
         getrandom::fill(&mut formed_id).map_err(|error| trust::Error::NoRandomness(error.to_string()))?;
         let authority = match earlier {
-            Some(earlier) => Authority::from_der(&earlier.signs.cert, &earlier.signs.key)?,
+            Some(earlier) => Authority::from_der(&earlier.authority.cert, &earlier.authority.key)?,
             None => Authority::make(formed_id, node.config.cluster_name.as_str(), UnixSecs(now))?,
         };
         let key = KeyPair::make()?;
@@ -151,11 +151,12 @@ async fn make_credentials(
             key: key.key_der().to_vec(),
             authorities: vec![authority.cert_der().to_vec()],
         };
-        let founding = Founding { authority_key: authority.key_der().to_vec(), voters };
+        let founding = FounderKeys { authority_key: authority.key_der().to_vec(), voters };
         Ok(NodeCredentials { tls: credentials, formed_id, time_s: now, founding: Some(founding) })
     };
     let credentials = made().map_err(|error| not_executed(Reason::Unformed, error.to_string()))?;
-    let (node, cluster_id) = (node.clone(), credentials.formed_id);
+    let node = node.clone();
+    let cluster_id = credentials.formed_id;
     match spawn_blocking(move || node.tls.install(credentials)).await {
         Ok(Ok(())) => Ok(cluster_id),
         Ok(Err(error)) => Err(not_executed(Reason::Unformed, error.to_string())),
@@ -165,14 +166,14 @@ async fn make_credentials(
 
 /// Writes the authority to the log as soon as the node that made it becomes the leader. Returns when that is
 /// done, or at once if there is nothing to do.
-pub async fn found(node: Arc<Node>) {
+pub async fn store_founder_authority(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
     let mut statuses = member.engine.watch();
     loop {
-        let Some(secured) = node.tls.current() else { return };
-        let Some(founding) = &secured.credentials.founding else { return };
+        let Some(tls_configs) = node.tls.current() else { return };
+        let Some(founding) = &tls_configs.credentials.founding else { return };
         if state::trust(&*node.state.get()).is_ok_and(|trust| trust.is_some()) {
-            let credentials = NodeCredentials { founding: None, ..secured.credentials.clone() };
+            let credentials = NodeCredentials { founding: None, ..tls_configs.credentials.clone() };
             let installing = node.clone();
             if let Ok(Err(error)) = spawn_blocking(move || installing.tls.install(credentials)).await {
                 log::error!(error:%; "could not take the authority's key out of this node's credentials");
@@ -181,14 +182,15 @@ pub async fn found(node: Arc<Node>) {
         }
         let leads = statuses.borrow_and_update().role == RoleName::Leader;
         if leads {
-            let cert = secured.credentials.tls.authorities[0].clone();
+            let cert = tls_configs.credentials.tls.authorities[0].clone();
             let authority = match Authority::from_der(&cert, &founding.authority_key) {
                 Ok(authority) => {
                     AuthorityRecord { hash: authority.hash(), cert, key: founding.authority_key.clone() }
                 }
                 Err(error) => return log::error!(error:%; "this node's credentials hold no authority"),
             };
-            let (voters_wanted, at) = (founding.voters, secured.credentials.time_s);
+            let voters_wanted = founding.voters;
+            let at = tls_configs.credentials.time_s;
             let operation = Operation::Trust(TrustChange::Found { authority, voters_wanted, at });
             if let Err(status) = write(&node, Command { session: None, operation, origin: None }, None).await
             {
@@ -208,7 +210,7 @@ pub async fn found(node: Arc<Node>) {
 async fn until_founded(node: &Arc<Node>) -> Result<(), Error> {
     let mut credentials = node.tls.watch();
     let founded = credentials
-        .wait_for(|secured| secured.as_ref().is_some_and(|secured| secured.credentials.founding.is_none()));
+        .wait_for(|configs| configs.as_ref().is_some_and(|configs| configs.credentials.founding.is_none()));
     match tokio::time::timeout(FOUNDING_TIMEOUT, founded).await {
         Ok(Ok(_)) => Ok(()),
         _ => Err(not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again")),

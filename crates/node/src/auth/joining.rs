@@ -25,40 +25,40 @@ use tokio::{
 use tonic::transport::{self, Endpoint};
 use trust::{KeyPair, Token};
 
-use super::belonging::belongs;
+use super::membership_check::check_membership;
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
-    credentials::NodeCredentials,
     error::{not_executed, rejected},
+    security::credentials::NodeCredentials,
 };
 
 /// Addresses asked in one round.
 pub(super) const CANDIDATES_MAX: usize = 32;
 /// Addresses collected in one search.
-const HEARD_MAX: usize = 256;
-const CONNECT_TIMEOUT_MS: u64 = 3_000;
-const ADMISSION_TIMEOUT_MS: u64 = 20_000;
-const SEARCH_MS: u64 = 3_000;
+const ANNOUNCED_MAX: usize = 256;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(20);
+const SEARCH_TIME: Duration = Duration::from_secs(3);
 /// Attempts, with pauses between them: an election or another membership change may be in progress, or a new
 /// cluster may not have announced itself yet.
 const ROUNDS: usize = 5;
-const ROUND_PAUSE_MS: u64 = 1_000;
-const MEMBER_WITHIN_MS: u64 = 10_000;
-const KNOWS_POLL_MS: u64 = 100;
+const ROUND_PAUSE: Duration = Duration::from_secs(1);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+const AUTHORITY_POLL_PERIOD: Duration = Duration::from_millis(100);
 
 /// Joins the token's cluster, or reports that this node already belongs to it.
 pub async fn join(
     node: &Arc<Node>,
-    asked: wire::JoinClusterRequest,
+    request: wire::JoinClusterRequest,
 ) -> Result<wire::JoinClusterResponse, Error> {
-    let _alone = node.tls.entering.lock().await;
-    let token: Token = asked
+    let _guard = node.tls.entering.lock().await;
+    let token: Token = request
         .token
         .parse()
         .map_err(|error: trust::Error| rejected(Reason::NotAdmitted, error.to_string()))?;
-    if let Some(secured) = node.tls.current() {
-        let authorities = &secured.credentials.tls.authorities;
+    if let Some(tls_configs) = node.tls.current() {
+        let authorities = &tls_configs.credentials.tls.authorities;
         if !authorities.iter().any(|authority| trust::hash_of(authority) == token.ca_hash) {
             let message = "this board belongs to another cluster than the token, or to one that has \
                            rotated its authority since";
@@ -71,13 +71,13 @@ pub async fn join(
         let member = node.member();
         match member {
             Some(member) => {
-                let mut heard = search(node, true).await;
-                heard.truncate(CANDIDATES_MAX);
-                belongs(node, member, &token, &asked.addresses, heard).await?
+                let mut announced = search(node, true).await;
+                announced.truncate(CANDIDATES_MAX);
+                check_membership(node, member, &token, &request.addresses, announced).await?
             }
-            None => come_in(node, secured.credentials.formed_id).await?,
+            None => start_as_member(node, tls_configs.credentials.formed_id).await?,
         }
-        return Ok(done(node, secured.credentials.formed_id, member.is_none()));
+        return Ok(response(node, tls_configs.credentials.formed_id, member.is_none()));
     }
     if node.member().is_some() || node.unformed.has_promised() {
         return Err(rejected(
@@ -89,7 +89,7 @@ pub async fn join(
             ),
         ));
     }
-    let (credentials, members) = be_admitted(node, &token, asked.addresses).await?;
+    let (credentials, members) = obtain_credentials(node, &token, request.addresses).await?;
     let cluster_id = credentials.formed_id;
     let installing = node.clone();
     match spawn_blocking(move || installing.tls.install(credentials)).await {
@@ -100,23 +100,23 @@ pub async fn join(
     for address in members {
         node.book.suggest(Address::from(address), Origin::Heard);
     }
-    come_in(node, cluster_id).await?;
-    until_it_knows_whom_to_trust(node).await;
-    Ok(done(node, cluster_id, true))
+    start_as_member(node, cluster_id).await?;
+    wait_for_authority(node).await;
+    Ok(response(node, cluster_id, true))
 }
 
 /// Waits until the log has delivered the authority, because only then can root on this board log in locally.
 /// The board has joined even if this takes too long.
-async fn until_it_knows_whom_to_trust(node: &Arc<Node>) {
-    let knows = async {
+async fn wait_for_authority(node: &Arc<Node>) {
+    let has_authority_in_state = async {
         while !matches!(state::trust(&*node.state.get()), Ok(Some(_))) {
-            sleep(Duration::from_millis(KNOWS_POLL_MS)).await;
+            sleep(AUTHORITY_POLL_PERIOD).await;
         }
     };
-    let _in_time = timeout(Duration::from_millis(MEMBER_WITHIN_MS), knows).await;
+    let _in_time = timeout(START_TIMEOUT, has_authority_in_state).await;
 }
 
-fn done(node: &Node, cluster_id: [u8; 16], joined: bool) -> wire::JoinClusterResponse {
+fn response(node: &Node, cluster_id: [u8; 16], joined: bool) -> wire::JoinClusterResponse {
     wire::JoinClusterResponse {
         cluster_id: cluster_id.to_vec().into(),
         cluster_name: node.config.cluster_name.to_string(),
@@ -125,12 +125,12 @@ fn done(node: &Node, cluster_id: [u8; 16], joined: bool) -> wire::JoinClusterRes
 }
 
 /// Starts this node as a member. It learns the membership from the log.
-async fn come_in(node: &Arc<Node>, cluster_id: [u8; 16]) -> Result<(), Error> {
+async fn start_as_member(node: &Arc<Node>, cluster_id: [u8; 16]) -> Result<(), Error> {
     if node.member().is_none() {
         node.unformed.start_as(Started { cluster_id, membership: Membership::default() });
     }
     let mut formed = node.formed();
-    match timeout(Duration::from_millis(MEMBER_WITHIN_MS), formed.wait_for(|formed| *formed)).await {
+    match timeout(START_TIMEOUT, formed.wait_for(|formed| *formed)).await {
         Ok(Ok(_)) => Ok(()),
         _ => Err(not_executed(
             Reason::TimedOut,
@@ -140,7 +140,7 @@ async fn come_in(node: &Arc<Node>, cluster_id: [u8; 16]) -> Result<(), Error> {
 }
 
 /// Searches by mDNS for addresses of members. The announcements are only hints and are not trusted. If
-/// `is_thorough`, the search collects everything announced within [`SEARCH_MS`]; otherwise it ends with the first
+/// `is_thorough`, the search collects everything announced within [`SEARCH_TIME`]; otherwise it ends with the first
 /// address.
 pub(super) async fn search(node: &Node, is_thorough: bool) -> Vec<String> {
     let Some(scope) = node.config.network.mdns_when_closed.clone() else { return Vec::new() };
@@ -150,25 +150,25 @@ pub(super) async fn search(node: &Node, is_thorough: bool) -> Vec<String> {
     };
     // Keeps every address that was ever announced, because a false announcement of a member at another
     // address replaces the member's own.
-    let heard: Mutex<Vec<String>> = Mutex::default();
-    let note = |seen: &[discovery::Sighting]| {
-        let mut heard = heard.lock().unwrap();
+    let announced: Mutex<Vec<String>> = Mutex::default();
+    let collect = |seen: &[discovery::Sighting]| {
+        let mut announced = announced.lock().unwrap();
         for address in
             seen.iter().filter(is_ours).flat_map(|sighting| &sighting.addresses).map(ToString::to_string)
         {
-            if heard.len() < HEARD_MAX && !heard.contains(&address) {
-                heard.push(address);
+            if announced.len() < ANNOUNCED_MAX && !announced.contains(&address) {
+                announced.push(address);
             }
         }
-        !is_thorough && !heard.is_empty()
+        !is_thorough && !announced.is_empty()
     };
-    let _all_is_noted = discovery::find(scope, Duration::from_millis(SEARCH_MS), note).await;
-    heard.into_inner().unwrap()
+    let _already_collected = discovery::find(scope, SEARCH_TIME, collect).await;
+    announced.into_inner().unwrap()
 }
 
 /// Asks one member after another for admission, and the leader as soon as a member names it. Searches for
 /// members if no addresses are given.
-async fn be_admitted(
+async fn obtain_credentials(
     node: &Arc<Node>,
     token: &Token,
     given: Vec<String>,
@@ -178,7 +178,7 @@ async fn be_admitted(
     let csr = key.csr().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
     let is_given = !given.is_empty();
     let mut addresses = given;
-    let mut asked: BTreeSet<String> = BTreeSet::new();
+    let mut tried: BTreeSet<String> = BTreeSet::new();
     let unseen = "no cluster of this name is in sight by mDNS; name a member's address: `rusty-kv cluster \
                   join TOKEN --addr HOST`";
     let mut last = not_executed(Reason::UnknownNode, unseen);
@@ -187,22 +187,22 @@ async fn be_admitted(
         // The search is repeated until a member answers, because anybody can announce nodes that do not
         // exist.
         if !is_given && !met_a_member {
-            for heard in search(node, round > 0).await {
-                if !addresses.contains(&heard) {
-                    addresses.push(heard);
+            for announced in search(node, round > 0).await {
+                if !addresses.contains(&announced) {
+                    addresses.push(announced);
                 }
             }
         } else if round > 0 {
-            sleep(Duration::from_millis(ROUND_PAUSE_MS)).await;
+            sleep(ROUND_PAUSE).await;
         }
         let (known, fresh): (Vec<&String>, Vec<&String>) =
-            addresses.iter().partition(|address| asked.contains(*address));
-        let mut to_ask: VecDeque<String> =
+            addresses.iter().partition(|address| tried.contains(*address));
+        let mut queue: VecDeque<String> =
             fresh.into_iter().chain(known).take(CANDIDATES_MAX).cloned().collect();
         for _ in 0..CANDIDATES_MAX {
-            let Some(address) = to_ask.pop_front() else { break };
-            asked.insert(address.clone());
-            match ask(node, token, (&key, &csr), &address).await {
+            let Some(address) = queue.pop_front() else { break };
+            tried.insert(address.clone());
+            match request_admission(node, token, (&key, &csr), &address).await {
                 Ok((credentials, mut members)) => {
                     members.push(address);
                     return Ok((credentials, members));
@@ -217,7 +217,7 @@ async fn be_admitted(
                         | Reason::ProtocolVersion
                         | Reason::NotAMember => return Err(status),
                         Reason::NotLeader if !detail.leader_address.is_empty() => {
-                            to_ask.push_front(detail.leader_address.clone())
+                            queue.push_front(detail.leader_address.clone())
                         }
                         _ => {}
                     }
@@ -233,7 +233,7 @@ async fn be_admitted(
     Err(not_executed(Reason::UnknownNode, format!("{}; {next}", last.message())))
 }
 
-async fn ask(
+async fn request_admission(
     node: &Arc<Node>,
     token: &Token,
     (key, csr): (&KeyPair, &[u8]),
@@ -260,27 +260,30 @@ async fn ask(
         })),
     };
     let mut client = TrustClient::new(channel);
-    let admitted = timeout(Duration::from_millis(ADMISSION_TIMEOUT_MS), client.admit(request)).await;
+    let admitted = timeout(ADMISSION_TIMEOUT, client.admit(request)).await;
     let admitted = admitted.map_err(|_| unreachable(&"no answer in time"))?.map_err(|refusal| {
         match Error::from_peer(&refusal) {
-            Some(error) if is_out_itself(&error) => unreachable(&"it was removed from its cluster itself"),
+            Some(error) if is_from_removed_node(&error) => {
+                unreachable(&"it was removed from its cluster itself")
+            }
             Some(error) => error,
             None => unreachable(&refusal.message()),
         }
     });
     let admitted = admitted?.into_inner();
-    crate::credentials::admitted(admitted, node.id, token.ca_hash, key).map_err(|error| unreachable(&error))
+    crate::security::credentials::admitted(admitted, node.id, token.ca_hash, key)
+        .map_err(|error| unreachable(&error))
 }
 
 /// Whether the node at this address presents a certificate issued by this authority.
-pub(super) async fn is_of(address: &str, ca_hash: [u8; 32]) -> bool {
+pub(super) async fn has_authority(address: &str, ca_hash: [u8; 32]) -> bool {
     let Ok(endpoint) = endpoint(address) else { return false };
     dial::one_session(endpoint, trust::pinned_config(ca_hash), trust::joining_name()).await.is_ok()
 }
 
 fn endpoint(address: &str) -> Result<Endpoint, transport::Error> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
-    Ok(endpoint.connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS)))
+    Ok(endpoint.connect_timeout(CONNECT_TIMEOUT))
 }
 
 /// Whether the presented chain lacks the authority that the token names.
@@ -291,6 +294,6 @@ fn is_of_another_authority(cause: &Cause) -> bool {
 
 /// Whether the refusing board was itself removed. Such a board announces itself as long as it runs, but does
 /// not speak for the cluster.
-fn is_out_itself(refusal: &Error) -> bool {
+fn is_from_removed_node(refusal: &Error) -> bool {
     refusal.reason() == Reason::Removed && refusal.outcome() == Outcome::NotExecuted
 }

@@ -1,4 +1,4 @@
-//! The list of logins, and their revocation. The gRPC listener enforces it; see `revocations`.
+//! The list of logins, and their revocation. The gRPC listener enforces it; see `security::revocations`.
 //!
 //! Invariants:
 //! - from feature level 7 on, a login is in the log before a certificate for it is sent, also at a renewal. So
@@ -18,14 +18,13 @@ use trust::{CLIENT_LIFE_S, Grant, RECORDED_CLIENT_LIFE_S, Role, UnixSecs};
 
 use super::{cluster_time, tokens};
 use crate::{
-    Error, Node,
-    caller::{Caller, Proven, revoked},
-    clock,
+    Error, Node, clock,
     convert::logins as convert,
     error::{not_admitted, rejected},
     membership::features::is_active,
     objects,
     requests::{read_barrier, read_current, read_state},
+    security::caller::{Caller, ProvenIdentity, revoked},
 };
 
 /// The lifetime of a login from a node's own socket.
@@ -65,7 +64,7 @@ pub fn unnamed(node: &Node, id: u64, grant: &Grant, from: Option<IpAddr>) -> Log
     record(node, id, &name, grant)
 }
 
-/// Notes that a login has connected with this certificate. Never waits.
+/// Records that a login has connected with this certificate. Never waits.
 pub fn note_login(node: &Node, id: u64, grant: &Grant, leaf: &[u8], from: IpAddr) {
     let (Ok(UnixSecs(issued)), Ok(UnixSecs(expires))) = (trust::issued(leaf), trust::expires(leaf)) else {
         return;
@@ -73,7 +72,7 @@ pub fn note_login(node: &Node, id: u64, grant: &Grant, leaf: &[u8], from: IpAddr
     // Earlier versions gave local logins any id.
     if id > LOCAL_ID_MAX && expires.saturating_sub(issued) > LOCAL_LIFE_S {
         let created = WallTime { ms: issued.saturating_mul(1_000), is_certain: false };
-        node.uses.note(Used::Login(Login { created, ..unnamed(node, id, grant, Some(from)) }));
+        node.uses.record(Used::Login(Login { created, ..unnamed(node, id, grant, Some(from)) }));
     }
 }
 
@@ -111,7 +110,7 @@ pub async fn list_logins(node: &Arc<Node>) -> Result<Vec<wire::Login>, Error> {
 pub async fn revoke_login(node: &Arc<Node>, caller: &Caller, id: u64) -> Result<bool, Error> {
     ready(node).await?;
     // This node may have learned of the caller's own revocation only now.
-    if matches!(caller.proven, Proven::Client { id, .. } if node.revocations.contains(id)) {
+    if matches!(caller.proven, ProvenIdentity::Client { id, .. } if node.revocations.contains(id)) {
         return Err(revoked());
     }
     let Some(login) = read_state(node, move |state| state::login(state, id)).await? else { return Ok(false) };
@@ -120,7 +119,7 @@ pub async fn revoke_login(node: &Arc<Node>, caller: &Caller, id: u64) -> Result<
 }
 
 pub async fn log_out(node: &Arc<Node>, caller: &Caller) -> Result<(), Error> {
-    let Proven::Client { id, grant } = &caller.proven else {
+    let ProvenIdentity::Client { id, grant } = &caller.proven else {
         return Err(rejected(Reason::Malformed, "this caller has no login"));
     };
     ready(node).await?;
@@ -128,9 +127,10 @@ pub async fn log_out(node: &Arc<Node>, caller: &Caller) -> Result<(), Error> {
 }
 
 async fn revoke(node: &Arc<Node>, login: Login, with_token: bool) -> Result<(), Error> {
-    let (node, id) = (node.clone(), format!("{:016x}", login.id));
+    let node = node.clone();
+    let id = format!("{:016x}", login.id);
     // In a task of its own, because a login that revokes itself ends the request.
-    let revoking = tokio::spawn(crate::current_login::inherit(async move {
+    let revoking = tokio::spawn(crate::security::current_login::inherit(async move {
         change(&node, LoginChange::Revoke { login, at: clock::now(), with_token }).await?;
         log::info!(login = id.as_str(); "a login was revoked");
         Ok(())
@@ -140,8 +140,8 @@ async fn revoke(node: &Arc<Node>, login: Login, with_token: bool) -> Result<(), 
 
 pub async fn who_am_i(node: &Arc<Node>, caller: &Caller) -> Result<wire::WhoAmIResponse, Error> {
     let id = match caller.proven {
-        Proven::Client { id, .. } if id > LOCAL_ID_MAX => id,
-        Proven::Client { .. } | Proven::Local => {
+        ProvenIdentity::Client { id, .. } if id > LOCAL_ID_MAX => id,
+        ProvenIdentity::Client { .. } | ProvenIdentity::Local => {
             return Ok(wire::WhoAmIResponse { login: None, local: true });
         }
         _ => return Ok(wire::WhoAmIResponse::default()),
@@ -169,7 +169,7 @@ pub async fn restore_logins(node: &Arc<Node>, mut logins: Vec<Login>) -> Result<
 
 /// Returns once this node is up to date, in a closed cluster that records logins.
 async fn ready(node: &Arc<Node>) -> Result<(), Error> {
-    tokens::require_names(node).await?;
+    tokens::require_recorded_logins(node).await?;
     read_barrier(node).await
 }
 

@@ -12,24 +12,28 @@ use tokio::{task::spawn_blocking, time::interval};
 use trust::{KeyPair, NODE_LIFE_S, Subject, UnixSecs, Who};
 
 use super::{admission, cluster_time};
-use crate::{Node, credentials::NodeCredentials, events, requests::read_barrier, shared::tls::Secured};
+use crate::{
+    Node, events,
+    requests::read_barrier,
+    security::{credentials::NodeCredentials, tls::TlsConfigs},
+};
 
 /// Short, because each step of an authority's rotation waits for every node.
-const LOOK_PERIOD_S: u64 = 1;
+const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 /// Runs as long as the node.
-pub async fn keep_renewed(node: Arc<Node>) {
-    let mut look = interval(Duration::from_secs(LOOK_PERIOD_S));
+pub async fn renew_when_due(node: Arc<Node>) {
+    let mut ticks = interval(POLL_PERIOD);
     loop {
-        look.tick().await;
-        let Some(secured) = node.tls.current() else { continue };
-        if secured.credentials.founding.is_some() || !is_to_be_renewed(&node, &secured) {
+        ticks.tick().await;
+        let Some(tls_configs) = node.tls.current() else { continue };
+        if tls_configs.credentials.founding.is_some() || !is_to_be_renewed(&node, &tls_configs) {
             continue;
         }
         // After a power cut, or while the node catches up, its state is older than its credentials. If the
         // node went back to the authority in that state, it could never reach the others again, because they
         // no longer trust it.
-        if read_barrier(&node).await.is_err() || !is_to_be_renewed(&node, &secured) {
+        if read_barrier(&node).await.is_err() || !is_to_be_renewed(&node, &tls_configs) {
             continue;
         }
         match renewed(&node) {
@@ -49,12 +53,12 @@ pub async fn keep_renewed(node: Arc<Node>) {
 }
 
 /// Whether the node's certificate is due for renewal, or does not match the authorities in the state.
-fn is_to_be_renewed(node: &Node, secured: &Secured) -> bool {
+fn is_to_be_renewed(node: &Node, tls_configs: &TlsConfigs) -> bool {
     let Ok(Some(trust)) = state::trust(&*node.state.get()) else { return false };
-    let credentials = &secured.credentials.tls;
+    let credentials = &tls_configs.credentials.tls;
     let is_old = credentials.renew_at().is_ok_and(|at| at <= UnixSecs(cluster_time::now(node)));
     let trusted = trust.authorities.iter().map(|authority| &authority.cert);
-    is_old || secured.signer != trust.shown || !trusted.eq(&credentials.authorities)
+    is_old || tls_configs.signer != trust.shown || !trusted.eq(&credentials.authorities)
 }
 
 fn renewed(node: &Arc<Node>) -> Result<NodeCredentials, String> {
@@ -67,6 +71,6 @@ fn renewed(node: &Arc<Node>) -> Result<NodeCredentials, String> {
         .sign(&csr, &subject, UnixSecs(now), NODE_LIFE_S)
         .map_err(|status| status.message().to_owned())?;
     let formed_id = node.member().map(|member| member.cluster_id).unwrap_or(signer.cluster_id);
-    crate::credentials::credentials_of(admission::certificate(node, &signer, leaf), &key, formed_id)
+    crate::security::credentials::credentials_of(admission::certificate(node, &signer, leaf), &key, formed_id)
         .map_err(|error| error.to_string())
 }

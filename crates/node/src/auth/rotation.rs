@@ -17,7 +17,7 @@ use proto::v1::{self as wire, Reason, RotationStep};
 use replica::state::{self, AuthorityRecord, TrustChange, TrustOutcome};
 use trust::{Authority, UnixSecs};
 
-use super::{admission, cluster_time, tokens};
+use super::{admission, cluster_time, trust_state};
 use crate::{
     Error, Node,
     error::{malformed, not_executed},
@@ -45,7 +45,7 @@ pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::Rotate
         (RotationStep::Drop, _) => None,
     };
     let Some(change) = change else { return Ok(response(&trust, false)) };
-    let changed = tokens::change(node, change).await? == TrustOutcome::Changed;
+    let changed = trust_state::change(node, change).await? == TrustOutcome::Changed;
     let trust = read(node).await?;
     if changed {
         log::info!(
@@ -58,7 +58,7 @@ pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::Rotate
 
 async fn read(node: &Arc<Node>) -> Result<state::Trust, Error> {
     read_barrier(node).await?;
-    admission::trust_of(node)
+    trust_state::read(node)
 }
 
 fn new_authority(node: &Arc<Node>) -> Result<AuthorityRecord, Error> {

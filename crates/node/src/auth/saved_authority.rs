@@ -21,7 +21,7 @@ use tokio::{
 };
 use trust::{Authority, WebAuthority};
 
-use super::{cluster_time, joining, logins, tokens};
+use super::{cluster_time, joining, logins, trust_state};
 use crate::{
     Error, Node, convert,
     error::{malformed, not_executed, rejected},
@@ -32,15 +32,15 @@ use crate::{
 };
 
 /// A new cluster activates the feature level for the https authority after about a second.
-const UNDERSTOOD_WITHIN_MS: u64 = 10_000;
+const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Short, because the first https request would make the cluster create its own authority.
-const PAUSE_MS: u64 = 20;
+const PAUSE: Duration = Duration::from_millis(20);
 /// Time for all discovered nodes to present their certificates.
-const SHOWN_WITHIN_MS: u64 = 5_000;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a new cluster takes over from an earlier one.
 pub struct SavedAuthority {
-    pub signs: AuthorityRecord,
+    pub authority: AuthorityRecord,
     /// The earlier cluster's time when it was saved.
     pub time_s: u64,
     https: Option<WebAuthority>,
@@ -53,7 +53,7 @@ pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Er
     })
     .await?;
     let mut authorities = trust.map(|trust| trust.authorities).unwrap_or_default();
-    let authority = authorities.pop().ok_or_else(|| tokens::no_authority(node))?;
+    let authority = authorities.pop().ok_or_else(|| trust_state::no_authority(node))?;
     if !authorities.is_empty() {
         let message =
             "the cluster is replacing its authority; finish that first: `rusty-kv ca rotate --finish`";
@@ -75,14 +75,14 @@ pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Er
 impl SavedAuthority {
     pub fn parse(saved: wire::SavedAuthority) -> Result<SavedAuthority, Error> {
         let malformed = |error: trust::Error| malformed(format!("this is not a saved authority: {error}"));
-        let signs = Authority::from_der(&saved.certificate, &saved.key).map_err(malformed)?;
+        let authority = Authority::from_der(&saved.certificate, &saved.key).map_err(malformed)?;
         let https = (!saved.https_key.is_empty())
             .then(|| WebAuthority::from_der(&saved.https_certificate, &saved.https_key))
             .transpose()
             .map_err(malformed)?;
         Ok(SavedAuthority {
-            signs: AuthorityRecord {
-                hash: signs.hash(),
+            authority: AuthorityRecord {
+                hash: authority.hash(),
                 cert: saved.certificate.to_vec(),
                 key: saved.key.to_vec(),
             },
@@ -94,23 +94,23 @@ impl SavedAuthority {
 
     /// Fails if a node with a certificate from this authority responds on this network: the earlier cluster is
     /// still running, or another board has already recreated it.
-    pub async fn is_unused(&self, node: &Node) -> Result<(), Error> {
-        let hash = self.signs.hash;
-        let mut asked: JoinSet<Option<String>> = joining::search(node, true)
+    pub async fn check_unused(&self, node: &Node) -> Result<(), Error> {
+        let hash = self.authority.hash;
+        let mut probes: JoinSet<Option<String>> = joining::search(node, true)
             .await
             .into_iter()
             .take(joining::CANDIDATES_MAX)
-            .map(|address| async move { joining::is_of(&address, hash).await.then_some(address) })
+            .map(|address| async move { joining::has_authority(&address, hash).await.then_some(address) })
             .collect();
         let find = async {
-            while let Some(answer) = asked.join_next().await {
+            while let Some(answer) = probes.join_next().await {
                 if let Ok(Some(address)) = answer {
                     return Some(address);
                 }
             }
             None
         };
-        match timeout(Duration::from_millis(SHOWN_WITHIN_MS), find).await {
+        match timeout(PROBE_TIMEOUT, find).await {
             Ok(Some(address)) => Err(rejected(
                 Reason::OtherCluster,
                 format!(
@@ -157,13 +157,13 @@ impl SavedAuthority {
 }
 
 pub(super) async fn until_active(node: &Arc<Node>, level: u32) -> Result<(), Error> {
-    let understood = async {
+    let activated = async {
         while !is_active(node, level).await? {
-            sleep(Duration::from_millis(PAUSE_MS)).await;
+            sleep(PAUSE).await;
         }
         Ok(())
     };
-    let in_time = timeout(Duration::from_millis(UNDERSTOOD_WITHIN_MS), understood).await;
+    let in_time = timeout(ACTIVATION_TIMEOUT, activated).await;
     in_time
         .map_err(|_| not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again"))?
 }

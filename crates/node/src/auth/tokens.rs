@@ -5,40 +5,40 @@ use std::sync::Arc;
 
 use proto::v1::{self as wire, Reason};
 use replica::{
-    Command, Operation, levels,
-    state::{self, LOGIN_NAME_MAX_BYTES, Outcome, TokenGrant, TokenRecord, TrustChange, TrustOutcome},
+    levels,
+    state::{self, LOGIN_NAME_MAX_BYTES, TokenGrant, TokenRecord, TrustChange, TrustOutcome},
 };
 use trust::Token;
 
-use super::{admission, cluster_time};
+use super::{cluster_time, trust_state};
 use crate::{
     Error, Node,
     convert::logins::role_to_wire,
     error::{malformed, not_executed, rejected, unreadable},
     membership::features::{is_active, needs_upgrade},
-    requests::{member, read_barrier, write},
+    requests::{member, read_barrier},
 };
 
 /// `name`: for the logins that are made with it.
 pub async fn new_token(
     node: &Arc<Node>,
-    asked: wire::NewTokenRequest,
+    request: wire::NewTokenRequest,
     name: Option<String>,
 ) -> Result<wire::NewTokenResponse, Error> {
-    let role = crate::convert::token_role(asked.role).map_err(malformed)?;
-    if role.is_none() && !asked.prefix.is_empty() {
+    let role = crate::convert::token_role(request.role).map_err(malformed)?;
+    if role.is_none() && !request.prefix.is_empty() {
         return Err(malformed("this token is for boards, but only a client's token can have a prefix"));
     }
-    if role == Some(2) && !asked.prefix.is_empty() {
+    if role == Some(2) && !request.prefix.is_empty() {
         return Err(malformed("an administrator acts for all keys: the role admin takes no prefix"));
     }
-    if asked.prefix.len() > trust::PREFIX_MAX_BYTES {
+    if request.prefix.len() > trust::PREFIX_MAX_BYTES {
         return Err(rejected(
             Reason::KeySize,
             format!("the login's prefix is too long: it must have at most {} bytes", trust::PREFIX_MAX_BYTES),
         ));
     }
-    let prefix = asked.prefix.to_vec();
+    let prefix = request.prefix.to_vec();
     let grants = match (role, name) {
         (None, None) => TokenGrant::Node,
         (None, Some(_)) => {
@@ -53,15 +53,15 @@ pub async fn new_token(
             return Err(malformed(message));
         }
         (Some(role), Some(name)) => {
-            require_names(node).await?;
+            require_recorded_logins(node).await?;
             TokenGrant::NamedClient { role, prefix, name }
         }
     };
-    Ok(wire::NewTokenResponse { token: issue(node, grants, asked.ttl_s, asked.uses).await? })
+    Ok(wire::NewTokenResponse { token: issue(node, grants, request.ttl_s, request.uses).await? })
 }
 
 /// Fails unless the cluster is closed and records its logins.
-pub async fn require_names(node: &Arc<Node>) -> Result<(), Error> {
+pub async fn require_recorded_logins(node: &Arc<Node>) -> Result<(), Error> {
     if node.tls.current().is_none() {
         return Err(rejected(Reason::OtherCluster, "this cluster is open, so it has no logins"));
     }
@@ -75,7 +75,7 @@ pub async fn require_names(node: &Arc<Node>) -> Result<(), Error> {
 /// Adds a token to the log and returns its text. For `ttl_s` and `uses`, 0 means no limit.
 pub async fn issue(node: &Arc<Node>, grants: TokenGrant, ttl_s: u64, uses: u32) -> Result<String, Error> {
     read_barrier(node).await?;
-    let token = Token::make(admission::trust_of(node)?.shown)
+    let token = Token::make(trust_state::read(node)?.shown)
         .map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
     let expires = (ttl_s > 0).then(|| cluster_time::now(node).saturating_add(ttl_s));
     let record = TokenRecord {
@@ -85,7 +85,7 @@ pub async fn issue(node: &Arc<Node>, grants: TokenGrant, ttl_s: u64, uses: u32) 
         expires,
         uses_left: (uses > 0).then_some(uses),
     };
-    match change(node, TrustChange::AddToken(record)).await? {
+    match trust_state::change(node, TrustChange::AddToken(record)).await? {
         TrustOutcome::TooMany => Err(rejected(
             Reason::Overloaded,
             "there are too many tokens; revoke one first: `rusty-kv token show`",
@@ -122,33 +122,6 @@ pub async fn revoke_token(node: &Arc<Node>, id: &[u8]) -> Result<wire::RevokeTok
     let id = id
         .try_into()
         .map_err(|_| malformed(format!("the token's id has {} bytes, but must have 8", id.len())))?;
-    let outcome = change(node, TrustChange::RevokeToken { id }).await?;
+    let outcome = trust_state::change(node, TrustChange::RevokeToken { id }).await?;
     Ok(wire::RevokeTokenResponse { revoked: outcome == TrustOutcome::Changed })
-}
-
-/// Writes a change of the trusted authorities or tokens to the log.
-pub async fn change(node: &Arc<Node>, change: TrustChange) -> Result<TrustOutcome, Error> {
-    match write(node, Command { session: None, operation: Operation::Trust(change), origin: None }, None)
-        .await?
-    {
-        Outcome::Trust(outcome) => Ok(outcome),
-        _ => unreachable!("a change of trust has no other outcome"),
-    }
-}
-
-/// The error for a request that needs an authority when this node's state has none.
-pub fn no_authority(node: &Node) -> Error {
-    match node.tls.current() {
-        None => rejected(
-            Reason::OtherCluster,
-            "this cluster is open: it has no certificate authority, so it does not use tokens",
-        ),
-        // After a power cut, entries that were not flushed are applied again once a leader reports the commit
-        // index.
-        Some(_) => not_executed(
-            Reason::NoLeader,
-            "since it started this board has heard no leader, so it does not know whom to admit: fewer than \
-             a quorum of boards may be up",
-        ),
-    }
 }

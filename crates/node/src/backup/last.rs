@@ -16,7 +16,7 @@ use crate::{
     requests::{read_current, read_state},
 };
 
-const PERIOD_S: u64 = 10;
+const PERIOD: Duration = Duration::from_secs(10);
 
 /// Runs as long as the node.
 pub async fn follow_backups(node: Arc<Node>) {
@@ -25,7 +25,7 @@ pub async fn follow_backups(node: Arc<Node>) {
         if let Ok(Some(note)) = read_state(&node, state::last_backup).await {
             node.last_backup.update(note);
         }
-        sleep(Duration::from_secs(PERIOD_S)).await;
+        sleep(PERIOD).await;
     }
 }
 

@@ -1,7 +1,7 @@
 //! The node's side of backup and restore.
 //!
 //! - `snapshot`: the frozen state that a backup reads;
-//! - `stale`: that state without a quorum;
+//! - `without_quorum`: that state without a quorum;
 //! - `records`: keys with their metadata, in wire form;
 //! - `restore`: writes them back;
 //! - `protected`: the backups from before a loss;
@@ -12,10 +12,12 @@ mod protected;
 mod records;
 mod restore;
 mod snapshot;
-mod stale;
+mod without_quorum;
 
 pub use last::{complete, follow_backups};
 pub use protected::report_protected;
-pub use records::Restored;
+pub use records::KeyToRestore;
 pub use restore::{restore, restore_access_key};
 pub use snapshot::{freeze, freeze_stale, read_keys, read_value};
+
+pub use self::KeyToRestore as Restored; // Former name.

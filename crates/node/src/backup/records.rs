@@ -16,7 +16,7 @@ const PAGE_BYTES: usize = 256 << 10;
 
 /// A key to restore.
 #[derive(Clone, Debug)]
-pub struct Restored {
+pub struct KeyToRestore {
     pub key: Key,
     /// A large value is a blob here, however it was uploaded before.
     pub value: Value,
@@ -96,9 +96,9 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
     }
 }
 
-impl Restored {
+impl KeyToRestore {
     /// `expiry_time`: the expiry clock at the time of the backup.
-    pub fn parse(record: wire::BackupRecord, expiry_time: u64) -> Result<Restored, Error> {
+    pub fn parse(record: wire::BackupRecord, expiry_time: u64) -> Result<KeyToRestore, Error> {
         let malformed = |what: &str| rejected(Reason::Malformed, format!("a record with {what}"));
         let value = match record.hash.len() {
             0 if record.value.len() > INLINE_VALUE_MAX_BYTES => return Err(malformed("too large a value")),
@@ -126,7 +126,7 @@ impl Restored {
         let written = record.written.map_or_else(clock::now, crate::convert::time_from_wire);
         let left_s = (record.expires > 0).then(|| record.expires.saturating_sub(expiry_time).max(1));
         let key = Key::new(&record.key[..]).map_err(|size| rejected(Reason::KeySize, size.to_string()))?;
-        Ok(Restored { key, value, about: Metadata { written, etag, headers }, left_s })
+        Ok(KeyToRestore { key, value, about: Metadata { written, etag, headers }, left_s })
     }
 }
 
@@ -148,13 +148,13 @@ mod tests {
         let etag = Etag::Parts { md5: [9; 16], count: 3 };
         let uploaded = record(Value::Parts { hash: [7; 32], size: 9_000_000, list: 4 }, etag);
         let travelled = to_wire(b"film".to_vec(), uploaded.clone());
-        let restored = Restored::parse(travelled, 400).unwrap();
+        let restored = KeyToRestore::parse(travelled, 400).unwrap();
         assert_eq!(restored.value, Value::Blob { hash: [7; 32], size: 9_000_000 });
         assert_eq!(Some(restored.about), uploaded.about);
         assert_eq!(restored.left_s, Some(100));
 
         let small = record(Value::Inline(b"v".to_vec()), Etag::OfValue);
-        let restored = Restored::parse(to_wire(b"k".to_vec(), small.clone()), 900).unwrap();
+        let restored = KeyToRestore::parse(to_wire(b"k".to_vec(), small.clone()), 900).unwrap();
         assert_eq!((restored.value, Some(restored.about)), (small.value, small.about));
         assert_eq!(restored.left_s, Some(1), "its time was over, and it was still there");
     }
@@ -163,7 +163,7 @@ mod tests {
     fn a_record_from_nowhere_is_refused() {
         let sound =
             to_wire(b"k".to_vec(), record(Value::Blob { hash: [7; 32], size: 70_000 }, Etag::OfValue));
-        assert!(Restored::parse(sound.clone(), 0).is_ok());
+        assert!(KeyToRestore::parse(sound.clone(), 0).is_ok());
         for broken in [
             wire::BackupRecord { key: Bytes::new(), ..sound.clone() },
             wire::BackupRecord { hash: vec![7; 31].into(), ..sound.clone() },
@@ -171,7 +171,7 @@ mod tests {
             wire::BackupRecord { md5: vec![7; 16].into(), parts: 70_000, ..sound.clone() },
             wire::BackupRecord { hash: Bytes::new(), value: vec![0; 65_537].into(), ..sound.clone() },
         ] {
-            assert!(Restored::parse(broken, 0).is_err());
+            assert!(KeyToRestore::parse(broken, 0).is_err());
         }
     }
 }

@@ -17,70 +17,71 @@ use replica::{
 };
 use storage::BlobHash;
 
-use super::{Restored, records::value_of};
+use super::{KeyToRestore, records::value_of};
 use crate::{
     Error, Node,
     blobs::{is_at_peer, is_here},
     convert::hash_of,
     error::{not_executed, rejected},
     media::{StoredValue, decide},
-    objects::{self, Confirmed},
+    objects::{self, ConfirmedBlob},
     requests::{fate_unknown, member, read_current, read_state},
 };
 
 /// Maximum number of checks of a key that is being written concurrently.
-const LOOKS_MAX: usize = 8;
+const ATTEMPTS_MAX: usize = 8;
 
 /// Writes the key, unless it is already there. `blob`: the large value, if its bytes have just arrived.
 pub async fn restore(
     node: &Arc<Node>,
-    wanted: Restored,
+    restored: KeyToRestore,
     overwrites: bool,
-    mut blob: Option<Confirmed>,
+    mut blob: Option<ConfirmedBlob>,
 ) -> Result<RestoreResult, Error> {
     // Older backups lack the times of videos, so this may read the blob.
-    let (own, Restored { key, value, about, .. }) = (node.clone(), wanted.clone());
+    let own = node.clone();
+    let KeyToRestore { key, value, about, .. } = restored.clone();
     let media = read_state(node, move |state| {
         let stored = StoredValue { state, blobs: Some(&own.blobs().files), value: &value };
         Ok(decide(key.as_bytes(), &about, &|at, length| stored.read(at, length)).map(|media| (0, media)))
     });
     let media = media.await?;
-    for _ in 0..LOOKS_MAX {
-        let key = wanted.key.clone();
-        let present = read_current(node, move |state| state::head(state, key.as_bytes())).await?;
-        let condition = match present {
+    for _ in 0..ATTEMPTS_MAX {
+        let key = restored.key.clone();
+        let existing = read_current(node, move |state| state::head(state, key.as_bytes())).await?;
+        let condition = match existing {
             None => Condition::Absent,
-            Some(present) if has_value(&present, &wanted.value) => {
+            Some(existing) if has_value(&existing, &restored.value) => {
                 // Bytes arrive only if they were requested. If an earlier attempt already wrote them, the client
                 // missed the response and must count the key as restored.
-                if blob.is_none() && is_intact(node, &wanted.key).await? {
+                if blob.is_none() && is_intact(node, &restored.key).await? {
                     return Ok(RestoreResult::Unchanged);
                 }
-                Condition::Revision(present.meta.modified)
+                Condition::Revision(existing.meta.modified)
             }
             Some(_) if !overwrites => return Ok(RestoreResult::Kept),
-            Some(present) => Condition::Revision(present.meta.modified),
+            Some(existing) => Condition::Revision(existing.meta.modified),
         };
-        if let (Value::Blob { hash, size }, None) = (&wanted.value, &blob) {
+        if let (Value::Blob { hash, size }, None) = (&restored.value, &blob) {
             // The board may still have the bytes: another key had them, or an earlier attempt sent them.
-            blob = Confirmed::on_disk(node, BlobRef { hash: *hash, size: *size }).await;
+            blob = ConfirmedBlob::on_disk(node, BlobRef { hash: *hash, size: *size }).await;
             if blob.is_none() {
                 return Ok(RestoreResult::BytesWanted);
             }
         }
         // Only the leader knows the exact time; other nodes respond with a redirect.
-        let expires = match wanted.left_s {
+        let expires = match restored.left_s {
             Some(left_s) => Some(objects::date(node).await?.saturating_add(left_s)),
             None => None,
         };
-        let operation = operation(&wanted, condition, expires, node.features.level())?;
+        let operation = operation(&restored, condition, expires, node.features.level())?;
         let origin = node.features.origin(Actor::Backup, true);
         let origin = origin.map(|origin| Origin { media: Some(Vec::from_iter(media)), ..origin });
         let proposal = objects::Proposal::dated(Command { session: None, operation, origin });
         match objects::write_proposal(node, proposal, blob.take().as_mut()).await? {
             Outcome::Done(_) | Outcome::Committed { .. } => {
                 if let Some(at) = expires {
-                    node.timekeeper.ends(at);
+                    node.timekeeper.schedule_expiry(at);
                 }
                 return Ok(RestoreResult::Done);
             }
@@ -114,8 +115,8 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
         Outcome::Object(ObjectOutcome::Changed) => Ok(RestoreResult::Done),
         Outcome::Object(ObjectOutcome::Unchanged) => {
             let id = key.id.clone();
-            let present = read_current(node, move |state| state::access_key(state, &id)).await?;
-            Ok(if present == Some(key) { RestoreResult::Unchanged } else { RestoreResult::Kept })
+            let existing = read_current(node, move |state| state::access_key(state, &id)).await?;
+            Ok(if existing == Some(key) { RestoreResult::Unchanged } else { RestoreResult::Kept })
         }
         Outcome::Object(ObjectOutcome::TooMany) => Err(rejected(
             Reason::Overloaded,
@@ -129,12 +130,12 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
 }
 
 fn operation(
-    wanted: &Restored,
+    restored: &KeyToRestore,
     condition: Condition,
     expires: Option<u64>,
     level: u32,
 ) -> Result<Operation, Error> {
-    let Restored { key, value, about, .. } = wanted.clone();
+    let KeyToRestore { key, value, about, .. } = restored.clone();
     Ok(match (value, expires) {
         (value, expires) if level >= levels::PICTURES => {
             Operation::Restore { key, value, condition, about, expires }
@@ -154,9 +155,9 @@ fn operation(
     })
 }
 
-fn has_value(present: &Head, value: &Value) -> bool {
-    match &present.value {
-        HeadValue::Whole(present) => hash_of(present) == hash_of(value),
+fn has_value(existing: &Head, value: &Value) -> bool {
+    match &existing.value {
+        HeadValue::Whole(existing) => hash_of(existing) == hash_of(value),
         HeadValue::Hash(hash) => *hash == hash_of(value),
     }
 }

@@ -17,39 +17,41 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     records::{page, value_of},
-    stale::{check_space, last_write, replayed},
+    without_quorum::{check_space, last_write, replayed},
 };
 use crate::{
     Error, Node,
     blobs::{
-        backup_snapshots::{BackupSnapshot, BackupSnapshots, Slot},
+        backup_snapshots::{BackupSnapshot, BackupSnapshots, SnapshotSlot},
         is_here,
     },
     clock,
-    convert::{cors, logins, receivers, settings, shown, shown_bucket, shown_camera, time_to_wire},
+    convert::{
+        access_key_to_wire, bucket_to_wire, camera_to_wire, cors, logins, receivers, settings, time_to_wire,
+    },
     disk::Disk,
     error::{not_executed, rejected},
-    objects::{Outgoing, outgoing_blobs},
+    net::stream::{ReaderGone, ResponseStream, response_stream},
+    objects::{OutgoingValue, outgoing_blobs},
     requests::{blocking, member, read_barrier, read_state},
     retention::needs_frozen_space,
-    stream::{ResponseStream, Unread, response_stream},
 };
 
-const PERIOD_MS: u64 = 1_000;
+const PERIOD: Duration = Duration::from_secs(1);
 /// Below this multiple of its low mark, the disk has no space for a snapshot. Buckets that delete their oldest
 /// objects start doing so at about that point.
 const SHORT_MARKS: u64 = 2;
 
 /// Waits until a snapshot has to end because the disk needs space. Returns false if it has ended otherwise.
-async fn until_in_the_way(disk: &Disk, snapshots: &BackupSnapshots, id: u64) -> bool {
+async fn until_space_is_needed(disk: &Disk, snapshots: &BackupSnapshots, id: u64) -> bool {
     loop {
-        sleep(Duration::from_millis(PERIOD_MS)).await;
+        sleep(PERIOD).await;
         let Some(snapshot) = snapshots.get(id) else { return false };
         let space = *disk.space.borrow();
         let is_short = space.free_bytes < SHORT_MARKS.saturating_mul(space.low_mark_bytes);
         // Deleted small values remain in the state's tables. After a compaction, only the snapshot still holds them.
         let has_old_tables = disk.compacted() > snapshot.revision;
-        if is_short && (has_old_tables || snapshot.is_in_the_way.load(Ordering::Relaxed))
+        if is_short && (has_old_tables || snapshot.blocks_reclaim.load(Ordering::Relaxed))
             || needs_frozen_space(disk)
         {
             return true;
@@ -59,15 +61,16 @@ async fn until_in_the_way(disk: &Disk, snapshots: &BackupSnapshots, id: u64) -> 
 
 /// The contents of a snapshot other than its keys.
 fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeResponse, replica::Error> {
-    let secret = |key: AccessKey| wire::SecretAccessKey { key: Some(shown(&key)), secret: key.secret };
+    let secret =
+        |key: AccessKey| wire::SecretAccessKey { key: Some(access_key_to_wire(&key)), secret: key.secret };
     Ok(wire::FreezeResponse {
         revision: state.applied()?.index,
         time: Some(time_to_wire(clock::now())),
         // The time in the state is that of the last entry, which may be an hour old.
         expiry_time: state::expiry_time(state)?.max(expiry_time),
-        buckets: state::buckets(state)?.into_iter().map(shown_bucket).collect(),
+        buckets: state::buckets(state)?.into_iter().map(bucket_to_wire).collect(),
         access_keys: state::access_keys(state)?.into_iter().map(secret).collect(),
-        cameras: state::cameras(state)?.into_iter().map(shown_camera).collect(),
+        cameras: state::cameras(state)?.into_iter().map(camera_to_wire).collect(),
         fence_offset: state::fence_offset(state)?,
         cors: cors_of(state)?,
         receivers: state::receivers(state)?.into_iter().map(receivers::to_wire).collect(),
@@ -111,7 +114,7 @@ pub async fn freeze_stale(
     open(node, snapshots.clone(), slot, replayed(node, member).await?, Some(stale)).await
 }
 
-fn take_slot(disk: &Disk, snapshots: &Arc<BackupSnapshots>) -> Result<Slot, Error> {
+fn take_slot(disk: &Disk, snapshots: &Arc<BackupSnapshots>) -> Result<SnapshotSlot, Error> {
     check_space(disk)?;
     snapshots.begin().ok_or_else(|| {
         not_executed(Reason::Overloaded, "too many backups are in progress on this node; try again")
@@ -121,11 +124,12 @@ fn take_slot(disk: &Disk, snapshots: &Arc<BackupSnapshots>) -> Result<Slot, Erro
 async fn open(
     node: &Arc<Node>,
     snapshots: Arc<BackupSnapshots>,
-    mut slot: Slot,
+    mut slot: SnapshotSlot,
     frozen: Arc<dyn StateStore>,
     stale: Option<wire::Staleness>,
 ) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
-    let (cluster_name, clock) = (node.config.cluster_name.to_string(), node.timekeeper.clock());
+    let cluster_name = node.config.cluster_name.to_string();
+    let clock = node.timekeeper.clock();
     let (frozen, head) = blocking(move || {
         let head = head_of(&*frozen, clock.estimate(Instant::now()))?;
         let time = if stale.is_some() { last_write(&*frozen)?.map(time_to_wire) } else { head.time };
@@ -146,8 +150,8 @@ async fn open(
             () = node.stopped() => {
                 not_executed(Reason::Stopping, "this node is shutting down; retry at another node")
             }
-            is_in_the_way = until_in_the_way(&node.disk, &snapshots, id) => {
-                if !is_in_the_way {
+            blocks_reclaim = until_space_is_needed(&node.disk, &snapshots, id) => {
+                if !blocks_reclaim {
                     return;
                 }
                 log::info!("a backup restarts from a newer snapshot, because the disk needs space");
@@ -155,7 +159,7 @@ async fn open(
             }
         };
         snapshots.end(id);
-        let _: Result<(), Unread> = messages.give(Err(end)).await;
+        let _: Result<(), ReaderGone> = messages.give(Err(end)).await;
     });
     Ok(stream)
 }
@@ -179,7 +183,7 @@ pub async fn read_value(
     key: Key,
     offset: u64,
     local_only: bool,
-) -> Result<Outgoing, Error> {
+) -> Result<OutgoingValue, Error> {
     let snapshot = get(snapshots, id)?;
     let found = blocking(move || value_of(&*snapshot.state, &key)).await?;
     let Some((blobs, size)) = found.filter(|(_, size)| offset <= *size) else {

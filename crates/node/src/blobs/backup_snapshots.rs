@@ -39,11 +39,11 @@ pub struct BackupSnapshot {
     /// The applied index of that state.
     pub revision: Index,
     /// This snapshot has kept a blob from being removed.
-    pub(crate) is_in_the_way: AtomicBool,
+    pub(crate) blocks_reclaim: AtomicBool,
 }
 
 /// The slot of one snapshot. The snapshot ends when this is dropped.
-pub struct Slot {
+pub struct SnapshotSlot {
     snapshots: Arc<BackupSnapshots>,
     /// `None` until the snapshot is open.
     id: Option<u64>,
@@ -51,13 +51,13 @@ pub struct Slot {
 
 impl BackupSnapshots {
     /// Must be called before the state is copied. `None`: too many snapshots are open.
-    pub fn begin(self: &Arc<BackupSnapshots>) -> Option<Slot> {
+    pub fn begin(self: &Arc<BackupSnapshots>) -> Option<SnapshotSlot> {
         let mut registry = self.registry();
         if registry.opening + registry.snapshots.len() >= SNAPSHOTS_MAX {
             return None;
         }
         registry.opening += 1;
-        Some(Slot { snapshots: self.clone(), id: None })
+        Some(SnapshotSlot { snapshots: self.clone(), id: None })
     }
 
     pub fn get(&self, id: u64) -> Option<Arc<BackupSnapshot>> {
@@ -81,7 +81,7 @@ impl BackupSnapshots {
         };
         for snapshot in snapshots {
             if state::refers_to(&*snapshot.state, hash)? {
-                snapshot.is_in_the_way.store(true, Ordering::Relaxed);
+                snapshot.blocks_reclaim.store(true, Ordering::Relaxed);
                 return Ok(true);
             }
         }
@@ -93,7 +93,7 @@ impl BackupSnapshots {
     }
 }
 
-impl Slot {
+impl SnapshotSlot {
     /// `state`: the frozen copy. `id`: a random number.
     pub fn open(&mut self, id: u64, state: Arc<dyn StateStore>, revision: Index) {
         assert!(self.id.replace(id).is_none(), "a slot is for one snapshot");
@@ -103,12 +103,12 @@ impl Slot {
             id,
             state,
             revision,
-            is_in_the_way: AtomicBool::new(false),
+            blocks_reclaim: AtomicBool::new(false),
         }));
     }
 }
 
-impl Drop for Slot {
+impl Drop for SnapshotSlot {
     fn drop(&mut self) {
         match self.id {
             Some(id) => self.snapshots.end(id),

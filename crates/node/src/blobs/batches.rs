@@ -33,7 +33,7 @@ pub enum Demand {
 
 /// `F` is the file of a fetched blob.
 pub struct Batches<F> {
-    staged: VecDeque<Staged<F>>,
+    staged: VecDeque<StagedFile<F>>,
     unsynced_blobs: usize,
     unsynced_bytes: u64,
     writing_since: Option<Instant>,
@@ -42,7 +42,7 @@ pub struct Batches<F> {
     is_pausing: bool,
 }
 
-struct Staged<F> {
+struct StagedFile<F> {
     blob: BlobRef,
     file: F,
     since: Instant,
@@ -78,7 +78,7 @@ impl<F> Batches<F> {
     }
 
     pub fn stage(&mut self, blob: BlobRef, file: F, now: Instant) {
-        self.staged.push_back(Staged { blob, file, since: now });
+        self.staged.push_back(StagedFile { blob, file, since: now });
     }
 
     /// The next batch, if one is due. The caller reports its end with [`end`](Batches::end).

@@ -28,7 +28,7 @@ use tokio::{
 };
 
 use super::backup_snapshots::BackupSnapshots;
-use crate::{Node, holdings::inventory::GARBAGE_MAX, requests::read_barrier};
+use crate::{Node, local_blobs::inventory::GARBAGE_MAX, requests::read_barrier};
 
 /// A blob counts as garbage if it has no key after one to two periods.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -192,7 +192,7 @@ impl Collector {
             blobs.files.save_released(&Released { blobs: candidates.blobs, folders: candidates.folders })
         {
             log::warn!(error:%; "the list of deleted blobs cannot be saved");
-            self.node.fatal.judge_blob(&error);
+            self.node.fatal.report_blob_error(&error);
         }
     }
 }

@@ -24,7 +24,7 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    Member, Node, holdings::push_links::PushLink, net::traffic::Incoming, peers::dial_for_blobs,
+    Member, Node, local_blobs::push_links::PushLink, net::traffic::Incoming, peers::dial_for_blobs,
     requests::read_barrier,
 };
 
@@ -153,12 +153,12 @@ pub async fn fetch_staged(node: &Arc<Node>, blob: BlobRef) -> Result<Option<Stag
         if let Ok(Err(error)) = spawn_blocking(move || blobs.forget_pull(&hash)).await {
             log::warn!(error:%; "a partially fetched blob could not be removed");
         }
-        node.blobs.note_lost(hash, false);
+        node.blobs.set_lost(hash, false);
         return Ok(None);
     }
     match pull(node, blob).await {
         Ok(staged) => {
-            node.blobs.note_lost(hash, false);
+            node.blobs.set_lost(hash, false);
             Ok(staged)
         }
         Err(reason) => {
@@ -262,7 +262,7 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
                 let state = node.state.get();
                 let is_referenced =
                     matches!(spawn_blocking(move || state::refers_to(&*state, &hash.0)).await, Ok(Ok(true)));
-                node.blobs.note_lost(hash, is_current && is_referenced);
+                node.blobs.set_lost(hash, is_current && is_referenced);
                 return Err("no member that answers has it".into());
             }
         };
@@ -270,7 +270,7 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
             let wait_start = Instant::now();
             let next = stream.next(STALL_TIMEOUT).await.map_err(|_| "the peer went silent")?;
             let Some(part) = next.transpose() else { break };
-            node.blobs.downlink.note_wait(wait_start.elapsed());
+            node.blobs.downlink.record_wait(wait_start.elapsed());
             let part = part.map_err(|status| status.message().to_owned())?;
             if node.disk.is_full() {
                 return Err("this disk is low on space".into());
@@ -288,7 +288,7 @@ async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static,
 ) -> Result<T, String> {
     let fatal = node.fatal.clone();
-    spawn_blocking(move || work().inspect_err(|error| fatal.judge_blob(error)))
+    spawn_blocking(move || work().inspect_err(|error| fatal.report_blob_error(error)))
         .await
         .map_err(|error| error.to_string())?
         .map_err(|error| error.to_string())

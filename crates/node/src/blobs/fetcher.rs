@@ -33,7 +33,7 @@ use super::{
 };
 use crate::{
     Node,
-    holdings::{downlink::FETCHES_MAX, inventory::Inventory},
+    local_blobs::{downlink::FETCHES_MAX, inventory::Inventory},
     tasks::run_blocking,
 };
 
@@ -288,7 +288,7 @@ impl Fetcher {
     fn end_commit(&mut self, blobs: Vec<BlobRef>, pause: Option<Duration>) {
         self.batches.end(Instant::now());
         if pause.is_none() {
-            self.node.blobs.refill().note_fetched(blobs.len() as u64, Instant::now());
+            self.node.blobs.refill().record_fetched(blobs.len() as u64, Instant::now());
         }
         for blob in blobs {
             self.end_fetch(blob, pause);
@@ -310,7 +310,7 @@ impl Fetcher {
             let mut missing = self.inventory.missing();
             (missing.count(), missing.complete_through(), missing.unchecked().is_empty())
         };
-        self.node.blobs.refill().note_missing(count, is_checked);
+        self.node.blobs.refill().set_missing(count, is_checked);
         // Smaller values are copies too, which a leaving voter may be the last to have.
         let complete_through = if self.node.damage.is_repair_pending() { 0 } else { complete_through };
         if let Some(member) = self.node.member()
@@ -357,7 +357,7 @@ fn record_missing(node: &Node, blobs: &[BlobRef], due_ms: u64) {
 fn check_folder(node: &Node, folder: Folder) -> Result<(), replica::Error> {
     // A check of all folders covers the files with smaller values too.
     if folder == Folder::MAX {
-        node.damage.note_lost_files(node.state.get().lost_files());
+        node.damage.record_lost_files(node.state.get().lost_files());
     }
     // A folder that cannot be listed may still have readable blobs.
     let mut files = BTreeSet::from_iter(node.blobs.files.files_in(folder).unwrap_or_default());

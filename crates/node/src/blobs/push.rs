@@ -21,7 +21,7 @@ use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
 
 use crate::{
     Node,
-    holdings::{CHUNKS_QUEUED, push_links::PushLink, serve},
+    local_blobs::{CHUNKS_QUEUED, push_links::PushLink, serve},
     net::traffic::{Traffic, unless_stalled},
     peers::{DialError, dial_link},
 };
@@ -41,14 +41,14 @@ const CATCH_UP_POLL_PERIOD: Duration = Duration::from_millis(50);
 pub struct Push {
     peer: NodeId,
     parts: mpsc::Sender<wire::PushBlobRequest>,
-    done: JoinHandle<Result<wire::Have, Refusal>>,
+    done: JoinHandle<Result<wire::Have, PushError>>,
     /// Set once there is a connection.
     traffic: Arc<OnceLock<Traffic>>,
 }
 
 /// Why a peer did not take a blob.
 #[derive(Debug)]
-struct Refusal {
+struct PushError {
     reason: String,
     /// It has yet to apply the `collect` entry, and may have the blob.
     is_behind: bool,
@@ -85,7 +85,7 @@ impl Push {
         let owner = Arc::downgrade(&traffic);
         let done = tokio::spawn(async move {
             // The permit is held until the transfer ends.
-            let failed = |reason: String| Refusal { reason, is_behind: false };
+            let failed = |reason: String| PushError { reason, is_behind: false };
             let Some(_permit) = permit else {
                 return Err(failed("too many transfers to it are in progress".into()));
             };
@@ -108,7 +108,7 @@ impl Push {
                         // The error did not come from a node, so the connection has failed.
                         node.blobs.links.forget(peer);
                     }
-                    Err(Refusal {
+                    Err(PushError {
                         reason: status.message().to_owned(),
                         is_behind: detail.is_some_and(|detail| detail.reason() == Reason::NotCaughtUp),
                     })

@@ -27,7 +27,7 @@ pub struct RemovalWatcher {
 
 /// What is gone, including what this node has deleted itself.
 #[derive(Default)]
-pub struct Removed {
+pub struct RemovedFiles {
     pub files: Vec<BlobHash>,
     /// Any file of these may be gone.
     pub folders: BTreeSet<Folder>,
@@ -67,8 +67,8 @@ impl RemovalWatcher {
     }
 
     /// What was removed since the last call. Blocks on the disk.
-    pub fn take(&self) -> Removed {
-        let mut removed = Removed::default();
+    pub fn take(&self) -> RemovedFiles {
+        let mut removed = RemovedFiles::default();
         let mut added = BTreeSet::new();
         let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
         let mut reader = inotify::Reader::new(&self.events, &mut buffer);

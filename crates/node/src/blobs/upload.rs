@@ -29,7 +29,7 @@ use crate::{
     Error, Member, Node,
     engine::EngineStatus,
     error::{not_executed, rejected},
-    holdings::{Sink, SinkError},
+    local_blobs::{BlobWriteError, BlobWriter},
     requests::not_leader,
 };
 
@@ -47,7 +47,7 @@ const LATE_STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Upload {
     node: Arc<Node>,
     cluster_id: [u8; 16],
-    local: Sink,
+    local: BlobWriter,
     peers: Vec<Push>,
     /// `None` if the client sends the hash at the end. Each node that stores the blob then verifies it.
     hasher: Option<blake3::Hasher>,
@@ -60,7 +60,7 @@ pub struct Upload {
 #[derive(Debug, thiserror::Error)]
 pub enum UploadError {
     #[error(transparent)]
-    Disk(#[from] SinkError),
+    Disk(#[from] BlobWriteError),
     #[error("the bytes received do not have the hash {promised}, which the client sent")]
     HashMismatch { promised: BlobHash },
     #[error("this node is short of disk space")]
@@ -93,7 +93,7 @@ impl Upload {
         };
         let others = status.membership.members().filter(|id| *id != node.id && is_active(*id));
         let peers = others.map(|peer| Push::open(node.clone(), cluster_id, peer)).collect();
-        let local = Sink::open(&node.blobs, &node.fatal);
+        let local = BlobWriter::open(&node.blobs, &node.fatal);
         let hasher = (!requires_leadership).then(blake3::Hasher::new);
         Upload { node, cluster_id, local, peers, hasher, size: 0, requires_leadership }
     }
@@ -111,7 +111,7 @@ impl Upload {
     pub async fn write(&mut self, chunk: Bytes) -> Result<(), UploadError> {
         // Checked at each chunk, because a long upload could fill the disk until not even deletes
         // are accepted.
-        if !self.node.disk.takes_data().await {
+        if !self.node.disk.accepts_data().await {
             return Err(UploadError::NoSpace);
         }
         if quorum_needs_unfit_disk(&self.node) {
@@ -200,7 +200,7 @@ impl Upload {
                 stored = &mut local, if !is_stored_locally => {
                     match stored {
                         Ok(is_promised) => acks.extend(is_promised.then_some(node.id)),
-                        Err(SinkError::Storage(storage::Error::Corrupt { .. })) => {
+                        Err(BlobWriteError::Storage(storage::Error::Corrupt { .. })) => {
                             return Err(UploadError::HashMismatch { promised: hash });
                         }
                         Err(error) => return Err(error.into()),

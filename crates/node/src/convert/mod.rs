@@ -142,7 +142,8 @@ pub fn message_to_wire(envelope: Envelope) -> wire::PeerMessage {
             })
         }
         Message::Rejected { prev, hint, round, report } => {
-            let (hint, report) = (Some(log_id_to_wire(hint)), Some(report_to_wire(report)));
+            let hint = Some(log_id_to_wire(hint));
+            let report = Some(report_to_wire(report));
             kind::Kind::AppendRejected(kind::AppendRejected { prev, hint, round, report })
         }
         Message::TimeoutNow => kind::Kind::Campaign(kind::Campaign {}),
@@ -390,9 +391,9 @@ fn disk_space_from_wire(space: i32) -> DiskSpace {
     }
 }
 
-pub fn shown_bucket(bucket: Bucket) -> wire::Bucket {
+pub fn bucket_to_wire(bucket: Bucket) -> wire::Bucket {
     let counting = bucket.is_being_listed;
-    let rules = shown_rules(bucket.rules);
+    let rules = rules_to_wire(bucket.rules);
     let usage = bucket.usage.map(|usage| wire::BucketUsage {
         objects: usage.values,
         bytes: usage.bytes,
@@ -410,7 +411,7 @@ pub fn shown_bucket(bucket: Bucket) -> wire::Bucket {
     }
 }
 
-pub fn shown_rules(rules: BucketRules) -> wire::BucketRules {
+pub fn rules_to_wire(rules: BucketRules) -> wire::BucketRules {
     let when_full = match rules.when_full {
         WhenFull::Refuse => wire::WhenFull::Refuse,
         WhenFull::DeleteOldest => wire::WhenFull::DeleteOldest,
@@ -423,7 +424,7 @@ pub fn shown_rules(rules: BucketRules) -> wire::BucketRules {
 }
 
 /// An access key without its secret.
-pub fn shown(key: &AccessKey) -> wire::AccessKey {
+pub fn access_key_to_wire(key: &AccessKey) -> wire::AccessKey {
     let role = match key.role {
         AccessRole::Read => wire::AccessRole::Read,
         AccessRole::Add => wire::AccessRole::Add,
@@ -439,7 +440,7 @@ pub fn shown(key: &AccessKey) -> wire::AccessKey {
     }
 }
 
-pub fn shown_camera(camera: replica::state::Camera) -> wire::Camera {
+pub fn camera_to_wire(camera: replica::state::Camera) -> wire::Camera {
     wire::Camera {
         prefix: camera.folder(),
         name: camera.name,
@@ -448,6 +449,14 @@ pub fn shown_camera(camera: replica::state::Camera) -> wire::Camera {
         added: Some(time_to_wire(camera.added)),
     }
 }
+
+pub use self::access_key_to_wire as shown; // Former name.
+
+pub use self::bucket_to_wire as shown_bucket; // Former name.
+
+pub use self::camera_to_wire as shown_camera; // Former name.
+
+pub use self::rules_to_wire as shown_rules; // Former name.
 
 #[cfg(test)]
 mod tests {

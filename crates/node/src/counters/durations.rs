@@ -16,7 +16,7 @@ const BUCKETS: usize = BOUNDS_US.len() + 1;
 
 /// Recording a duration costs two additions.
 #[derive(Debug, Default)]
-pub struct Durations {
+pub struct DurationHistogram {
     /// The last bucket counts the durations beyond all bounds.
     buckets: [AtomicU64; BUCKETS],
     sum_ns: AtomicU64,
@@ -24,21 +24,21 @@ pub struct Durations {
 
 /// The totals of a histogram at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Tally {
+pub struct HistogramTotals {
     /// How many durations were no longer than each bound.
     pub within: [u64; BOUNDS_US.len()],
     pub count: u64,
     pub sum_s: f64,
 }
 
-impl Durations {
+impl DurationHistogram {
     pub fn add(&self, took: Duration) {
         let bucket = BOUNDS_US.partition_point(|bound| Duration::from_micros(*bound) < took);
         self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
         self.sum_ns.fetch_add(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    pub fn tally(&self) -> Tally {
+    pub fn totals(&self) -> HistogramTotals {
         let mut count = 0;
         let mut through = |bucket: &AtomicU64| {
             count += bucket.load(Ordering::Relaxed);
@@ -46,7 +46,7 @@ impl Durations {
         };
         let within = array::from_fn(|bucket| through(&self.buckets[bucket]));
         through(&self.buckets[BOUNDS_US.len()]);
-        Tally {
+        HistogramTotals {
             within,
             count,
             sum_s: Duration::from_nanos(self.sum_ns.load(Ordering::Relaxed)).as_secs_f64(),
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn a_duration_counts_within_its_bound_and_all_above() {
-        let durations = Durations::default();
+        let durations = DurationHistogram::default();
         for took in [
             Duration::from_micros(500),
             Duration::from_nanos(500_001),
@@ -69,8 +69,8 @@ mod tests {
         ] {
             durations.add(took);
         }
-        let tally = durations.tally();
-        assert_eq!((tally.within[0], tally.within[1], tally.within[13], tally.within[14]), (1, 2, 2, 3));
-        assert_eq!((tally.count, tally.sum_s), (4, 61.001_000_001));
+        let totals = durations.totals();
+        assert_eq!((totals.within[0], totals.within[1], totals.within[13], totals.within[14]), (1, 2, 2, 3));
+        assert_eq!((totals.count, totals.sum_s), (4, 61.001_000_001));
     }
 }

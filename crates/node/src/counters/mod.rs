@@ -9,33 +9,33 @@ use std::sync::{
 
 use replica::state::Bucket;
 
-use self::durations::Durations;
+use self::durations::DurationHistogram;
 
 #[derive(Debug, Default)]
-pub struct Counts {
+pub struct Counters {
     /// Changes from one known leader to another.
-    pub leader_changes: Count,
+    pub leader_changes: Counter,
     /// How long it took to write groups of entries to the log, including the sync.
-    pub log_syncs: Durations,
+    pub log_syncs: DurationHistogram,
     /// The size of the entries that were written to the log.
-    pub logged_bytes: Count,
+    pub logged_bytes: Counter,
     /// Latency of executed requests, from arrival to response.
-    pub reads: Durations,
-    pub writes: Durations,
+    pub reads: DurationHistogram,
+    pub writes: DurationHistogram,
     /// Measured from the first byte.
-    pub uploads: Durations,
-    pub writes_not_executed: Count,
-    pub writes_unknown: Count,
+    pub uploads: DurationHistogram,
+    pub writes_not_executed: Counter,
+    pub writes_unknown: Counter,
     /// Blobs fetched from another node, because they were missing or damaged here.
-    pub blobs_repaired: Count,
+    pub blobs_repaired: Counter,
     /// Blobs that the scrub has found intact.
-    pub blobs_verified: Count,
+    pub blobs_verified: Counter,
     /// Watches that missed changes, because those were no longer kept.
-    pub watches_too_old: Count,
+    pub watches_too_old: Counter,
     buckets: Mutex<Vec<Bucket>>,
 }
 
-impl Counts {
+impl Counters {
     /// The buckets with rules, as recently read from this node's state.
     pub fn buckets(&self) -> Vec<Bucket> {
         self.buckets.lock().unwrap().clone()
@@ -47,9 +47,9 @@ impl Counts {
 }
 
 #[derive(Debug, Default)]
-pub struct Count(AtomicU64);
+pub struct Counter(AtomicU64);
 
-impl Count {
+impl Counter {
     pub fn add_one(&self) {
         self.add(1);
     }
@@ -62,3 +62,5 @@ impl Count {
         self.0.load(Ordering::Relaxed)
     }
 }
+
+pub use self::Counters as Counts; // Former name.

@@ -39,10 +39,10 @@ pub struct Reservation {
 }
 
 #[derive(Debug, Default)]
-pub struct Allowance(Mutex<Account>);
+pub struct Allowance(Mutex<AllowanceState>);
 
 #[derive(Debug, Default)]
-struct Account {
+struct AllowanceState {
     reservation: Reservation,
     /// `None` before the first measurement, and while nothing is reserved.
     left_bytes: Option<i64>,
@@ -109,7 +109,7 @@ impl Allowance {
     }
 }
 
-impl Account {
+impl AllowanceState {
     fn is_other(&self, key: &[u8]) -> bool {
         bucket_of(key).is_none_or(|name| !self.reservation.buckets.contains(name))
     }
@@ -155,7 +155,8 @@ mod tests {
 
     fn with_left(bytes: i64) -> Allowance {
         let allowance = Allowance::default();
-        let (buckets, other_uploads) = ([b"cams".to_vec()].into(), [7].into());
+        let buckets = [b"cams".to_vec()].into();
+        let other_uploads = [7].into();
         allowance.reserve(Reservation { buckets, other_uploads, working_bytes: WORKING_BYTES });
         allowance.measured(bytes, Instant::now());
         allowance
@@ -163,7 +164,9 @@ mod tests {
 
     /// Every kind of write of a value. Each adds `bytes` with its key.
     fn writes(name: &str, bytes: u64) -> Vec<Operation> {
-        let (key, condition, about) = (|| Key::new(name).unwrap(), Condition::Always, Metadata::default);
+        let key = || Key::new(name).unwrap();
+        let condition = Condition::Always;
+        let about = Metadata::default;
         let size = bytes - name.len() as u64;
         let (small, large) = (|| vec![0; size as usize], Value::Blob { hash: [1; 32], size });
         let put = TransactionWrite::Put { value: small(), expires: None };
@@ -207,7 +210,9 @@ mod tests {
 
     #[test]
     fn parts_and_copies_count_if_they_take_space_from_cameras() {
-        let (allowance, now, at) = (with_left(-1), Instant::now(), WallTime::default());
+        let allowance = with_left(-1);
+        let now = Instant::now();
+        let at = WallTime::default();
         let part = |upload| UploadChange::Part {
             upload,
             number: 1,
@@ -229,7 +234,8 @@ mod tests {
 
     #[test]
     fn writes_count_until_a_measurement_has_them() {
-        let (allowance, now) = (with_left(10_000), Instant::now());
+        let allowance = with_left(10_000);
+        let now = Instant::now();
         let write = writes("album/1", 6_000).remove(0);
         assert_eq!([(); 3].map(|()| allowance.admits(&write, now)), [true, true, false]);
         allowance.measured(10_000, now + READING_LAG / 2);

@@ -10,34 +10,34 @@ use tokio::{task::spawn_blocking, time::sleep};
 
 use super::Disk;
 use crate::{
-    fatal::Fatal,
-    shared::{active_state::ActiveState, shutdown::Shutdown},
+    fatal::FatalErrors,
+    live_state::{active_state::ActiveState, shutdown::Shutdown},
 };
 
-const PERIOD_S: u64 = 1;
+const PERIOD: Duration = Duration::from_secs(1);
 /// Deletions count as finished after this long without one.
-const QUIET_S: u64 = 3;
+const QUIET_TIME: Duration = Duration::from_secs(3);
 /// A compaction starts after this time even if the deletions continue.
-const WAIT_MAX_S: u64 = 60;
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Compacts the tables of the state when that is worth the writes. Runs as long as the node.
-pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: Fatal, shutdown: Shutdown) {
-    let mut timing = Timing::default();
+pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: FatalErrors, shutdown: Shutdown) {
+    let mut timer = CompactionTimer::default();
     while !shutdown.is_stopping() {
-        sleep(Duration::from_secs(PERIOD_S)).await;
+        sleep(PERIOD).await;
         let state = state.get();
         let space = disk.space_for_compaction(*disk.space.borrow());
         let compacted = spawn_blocking(move || {
-            if !timing.is_time(state.has_reclaimable_space(&space), state.deferrable_bytes(&space)) {
-                return Ok((timing, None));
+            if !timer.is_due(state.has_reclaimable_space(&space), state.deferrable_bytes(&space)) {
+                return Ok((timer, None));
             }
             let applied = state.applied()?;
             state.reclaim_space(&space)?;
-            Ok::<_, storage::Error>((Timing::default(), Some(applied.index)))
+            Ok::<_, storage::Error>((CompactionTimer::default(), Some(applied.index)))
         });
         let through;
-        (timing, through) = match compacted.await {
-            Ok(Ok(looked)) => looked,
+        (timer, through) = match compacted.await {
+            Ok(Ok(result)) => result,
             Ok(Err(error)) => return fatal.report("the state", &error),
             Err(_) => return,
         };
@@ -50,24 +50,24 @@ pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: Fatal, s
 
 /// Decides when the next compaction starts.
 #[derive(Default)]
-struct Timing {
+struct CompactionTimer {
     /// The size of deleted values at the last check.
     deleted_bytes: u64,
     /// The time until the deletions count as finished.
-    quiet_in_s: u64,
+    quiet_in: Duration,
     /// How long a compaction has been worthwhile.
-    waited_s: u64,
+    waited: Duration,
 }
 
-impl Timing {
+impl CompactionTimer {
     /// Called once a period. `can_wait`: see [`storage::StateStore::deferrable_bytes`].
-    fn is_time(&mut self, is_worth_it: bool, can_wait: Option<u64>) -> bool {
-        let Some(deleted_bytes) = can_wait else { return is_worth_it };
-        let goes_on = deleted_bytes > self.deleted_bytes;
+    fn is_due(&mut self, is_worthwhile: bool, can_wait: Option<u64>) -> bool {
+        let Some(deleted_bytes) = can_wait else { return is_worthwhile };
+        let is_still_deleting = deleted_bytes > self.deleted_bytes;
         self.deleted_bytes = deleted_bytes;
-        self.quiet_in_s = if goes_on { QUIET_S } else { self.quiet_in_s.saturating_sub(PERIOD_S) };
-        self.waited_s = if is_worth_it { self.waited_s + PERIOD_S } else { 0 };
-        is_worth_it && (self.quiet_in_s == 0 || self.waited_s >= WAIT_MAX_S)
+        self.quiet_in = if is_still_deleting { QUIET_TIME } else { self.quiet_in.saturating_sub(PERIOD) };
+        self.waited = if is_worthwhile { self.waited + PERIOD } else { Duration::ZERO };
+        is_worthwhile && (self.quiet_in.is_zero() || self.waited >= WAIT_MAX)
     }
 }
 
@@ -77,23 +77,23 @@ mod tests {
 
     /// The second at which the compaction starts. It is worthwhile from 10 bytes on.
     fn begins_at(deleted_bytes_at: impl Fn(u64) -> u64, is_short_from: u64) -> Option<u64> {
-        let mut timing = Timing::default();
+        let mut timer = CompactionTimer::default();
         (1..1_000).find(|second| {
             let bytes = deleted_bytes_at(*second);
-            timing.is_time(bytes >= 10, (*second < is_short_from).then_some(bytes))
+            timer.is_due(bytes >= 10, (*second < is_short_from).then_some(bytes))
         })
     }
 
     #[test]
     fn compaction_waits_for_the_end_of_a_long_deletion() {
-        assert_eq!(begins_at(|second| second.min(30), u64::MAX), Some(30 + QUIET_S));
-        let with_stalls = |second: u64| second.min(30) / QUIET_S * QUIET_S;
-        assert_eq!(begins_at(with_stalls, u64::MAX), Some(30 + QUIET_S));
+        assert_eq!(begins_at(|second| second.min(30), u64::MAX), Some(30 + QUIET_TIME.as_secs()));
+        let with_stalls = |second: u64| second.min(30) / QUIET_TIME.as_secs() * QUIET_TIME.as_secs();
+        assert_eq!(begins_at(with_stalls, u64::MAX), Some(30 + QUIET_TIME.as_secs()));
     }
 
     #[test]
     fn endless_deletions_are_compacted_too() {
-        assert_eq!(begins_at(|second| second, u64::MAX), Some(9 + WAIT_MAX_S));
+        assert_eq!(begins_at(|second| second, u64::MAX), Some(9 + WAIT_MAX.as_secs()));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
-const READING_EACH: Duration = Duration::from_secs(600);
+const READING_PERIOD: Duration = Duration::from_secs(600);
 /// One day of readings.
 const READINGS_MAX: usize = 144;
 const KNOWN_AFTER: Duration = Duration::from_secs(3_600);
@@ -22,9 +22,9 @@ pub struct Forecast {
 }
 
 impl Forecast {
-    pub fn note(&mut self, free_bytes: u64, now: Instant) {
+    pub fn record(&mut self, free_bytes: u64, now: Instant) {
         self.latest = Some((now, free_bytes));
-        if self.readings.back().is_none_or(|(at, _)| now.duration_since(*at) >= READING_EACH) {
+        if self.readings.back().is_none_or(|(at, _)| now.duration_since(*at) >= READING_PERIOD) {
             self.readings.push_back((now, free_bytes));
             if self.readings.len() > READINGS_MAX {
                 self.readings.pop_front();
@@ -34,7 +34,8 @@ impl Forecast {
 
     /// Time until only `mark_bytes` are free.
     pub fn reaches_in_s(&self, mark_bytes: u64) -> Option<u64> {
-        let ((began, before), (now, free)) = (self.readings.front()?, self.latest?);
+        let (began, before) = self.readings.front()?;
+        let (now, free) = self.latest?;
         let passed = now.duration_since(*began);
         let lost = before.checked_sub(free).filter(|lost| *lost > 0 && passed >= KNOWN_AFTER)?;
         let left = u128::from(free.saturating_sub(mark_bytes));
@@ -51,9 +52,10 @@ mod tests {
 
     /// Takes a reading every ten minutes; the disk loses `lost` bytes between two readings.
     fn after(hours: u64, lost: u64) -> Forecast {
-        let (start, mut forecast) = (Instant::now(), Forecast::default());
+        let start = Instant::now();
+        let mut forecast = Forecast::default();
         for reading in 0..=6 * hours {
-            forecast.note(100 * GB - reading * lost, start + Duration::from_secs(600 * reading));
+            forecast.record(100 * GB - reading * lost, start + Duration::from_secs(600 * reading));
         }
         forecast
     }
@@ -79,7 +81,7 @@ mod tests {
         let mut forecast = after(24, GB / 100);
         let now = forecast.latest.unwrap().0;
         for reading in 1..=150 {
-            forecast.note(50 * GB, now + READING_EACH * reading);
+            forecast.record(50 * GB, now + READING_PERIOD * reading);
         }
         assert_eq!(forecast.reaches_in_s(0), None);
     }

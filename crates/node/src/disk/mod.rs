@@ -27,7 +27,7 @@ use tokio::{
 use self::{allowance::Allowance, forecast::Forecast, headroom::Headroom, transfers::Transfers};
 
 pub use compaction::compact_tables;
-pub use usage::keep_usage_measured;
+pub use usage::measure_usage;
 
 /// How long new data waits for space. Shorter than the time after which the outcome of a write is unknown.
 pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -126,7 +126,7 @@ impl Disk {
     }
 
     /// Whether new data is accepted. Waits a while if space is being reclaimed.
-    pub async fn takes_data(&self) -> bool {
+    pub async fn accepts_data(&self) -> bool {
         let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;
         if has_space(&self.space.borrow()) || !self.is_reclaiming.load(Ordering::Relaxed) {
             return has_space(&self.space.borrow());
@@ -136,9 +136,9 @@ impl Disk {
     }
 
     /// Records a new reading. `reclaimed`: everything deleted up to this entry had been reclaimed before the reading.
-    pub fn note_space(&self, space: SpaceReport, cache_bytes: u64, reclaimed: Index, now: Instant) {
+    pub fn record_space(&self, space: SpaceReport, cache_bytes: u64, reclaimed: Index, now: Instant) {
         // The cache of thumbnails is bounded, and is freed before the disk is full.
-        self.forecast.lock().unwrap().note(space.free_bytes + cache_bytes, now);
+        self.forecast.lock().unwrap().record(space.free_bytes + cache_bytes, now);
         self.space.send_replace(space);
         self.reclaimed.store(reclaimed, Ordering::Release);
     }
@@ -275,9 +275,10 @@ mod tests {
         let state = SpaceState::Enough;
         let space =
             |free_bytes| SpaceReport { free_bytes, used_bytes: 0, low_mark_bytes: 0, floor_bytes: 0, state };
-        let (disk, start) = (Disk::new(space(900)), Instant::now());
-        disk.note_space(space(900), 0, 0, start);
-        disk.note_space(space(500), 300, 0, start + Duration::from_secs(3_600));
+        let disk = Disk::new(space(900));
+        let start = Instant::now();
+        disk.record_space(space(900), 0, 0, start);
+        disk.record_space(space(500), 300, 0, start + Duration::from_secs(3_600));
         assert_eq!(disk.full_in_s(), Some(8 * 3_600));
     }
 }

@@ -1,4 +1,5 @@
-//! What the transfers of the state to peers share with `snapshots::guard`, which stops them when the disk needs space.
+//! What the transfers of the state to peers share with `snapshots::space_guard`, which stops them when the disk
+//! needs space.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -21,7 +22,7 @@ impl Transfers {
         self.paused.receiver_count() > 0
     }
 
-    pub fn note_progress(&self, read_bytes: u64) {
+    pub fn record_progress(&self, read_bytes: u64) {
         self.read_bytes.fetch_max(read_bytes, Ordering::Relaxed);
     }
 }

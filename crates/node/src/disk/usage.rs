@@ -22,7 +22,7 @@ const PAUSE_FACTOR: u32 = 100;
 const BLOCK_BYTES: u64 = 512;
 
 /// Runs as long as the node.
-pub async fn keep_usage_measured(disk: Arc<Disk>, data_dir: PathBuf) {
+pub async fn measure_usage(disk: Arc<Disk>, data_dir: PathBuf) {
     let mut readings = disk.space.subscribe();
     let is_wanted = |space: &SpaceReport| space.state != SpaceState::Enough || disk.is_capacity_requested();
     while readings.wait_for(is_wanted).await.is_ok() {

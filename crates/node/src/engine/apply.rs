@@ -24,16 +24,16 @@ use tokio::sync::{oneshot, watch};
 
 use super::{EngineStatus, Inbox, ReplyTo, Request, Worker};
 use crate::{
-    changes::Changes,
     events,
-    fatal::Fatal,
-    holdings::inventory::Inventory,
-    revocations::Revocations,
-    shared::{active_state::ActiveState, settings::LiveSettings},
+    fatal::FatalErrors,
+    live_state::{active_state::ActiveState, settings::LiveSettings},
+    local_blobs::inventory::Inventory,
+    security::revocations::Revocations,
+    watch::ChangeHistory,
 };
 
 /// Interval between two checks whether the last reader of a replaced state is done.
-const OLD_READERS_PERIOD_MS: u64 = 100;
+const OLD_READERS_PERIOD: Duration = Duration::from_millis(100);
 /// How long an entry waits for the copy of a damaged value until the node asks for a new state.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 const COPY_RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -48,7 +48,7 @@ pub enum Job {
 }
 
 /// What the thread works on.
-pub struct Apply {
+pub struct ApplyThread {
     pub log: Arc<dyn LogStore>,
     pub home: Arc<dyn StateHome>,
     pub state: ActiveState,
@@ -57,7 +57,7 @@ pub struct Apply {
     pub generation: u64,
     pub inbox: Arc<Inbox>,
     pub blobs: Arc<Inventory>,
-    pub changes: Arc<Changes>,
+    pub changes: Arc<ChangeHistory>,
     pub revocations: Arc<Revocations>,
     pub settings: Arc<LiveSettings>,
     pub status: watch::Receiver<Arc<EngineStatus>>,
@@ -69,7 +69,7 @@ pub struct Apply {
     pub has_skipped: bool,
 }
 
-pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
+pub fn start(mut apply: ApplyThread, fatal: FatalErrors) -> Worker<Job> {
     match apply.state.get().applied() {
         Ok(applied) => apply.changes.begin(applied.index),
         Err(error) => fatal.report("the state", &error),
@@ -117,7 +117,7 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
     })
 }
 
-impl Apply {
+impl ApplyThread {
     fn entries(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
         match self.try_entries(entries) {
             Err(error) if error.is_damaged_value() => {}
@@ -175,7 +175,7 @@ impl Apply {
         let old = self.state.replace(new);
         self.changes.begin(position.applied.index);
         let before = std::mem::replace(&mut self.generation, generation);
-        forget(old, before, self.home.clone());
+        remove_when_unused(old, before, self.home.clone());
         self.blobs.replaced(position.applied.index);
         self.unblock();
         log::info!(generation, applied:% = position.applied; "a snapshot is installed");
@@ -185,10 +185,10 @@ impl Apply {
 
 /// Removes a replaced state once its last reader is done. If the process stops earlier, the next start
 /// removes it.
-fn forget(old: Arc<dyn StateStore>, generation: u64, home: Arc<dyn StateHome>) {
+fn remove_when_unused(old: Arc<dyn StateStore>, generation: u64, home: Arc<dyn StateHome>) {
     let work = move || {
         while Arc::strong_count(&old) > 1 {
-            thread::sleep(Duration::from_millis(OLD_READERS_PERIOD_MS));
+            thread::sleep(OLD_READERS_PERIOD);
         }
         drop(old);
         if let Err(error) = home.remove(generation) {

@@ -21,7 +21,7 @@ use raft::Envelope;
 use replica::{BlobAcks, Command, Failure, Input, Reply};
 use tokio::sync::{mpsc::UnboundedSender, oneshot};
 
-use super::{Watchdog, run::Run};
+use super::{Watchdog, main_loop::EngineLoop};
 
 /// Limit on the waiting messages of all peers together. The leader's window per peer keeps
 /// their size within a few MiB.
@@ -30,7 +30,7 @@ const MESSAGES_MAX: usize = 4_096;
 /// With more requests in flight than this, new ones are batched for the engine's own thread.
 const QUIET_REQUESTS_MAX: usize = 8;
 /// Iterations that another thread runs before it leaves the rest to the engine's own thread.
-const TURNS_MAX: usize = 4;
+const ITERATIONS_MAX: usize = 4;
 
 /// A client's request and where to send the reply. The leader refuses it if its `login` is revoked.
 // Most requests are writes, so shrinking the other variants would save nothing.
@@ -91,7 +91,7 @@ impl Request {
 
 /// Everything that was waiting for the engine.
 #[derive(Debug, Default)]
-pub struct Mail {
+pub struct PendingInput {
     pub completions: Vec<Input>,
     pub messages: Vec<Envelope>,
     pub requests: Vec<Request>,
@@ -99,25 +99,25 @@ pub struct Mail {
 }
 
 pub struct Inbox {
-    mail: Mutex<Mail>,
+    pending: Mutex<PendingInput>,
     arrived: Condvar,
-    /// Whether the engine's own thread has to run although there is no mail. It changes only while `mail` is locked.
+    /// Whether the engine's own thread has to run although there is no input. It changes only while `pending` is locked.
     is_woken: AtomicBool,
     requests_max: usize,
     /// The engine, run by whichever thread has input for it. `None` before it starts and after it ends.
-    engine: Mutex<Option<Run>>,
+    engine: Mutex<Option<EngineLoop>>,
     /// Requests still awaiting a reply after the last iteration.
     in_flight: AtomicUsize,
 }
 
 /// The client queue is full; the request was not accepted.
 #[derive(Debug)]
-pub struct Full;
+pub struct QueueFull;
 
 impl Inbox {
     pub fn new(requests_max: usize) -> Inbox {
         Inbox {
-            mail: Mutex::default(),
+            pending: Mutex::default(),
             arrived: Condvar::new(),
             is_woken: AtomicBool::new(false),
             requests_max,
@@ -128,76 +128,77 @@ impl Inbox {
 
     /// Delivers results of work that the engine asked for.
     pub fn complete(&self, inputs: impl IntoIterator<Item = Input>) {
-        self.mail.lock().unwrap().completions.extend(inputs);
-        self.attend();
+        self.pending.lock().unwrap().completions.extend(inputs);
+        self.try_run();
     }
 
     pub fn deliver(&self, messages: impl IntoIterator<Item = Envelope>) {
-        let mut mail = self.mail.lock().unwrap();
-        let capacity = MESSAGES_MAX.saturating_sub(mail.messages.len());
-        mail.messages.extend(messages.into_iter().take(capacity));
-        drop(mail);
-        self.attend();
+        let mut pending = self.pending.lock().unwrap();
+        let capacity = MESSAGES_MAX.saturating_sub(pending.messages.len());
+        pending.messages.extend(messages.into_iter().take(capacity));
+        drop(pending);
+        self.try_run();
     }
 
-    pub fn request(&self, request: Request) -> Result<(), Full> {
-        let mut mail = self.mail.lock().unwrap();
-        if mail.requests.len() >= self.requests_max {
-            return Err(Full);
+    pub fn request(&self, request: Request) -> Result<(), QueueFull> {
+        let mut pending = self.pending.lock().unwrap();
+        if pending.requests.len() >= self.requests_max {
+            return Err(QueueFull);
         }
         // Whoever has queued the first request makes the engine run, and each wakeup is a system call.
-        let is_first = mail.requests.is_empty();
-        mail.requests.push(request);
-        drop(mail);
+        let is_first = pending.requests.is_empty();
+        pending.requests.push(request);
+        drop(pending);
         if is_first {
-            self.attend_if_quiet();
+            self.try_run_if_quiet();
         }
         Ok(())
     }
 
     /// Queues several requests at once. Those that do not fit are refused as overloaded.
     pub fn requests(&self, mut batch: Vec<Request>) {
-        let mut mail = self.mail.lock().unwrap();
-        let capacity = self.requests_max.saturating_sub(mail.requests.len());
+        let mut pending = self.pending.lock().unwrap();
+        let capacity = self.requests_max.saturating_sub(pending.requests.len());
         let beyond = batch.split_off(capacity.min(batch.len()));
-        mail.requests.append(&mut batch);
-        drop(mail);
+        pending.requests.append(&mut batch);
+        drop(pending);
         for request in beyond {
             request.refuse(Failure::Overloaded);
         }
-        self.attend_if_quiet();
+        self.try_run_if_quiet();
     }
 
     /// Ends the sleep of the engine's own thread.
     pub fn wake(&self) {
-        let mail = self.mail.lock().unwrap();
+        let pending = self.pending.lock().unwrap();
         self.is_woken.store(true, Ordering::Relaxed);
-        drop(mail);
+        drop(pending);
         self.arrived.notify_one();
     }
 
     /// Signals the engine to stop.
     pub fn stop(&self) {
-        self.mail.lock().unwrap().stop = true;
+        self.pending.lock().unwrap().stop = true;
         self.arrived.notify_one();
     }
 
-    fn attend_if_quiet(&self) {
-        match self.in_flight.load(Ordering::Relaxed) <= QUIET_REQUESTS_MAX {
-            true => self.attend(),
-            false => self.arrived.notify_one(),
+    fn try_run_if_quiet(&self) {
+        if self.in_flight.load(Ordering::Relaxed) <= QUIET_REQUESTS_MAX {
+            self.try_run()
+        } else {
+            self.arrived.notify_one()
         }
     }
 
     /// Runs the engine on this thread, unless another thread is running it: that one rechecks the queues before
     /// it returns.
-    fn attend(&self) {
-        for _ in 0..TURNS_MAX {
+    fn try_run(&self) {
+        for _ in 0..ITERATIONS_MAX {
             {
                 let Ok(mut engine) = self.engine.try_lock() else { return };
                 let Some(engine) = &mut *engine else { return };
                 let planned = engine.ticker.wake_at();
-                if !self.turn(engine) {
+                if !self.run_once(engine) {
                     return;
                 }
                 if engine.ticker.wake_at() < planned {
@@ -205,7 +206,7 @@ impl Inbox {
                 }
             }
             // Input that arrived during this iteration was left to this thread.
-            if self.mail.lock().unwrap().is_empty() {
+            if self.pending.lock().unwrap().is_empty() {
                 return;
             }
         }
@@ -213,35 +214,35 @@ impl Inbox {
     }
 
     /// Runs one iteration. Returns whether the engine is still running.
-    fn turn(&self, engine: &mut Run) -> bool {
-        let mail = {
-            let mut mail = self.mail.lock().unwrap();
-            if mail.stop {
+    fn run_once(&self, engine: &mut EngineLoop) -> bool {
+        let pending = {
+            let mut pending = self.pending.lock().unwrap();
+            if pending.stop {
                 return false;
             }
-            std::mem::take(&mut *mail)
+            std::mem::take(&mut *pending)
         };
-        engine.turn(mail);
+        engine.run_once(pending);
         self.in_flight.store(engine.in_flight(), Ordering::Relaxed);
         true
     }
 
     /// Runs the engine until it is stopped.
-    pub(super) fn run(&self, engine: Run, watchdog: &Watchdog) {
+    pub(super) fn run(&self, engine: EngineLoop, watchdog: &Watchdog) {
         let mut wake_at = engine.ticker.wake_at();
         *self.engine.lock().unwrap() = Some(engine);
         loop {
             self.wait(wake_at);
-            watchdog.steps();
+            watchdog.begin_step();
             let mut engine = self.engine.lock().unwrap();
             let running = engine.as_mut().expect("only this thread ends it");
-            if self.turn(running) {
+            if self.run_once(running) {
                 wake_at = running.ticker.wake_at();
             } else {
                 let ended = engine.take().expect("only this thread ends it");
                 drop(engine);
                 // Dropping the queued requests fails their callers at once.
-                drop(std::mem::take(&mut *self.mail.lock().unwrap()));
+                drop(std::mem::take(&mut *self.pending.lock().unwrap()));
                 ended.end();
                 return;
             }
@@ -250,14 +251,15 @@ impl Inbox {
 
     /// Waits for input, at most until `until`.
     fn wait(&self, until: Instant) {
-        let mail = self.mail.lock().unwrap();
+        let pending = self.pending.lock().unwrap();
         let timeout = until.saturating_duration_since(Instant::now());
-        let is_idle = |mail: &mut Mail| !self.is_woken.swap(false, Ordering::Relaxed) && mail.is_empty();
-        drop(self.arrived.wait_timeout_while(mail, timeout, is_idle).unwrap());
+        let is_idle =
+            |pending: &mut PendingInput| !self.is_woken.swap(false, Ordering::Relaxed) && pending.is_empty();
+        drop(self.arrived.wait_timeout_while(pending, timeout, is_idle).unwrap());
     }
 }
 
-impl Mail {
+impl PendingInput {
     fn is_empty(&self) -> bool {
         self.completions.is_empty() && self.messages.is_empty() && self.requests.is_empty() && !self.stop
     }
@@ -281,8 +283,8 @@ mod tests {
         assert_eq!(number, 4);
         assert!(matches!(reply, Reply::NotExecuted(Failure::Overloaded)));
         assert!(inbox.request(read(5)).is_err());
-        let mail = std::mem::take(&mut *inbox.mail.lock().unwrap());
-        assert_eq!(mail.requests.len(), 3);
+        let pending = std::mem::take(&mut *inbox.pending.lock().unwrap());
+        assert_eq!(pending.requests.len(), 3);
         inbox.request(read(6)).expect("there is space again");
     }
 
@@ -296,7 +298,7 @@ mod tests {
         let message =
             Envelope { from: NodeId(2), to: NodeId(1), term: Term(1), message: Message::TimeoutNow };
         inbox.deliver(std::iter::repeat_n(message, MESSAGES_MAX + 1));
-        let mail = std::mem::take(&mut *inbox.mail.lock().unwrap());
-        assert_eq!((mail.requests.len(), mail.messages.len()), (1, MESSAGES_MAX));
+        let pending = std::mem::take(&mut *inbox.pending.lock().unwrap());
+        assert_eq!((pending.requests.len(), pending.messages.len()), (1, MESSAGES_MAX));
     }
 }

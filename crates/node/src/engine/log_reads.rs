@@ -8,9 +8,9 @@ use replica::Input;
 use storage::{Error, LogStore};
 
 use super::{Inbox, Worker};
-use crate::fatal::Fatal;
+use crate::fatal::FatalErrors;
 
-pub fn start(log: Arc<dyn LogStore>, inbox: Arc<Inbox>, fatal: Fatal) -> Worker<NeedEntries> {
+pub fn start(log: Arc<dyn LogStore>, inbox: Arc<Inbox>, fatal: FatalErrors) -> Worker<NeedEntries> {
     Worker::spawn("log reads", move |jobs| {
         for NeedEntries { peer, term, first, last, max_bytes } in jobs {
             let read = match log.entries(first, last, max_bytes) {

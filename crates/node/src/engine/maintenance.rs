@@ -8,7 +8,7 @@ use replica::Input;
 use storage::{StateHome, StateStore};
 
 use super::{Inbox, OfferedSnapshot, Worker};
-use crate::{fatal::Fatal, shared::active_state::ActiveState};
+use crate::{fatal::FatalErrors, live_state::active_state::ActiveState};
 
 pub enum Job {
     /// Make the state durable up to this entry at least.
@@ -24,7 +24,7 @@ pub fn start(
     state: ActiveState,
     offered: Arc<OfferedSnapshot>,
     inbox: Arc<Inbox>,
-    fatal: Fatal,
+    fatal: FatalErrors,
 ) -> Worker<Job> {
     Worker::spawn("maintenance", move |jobs| {
         for job in jobs {

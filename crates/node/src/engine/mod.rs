@@ -10,19 +10,19 @@
 
 mod apply;
 mod apply_pace;
+mod blocked_writes;
 mod inbox;
 mod log_reads;
+mod main_loop;
 mod maintenance;
-mod offered;
+mod offered_snapshot;
 mod outbound;
 mod persist;
-mod run;
 mod snapshot_requests;
 #[cfg(test)]
 mod stall_test;
 mod status;
 mod ticker;
-mod waiting;
 mod watchdog;
 
 use std::{
@@ -49,25 +49,25 @@ use tokio::{
 
 use self::{
     apply_pace::ApplyPace,
-    run::{Jobs, Run},
+    blocked_writes::BlockedWrites,
+    main_loop::{DiskWorkers, EngineLoop},
     ticker::Ticker,
-    waiting::HeldWrites,
 };
 use crate::{
-    changes::Changes,
-    counters::Counts,
+    counters::Counters,
     disk::allowance::Allowance,
-    fatal::Fatal,
-    holdings::inventory::Inventory,
-    revocations::Revocations,
-    shared::{active_state::ActiveState, settings::LiveSettings},
+    fatal::FatalErrors,
+    live_state::{active_state::ActiveState, settings::LiveSettings},
+    local_blobs::inventory::Inventory,
+    security::revocations::Revocations,
+    watch::ChangeHistory,
 };
 
-pub use offered::OfferedSnapshot;
-pub use outbound::{NewPeer, Outbound};
-pub use snapshot_requests::{SnapshotRequests, Wanted};
+pub use offered_snapshot::OfferedSnapshot;
+pub use outbound::{NewPeer, OutboundQueues};
+pub use snapshot_requests::{SnapshotRequest, SnapshotRequests};
 
-pub use inbox::{Full, Inbox, ReplyTo, Request};
+pub use inbox::{Inbox, QueueFull, ReplyTo, Request};
 pub use status::{EngineStatus, PeerStatus};
 pub use watchdog::Watchdog;
 
@@ -102,22 +102,22 @@ pub struct Engine {
 }
 
 /// Called when this node has become suspect. Makes sure that it never takes part again under its id.
-pub type Condemn = Box<dyn Fn(&replica::Suspect) + Send>;
+pub type MarkSuspect = Box<dyn Fn(&replica::Suspect) + Send>;
 
 /// What an engine uses besides its stores.
-pub struct Surroundings {
-    pub outbound: Outbound,
+pub struct EngineContext {
+    pub outbound: OutboundQueues,
     /// Receives the changes to the references to blobs.
     pub blobs: Arc<Inventory>,
-    pub changes: Arc<Changes>,
+    pub changes: Arc<ChangeHistory>,
     pub revocations: Arc<Revocations>,
     pub settings: Arc<LiveSettings>,
     /// Requests to fetch a snapshot. The channel holds only one, because the replica repeats a
     /// request as long as it applies.
-    pub wanted: tokio::sync::mpsc::Sender<Wanted>,
-    pub condemn: Condemn,
-    pub counts: Arc<Counts>,
-    pub fatal: Fatal,
+    pub snapshot_requests: tokio::sync::mpsc::Sender<SnapshotRequest>,
+    pub mark_suspect: MarkSuspect,
+    pub counts: Arc<Counters>,
+    pub fatal: FatalErrors,
     pub requests_max: usize,
     /// Whether full disks will regain space without intervention, in which case writes wait for it.
     pub is_reclaiming: Arc<AtomicBool>,
@@ -126,40 +126,42 @@ pub struct Surroundings {
 
 impl Engine {
     /// Starts the threads. `replica` must have been opened on the same stores.
-    pub fn start(replica: Replica, stores: Stores, around: Surroundings) -> Engine {
-        let inbox = Arc::new(Inbox::new(around.requests_max));
+    pub fn start(replica: Replica, stores: Stores, context: EngineContext) -> Engine {
+        let inbox = Arc::new(Inbox::new(context.requests_max));
         let (publish, status) = watch::channel(Arc::new(EngineStatus::of(&replica)));
         let Stores { log, home, state, generation, anchor } = stores;
-        let (weak_log, anchored) = (Arc::downgrade(&log), anchor.read().reached.index);
-        let fatal = around.fatal;
+        let weak_log = Arc::downgrade(&log);
+        let anchored = anchor.read().reached.index;
+        let fatal = context.fatal;
         let is_blocked = Arc::new(AtomicBool::new(false));
         let offered = Arc::new(OfferedSnapshot::default());
         let alarm = Arc::new(Mutex::new(String::new()));
-        let apply = apply::Apply {
+        let apply = apply::ApplyThread {
             log: log.clone(),
             home: home.clone(),
             state: state.clone(),
             applier: Applier::new(Rules::default(), state.get()),
             generation,
             inbox: inbox.clone(),
-            blobs: around.blobs.clone(),
-            changes: around.changes,
-            revocations: around.revocations.clone(),
-            settings: around.settings,
+            blobs: context.blobs.clone(),
+            changes: context.changes,
+            revocations: context.revocations.clone(),
+            settings: context.settings,
             status: status.clone(),
             waiting_since: None,
             is_blocked: is_blocked.clone(),
             has_skipped: false,
         };
-        let (watchdog, sync_watchdog) = (Arc::new(Watchdog::default()), Arc::new(Watchdog::default()));
+        let watchdog = Arc::new(Watchdog::default());
+        let sync_watchdog = Arc::new(Watchdog::default());
         let settled = Arc::new(Mutex::new(replica.settled()));
-        let jobs = Jobs {
+        let jobs = DiskWorkers {
             persist: persist::start(
                 log.clone(),
                 (anchor, settled.clone()),
                 inbox.clone(),
                 sync_watchdog.clone(),
-                around.counts,
+                context.counts,
                 fatal.clone(),
             ),
             apply: apply::start(apply, fatal.clone()),
@@ -167,34 +169,35 @@ impl Engine {
             maintenance: maintenance::start(home, state, offered.clone(), inbox.clone(), fatal.clone()),
         };
         let repairs = Mutex::new(Some(jobs.apply.jobs.clone()));
-        let run = Run {
+        let main_loop = EngineLoop {
             replica,
             ticker: Ticker::new(Instant::now()),
             had_requests: false,
             settled,
             jobs,
             apply_pace: ApplyPace::default(),
-            outbound: around.outbound,
+            outbound: context.outbound,
             publish,
             tickets: BTreeMap::new(),
             next_ticket: 1,
-            waiting: HeldWrites::new(around.is_reclaiming),
-            allowance: around.allowance,
-            revocations: around.revocations,
+            blocked_writes: BlockedWrites::new(context.is_reclaiming),
+            allowance: context.allowance,
+            revocations: context.revocations,
             generation,
-            blobs: around.blobs,
+            blobs: context.blobs,
             offered: offered.clone(),
-            wanted: around.wanted,
+            snapshot_requests: context.snapshot_requests,
             staged: 0,
-            condemn: Some(around.condemn),
+            mark_suspect: Some(context.mark_suspect),
             alarm: alarm.clone(),
             fatal,
         };
         let thread = thread::Builder::new()
             .name("engine".into())
             .spawn({
-                let (inbox, watchdog) = (inbox.clone(), watchdog.clone());
-                move || inbox.run(run, &watchdog)
+                let inbox = inbox.clone();
+                let watchdog = watchdog.clone();
+                move || inbox.run(main_loop, &watchdog)
             })
             .expect("the system has threads left");
         Engine {
@@ -266,27 +269,30 @@ impl Engine {
     }
 
     /// Queues a request. The reply may never come, so the caller must set a deadline.
-    pub fn request(&self, make: impl FnOnce(ReplyTo) -> Request) -> Result<oneshot::Receiver<Reply>, Full> {
+    pub fn request(
+        &self,
+        make: impl FnOnce(ReplyTo) -> Request,
+    ) -> Result<oneshot::Receiver<Reply>, QueueFull> {
         let (reply, answer) = oneshot::channel();
         self.inbox.request(make(ReplyTo::Once(reply))).map(|()| answer)
     }
 
     /// Transfers leadership to a suitable voter, and waits until another node leads.
-    pub async fn hand_over(&self, limit: Duration) -> Result<NodeId, NoHeir> {
+    pub async fn hand_over(&self, limit: Duration) -> Result<NodeId, HandOverError> {
         let mut statuses = self.watch();
         let answer = self
             .request(|reply| Request::Transfer { to: None, login: None, reply })
-            .map_err(|_| NoHeir::TooSlow)?;
+            .map_err(|_| HandOverError::TooSlow)?;
         let handed_over = async {
             match answer.await {
                 Ok(Reply::Transferring(_)) => {}
-                _ => return Err(NoHeir::Nobody),
+                _ => return Err(HandOverError::Nobody),
             }
             let another =
                 statuses.wait_for(|status| status.role != RoleName::Leader && status.leader.is_some()).await;
-            another.ok().and_then(|status| status.leader).ok_or(NoHeir::TooSlow)
+            another.ok().and_then(|status| status.leader).ok_or(HandOverError::TooSlow)
         };
-        timeout(limit, handed_over).await.unwrap_or(Err(NoHeir::TooSlow))
+        timeout(limit, handed_over).await.unwrap_or(Err(HandOverError::TooSlow))
     }
 
     /// Asks the apply thread to replace a damaged record with a peer's copy. Blocks, and returns whether it did.
@@ -309,7 +315,7 @@ impl Engine {
 
 /// Why leadership was not transferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoHeir {
+pub enum HandOverError {
     /// No other voter is in contact with this node.
     Nobody,
     /// No other node became leader in time, although a voter may still take over.
@@ -334,7 +340,7 @@ impl<T: Send + 'static> Worker<T> {
 
     /// Queues a job. If the worker has ended, it has reported why and the process is ending, so the job is
     /// dropped.
-    fn give(&self, job: T) {
+    fn submit(&self, job: T) {
         let _ = self.jobs.send(job);
     }
 

@@ -17,13 +17,13 @@ use tokio::sync::mpsc;
 const OUTBOUND_MAX: usize = 1_024;
 /// Streams to nodes that are not members.
 const NON_MEMBERS_MAX: usize = 16;
-const NON_MEMBER_IDLE_MS: u64 = 30_000;
+const NON_MEMBER_IDLE: Duration = Duration::from_secs(30);
 
 /// A new peer and the queue of what is sent to it; the stream ends when the queue is closed.
 pub type NewPeer = (NodeId, mpsc::Receiver<Envelope>);
 
 #[derive(Debug)]
-pub struct Outbound {
+pub struct OutboundQueues {
     queues: BTreeMap<NodeId, Queue>,
     new_peers: mpsc::UnboundedSender<NewPeer>,
 }
@@ -35,25 +35,24 @@ struct Queue {
     used: Instant,
 }
 
-impl Outbound {
+impl OutboundQueues {
     /// The second value yields each peer that needs a stream. It is unbounded because the number of queues is
     /// bounded.
-    pub fn new() -> (Outbound, mpsc::UnboundedReceiver<NewPeer>) {
+    pub fn new() -> (OutboundQueues, mpsc::UnboundedReceiver<NewPeer>) {
         let (new_peers, peers) = mpsc::unbounded_channel();
-        (Outbound { queues: BTreeMap::new(), new_peers }, peers)
+        (OutboundQueues { queues: BTreeMap::new(), new_peers }, peers)
     }
 
     /// Keeps the streams to exactly these members, and to other nodes with which messages are still
     /// exchanged.
-    pub fn keep(&mut self, members: impl Iterator<Item = NodeId>) {
+    pub fn retain(&mut self, members: impl Iterator<Item = NodeId>) {
         for queue in self.queues.values_mut() {
             queue.member = false;
         }
         for id in members {
             self.queue(id).member = true;
         }
-        let idle = Duration::from_millis(NON_MEMBER_IDLE_MS);
-        self.queues.retain(|_, queue| queue.member || queue.used.elapsed() < idle);
+        self.queues.retain(|_, queue| queue.member || queue.used.elapsed() < NON_MEMBER_IDLE);
     }
 
     pub fn send(&mut self, envelopes: Vec<Envelope>) {

@@ -18,14 +18,14 @@ use replica::Input;
 use storage::{Anchor, LogStore};
 
 use super::{Inbox, Watchdog, Worker};
-use crate::{counters::Counts, fatal::Fatal};
+use crate::{counters::Counters, fatal::FatalErrors};
 
 pub struct Job {
     pub seq: Seq,
     pub batch: Batch,
 }
 
-const ANCHOR_PERIOD_MS: u64 = 1_000;
+const ANCHOR_PERIOD: Duration = Duration::from_secs(1);
 const ANCHOR_ENTRIES: usize = 1_000;
 /// A group that has reached this size accepts no more batches.
 const GROUP_MAX_BYTES: usize = 8 << 20;
@@ -36,10 +36,10 @@ pub fn start(
     (anchor, settled): (Anchor, Arc<Mutex<LogId>>),
     inbox: Arc<Inbox>,
     watchdog: Arc<Watchdog>,
-    counts: Arc<Counts>,
-    fatal: Fatal,
+    counts: Arc<Counters>,
+    fatal: FatalErrors,
 ) -> Worker<Job> {
-    let anchor = Telltale {
+    let anchor = AnchorWriter {
         anchor,
         hard: None,
         settled,
@@ -49,33 +49,33 @@ pub fn start(
         dirty: false,
     };
     Worker::spawn("persist", move |jobs| {
-        if let Err(error) = (Persist { log, anchor, inbox, watchdog, counts, jobs }).until_closed() {
+        if let Err(error) = (PersistThread { log, anchor, inbox, watchdog, counts, jobs }).until_closed() {
             fatal.report("the log", &error);
         }
     })
 }
 
-struct Persist {
+struct PersistThread {
     log: Arc<dyn LogStore>,
-    anchor: Telltale,
+    anchor: AnchorWriter,
     inbox: Arc<Inbox>,
     watchdog: Arc<Watchdog>,
-    counts: Arc<Counts>,
+    counts: Arc<Counters>,
     jobs: Receiver<Job>,
 }
 
-impl Persist {
+impl PersistThread {
     fn until_closed(mut self) -> Result<(), storage::Error> {
         loop {
             let first = match self.jobs.try_recv() {
                 Err(TryRecvError::Empty) => {
                     self.log.prepare()?;
-                    self.watchdog.rests();
+                    self.watchdog.set_idle();
                     self.anchor.wait(&self.jobs)
                 }
                 waited => waited.map_err(|_| RecvTimeoutError::Disconnected),
             };
-            self.watchdog.steps();
+            self.watchdog.begin_step();
             let first = match first {
                 Ok(job) => job,
                 Err(RecvTimeoutError::Timeout) => {
@@ -88,9 +88,9 @@ impl Persist {
             let (seqs, batches): (Vec<Seq>, Vec<Batch>) =
                 group.into_iter().map(|job| (job.seq, job.batch)).unzip();
             log_before(&batches);
-            let begun = Instant::now();
+            let started_at = Instant::now();
             self.log.persist(&batches)?;
-            self.counts.log_syncs.add(begun.elapsed());
+            self.counts.log_syncs.add(started_at.elapsed());
             let entries = batches.iter().flat_map(|batch| &batch.entries);
             self.counts.logged_bytes.add(entries.map(|entry| entry.size_bytes() as u64).sum());
             self.log.check()?;
@@ -98,7 +98,7 @@ impl Persist {
             self.inbox.complete(seqs.into_iter().map(Input::Persisted));
             self.anchor.follow(&batches);
             if self.anchor.is_due() {
-                self.watchdog.steps();
+                self.watchdog.begin_step();
                 self.anchor.write()?;
             }
         }
@@ -152,7 +152,7 @@ fn bytes_of(batch: &Batch) -> usize {
 }
 
 /// The anchor, and what it is to record next.
-struct Telltale {
+struct AnchorWriter {
     anchor: Anchor,
     hard: Option<HardState>,
     settled: Arc<Mutex<LogId>>,
@@ -163,10 +163,10 @@ struct Telltale {
     dirty: bool,
 }
 
-impl Telltale {
+impl AnchorWriter {
     fn wait(&self, jobs: &Receiver<Job>) -> Result<Job, RecvTimeoutError> {
         if self.dirty {
-            jobs.recv_timeout(Duration::from_millis(ANCHOR_PERIOD_MS))
+            jobs.recv_timeout(ANCHOR_PERIOD)
         } else {
             jobs.recv().map_err(|_| RecvTimeoutError::Disconnected)
         }
@@ -185,7 +185,7 @@ impl Telltale {
     }
 
     fn is_due(&self) -> bool {
-        self.entries >= ANCHOR_ENTRIES || self.written.elapsed() >= Duration::from_millis(ANCHOR_PERIOD_MS)
+        self.entries >= ANCHOR_ENTRIES || self.written.elapsed() >= ANCHOR_PERIOD
     }
 
     fn write(&mut self) -> Result<(), storage::Error> {
@@ -201,7 +201,9 @@ impl Telltale {
         if record != *self.anchor.read() {
             self.anchor.write(&record)?;
         }
-        (self.entries, self.written, self.dirty) = (0, Instant::now(), !is_complete);
+        self.entries = 0;
+        self.written = Instant::now();
+        self.dirty = !is_complete;
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ const REQUESTS_QUEUED: usize = 1;
 
 /// A snapshot to be fetched, and the generation it is to be staged as.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted {
+pub struct SnapshotRequest {
     pub fetch: Fetch,
     pub generation: u64,
     /// How many snapshots the replica had received when it made this request.
@@ -22,18 +22,18 @@ pub struct Wanted {
 /// The fetcher's end of the queue.
 #[derive(Debug)]
 pub struct SnapshotRequests {
-    queue: mpsc::Receiver<Wanted>,
+    queue: mpsc::Receiver<SnapshotRequest>,
     handed_over: u64,
 }
 
 impl SnapshotRequests {
-    pub fn channel() -> (mpsc::Sender<Wanted>, SnapshotRequests) {
+    pub fn channel() -> (mpsc::Sender<SnapshotRequest>, SnapshotRequests) {
         let (wanted, queue) = mpsc::channel(REQUESTS_QUEUED);
         (wanted, SnapshotRequests { queue, handed_over: 0 })
     }
 
     /// `None` when the engine has stopped.
-    pub async fn next(&mut self) -> Option<Wanted> {
+    pub async fn next(&mut self) -> Option<SnapshotRequest> {
         loop {
             let wanted = self.queue.recv().await?;
             if wanted.staged >= self.handed_over {
@@ -49,7 +49,7 @@ impl SnapshotRequests {
     }
 
     /// Drops the requests made during a transfer, because they are out of date.
-    pub fn forget(&mut self) {
+    pub fn discard_queued(&mut self) {
         while self.queue.try_recv().is_ok() {}
     }
 }
@@ -64,14 +64,17 @@ mod tests {
     #[tokio::test]
     async fn delivered_snapshot_is_not_fetched_again() {
         let mark = LogId { term: Term(3), index: 70 };
-        let wanted =
-            move |generation, staged| Wanted { fetch: Fetch { from: NodeId(2), mark }, generation, staged };
+        let wanted = move |generation, staged| SnapshotRequest {
+            fetch: Fetch { from: NodeId(2), mark },
+            generation,
+            staged,
+        };
         let (engine, mut requests) = SnapshotRequests::channel();
         engine.send(wanted(1, 0)).await.unwrap();
         assert_eq!(requests.next().await.unwrap().generation, 1);
 
         requests.hand_over();
-        requests.forget();
+        requests.discard_queued();
         let asks_on = tokio::spawn(async move {
             engine.send(wanted(1, 0)).await.unwrap();
             engine.send(wanted(1, 0)).await.unwrap();

@@ -25,7 +25,7 @@ const HEARTBEATS: u64 = 4;
 /// Only a failing test waits this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Long enough for the calls that are made periodically.
-const WATCHED_S: u64 = 8;
+const WATCHED: Duration = Duration::from_secs(8);
 /// Long enough that a busy machine causes no election.
 const ELECTION_TICKS: (u64, u64) = (400, 600);
 
@@ -45,10 +45,11 @@ struct Stalling<S> {
 impl<S> Stalling<S> {
     fn wait(&self) -> &S {
         let heard = || self.stall.heard.lock().unwrap().clone();
-        let (before, begun) = (heard(), Instant::now());
+        let before = heard();
+        let started_at = Instant::now();
         let is_ahead = |(id, count): &(NodeId, u64)| *count >= before.get(id).unwrap_or(&0) + HEARTBEATS;
         while self.stall.is_on.load(Ordering::Relaxed) && heard().into_iter().filter(is_ahead).count() < 2 {
-            if begun.elapsed() > TIMEOUT {
+            if started_at.elapsed() > TIMEOUT {
                 self.stall.has_timed_out.store(true, Ordering::Relaxed);
                 self.stall.is_on.store(false, Ordering::Relaxed);
             }
@@ -124,14 +125,15 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     let stall = Arc::new(Stall::default());
     let dir = tempfile::tempdir().unwrap();
     let mut engines = BTreeMap::new();
-    let mut mail = Vec::new();
+    let mut new_peer_queues = Vec::new();
     for id in ids {
-        let (outbound, new_peers) = Outbound::new();
-        mail.push(new_peers);
+        let (outbound, new_peers) = OutboundQueues::new();
+        new_peer_queues.push(new_peers);
         engines.insert(id, Arc::new(engine(id, &ids, dir.path(), outbound, stall.clone())));
     }
-    for mut new_peers in mail {
-        let (engines, stall) = (engines.clone(), stall.clone());
+    for mut new_peers in new_peer_queues {
+        let engines = engines.clone();
+        let stall = stall.clone();
         thread::spawn(move || {
             while let Some((to, mut end)) = new_peers.blocking_recv() {
                 let (target, stall): (Arc<Engine>, _) = (engines[&to].clone(), stall.clone());
@@ -150,7 +152,7 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     let term = engines[&leader].status().term;
     stall.is_on.store(true, Ordering::Relaxed);
 
-    let until = Instant::now() + Duration::from_secs(WATCHED_S);
+    let until = Instant::now() + WATCHED;
     let mut written = 0;
     while Instant::now() < until || written < 3 {
         let answer = engines[&leader]
@@ -170,7 +172,7 @@ fn engine(
     id: NodeId,
     ids: &[NodeId],
     dir: &std::path::Path,
-    outbound: Outbound,
+    outbound: OutboundQueues,
     stall: Arc<Stall>,
 ) -> Engine {
     let started = Started { cluster_id: [1; 16], membership: Membership::of_voters(ids.iter().copied()) };
@@ -188,21 +190,21 @@ fn engine(
     let nothing = Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, level: 0, membership: None };
     let replica = Replica::open(config, Limits::default(), image, nothing).unwrap();
     let anchor = Anchor::create(&dir.join(id.to_string()), AnchorRecord::blank(id)).unwrap();
-    let (fatal, _) = Fatal::channel();
-    let (wanted, _) = tokio::sync::mpsc::channel(1);
-    let condemn = Box::new(|_: &_| {});
+    let (fatal, _) = FatalErrors::channel();
+    let (snapshot_requests, _) = tokio::sync::mpsc::channel(1);
+    let mark_suspect = Box::new(|_: &_| {});
     let state = ActiveState::new(Arc::new(state));
     let engine = Engine::start(
         replica,
         Stores { log: Arc::new(log), home: Arc::new(MemHome::new()), state, generation: 0, anchor },
-        Surroundings {
+        EngineContext {
             outbound,
             blobs: Arc::default(),
             changes: Arc::default(),
             revocations: Arc::default(),
             settings: Arc::default(),
-            wanted,
-            condemn,
+            snapshot_requests,
+            mark_suspect,
             counts: Arc::default(),
             fatal,
             requests_max: 16,

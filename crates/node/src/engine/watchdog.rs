@@ -11,13 +11,13 @@ pub struct Watchdog {
 
 impl Watchdog {
     /// Marks the start of a step that should finish soon.
-    pub fn steps(&self) {
+    pub fn begin_step(&self) {
         self.steps.fetch_add(1, Ordering::Relaxed);
         self.at_work.store(true, Ordering::Relaxed);
     }
 
     /// Marks the thread as idle, which may last indefinitely.
-    pub fn rests(&self) {
+    pub fn set_idle(&self) {
         self.at_work.store(false, Ordering::Relaxed);
     }
 

@@ -13,7 +13,7 @@ use std::{
 
 use rules::health::thresholds::UNDER_VOLTAGE_HOLD;
 
-use crate::counters::durations::{BOUNDS_US, Tally};
+use crate::counters::durations::{BOUNDS_US, HistogramTotals};
 
 pub use sampling::watch_hardware;
 
@@ -26,13 +26,13 @@ const OUTLIERS_MIN: u64 = 2;
 pub struct Hardware {
     /// `None` without a sensor; otherwise the time of the last dip, if there was one.
     voltage: Mutex<Option<Option<Instant>>>,
-    syncs: Mutex<VecDeque<Tally>>,
+    syncs: Mutex<VecDeque<HistogramTotals>>,
     /// False if the configuration allows it.
     data_in_memory: AtomicBool,
 }
 
 impl Hardware {
-    pub fn note_voltage(&self, is_low: bool, now: Instant) {
+    pub fn record_voltage(&self, is_low: bool, now: Instant) {
         let mut voltage = self.voltage.lock().unwrap();
         *voltage = Some(if is_low { Some(now) } else { voltage.flatten() });
     }
@@ -42,7 +42,7 @@ impl Hardware {
         Some(dip.is_some_and(|dip| now.duration_since(dip) < UNDER_VOLTAGE_HOLD))
     }
 
-    pub fn note_data_in_memory(&self, is_unintended: bool) {
+    pub fn set_data_in_memory(&self, is_unintended: bool) {
         self.data_in_memory.store(is_unintended, Relaxed);
     }
 
@@ -50,16 +50,16 @@ impl Hardware {
         self.data_in_memory.load(Relaxed)
     }
 
-    pub fn note_syncs(&self, tally: Tally) {
+    pub fn record_syncs(&self, totals: HistogramTotals) {
         let mut samples = self.syncs.lock().unwrap();
         if samples.len() == SYNC_SAMPLES_MAX {
             samples.pop_front();
         }
-        samples.push_back(tally);
+        samples.push_back(totals);
     }
 
     /// The 99th percentile of the recent syncs, rounded up to a bound of the histogram.
-    pub fn sync_p99_us(&self, now: &Tally) -> Option<u64> {
+    pub fn sync_p99_us(&self, now: &HistogramTotals) -> Option<u64> {
         let before = *self.syncs.lock().unwrap().front()?;
         let count = now.count.saturating_sub(before.count);
         let rank = count.checked_sub((count / 100).max(OUTLIERS_MIN)).filter(|rank| *rank > 0)?;
@@ -74,32 +74,34 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::counters::durations::Durations;
+    use crate::counters::durations::DurationHistogram;
 
     #[test]
     fn voltage_dip_is_reported_for_a_while() {
-        let (hardware, start) = (Hardware::default(), Instant::now());
+        let hardware = Hardware::default();
+        let start = Instant::now();
         assert_eq!(hardware.under_voltage(start), None);
-        hardware.note_voltage(false, start);
+        hardware.record_voltage(false, start);
         assert_eq!(hardware.under_voltage(start), Some(false));
-        hardware.note_voltage(true, start);
-        hardware.note_voltage(false, start + UNDER_VOLTAGE_HOLD / 2);
+        hardware.record_voltage(true, start);
+        hardware.record_voltage(false, start + UNDER_VOLTAGE_HOLD / 2);
         assert_eq!(hardware.under_voltage(start + UNDER_VOLTAGE_HOLD / 2), Some(true));
         assert_eq!(hardware.under_voltage(start + UNDER_VOLTAGE_HOLD), Some(false));
     }
 
     #[test]
     fn p99_ignores_outliers_and_old_syncs() {
-        let (hardware, syncs) = (Hardware::default(), Durations::default());
+        let hardware = Hardware::default();
+        let syncs = DurationHistogram::default();
         let add = |count, ms| (0..count).for_each(|_| syncs.add(Duration::from_millis(ms)));
-        hardware.note_syncs(syncs.tally());
+        hardware.record_syncs(syncs.totals());
         add(2, 2_000);
-        assert_eq!(hardware.sync_p99_us(&syncs.tally()), None);
+        assert_eq!(hardware.sync_p99_us(&syncs.totals()), None);
         add(50, 8);
-        assert_eq!(hardware.sync_p99_us(&syncs.tally()), Some(10_000));
+        assert_eq!(hardware.sync_p99_us(&syncs.totals()), Some(10_000));
         add(1, 2_000);
-        assert_eq!(hardware.sync_p99_us(&syncs.tally()), Some(2_500_000));
-        (0..SYNC_SAMPLES_MAX).for_each(|_| hardware.note_syncs(syncs.tally()));
-        assert_eq!(hardware.sync_p99_us(&syncs.tally()), None);
+        assert_eq!(hardware.sync_p99_us(&syncs.totals()), Some(2_500_000));
+        (0..SYNC_SAMPLES_MAX).for_each(|_| hardware.record_syncs(syncs.totals()));
+        assert_eq!(hardware.sync_p99_us(&syncs.totals()), None);
     }
 }

@@ -12,16 +12,16 @@ use rules::board::{SENSORS, voltage_alarm};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use super::Hardware;
-use crate::{counters::Counts, shared::shutdown::Shutdown};
+use crate::{counters::Counters, live_state::shutdown::Shutdown};
 
 const SYNC_PERIOD: Duration = Duration::from_secs(60);
 /// The kernel asks the firmware every 2 s, and shows only the last result.
 const VOLTAGE_READS_PER_PERIOD: u32 = 30;
 
 /// Runs as long as the node.
-pub async fn watch_hardware(hardware: Arc<Hardware>, counts: Arc<Counts>, shutdown: Shutdown) {
+pub async fn watch_hardware(hardware: Arc<Hardware>, counts: Arc<Counters>, shutdown: Shutdown) {
     while !shutdown.is_stopping() {
-        hardware.note_syncs(counts.log_syncs.tally());
+        hardware.record_syncs(counts.log_syncs.totals());
         // The driver may be loaded after the node has started.
         let Ok(Some(alarm)) = spawn_blocking(|| voltage_alarm(Path::new(SENSORS))).await else {
             sleep(SYNC_PERIOD).await;
@@ -30,7 +30,7 @@ pub async fn watch_hardware(hardware: Arc<Hardware>, counts: Arc<Counts>, shutdo
         for _ in 0..VOLTAGE_READS_PER_PERIOD {
             // The kernel answers from memory.
             if let Ok(value) = fs::read_to_string(&alarm) {
-                hardware.note_voltage(value.trim() == "1", Instant::now());
+                hardware.record_voltage(value.trim() == "1", Instant::now());
             }
             sleep(SYNC_PERIOD / VOLTAGE_READS_PER_PERIOD).await;
         }

@@ -12,9 +12,9 @@
 //! - the entry that releases an expired lock takes effect only if it is logged in the term in which the leader
 //!   saw the lease expire.
 
-mod holding;
+mod acquire;
+mod leader_state;
 mod leases;
-mod memory;
 mod queue;
 
 use std::{sync::Arc, time::Duration};
@@ -29,33 +29,33 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use self::leases::Silent;
+use self::leases::ExpiredLease;
 use crate::{
     Error, Node,
     engine::EngineStatus,
     requests::{read_state, write},
 };
 
-pub use holding::{Asked, free, list, renew, take};
-pub use memory::Locks;
+pub use acquire::{AcquireResult, free, list, renew, take};
+pub use leader_state::Locks;
 
 /// Interval between checks for expired leases.
-const PERIOD_MS: u64 = 1_000;
+const PERIOD: Duration = Duration::from_secs(1);
 /// Expired locks released at a time.
 const FREED_AT_ONCE_MAX: usize = 64;
 
 /// Releases expired locks while this node is the leader. Runs as long as the node.
-pub async fn keep_locks(node: Arc<Node>, locks: Arc<Locks>) {
+pub async fn expire_leases(node: Arc<Node>, locks: Arc<Locks>) {
     let Some(member) = node.member() else { return };
-    let mut seen = None;
-    while timeout(Duration::from_millis(PERIOD_MS), node.stopped()).await.is_err() {
-        locks.queue.lock().unwrap().forget(Instant::now());
+    let mut last_read = None;
+    while timeout(PERIOD, node.stopped()).await.is_err() {
+        locks.queue.lock().unwrap().remove_absent(Instant::now());
         let status = member.engine.status();
         if !status.settled_leader {
             // The waiters must move to the new leader.
             locks.queue.lock().unwrap().wake_all();
         } else if node.features.level() >= levels::LOCKS
-            && let Err(why) = look(&node, &locks, &status, &mut seen).await
+            && let Err(why) = release_expired(&node, &locks, &status, &mut last_read).await
         {
             log::debug!(reason = why.message(); "expired locks cannot be released yet");
         }
@@ -63,27 +63,27 @@ pub async fn keep_locks(node: Arc<Node>, locks: Arc<Locks>) {
     locks.queue.lock().unwrap().wake_all();
 }
 
-/// `status`: that of a settled leader. `seen`: the term, and the last entry that changed the locks, as of the
+/// `status`: that of a settled leader. `last_read`: the term, and the last entry that changed the locks, as of the
 /// last read of the state. The state is read again only if either has changed.
-async fn look(
+async fn release_expired(
     node: &Arc<Node>,
     locks: &Arc<Locks>,
     status: &EngineStatus,
-    seen: &mut Option<(u64, Index)>,
+    last_read: &mut Option<(u64, Index)>,
 ) -> Result<(), Error> {
     let now = (status.term.0, node.changes.locks_changed());
-    if *seen != Some(now) {
+    if *last_read != Some(now) {
         let held = read_state(node, state::locks).await?;
         // Releasing a lock wakes the next waiter, unless the releasing call ended before its entry took effect.
         let is_free = |name: &str| held.binary_search_by(|lock| (*lock.name).cmp(name)).is_err();
         locks.queue.lock().unwrap().wake_free(is_free);
-        locks.leases.lock().unwrap().see(status.term.0, held, Instant::now);
-        *seen = Some(now);
+        locks.leases.lock().unwrap().set_held_locks(status.term.0, held, Instant::now);
+        *last_read = Some(now);
     }
-    let silent = locks.leases.lock().unwrap().give_up(Instant::now());
-    for some in silent.chunks(FREED_AT_ONCE_MAX) {
+    let expired = locks.leases.lock().unwrap().expire(Instant::now());
+    for batch in expired.chunks(FREED_AT_ONCE_MAX) {
         let mut freeing: JoinSet<_> =
-            some.iter().cloned().map(|lock| expire(node.clone(), locks.clone(), lock)).collect();
+            batch.iter().cloned().map(|lock| expire(node.clone(), locks.clone(), lock)).collect();
         while let Some(freed) = freeing.join_next().await {
             // Otherwise the node is stopping.
             if let Ok(freed) = freed {
@@ -97,7 +97,7 @@ async fn look(
 async fn expire(
     node: Arc<Node>,
     locks: Arc<Locks>,
-    Silent { name, fence, term }: Silent,
+    ExpiredLease { name, fence, term }: ExpiredLease,
 ) -> Result<(), Error> {
     let change = LockChange::Expire { name: name.clone(), fence, term };
     let freed =
@@ -108,3 +108,5 @@ async fn expire(
     }
     Ok(())
 }
+
+pub use self::AcquireResult as Asked; // Former name.

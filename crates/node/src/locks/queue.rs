@@ -19,7 +19,7 @@ const POSITION_KEPT: Duration = Duration::from_secs(5);
 pub type HolderId = [u8; 16];
 
 #[derive(Debug, Default)]
-pub struct Queue {
+pub struct WaitQueues {
     /// No queue is empty.
     waiters: HashMap<String, VecDeque<Waiter>>,
     calls: u64,
@@ -28,12 +28,12 @@ pub struct Queue {
 #[derive(Debug)]
 struct Waiter {
     holder: HolderId,
-    caller: Caller,
+    caller: Presence,
 }
 
 #[derive(Debug)]
-enum Caller {
-    Here { call: u64, turn: Arc<Notify> },
+enum Presence {
+    Here { call: u64, wakeup: Arc<Notify> },
     Gone(Instant),
 }
 
@@ -43,15 +43,16 @@ pub struct Ticket {
     pub name: String,
     call: u64,
     /// Notified when it may be the caller's turn.
-    pub turn: Arc<Notify>,
+    pub wakeup: Arc<Notify>,
 }
 
-impl Queue {
+impl WaitQueues {
     /// Adds a caller to the queue, or restores its position. `None` if there are too many waiters.
     pub fn join(&mut self, name: &str, holder: HolderId) -> Option<Ticket> {
         self.calls += 1;
-        let (call, turn) = (self.calls, Arc::new(Notify::new()));
-        let caller = Caller::Here { call, turn: turn.clone() };
+        let call = self.calls;
+        let wakeup = Arc::new(Notify::new());
+        let caller = Presence::Here { call, wakeup: wakeup.clone() };
         let taken = self.waiters.values().map(VecDeque::len).sum::<usize>();
         let waiters = self.waiters.get_mut(name);
         match waiters.and_then(|waiters| waiters.iter_mut().find(|waiter| waiter.holder == holder)) {
@@ -59,7 +60,7 @@ impl Queue {
             None if taken >= WAITERS_MAX => return None,
             None => self.waiters.entry(name.into()).or_default().push_back(Waiter { holder, caller }),
         }
-        Some(Ticket { name: name.into(), call, turn })
+        Some(Ticket { name: name.into(), call, wakeup })
     }
 
     /// Whether no present waiter has waited longer.
@@ -70,7 +71,7 @@ impl Queue {
     /// Whether a caller that is not waiting may take the lock: no other waiter is present, or all of them are
     /// behind the position that this caller has from an earlier call.
     pub fn may_go_first(&self, name: &str, holder: HolderId) -> bool {
-        let is_here = |waiter: &&Waiter| matches!(waiter.caller, Caller::Here { .. });
+        let is_here = |waiter: &&Waiter| matches!(waiter.caller, Presence::Here { .. });
         let next = |waiters: &VecDeque<Waiter>| {
             waiters
                 .iter()
@@ -84,7 +85,7 @@ impl Queue {
     pub fn leave(&mut self, ticket: &Ticket, is_served: bool, now: Instant) {
         let Some(waiters) = self.waiters.get_mut(&ticket.name) else { return };
         let is_of_call =
-            |waiter: &Waiter| matches!(waiter.caller, Caller::Here { call, .. } if call == ticket.call);
+            |waiter: &Waiter| matches!(waiter.caller, Presence::Here { call, .. } if call == ticket.call);
         // If the same holder has asked again meanwhile, the position belongs to that call.
         let Some(at) = waiters.iter().position(is_of_call) else { return };
         if is_served {
@@ -93,7 +94,7 @@ impl Queue {
                 self.waiters.remove(&ticket.name);
             }
         } else {
-            waiters[at].caller = Caller::Gone(now);
+            waiters[at].caller = Presence::Gone(now);
             // The caller may have left just when it was its turn.
             self.wake(&ticket.name);
         }
@@ -101,8 +102,8 @@ impl Queue {
 
     /// Wakes the first present waiter, because the lock may be free.
     pub fn wake(&self, name: &str) {
-        if let Some((_, turn)) = self.first(name) {
-            turn.notify_one();
+        if let Some((_, wakeup)) = self.first(name) {
+            wakeup.notify_one();
         }
     }
 
@@ -113,17 +114,17 @@ impl Queue {
 
     pub fn wake_all(&self) {
         for waiter in self.waiters.values().flatten() {
-            if let Caller::Here { turn, .. } = &waiter.caller {
-                turn.notify_one();
+            if let Presence::Here { wakeup, .. } = &waiter.caller {
+                wakeup.notify_one();
             }
         }
     }
 
     /// Removes the callers that have not come back.
-    pub fn forget(&mut self, now: Instant) {
+    pub fn remove_absent(&mut self, now: Instant) {
         let is_kept = |waiter: &Waiter| match waiter.caller {
-            Caller::Here { .. } => true,
-            Caller::Gone(since) => now.saturating_duration_since(since) < POSITION_KEPT,
+            Presence::Here { .. } => true,
+            Presence::Gone(since) => now.saturating_duration_since(since) < POSITION_KEPT,
         };
         self.waiters.retain(|_, waiters| {
             waiters.retain(is_kept);
@@ -133,8 +134,8 @@ impl Queue {
 
     fn first(&self, name: &str) -> Option<(u64, &Arc<Notify>)> {
         self.waiters.get(name)?.iter().find_map(|waiter| match &waiter.caller {
-            Caller::Here { call, turn } => Some((*call, turn)),
-            Caller::Gone(_) => None,
+            Presence::Here { call, wakeup } => Some((*call, wakeup)),
+            Presence::Gone(_) => None,
         })
     }
 }
@@ -146,12 +147,13 @@ mod tests {
     use super::*;
 
     async fn is_woken(ticket: &Ticket) -> bool {
-        timeout(Duration::ZERO, ticket.turn.notified()).await.is_ok()
+        timeout(Duration::ZERO, ticket.wakeup.notified()).await.is_ok()
     }
 
     #[tokio::test]
     async fn the_first_one_who_is_here_gets_its_turn() {
-        let (mut queue, now) = (Queue::default(), Instant::now());
+        let mut queue = WaitQueues::default();
+        let now = Instant::now();
         let [first, second, other] =
             [("a", 1), ("a", 2), ("b", 3)].map(|(name, holder)| queue.join(name, [holder; 16]).unwrap());
         queue.wake("a");
@@ -171,7 +173,8 @@ mod tests {
 
     #[test]
     fn who_does_not_wait_overtakes_nobody_who_does() {
-        let (mut queue, now) = (Queue::default(), Instant::now());
+        let mut queue = WaitQueues::default();
+        let now = Instant::now();
         assert!(queue.may_go_first("a", [1; 16]));
         let [first, second] = [2, 3].map(|holder| queue.join("a", [holder; 16]).unwrap());
         assert!(!queue.may_go_first("a", [1; 16]) && queue.may_go_first("b", [1; 16]));
@@ -184,15 +187,16 @@ mod tests {
 
     #[test]
     fn waiters_are_limited_and_forgotten() {
-        let (mut queue, now) = (Queue::default(), Instant::now());
+        let mut queue = WaitQueues::default();
+        let now = Instant::now();
         let holder = |number: usize| [(number >> 8) as u8, number as u8].repeat(8).try_into().unwrap();
         let tickets: Vec<Ticket> = (0..WAITERS_MAX).map(|n| queue.join("a", holder(n)).unwrap()).collect();
         assert!(queue.join("b", holder(WAITERS_MAX)).is_none());
         assert!(queue.join("a", holder(7)).is_some(), "it is queued");
         queue.leave(&tickets[0], false, now);
-        queue.forget(now);
+        queue.remove_absent(now);
         assert!(queue.join("b", holder(WAITERS_MAX)).is_none(), "the position is still kept");
-        queue.forget(now + POSITION_KEPT);
+        queue.remove_absent(now + POSITION_KEPT);
         assert!(queue.join("b", holder(WAITERS_MAX)).is_some());
     }
 }

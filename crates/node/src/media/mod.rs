@@ -3,6 +3,7 @@
 //! The node that receives a file decides once, from that file alone, and the result travels in the command. Apply never
 //! calls this, so these rules may change without a feature level.
 
+pub mod picture_index;
 mod times;
 mod values;
 
@@ -31,7 +32,8 @@ pub fn decide(key: &[u8], about: &Metadata, read: Read<'_>) -> Option<Media> {
     let key = str::from_utf8(key).ok()?;
     let kind = kind_of(key, about, read)?;
     let (time, is_dated) = time_of(key, about, Some(kind), read);
-    let (is_video, album_bytes) = (kind == Kind::Video, album_of(key).len() as u16);
+    let is_video = kind == Kind::Video;
+    let album_bytes = album_of(key).len() as u16;
     Some(Media { is_video, album_bytes, time, is_dated, taken: times::taken(key, about) })
 }
 

@@ -13,7 +13,7 @@ pub fn of(node: &Node, id: NodeId) -> Option<u64> {
 ///
 /// How long a voter must be silent depends on what follows from the result, so the caller decides it. The result
 /// is `None` if another member reports the same hint and `contradicts` it.
-pub fn earlier_self(
+pub fn predecessor(
     node: &Node,
     members: &Membership,
     hint: u64,

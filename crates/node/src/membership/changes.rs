@@ -2,7 +2,7 @@
 
 use std::{future::pending, sync::Arc, time::Duration};
 
-use proto::v1::{self as wire, Reason, change_member_request::Change as Asked};
+use proto::v1::{self as wire, Reason, change_member_request::Change as MemberRequest};
 use raft::{Change, Intent, Membership, NodeId, RoleName};
 use replica::{Failure, Reply, state};
 use tokio::{
@@ -11,24 +11,24 @@ use tokio::{
 };
 
 use super::{
-    features::{Turn, leader_changed, nothing},
-    newcomers::{Newcomer, let_in},
+    features::{LevelGuard, leader_changed, no_op},
+    newcomers::{LevelSource, check_newcomer},
     pending::is_pending,
 };
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
-    current_login,
-    engine::{self, EngineStatus, NoHeir, ReplyTo},
+    engine::{self, EngineStatus, HandOverError, ReplyTo},
     error::{not_executed, rejected, unknown},
     requests::{member, not_leader, refused},
+    security::current_login,
 };
 
 /// A change whose entry is not committed after this time has an unknown outcome.
-pub(crate) const CHANGE_TIMEOUT_MS: u64 = 10_000;
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a leader that was just elected, or for another change to end.
-pub(crate) const BUSY_TIMEOUT_MS: u64 = 5_000;
-const BUSY_PAUSE_MS: u64 = 50;
+pub(crate) const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Adds a node that has just reported its feature level to the cluster. This node must be the leader.
 pub async fn add_learner(
@@ -38,46 +38,46 @@ pub async fn add_learner(
     as_voter: bool,
     address: &Address,
 ) -> Result<(), Error> {
-    let turn = let_in(node, id, Newcomer::Reported(level)).await?;
+    let level_guard = check_newcomer(node, id, LevelSource::Reported(level)).await?;
     let add = wire::AddMember { node_id: id.0, as_voter, address: address.to_string() };
-    change(node, &Asked::Add(add), Some(&turn)).await.map(drop)
+    change(node, &MemberRequest::Add(add), Some(&level_guard)).await.map(drop)
 }
 
 /// This node's status if it is the leader; otherwise an error.
-pub(crate) fn led(node: &Node) -> Result<Arc<EngineStatus>, Error> {
-    let now = member(node)?.engine.status();
-    match now.role {
-        RoleName::Leader => Ok(now),
-        _ => Err(not_leader(node, now.leader)),
+pub(crate) fn leader_status(node: &Node) -> Result<Arc<EngineStatus>, Error> {
+    let status = member(node)?.engine.status();
+    match status.role {
+        RoleName::Leader => Ok(status),
+        _ => Err(not_leader(node, status.leader)),
     }
 }
 
-fn newcomer(asked: &Asked) -> NodeId {
-    match asked {
-        Asked::Add(add) => NodeId(add.node_id),
-        Asked::Promote(promote) => NodeId(promote.node_id),
-        Asked::Replace(replace) => NodeId(replace.new_id),
-        Asked::Remove(remove) => NodeId(remove.node_id),
+fn newcomer(request: &MemberRequest) -> NodeId {
+    match request {
+        MemberRequest::Add(add) => NodeId(add.node_id),
+        MemberRequest::Promote(promote) => NodeId(promote.node_id),
+        MemberRequest::Replace(replace) => NodeId(replace.new_id),
+        MemberRequest::Remove(remove) => NodeId(remove.node_id),
     }
 }
 
 /// The next change that the request needs; `None` if everything is as requested, or will be.
-fn next_step(now: &Membership, asked: &Asked) -> Result<Option<Change>, Error> {
-    let id = newcomer(asked);
-    let intent = now.learners.get(&id).copied();
-    let step = match asked {
-        Asked::Add(_) if now.is_voter(id) => None,
-        Asked::Add(add) => {
+fn next_step(membership: &Membership, request: &MemberRequest) -> Result<Option<Change>, Error> {
+    let id = newcomer(request);
+    let intent = membership.learners.get(&id).copied();
+    let step = match request {
+        MemberRequest::Add(_) if membership.is_voter(id) => None,
+        MemberRequest::Add(add) => {
             let wanted = if add.as_voter { Intent::Promote } else { Intent::Stay };
             // A request for a learner does not stop a learner that is being promoted to voter.
             let settled = intent.is_some_and(|intent| intent == wanted || !add.as_voter);
             (!settled).then_some(Change::AddLearner(id, wanted))
         }
-        Asked::Promote(_) if now.is_voter(id) || intent == Some(Intent::Promote) => None,
-        Asked::Promote(_) => Some(Change::Promote(id)),
-        Asked::Replace(replace) => {
+        MemberRequest::Promote(_) if membership.is_voter(id) || intent == Some(Intent::Promote) => None,
+        MemberRequest::Promote(_) => Some(Change::Promote(id)),
+        MemberRequest::Replace(replace) => {
             let old = NodeId(replace.old_id);
-            match (now.voters.contains(&old), now.is_voter(id)) {
+            match (membership.voters.contains(&old), membership.is_voter(id)) {
                 // The replacement is complete or in progress.
                 (false, true) => None,
                 (true, true) => {
@@ -93,25 +93,26 @@ fn next_step(now: &Membership, asked: &Asked) -> Result<Option<Change>, Error> {
                     .then_some(Change::AddLearner(id, Intent::Replace(old))),
             }
         }
-        Asked::Remove(_)
-            if !now.contains(id) || (now.outgoing.contains(&id) && !now.voters.contains(&id)) =>
+        MemberRequest::Remove(_)
+            if !membership.contains(id)
+                || (membership.outgoing.contains(&id) && !membership.voters.contains(&id)) =>
         {
             None
         }
-        Asked::Remove(_) => Some(Change::Remove(id)),
+        MemberRequest::Remove(_) => Some(Change::Remove(id)),
     };
     Ok(step)
 }
 
-fn answer(
-    now: &Membership,
-    asked: &Asked,
+fn response(
+    membership: &Membership,
+    request: &MemberRequest,
     index: u64,
     at_rest: wire::ChangeStage,
 ) -> wire::ChangeMemberResponse {
     use wire::ChangeStage::{CatchingUp, Joint};
-    let id = newcomer(asked);
-    let (stage, next) = match now.learners.get(&id) {
+    let id = newcomer(request);
+    let (stage, next) = match membership.learners.get(&id) {
         Some(Intent::Promote) => (
             CatchingUp,
             "it is a learner, and becomes a voter once it has caught up and enough of the voters are up"
@@ -120,7 +121,7 @@ fn answer(
         Some(Intent::Replace(old)) => {
             (CatchingUp, format!("it is a learner, and replaces {old} once it has caught up"))
         }
-        _ if now.is_joint() => (
+        _ if membership.is_joint() => (
             Joint,
             "writes need a quorum of both the old and the new voters until the new ones have caught \
                      up"
@@ -132,18 +133,18 @@ fn answer(
 }
 
 /// The last index on a member's disk, as far as the leader `me` knows.
-pub(crate) fn durable(now: &EngineStatus, me: NodeId, id: NodeId) -> Option<u64> {
-    let peer = || now.peers.iter().find(|peer| peer.id == id && !peer.forgot);
-    if id == me { Some(now.durable) } else { peer()?.durable }
+pub(crate) fn durable(status: &EngineStatus, me: NodeId, id: NodeId) -> Option<u64> {
+    let peer = || status.peers.iter().find(|peer| peer.id == id && !peer.forgot);
+    if id == me { Some(status.durable) } else { peer()?.durable }
 }
 
 /// With one more voter, the responding voters must still be a majority if the new one fails at once. If not
 /// even all present voters would be one, as with a single voter, waiting gains nothing and the change is
 /// allowed.
-fn why_not_add(now: &EngineStatus, node: &Node, gets_on: impl Fn(NodeId) -> bool) -> Option<String> {
+fn why_not_add(status: &EngineStatus, node: &Node, is_working: impl Fn(NodeId) -> bool) -> Option<String> {
     let (up, down): (Vec<NodeId>, Vec<NodeId>) =
-        now.membership.voters.iter().copied().partition(|id| gets_on(*id));
-    let is_majority = |count: usize| 2 * count > now.membership.voters.len() + 1;
+        status.membership.voters.iter().copied().partition(|id| is_working(*id));
+    let is_majority = |count: usize| 2 * count > status.membership.voters.len() + 1;
     (!is_majority(up.len()) && is_majority(up.len() + down.len())).then(|| {
         format!(
             "the cluster would stop if the new voter failed, because these voters are off or cannot write to \
@@ -154,26 +155,27 @@ fn why_not_add(now: &EngineStatus, node: &Node, gets_on: impl Fn(NodeId) -> bool
     })
 }
 
-/// `gets_on`: whether a voter is up and its disk accepts writes.
+/// `is_working`: whether a voter is up and its disk accepts writes.
 fn why_not_remove(
-    now: &EngineStatus,
+    status: &EngineStatus,
     node: &Node,
     id: NodeId,
-    gets_on: impl Fn(NodeId) -> bool,
+    is_working: impl Fn(NodeId) -> bool,
 ) -> Option<String> {
     let (up, down): (Vec<NodeId>, Vec<NodeId>) =
-        now.membership.voters.iter().copied().partition(|other| gets_on(*other));
+        status.membership.voters.iter().copied().partition(|other| is_working(*other));
     let names = |ids: &[NodeId]| {
         format!("down, or unable to write to disk: {}", node.book.names(ids.iter().copied()))
     };
-    if !now.membership.has_quorum(&gets_on) {
+    if !status.membership.has_quorum(&is_working) {
         return Some(format!(
             "fewer than a quorum of the voters are working, and removing a member needs a quorum; {}",
             names(&down)
         ));
     }
     let others = |ids: &[NodeId]| ids.iter().copied().filter(|other| *other != id).collect::<Vec<_>>();
-    let (up, down) = (others(&up), others(&down));
+    let up = others(&up);
+    let down = others(&down);
     (up.len() <= down.len()).then(|| {
         let left = up.len() + down.len();
         format!(
@@ -185,44 +187,47 @@ fn why_not_remove(
 }
 
 /// Makes the change. This node must be the leader.
-pub async fn change_member(node: &Arc<Node>, asked: Asked) -> Result<wire::ChangeMemberResponse, Error> {
-    let now = led(node)?;
-    if let Asked::Remove(remove) = &asked {
+pub async fn change_member(
+    node: &Arc<Node>,
+    request: MemberRequest,
+) -> Result<wire::ChangeMemberResponse, Error> {
+    let status = leader_status(node)?;
+    if let MemberRequest::Remove(remove) = &request {
         // Removals are serialized, because each is checked against the voters that the previous one has left.
-        let turn = timeout(Duration::from_millis(BUSY_TIMEOUT_MS), node.removal.of_another.lock()).await;
-        let _turn =
-            turn.map_err(|_| not_executed(Reason::Busy, "another member is being removed; try again"))?;
-        can_do_without(node, NodeId(remove.node_id)).await?;
-        if remove.node_id == node.id.0 && led(node)?.membership.voters.len() > 1 {
-            return Err(leave_it_to_another(node).await);
+        let guard = timeout(BUSY_TIMEOUT, node.removal.of_another.lock()).await;
+        let _guard =
+            guard.map_err(|_| not_executed(Reason::Busy, "another member is being removed; try again"))?;
+        check_removal(node, NodeId(remove.node_id)).await?;
+        if remove.node_id == node.id.0 && leader_status(node)?.membership.voters.len() > 1 {
+            return Err(hand_over_for_removal(node).await);
         }
-        return change(node, &asked, None).await;
+        return change(node, &request, None).await;
     }
-    let (Asked::Add(wire::AddMember { address, .. }) | Asked::Replace(wire::ReplaceMember { address, .. })) =
-        &asked
+    let (MemberRequest::Add(wire::AddMember { address, .. })
+    | MemberRequest::Replace(wire::ReplaceMember { address, .. })) = &request
     else {
-        return take_in(node, &asked).await;
+        return add_or_promote(node, &request).await;
     };
     if !address.is_empty() {
         node.book.suggest(Address::from(address.clone()), Origin::Heard);
     }
-    let new = newcomer(&asked);
-    not_removed(node, new).await?;
-    if node.tls.current().is_some() && !now.membership.contains(new) {
+    let new = newcomer(&request);
+    check_not_removed(node, new).await?;
+    if node.tls.current().is_some() && !status.membership.contains(new) {
         // No member would connect to it, and the membership would wait for it for ever.
         let message = "the cluster is closed, and a board needs a token to join: run `rusty-kv token new` \
                        here, then run the command that it prints on that board";
         return Err(rejected(Reason::NotAdmitted, message));
     }
     // A mistyped id would stay in the membership for ever, although no such node exists.
-    if !now.membership.contains(new) && address.is_empty() && !is_pending(node, new) {
+    if !status.membership.contains(new) && address.is_empty() && !is_pending(node, new) {
         let message = format!("no node {new} is in sight; `rusty-kv discover` shows who is");
         return Err(rejected(Reason::UnknownNode, message));
     }
-    take_in(node, &asked).await
+    add_or_promote(node, &request).await
 }
 
-pub(crate) async fn not_removed(node: &Arc<Node>, id: NodeId) -> Result<(), Error> {
+pub(crate) async fn check_not_removed(node: &Arc<Node>, id: NodeId) -> Result<(), Error> {
     let state = node.state.get();
     let removed = spawn_blocking(move || state::is_removed(&*state, id)).await;
     if matches!(removed, Ok(Ok(true))) {
@@ -241,88 +246,97 @@ pub(crate) async fn not_removed(node: &Arc<Node>, id: NodeId) -> Result<(), Erro
 ///
 /// Recent contact with a voter is not enough, because it may have died since. Nor is a response, which a node
 /// also sends while its disk hangs. So the check writes an entry now and waits until it is on the voters' disks.
-async fn can_do_without(node: &Arc<Node>, id: NodeId) -> Result<(), Error> {
-    let before = led(node)?;
+async fn check_removal(node: &Arc<Node>, id: NodeId) -> Result<(), Error> {
+    let before = leader_status(node)?;
     if !before.membership.voters.contains(&id) || before.membership.voters.len() == 1 {
         return Ok(());
     }
-    unless(node, before, |now, gets_on| why_not_remove(now, node, id, gets_on)).await
+    check_working_voters(node, before, |status, is_working| why_not_remove(status, node, id, is_working))
+        .await
 }
 
 /// Makes the change, unless the node is too old, or it adds a voter while others are down: the Raft core
 /// would keep the new node waiting until they are back, and the operator would not know why.
-async fn take_in(node: &Arc<Node>, asked: &Asked) -> Result<wire::ChangeMemberResponse, Error> {
-    let before = led(node)?;
-    if next_step(&before.membership, asked)?.is_none() {
-        return change(node, asked, None).await;
+async fn add_or_promote(
+    node: &Arc<Node>,
+    request: &MemberRequest,
+) -> Result<wire::ChangeMemberResponse, Error> {
+    let before = leader_status(node)?;
+    if next_step(&before.membership, request)?.is_none() {
+        return change(node, request, None).await;
     }
-    let adds_voter = matches!(asked, Asked::Add(wire::AddMember { as_voter: true, .. }) | Asked::Promote(_));
+    let adds_voter = matches!(
+        request,
+        MemberRequest::Add(wire::AddMember { as_voter: true, .. }) | MemberRequest::Promote(_)
+    );
     if adds_voter {
-        unless(node, before, |now, gets_on| why_not_add(now, node, gets_on)).await?;
+        check_working_voters(node, before, |status, is_working| why_not_add(status, node, is_working))
+            .await?;
     }
-    let named = match asked {
-        Asked::Add(wire::AddMember { address, .. }) | Asked::Replace(wire::ReplaceMember { address, .. }) => {
-            Some(address.clone())
-        }
+    let named = match request {
+        MemberRequest::Add(wire::AddMember { address, .. })
+        | MemberRequest::Replace(wire::ReplaceMember { address, .. }) => Some(address.clone()),
         _ => None,
     };
     let named = named.filter(|address| !address.is_empty()).map(Address::from);
-    let turn = let_in(node, newcomer(asked), Newcomer::Unasked(named)).await?;
-    change(node, asked, Some(&turn)).await
+    let level_guard = check_newcomer(node, newcomer(request), LevelSource::ToProbe(named)).await?;
+    change(node, request, Some(&level_guard)).await
 }
 
 /// Returns an error if `why_not` gives a reason once it is known which voters are responding, that is,
 /// which are up and have disks that accept writes.
-async fn unless(
+async fn check_working_voters(
     node: &Arc<Node>,
     before: Arc<EngineStatus>,
     why_not: impl Fn(&EngineStatus, &dyn Fn(NodeId) -> bool) -> Option<String>,
 ) -> Result<(), Error> {
     let engine = &member(node)?.engine;
     let write =
-        engine.request(|reply| engine::Request::Write { command: nothing(), acks: None, login: None, reply });
+        engine.request(|reply| engine::Request::Write { command: no_op(), acks: None, login: None, reply });
     let write = write.map_err(|_| refused(node, Failure::Overloaded))?;
-    let not_taken = async {
+    let refusal = async {
         match write.await {
             Ok(Reply::NotExecuted(failure)) => failure,
             _ => pending().await,
         }
     };
-    let has_it = |now: &EngineStatus, other: NodeId| durable(now, node.id, other) > Some(before.last.index);
-    let why_not = |now: &EngineStatus| why_not(now, &|other| has_it(now, other));
+    let has_entry =
+        |status: &EngineStatus, other: NodeId| durable(status, node.id, other) > Some(before.last.index);
+    let why_not = |status: &EngineStatus| why_not(status, &|other| has_entry(status, other));
     let mut statuses = engine.watch();
-    let written = statuses.wait_for(|now| now.term != before.term || why_not(now).is_none());
+    let written = statuses.wait_for(|status| status.term != before.term || why_not(status).is_none());
     tokio::select! {
-        _ = timeout_at(Instant::now() + Duration::from_millis(BUSY_TIMEOUT_MS), written) => {}
-        failure = not_taken => return Err(refused(node, failure)),
+        _ = timeout_at(Instant::now() + BUSY_TIMEOUT, written) => {}
+        failure = refusal => return Err(refused(node, failure)),
     }
-    let now = led(node)?;
-    if now.term != before.term {
+    let status = leader_status(node)?;
+    if status.term != before.term {
         return Err(not_executed(
             Reason::LeaderChanged,
             "the leader changed while the others were asked whether they are up; try again",
         ));
     }
-    why_not(&now).map_or(Ok(()), |why| Err(rejected(Reason::WouldLoseQuorum, why)))
+    why_not(&status).map_or(Ok(()), |why| Err(rejected(Reason::WouldLoseQuorum, why)))
 }
 
-/// `turn`: present if the change admits a node.
+/// `level_guard`: present if the change admits a node.
 async fn change(
     node: &Arc<Node>,
-    asked: &Asked,
-    turn: Option<&Turn<'_>>,
+    request: &MemberRequest,
+    level_guard: Option<&LevelGuard<'_>>,
 ) -> Result<wire::ChangeMemberResponse, Error> {
-    let limit = Instant::now() + Duration::from_millis(BUSY_TIMEOUT_MS);
+    let limit = Instant::now() + BUSY_TIMEOUT;
     loop {
-        let now = led(node)?;
-        if turn.is_some_and(|turn| !turn.holds(&now)) {
+        let status = leader_status(node)?;
+        if level_guard.is_some_and(|level_guard| !level_guard.is_valid(&status)) {
             return Err(leader_changed());
         }
-        let Some(step) = next_step(&now.membership, asked)? else {
-            return Ok(answer(&now.membership, asked, 0, wire::ChangeStage::Unchanged));
+        let Some(step) = next_step(&status.membership, request)? else {
+            return Ok(response(&status.membership, request, 0, wire::ChangeStage::Unchanged));
         };
-        let removes_last_voter = matches!(step, Change::Remove(id) if now.membership.voters.iter().eq([&id]));
-        let reply = ask(node, Duration::from_millis(CHANGE_TIMEOUT_MS), |reply| engine::Request::Change {
+        let removes_last_voter =
+            matches!(step, Change::Remove(id) if status.membership.voters.iter().eq([&id]));
+        let reply = request_from_engine(node, CHANGE_TIMEOUT, |reply| engine::Request::Change {
             login: current_login::get(),
             change: step,
             reply,
@@ -330,11 +344,11 @@ async fn change(
         .await?;
         return match reply {
             Reply::Changed(id) => {
-                let now = membership_after(node, id.index).await.unwrap_or(now.membership.clone());
-                Ok(answer(&now, asked, id.index, wire::ChangeStage::Done))
+                let membership = membership_after(node, id.index).await.unwrap_or(status.membership.clone());
+                Ok(response(&membership, request, id.index, wire::ChangeStage::Done))
             }
             Reply::NotExecuted(Failure::Busy) if Instant::now() < limit => {
-                sleep(Duration::from_millis(BUSY_PAUSE_MS)).await;
+                sleep(BUSY_PAUSE).await;
                 continue;
             }
             Reply::NotExecuted(Failure::Invalid(_)) if removes_last_voter => Err(rejected(
@@ -355,15 +369,15 @@ async fn change(
 
 /// Hands the leadership over, so that another node makes the change. A leader that removed itself would strand
 /// clients with writes in flight.
-async fn leave_it_to_another(node: &Arc<Node>) -> Error {
+async fn hand_over_for_removal(node: &Arc<Node>) -> Error {
     let Some(member) = node.member() else { return not_leader(node, None) };
-    match member.engine.hand_over(Duration::from_millis(BUSY_TIMEOUT_MS)).await {
+    match member.engine.hand_over(BUSY_TIMEOUT).await {
         Ok(leader) => not_leader(node, Some(leader)),
-        Err(NoHeir::Nobody) => not_executed(
+        Err(HandOverError::Nobody) => not_executed(
             Reason::NotCaughtUp,
             "no other voter can take over the lead to remove this one; try again",
         ),
-        Err(NoHeir::TooSlow) => {
+        Err(HandOverError::TooSlow) => {
             not_executed(Reason::Busy, "no other voter has taken over the lead yet; try again")
         }
     }
@@ -372,14 +386,12 @@ async fn leave_it_to_another(node: &Arc<Node>) -> Error {
 /// The membership, once this node's status has reached `index`.
 async fn membership_after(node: &Arc<Node>, index: u64) -> Option<Membership> {
     let mut statuses = member(node).ok()?.engine.watch();
-    let status = timeout_at(
-        Instant::now() + Duration::from_millis(CHANGE_TIMEOUT_MS),
-        statuses.wait_for(|status| status.commit >= index),
-    );
+    let status =
+        timeout_at(Instant::now() + CHANGE_TIMEOUT, statuses.wait_for(|status| status.commit >= index));
     Some(status.await.ok()?.ok()?.membership.clone())
 }
 
-pub(crate) async fn ask(
+pub(crate) async fn request_from_engine(
     node: &Arc<Node>,
     limit: Duration,
     make: impl FnOnce(ReplyTo) -> engine::Request,

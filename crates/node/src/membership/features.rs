@@ -8,7 +8,7 @@
 //! - every node that receives the leader's log counts, including those joining or leaving. Each must have
 //!   reported its level on its current stream. So the level waits for members that are off: their boards may come
 //!   back with any version;
-//! - raising the level and admitting nodes are mutually exclusive: each needs the `Turn`. A turn starts once the
+//! - raising the level and admitting nodes are mutually exclusive: each needs the `LevelGuard`. It is granted once the
 //!   leader's whole log is applied here, because an earlier change may still take effect after its caller has
 //!   stopped waiting.
 
@@ -30,9 +30,9 @@ use crate::{
 };
 
 /// Poll interval until this node's own level is active.
-const PERIOD_MS: u64 = 1_000;
-/// How long to wait for another turn to end.
-const TURN_TIMEOUT_MS: u64 = 5_000;
+const PERIOD: Duration = Duration::from_secs(1);
+/// How long to wait for another holder to release the lock.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether this level is active. A node that has just started reads it from its log, so the call may have to wait
 /// until the node has caught up.
@@ -41,42 +41,43 @@ pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Error> {
         return Ok(true);
     }
     read_barrier(node).await?;
-    let (looking, state) = (node.clone(), node.state.get());
-    Ok(blocking(move || looking.features.look(&*state)).await? >= level)
+    let own_node = node.clone();
+    let state = node.state.get();
+    Ok(blocking(move || own_node.features.reload(&*state)).await? >= level)
 }
 
 /// The exclusive right, on this node, to raise the level or to admit a node.
 #[derive(Debug)]
-pub struct Turn<'a> {
-    _alone: MutexGuard<'a, ()>,
+pub struct LevelGuard<'a> {
+    _guard: MutexGuard<'a, ()>,
     /// The active level.
     pub level: u32,
     /// The term in which that is certain; `None` if the level cannot rise while this node is a member.
     term: Option<Term>,
 }
 
-impl Turn<'_> {
+impl LevelGuard<'_> {
     /// Whether the level is still the same. Another leader may have raised it.
-    pub fn holds(&self, now: &EngineStatus) -> bool {
-        self.term.is_none_or(|term| term == now.term)
+    pub fn is_valid(&self, status: &EngineStatus) -> bool {
+        self.term.is_none_or(|term| term == status.term)
     }
 }
 
-/// Waits for the turn. This node must be the leader.
-pub async fn take_turn(node: &Arc<Node>) -> Result<Turn<'_>, Error> {
-    let turn = timeout(Duration::from_millis(TURN_TIMEOUT_MS), node.features.turn.lock()).await;
-    let _alone = turn.map_err(|_| not_executed(Reason::Busy, "another node is being added; try again"))?;
+/// Waits for the lock on the level. This node must be the leader.
+pub async fn lock_level(node: &Arc<Node>) -> Result<LevelGuard<'_>, Error> {
+    let locked = timeout(LOCK_TIMEOUT, node.features.level_lock.lock()).await;
+    let _guard = locked.map_err(|_| not_executed(Reason::Busy, "another node is being added; try again"))?;
     let level = node.features.level();
     if level >= LEVEL {
-        return Ok(Turn { _alone, level, term: None });
+        return Ok(LevelGuard { _guard, level, term: None });
     }
     let engine = &member(node)?.engine;
     let term = engine.status().term;
     // Once this is applied, so is everything before it in the log.
-    write(node, nothing(), None).await.map_err(not_begun)?;
+    write(node, no_op(), None).await.map_err(not_begun)?;
     let level = state::level(&*node.state.get()).map_err(|error| unreadable(&error))?;
-    let turn = Turn { _alone, level, term: Some(term) };
-    if turn.holds(&engine.status()) { Ok(turn) } else { Err(leader_changed()) }
+    let level_guard = LevelGuard { _guard, level, term: Some(term) };
+    if level_guard.is_valid(&engine.status()) { Ok(level_guard) } else { Err(leader_changed()) }
 }
 
 pub fn leader_changed() -> Error {
@@ -94,7 +95,7 @@ fn not_begun(status: Error) -> Error {
 }
 
 /// A write that has no effect on any state.
-pub fn nothing() -> Command {
+pub fn no_op() -> Command {
     let key = Key::new("-").expect("a byte is enough for a key");
     Command {
         session: None,
@@ -105,10 +106,10 @@ pub fn nothing() -> Command {
 
 /// Follows the active level, and raises it while this node is the leader. Ends when this node's own level
 /// is active.
-pub async fn keep_level(node: Arc<Node>) {
+pub async fn raise_level_when_supported(node: Arc<Node>) {
     while !node.is_stopping() {
         // Read errors are left for other readers of the state to report.
-        let _ = node.features.look(&*node.state.get());
+        let _ = node.features.reload(&*node.state.get());
         if node.features.level() >= LEVEL {
             return;
         }
@@ -117,38 +118,41 @@ pub async fn keep_level(node: Arc<Node>) {
             Ok(false) => {}
             Err(status) => log::debug!(reason = status.message(); "the feature level was not raised"),
         }
-        sleep(Duration::from_millis(PERIOD_MS)).await;
+        sleep(PERIOD).await;
     }
 }
 
 /// Raises the level to the highest that all members support. Returns whether it increased.
 async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
     let Some(member) = node.member() else { return Ok(false) };
-    let higher_than = |active: u32, now: &EngineStatus| -> Result<Option<u32>, Error> {
-        if !now.settled_leader || now.changing {
+    let higher_than = |active: u32, status: &EngineStatus| -> Result<Option<u32>, Error> {
+        if !status.settled_leader || status.changing {
             return Ok(None);
         }
-        Ok(Some(understood_by_all(node, now)?).filter(|level| *level > active))
+        Ok(Some(supported_by_all(node, status)?).filter(|level| *level > active))
     };
     if higher_than(node.features.level(), &member.engine.status())?.is_none() {
         return Ok(false);
     }
-    let turn = take_turn(node).await?;
-    let now = member.engine.status();
-    let Some(level) = higher_than(turn.level, &now)?.filter(|_| turn.holds(&now)) else { return Ok(false) };
+    let level_guard = lock_level(node).await?;
+    let status = member.engine.status();
+    let Some(level) = higher_than(level_guard.level, &status)?.filter(|_| level_guard.is_valid(&status))
+    else {
+        return Ok(false);
+    };
     write(node, Command { session: None, operation: Operation::Level(level), origin: None }, None).await?;
     log::info!(level; "all members understand this feature level; it is active");
     Ok(true)
 }
 
 /// The highest level supported by every node that receives this leader's log.
-fn understood_by_all(node: &Node, now: &EngineStatus) -> Result<u32, Error> {
-    // The status lags and may lack the newest member. During a turn, the state has it.
+fn supported_by_all(node: &Node, status: &EngineStatus) -> Result<u32, Error> {
+    // The status lags and may lack the newest member. While the level is locked, the state has it.
     let applied = state::membership(&*node.state.get()).map_err(|error| unreadable(&error))?;
     let applied = applied.map(|(_, membership)| membership).unwrap_or_default();
     // A leader's peers include removed members that have yet to learn of their removal.
-    let peers = now.peers.iter().map(|peer| peer.id);
-    let receivers = now.membership.members().chain(applied.members()).chain(peers);
+    let peers = status.peers.iter().map(|peer| peer.id);
+    let receivers = status.membership.members().chain(applied.members()).chain(peers);
     Ok(common_level(receivers.filter(|id| *id != node.id), |id| node.book.streams.level_of(id)))
 }
 
@@ -184,19 +188,20 @@ mod tests {
     use storage::MemState;
 
     use super::*;
-    use crate::shared::feature_level::Features;
+    use crate::live_state::feature_level::FeatureLevel;
 
     #[test]
     fn a_look_at_the_state_is_remembered_and_an_older_state_lowers_nothing() {
-        let (features, state) = (Features::default(), MemState::new());
-        assert_eq!(features.look(&state).unwrap(), 0);
+        let features = FeatureLevel::default();
+        let state = MemState::new();
+        assert_eq!(features.reload(&state).unwrap(), 0);
         let raise: Command = Command { session: None, operation: Operation::Level(LEVEL), origin: None };
         let entry = Entry { id: LogId::new(Term(1), 1), payload: Payload::Command(raise.encode().into()) };
         state::apply(&state, &[entry]).unwrap();
         assert_eq!(features.level(), 0);
-        assert_eq!(features.look(&state).unwrap(), LEVEL);
+        assert_eq!(features.reload(&state).unwrap(), LEVEL);
         assert_eq!(features.level(), LEVEL);
-        features.look(&MemState::new()).unwrap();
+        features.reload(&MemState::new()).unwrap();
         assert_eq!(features.level(), LEVEL);
     }
 

@@ -10,7 +10,7 @@ use raft::NodeId;
 
 use replica::levels;
 
-use super::features::{Turn, take_turn};
+use super::features::{LevelGuard, lock_level};
 use crate::{
     Error, Node,
     address_book::Address,
@@ -25,39 +25,43 @@ pub const UPGRADE: &str =
 
 /// The source of a node's feature level.
 #[derive(Clone, Debug)]
-pub enum Newcomer {
+pub enum LevelSource {
     /// The node itself has just reported its level.
     Reported(u32),
     /// The node has to be asked. An operator may have named its address.
-    Unasked(Option<Address>),
+    ToProbe(Option<Address>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LevelCheck {
-    Welcome,
+    Supported,
     TooOld,
-    Unheard,
+    Unknown,
 }
 
-/// Checks that a node may become a member, or a learner a voter. The caller keeps the turn until the change is
+/// Checks that a node may become a member, or a learner a voter. The caller keeps the guard until the change is
 /// committed, so that the level is not raised in between. This node must be the leader.
-pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<Turn<'_>, Error> {
-    let turn = take_turn(node).await?;
+pub async fn check_newcomer(
+    node: &Arc<Node>,
+    id: NodeId,
+    newcomer: LevelSource,
+) -> Result<LevelGuard<'_>, Error> {
+    let level_guard = lock_level(node).await?;
     let is_member = member(node)?.engine.status().membership.contains(id);
     let level = match newcomer {
-        Newcomer::Reported(level) => Some(level),
-        Newcomer::Unasked(_) if is_member => node.book.level_of(id),
-        Newcomer::Unasked(_) if turn.level == levels::BASE => None,
-        Newcomer::Unasked(named) => identify(node, id, named).await.map(|identity| identity.level),
+        LevelSource::Reported(level) => Some(level),
+        LevelSource::ToProbe(_) if is_member => node.book.level_of(id),
+        LevelSource::ToProbe(_) if level_guard.level == levels::BASE => None,
+        LevelSource::ToProbe(named) => identify(node, id, named).await.map(|identity| identity.level),
     };
     let name = || node.book.name_of(id).unwrap_or_else(|| format!("node {id}"));
-    match judge(turn.level, level, is_member) {
-        LevelCheck::Welcome => Ok(turn),
+    match check_level(level_guard.level, level, is_member) {
+        LevelCheck::Supported => Ok(level_guard),
         LevelCheck::TooOld => {
             let message = format!("{} is too old for what this cluster writes by now; {UPGRADE}", name());
             Err(rejected(Reason::ProtocolVersion, message))
         }
-        LevelCheck::Unheard => {
+        LevelCheck::Unknown => {
             let message = "does not answer, and its version may be too old for this cluster; start it";
             Err(not_executed(Reason::UnknownNode, format!("{} {message}", name())))
         }
@@ -65,12 +69,12 @@ pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<
 }
 
 /// `reported`: the level that the node understands, if it is known.
-fn judge(active: u32, reported: Option<u32>, is_member: bool) -> LevelCheck {
+fn check_level(active: u32, reported: Option<u32>, is_member: bool) -> LevelCheck {
     match reported {
         Some(level) if level < active => LevelCheck::TooOld,
         // A member that is off has received everything until now, so it understood the level once.
-        None if active > 0 && !is_member => LevelCheck::Unheard,
-        _ => LevelCheck::Welcome,
+        None if active > 0 && !is_member => LevelCheck::Unknown,
+        _ => LevelCheck::Supported,
     }
 }
 
@@ -81,16 +85,20 @@ mod tests {
     #[test]
     fn nobody_comes_in_who_would_end_on_the_log() {
         for (active, reported, is_member, expected) in [
-            (0, Some(0), false, LevelCheck::Welcome),
-            (0, None, false, LevelCheck::Welcome),
+            (0, Some(0), false, LevelCheck::Supported),
+            (0, None, false, LevelCheck::Supported),
             (1, Some(0), false, LevelCheck::TooOld),
-            (1, None, false, LevelCheck::Unheard),
-            (1, Some(1), false, LevelCheck::Welcome),
-            (1, Some(2), false, LevelCheck::Welcome),
+            (1, None, false, LevelCheck::Unknown),
+            (1, Some(1), false, LevelCheck::Supported),
+            (1, Some(2), false, LevelCheck::Supported),
             (1, Some(0), true, LevelCheck::TooOld),
-            (1, None, true, LevelCheck::Welcome),
+            (1, None, true, LevelCheck::Supported),
         ] {
-            assert_eq!(judge(active, reported, is_member), expected, "{active} {reported:?} {is_member}");
+            assert_eq!(
+                check_level(active, reported, is_member),
+                expected,
+                "{active} {reported:?} {is_member}"
+            );
         }
     }
 }

@@ -7,7 +7,7 @@ use raft::NodeId;
 use crate::{Node, address_book::Address, convert::Identity};
 
 /// Nodes that answered within this time are shown as waiting to join.
-const PENDING_FRESH_MS: u64 = 10_000;
+const PENDING_MAX_AGE: Duration = Duration::from_secs(10);
 
 /// Whether a node that is not a member was seen recently.
 pub fn is_pending(node: &Node, id: NodeId) -> bool {
@@ -22,8 +22,8 @@ pub fn pending_nodes(node: &Node) -> Vec<Identity> {
 
 /// Discovered nodes that are not members, each listed once, however it was found.
 pub fn outside(node: &Node) -> BTreeMap<NodeId, (Address, Identity)> {
-    let fresh = Duration::from_millis(PENDING_FRESH_MS);
-    let everybody = node.book.callers(fresh).into_iter().chain(node.book.seen(fresh, false));
+    let everybody =
+        node.book.callers(PENDING_MAX_AGE).into_iter().chain(node.book.recently_seen(PENDING_MAX_AGE, false));
     let status = node.member().map(|member| (member.cluster_id, member.engine.status()));
     // The book may still hold what a member said about itself before it became one.
     let is_member =

@@ -29,7 +29,7 @@ use tokio::time::timeout;
 
 use super::{
     board,
-    newcomers::{Newcomer, let_in},
+    newcomers::{LevelSource, check_newcomer},
     pending::pending_nodes,
 };
 use crate::{
@@ -37,20 +37,20 @@ use crate::{
     engine::{EngineStatus, Request},
 };
 
-const PERIOD_MS: u64 = 1_000;
+const PERIOD: Duration = Duration::from_secs(1);
 /// How long to wait for the commit of a change. It may still take effect afterwards.
-const CHANGE_TIMEOUT_MS: u64 = 10_000;
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A node with contact this recent counts as alive.
-const ALIVE_MS: u64 = 30_000;
+const ALIVE_WITHIN: Duration = Duration::from_secs(30);
 /// A voter silent for this long may be down: one that is up responds far more often.
-const QUIET_MS: u64 = 2_000;
+const QUIET_AFTER: Duration = Duration::from_secs(2);
 
 /// Runs until the node stops.
 pub async fn replace_failed_voters(node: Arc<Node>) {
     let Some(replace_after) = node.config.replace_after else { return };
     let mut leads_since = None;
     while !node.is_stopping() {
-        tokio::time::sleep(Duration::from_millis(PERIOD_MS)).await;
+        tokio::time::sleep(PERIOD).await;
         let Some(member) = node.member() else { continue };
         let status = member.engine.status();
         if status.role != RoleName::Leader || !status.settled_leader {
@@ -58,13 +58,14 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
             continue;
         }
         let led = leads_since.get_or_insert_with(Instant::now).elapsed();
-        let next_change =
-            || (Look { node: &node, status: &member.engine.status(), led, replace_after }).next_change();
+        let next_change = || {
+            (MembersView { node: &node, status: &member.engine.status(), led, replace_after }).next_change()
+        };
         let Some(change) = next_change() else { continue };
-        let _turn = match newcomer(change) {
+        let _level_guard = match newcomer(change) {
             None => None,
-            Some(id) => match let_in(&node, id, Newcomer::Unasked(None)).await {
-                Ok(turn) if turn.holds(&member.engine.status()) => Some(turn),
+            Some(id) => match check_newcomer(&node, id, LevelSource::ToProbe(None)).await {
+                Ok(level_guard) if level_guard.is_valid(&member.engine.status()) => Some(level_guard),
                 Ok(_) => continue,
                 Err(status) => {
                     log::debug!(node:% = id, reason = status.message(); "it replaces no voter yet");
@@ -79,7 +80,7 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
         let Ok(answer) = member.engine.request(|reply| Request::Change { change, login: None, reply }) else {
             continue;
         };
-        let answer = timeout(Duration::from_millis(CHANGE_TIMEOUT_MS), answer).await;
+        let answer = timeout(CHANGE_TIMEOUT, answer).await;
         if let Ok(Ok(Reply::Changed(_))) = answer {
             log_change(change);
         }
@@ -120,7 +121,7 @@ fn log_change(change: Change) {
 }
 
 /// The leader's view of the members.
-struct Look<'a> {
+struct MembersView<'a> {
     node: &'a Node,
     status: &'a EngineStatus,
     /// How long this node has led.
@@ -128,20 +129,21 @@ struct Look<'a> {
     replace_after: Duration,
 }
 
-impl Look<'_> {
+impl MembersView<'_> {
     fn next_change(&self) -> Option<Change> {
         if self.status.changing {
             return None;
         }
-        self.returned().or_else(|| self.given_up())
+        self.replace_wiped_board().or_else(|| self.replace_gone_learner())
     }
 
     /// How long a member has been silent. The time before this node became leader does not count, because
     /// this node cannot know about it.
     fn silence(&self, id: NodeId) -> Duration {
-        match id == self.node.id {
-            true => Duration::ZERO,
-            false => self.node.book.since_contact(id).map_or(self.led, |since| since.min(self.led)),
+        if id == self.node.id {
+            Duration::ZERO
+        } else {
+            self.node.book.since_contact(id).map_or(self.led, |since| since.min(self.led))
         }
     }
 
@@ -149,8 +151,8 @@ impl Look<'_> {
         self.silence(id) >= self.replace_after
     }
 
-    fn lives(&self, id: NodeId) -> bool {
-        self.silence(id) < self.replace_after.min(Duration::from_millis(ALIVE_MS))
+    fn is_alive(&self, id: NodeId) -> bool {
+        self.silence(id) < self.replace_after.min(ALIVE_WITHIN)
     }
 
     /// Whether a member understands what the cluster writes, as far as is known.
@@ -159,7 +161,7 @@ impl Look<'_> {
     }
 
     /// Replaces a silent voter whose board now runs a new node.
-    fn returned(&self) -> Option<Change> {
+    fn replace_wiped_board(&self) -> Option<Change> {
         let members = &self.status.membership;
         // A node whose version is too old must not block the others.
         let active = self.node.features.level();
@@ -169,45 +171,45 @@ impl Look<'_> {
         let learners = members
             .learners
             .iter()
-            .filter(|(id, intent)| **intent == Intent::Stay && self.lives(**id) && self.is_current(**id));
+            .filter(|(id, intent)| **intent == Intent::Stay && self.is_alive(**id) && self.is_current(**id));
         let newcomers: Vec<(NodeId, u64)> =
             blank.chain(learners.filter_map(|(id, _)| Some((*id, board::of(self.node, *id)?)))).collect();
         let is_sole = |hint: u64| newcomers.iter().filter(|(_, other)| *other == hint).count() == 1;
         let returned = newcomers.iter().filter(|(_, hint)| is_sole(*hint)).filter_map(|(new, hint)| {
-            let another_lives = |id| id != *new && self.lives(id);
-            let old = board::earlier_self(self.node, members, *hint, |id| self.is_gone(id), another_lives)?;
+            let another_lives = |id| id != *new && self.is_alive(id);
+            let old = board::predecessor(self.node, members, *hint, |id| self.is_gone(id), another_lives)?;
             Some((old, *new))
         });
         returned.min().map(|(old, new)| Change::AddLearner(new, Intent::Replace(old)))
     }
 
     /// Reassigns the voter slot of a learner that is gone.
-    fn given_up(&self) -> Option<Change> {
+    fn replace_gone_learner(&self) -> Option<Change> {
         let wanted = || Some(state::trust(&*self.node.state.get()).ok()??.voters_wanted.into());
-        pass_on(
+        reassign_slot(
             &self.status.membership,
             wanted,
             |id| self.is_gone(id),
-            |id| self.lives(id) && !self.has_returned(id) && self.is_current(id),
+            |id| self.is_alive(id) && !self.has_returned(id) && self.is_current(id),
         )
     }
 
     /// Whether this learner may have been a voter that is silent now, and is then meant to take that voter's
     /// slot. The mere possibility counts, so no other member contradicts it.
     fn has_returned(&self, id: NodeId) -> bool {
-        let is_quiet = |old| self.silence(old) >= Duration::from_millis(QUIET_MS);
+        let is_quiet = |old| self.silence(old) >= QUIET_AFTER;
         let Some(hint) = board::of(self.node, id) else { return false };
-        board::earlier_self(self.node, &self.status.membership, hint, is_quiet, |_| false).is_some()
+        board::predecessor(self.node, &self.status.membership, hint, is_quiet, |_| false).is_some()
     }
 }
 
 /// First another learner takes the slot, then the learner that had it loses it. `wanted`: how many voters
 /// the cluster should have; `None` in an open cluster.
-fn pass_on(
+fn reassign_slot(
     members: &Membership,
     wanted: impl FnOnce() -> Option<usize>,
     is_gone: impl Fn(NodeId) -> bool,
-    lives: impl Fn(NodeId) -> bool,
+    is_alive: impl Fn(NodeId) -> bool,
 ) -> Option<Change> {
     let learners =
         |meant| members.learners.iter().filter(move |(_, intent)| **intent == meant).map(|(id, _)| *id);
@@ -216,7 +218,7 @@ fn pass_on(
     if members.voters.len() + coming.len() >= wanted()? {
         return Some(Change::AddLearner(*gone, Intent::Stay));
     }
-    learners(Intent::Stay).find(|id| lives(*id)).map(Change::Promote)
+    learners(Intent::Stay).find(|id| is_alive(*id)).map(Change::Promote)
 }
 
 #[cfg(test)]
@@ -226,14 +228,15 @@ mod tests {
     #[test]
     fn slot_passes_from_a_silent_learner_to_a_live_one() {
         let [one, two, gone, spare] = [1, 2, 3, 4].map(NodeId);
-        let next = |members: &Membership| pass_on(members, || Some(3), |id| id == gone, |id| id != gone);
+        let next =
+            |members: &Membership| reassign_slot(members, || Some(3), |id| id == gone, |id| id != gone);
         let mut members = Membership::of_voters([one, two]);
         members.learners.insert(gone, Intent::Promote);
         assert_eq!(next(&members), None, "nobody else needs it");
         members.learners.insert(spare, Intent::Stay);
-        assert_eq!(pass_on(&members, || Some(3), |_| false, |_| true), None, "it is only slow");
+        assert_eq!(reassign_slot(&members, || Some(3), |_| false, |_| true), None, "it is only slow");
         assert_eq!(
-            pass_on(&members, || Some(3), |id| id == gone, |_| false),
+            reassign_slot(&members, || Some(3), |id| id == gone, |_| false),
             None,
             "the other one is silent as well"
         );

@@ -7,7 +7,7 @@ use replica::state::BucketUsage;
 use super::written;
 use crate::{
     Node, VERSION,
-    counters::durations::{Durations, Tally},
+    counters::durations::{DurationHistogram, HistogramTotals},
     engine::{EngineStatus, PeerStatus},
 };
 
@@ -19,7 +19,7 @@ pub struct Family {
     pub labels: &'static [&'static str],
     /// One line of explanation for people who write queries.
     pub help: &'static str,
-    pub(super) read: fn(&Look) -> Vec<Sample>,
+    pub(super) read: fn(&MetricsSnapshot) -> Vec<Sample>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,11 +49,11 @@ pub struct Sample {
 
 pub enum Value {
     Number(u64),
-    Durations(Tally),
+    Histogram(HistogramTotals),
 }
 
 /// A node at one point in time.
-pub struct Look<'a> {
+pub struct MetricsSnapshot<'a> {
     node: &'a Node,
     /// `None` if the node belongs to no cluster.
     status: Option<Arc<EngineStatus>>,
@@ -72,7 +72,7 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Gauge,
         labels: &[],
         help: "1 if the node belongs to a cluster, 0 while it waits to form or to enter one.",
-        read: |look| one(look.status.is_some()),
+        read: |snapshot| one(snapshot.status.is_some()),
     },
     Family {
         name: "rusty_kv_alert",
@@ -80,8 +80,8 @@ pub static FAMILIES: [Family; 42] = [
         labels: &["alert", "subject", "severity"],
         help: "1 for each current alert. Cameras are not named: their subject is empty, and the value is \
                their number.",
-        read: |look| {
-            look.node.alerts.gauges().into_iter().map(|(labels, count)| labelled(labels, count)).collect()
+        read: |snapshot| {
+            snapshot.node.alerts.gauges().into_iter().map(|(labels, count)| labelled(labels, count)).collect()
         },
     },
     Family {
@@ -89,63 +89,63 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Gauge,
         labels: &[],
         help: "1 if the node knows who leads; without a leader nothing is read or written.",
-        read: |look| look.member(|status| status.leader.is_some().into()),
+        read: |snapshot| snapshot.member(|status| status.leader.is_some().into()),
     },
     Family {
         name: "rusty_kv_is_leader",
         kind: Kind::Gauge,
         labels: &[],
         help: "1 if the node leads.",
-        read: |look| look.member(|status| (status.leader == Some(status.id)).into()),
+        read: |snapshot| snapshot.member(|status| (status.leader == Some(status.id)).into()),
     },
     Family {
         name: "rusty_kv_leader_changes_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Leader changes seen by this node.",
-        read: |look| one(look.node.counts.leader_changes.get()),
+        read: |snapshot| one(snapshot.node.counts.leader_changes.get()),
     },
     Family {
         name: "rusty_kv_term",
         kind: Kind::Gauge,
         labels: &[],
         help: "The Raft term; it increases with each election.",
-        read: |look| look.member(|status| status.term.0),
+        read: |snapshot| snapshot.member(|status| status.term.0),
     },
     Family {
         name: "rusty_kv_voters",
         kind: Kind::Gauge,
         labels: &[],
         help: "Voting members; more than half of them must be up.",
-        read: |look| look.member(|status| status.membership.voters.len() as u64),
+        read: |snapshot| snapshot.member(|status| status.membership.voters.len() as u64),
     },
     Family {
         name: "rusty_kv_last_index",
         kind: Kind::Gauge,
         labels: &[],
         help: "The last entry in this node's log.",
-        read: |look| look.member(|status| status.last.index),
+        read: |snapshot| snapshot.member(|status| status.last.index),
     },
     Family {
         name: "rusty_kv_commit_index",
         kind: Kind::Gauge,
         labels: &[],
         help: "The last entry known here to be on the disks of a majority.",
-        read: |look| look.member(|status| status.commit),
+        read: |snapshot| snapshot.member(|status| status.commit),
     },
     Family {
         name: "rusty_kv_applied_index",
         kind: Kind::Gauge,
         labels: &[],
         help: "The last entry that this node's state includes.",
-        read: |look| look.member(|status| status.applied),
+        read: |snapshot| snapshot.member(|status| status.applied),
     },
     Family {
         name: "rusty_kv_proposals_pending",
         kind: Kind::Gauge,
         labels: &[],
         help: "Writes that this node took as leader and that wait for their commit.",
-        read: |look| look.member(|status| status.proposals as u64),
+        read: |snapshot| snapshot.member(|status| status.proposals as u64),
     },
     Family {
         name: "rusty_kv_proposals_failed_total",
@@ -153,8 +153,8 @@ pub static FAMILIES: [Family; 42] = [
         labels: &["outcome"],
         help: "Write requests that were not executed, or whose outcome is unknown; those sent on to the \
                leader do not count.",
-        read: |look| {
-            let counts = &look.node.counts;
+        read: |snapshot| {
+            let counts = &snapshot.node.counts;
             vec![
                 labelled(["not_executed"], counts.writes_not_executed.get()),
                 labelled(["unknown"], counts.writes_unknown.get()),
@@ -167,8 +167,8 @@ pub static FAMILIES: [Family; 42] = [
         labels: &["request"],
         help: "Requests carried out by this node, from their arrival to their answer: read, write, and \
                upload with the time that its bytes took to arrive.",
-        read: |look| {
-            let counts = &look.node.counts;
+        read: |snapshot| {
+            let counts = &snapshot.node.counts;
             vec![
                 durations(["read"], &counts.reads),
                 durations(["write"], &counts.writes),
@@ -182,21 +182,21 @@ pub static FAMILIES: [Family; 42] = [
         labels: &[],
         help: "How long the disk took to write entries of the log and to sync them (fsync); every write \
                waits for it on a majority of the nodes.",
-        read: |look| vec![durations([], &look.node.counts.log_syncs)],
+        read: |snapshot| vec![durations([], &snapshot.node.counts.log_syncs)],
     },
     Family {
         name: "rusty_kv_peer_lag_entries",
         kind: Kind::Gauge,
         labels: &["peer", "name"],
         help: "Reported by the leader: entries that a member's disk lacks.",
-        read: |look| look.peers(|status, peer| Some(status.last.index.saturating_sub(peer.durable?))),
+        read: |snapshot| snapshot.peers(|status, peer| Some(status.last.index.saturating_sub(peer.durable?))),
     },
     Family {
         name: "rusty_kv_peer_silent_seconds",
         kind: Kind::Gauge,
         labels: &["peer", "name"],
         help: "Reported by the leader: time since a member was last heard.",
-        read: |look| look.peers(|_, peer| Some(look.since_contact(peer).as_secs())),
+        read: |snapshot| snapshot.peers(|_, peer| Some(snapshot.since_contact(peer).as_secs())),
     },
     Family {
         name: "rusty_kv_peer_suspect",
@@ -204,14 +204,14 @@ pub static FAMILIES: [Family; 42] = [
         labels: &["peer", "name"],
         help: "Reported by the leader: 1 if a member's disk has lost what it had acknowledged, so that it is not \
                counted any more.",
-        read: |look| look.peers(|_, peer| Some(peer.forgot.into())),
+        read: |snapshot| snapshot.peers(|_, peer| Some(peer.forgot.into())),
     },
     Family {
         name: "rusty_kv_states_differ",
         kind: Kind::Gauge,
         labels: &[],
         help: "1 if the members' data differ and no majority agrees on what is right.",
-        read: |look| one(!look.node.alarm().is_empty()),
+        read: |snapshot| one(!snapshot.node.alarm().is_empty()),
     },
     Family {
         name: "rusty_kv_disk_written_bytes_total",
@@ -219,11 +219,12 @@ pub static FAMILIES: [Family; 42] = [
         labels: &["purpose"],
         help: "Bytes written to the disk: log (Raft entries), state (the database, including compactions), \
                blobs (large values).",
-        read: |look| {
+        read: |snapshot| {
             // The names that the engine and RocksDB give their threads.
             let threads =
                 [("log", written::by_threads("persist")), ("state", written::by_threads("rocksdb:"))];
-            let counted = threads.into_iter().chain([("blobs", Some(look.node.blobs.files.written_bytes()))]);
+            let counted =
+                threads.into_iter().chain([("blobs", Some(snapshot.node.blobs.files.written_bytes()))]);
             counted.filter_map(|(purpose, bytes)| Some(labelled([purpose], bytes?))).collect()
         },
     },
@@ -232,14 +233,14 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Gauge,
         labels: &[],
         help: "Free space on the file system of the data directory.",
-        read: |look| one(look.node.disk.space.borrow().free_bytes),
+        read: |snapshot| one(snapshot.node.disk.space.borrow().free_bytes),
     },
     Family {
         name: "rusty_kv_disk_low_mark_bytes",
         kind: Kind::Gauge,
         labels: &[],
         help: "Free space below which the node takes no new data.",
-        read: |look| one(look.node.disk.space.borrow().low_mark_bytes),
+        read: |snapshot| one(snapshot.node.disk.space.borrow().low_mark_bytes),
     },
     Family {
         name: "rusty_kv_disk_full_seconds",
@@ -247,70 +248,70 @@ pub static FAMILIES: [Family; 42] = [
         labels: &[],
         help: "Time until the free space reaches the low mark, at the rate of the last hours. Absent while \
                that is unknown or years away.",
-        read: |look| look.node.disk.full_in_s().into_iter().flat_map(one).collect(),
+        read: |snapshot| snapshot.node.disk.full_in_s().into_iter().flat_map(one).collect(),
     },
     Family {
         name: "rusty_kv_log_bytes",
         kind: Kind::Gauge,
         labels: &[],
         help: "Disk space used by the log; some of it is kept for boards that were off.",
-        read: |look| one(look.node.disk.log_bytes()),
+        read: |snapshot| one(snapshot.node.disk.log_bytes()),
     },
     Family {
         name: "rusty_kv_blobs_missing",
         kind: Kind::Gauge,
         labels: &[],
         help: "Large values that this node lacks and fetches from others.",
-        read: |look| one(look.node.blobs.missing()),
+        read: |snapshot| one(snapshot.node.blobs.missing()),
     },
     Family {
         name: "rusty_kv_blobs_lost",
         kind: Kind::Gauge,
         labels: &[],
         help: "Large values that this node lacks and no voter has.",
-        read: |look| one(look.node.blobs.lost().len() as u64),
+        read: |snapshot| one(snapshot.node.blobs.lost().len() as u64),
     },
     Family {
         name: "rusty_kv_blobs_repaired_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Large values fetched from another node because they were missing or damaged here.",
-        read: |look| one(look.node.counts.blobs_repaired.get()),
+        read: |snapshot| one(snapshot.node.counts.blobs_repaired.get()),
     },
     Family {
         name: "rusty_kv_blobs_verified_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Large values that were read again from this node's disk, and were intact.",
-        read: |look| one(look.node.counts.blobs_verified.get()),
+        read: |snapshot| one(snapshot.node.counts.blobs_verified.get()),
     },
     Family {
         name: "rusty_kv_blobs_damaged_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Large values whose copies on this node's disk were found damaged.",
-        read: |look| one(look.node.blobs.damaged()),
+        read: |snapshot| one(snapshot.node.blobs.damaged()),
     },
     Family {
         name: "rusty_kv_values_damaged",
         kind: Kind::Gauge,
         labels: &[],
         help: "Values in this node's database that are damaged and not repaired yet.",
-        read: |look| one(look.node.damage.values()),
+        read: |snapshot| one(snapshot.node.damage.values()),
     },
     Family {
         name: "rusty_kv_values_repaired_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Damaged values in this node's database that were replaced by another node's copy.",
-        read: |look| one(look.node.damage.repaired.get()),
+        read: |snapshot| one(snapshot.node.damage.repaired.get()),
     },
     Family {
         name: "rusty_kv_watchers",
         kind: Kind::Gauge,
         labels: &[],
         help: "Clients that watch keys at this node.",
-        read: |look| one(look.node.changes.watchers() as u64),
+        read: |snapshot| one(snapshot.node.changes.watchers() as u64),
     },
     Family {
         name: "rusty_kv_watches_too_old_total",
@@ -318,42 +319,42 @@ pub static FAMILIES: [Family; 42] = [
         labels: &[],
         help: "Watches that ended or did not begin here because the node no longer knew all changes that they \
                needed: the client was slow, or had been away.",
-        read: |look| one(look.node.counts.watches_too_old.get()),
+        read: |snapshot| one(snapshot.node.counts.watches_too_old.get()),
     },
     Family {
         name: "rusty_kv_bucket_values",
         kind: Kind::Gauge,
         labels: &["bucket"],
         help: "Values in a bucket with rules.",
-        read: |look| look.buckets(|usage| usage.values),
+        read: |snapshot| snapshot.buckets(|usage| usage.values),
     },
     Family {
         name: "rusty_kv_bucket_bytes",
         kind: Kind::Gauge,
         labels: &["bucket"],
         help: "Their total size.",
-        read: |look| look.buckets(|usage| usage.bytes),
+        read: |snapshot| snapshot.buckets(|usage| usage.bytes),
     },
     Family {
         name: "rusty_kv_bucket_deleted_values_total",
         kind: Kind::Counter,
         labels: &["bucket"],
         help: "Values that the rules of a bucket have deleted since it got them. All nodes report the same.",
-        read: |look| look.buckets(|usage| usage.retired_values),
+        read: |snapshot| snapshot.buckets(|usage| usage.retired_values),
     },
     Family {
         name: "rusty_kv_bucket_deleted_bytes_total",
         kind: Kind::Counter,
         labels: &["bucket"],
         help: "Their total size.",
-        read: |look| look.buckets(|usage| usage.retired_bytes),
+        read: |snapshot| snapshot.buckets(|usage| usage.retired_bytes),
     },
     Family {
         name: "rusty_kv_backup_age_seconds",
         kind: Kind::Gauge,
         labels: &[],
         help: "Time since the last backup of all keys was complete. Absent if there was none yet.",
-        read: |look| look.node.last_backup.age_s().into_iter().flat_map(one).collect(),
+        read: |snapshot| snapshot.node.last_backup.age_s().into_iter().flat_map(one).collect(),
     },
     Family {
         name: "rusty_kv_mirror_behind_seconds",
@@ -361,14 +362,14 @@ pub static FAMILIES: [Family; 42] = [
         labels: &["mirror"],
         help: "For how long the oldest file that a mirror has not recorded as sent has waited. It records at most \
                once a minute.",
-        read: |look| look.mirrors(|status| status.behind_s(crate::clock::now())),
+        read: |snapshot| snapshot.mirrors(|status| status.behind_s(crate::clock::now())),
     },
     Family {
         name: "rusty_kv_mirror_missed_files_total",
         kind: Kind::Counter,
         labels: &["mirror"],
         help: "Files that the rules of a bucket have deleted before its mirror recorded them as sent.",
-        read: |look| look.mirrors(|status| status.mirror.missed),
+        read: |snapshot| snapshot.mirrors(|status| status.mirror.missed),
     },
     Family {
         name: "rusty_kv_certificate_left_seconds",
@@ -376,20 +377,20 @@ pub static FAMILIES: [Family; 42] = [
         labels: &[],
         help: "In a closed cluster: time until this node's certificate ends, by the cluster's own clock. It \
                is renewed when a third is left.",
-        read: |look| look.node.tls.certificate_left_s().into_iter().flat_map(one).collect(),
+        read: |snapshot| snapshot.node.tls.certificate_left_s().into_iter().flat_map(one).collect(),
     },
     Family {
         name: "rusty_kv_callers_refused_total",
         kind: Kind::Counter,
         labels: &[],
         help: "In a closed cluster: callers that failed authentication.",
-        read: |look| one(look.node.tls.refused_count()),
+        read: |snapshot| one(snapshot.node.tls.refused_count()),
     },
 ];
 
-impl Look<'_> {
-    pub fn at(node: &Node) -> Look<'_> {
-        Look { node, status: node.member().map(|member| member.engine.status()) }
+impl MetricsSnapshot<'_> {
+    pub fn at(node: &Node) -> MetricsSnapshot<'_> {
+        MetricsSnapshot { node, status: node.member().map(|member| member.engine.status()) }
     }
 
     fn member(&self, read: impl Fn(&EngineStatus) -> u64) -> Vec<Sample> {
@@ -431,6 +432,6 @@ fn labelled<const N: usize>(labels: [impl Into<String>; N], value: u64) -> Sampl
     Sample { labels: labels.map(Into::into).into(), value: Value::Number(value) }
 }
 
-fn durations<const N: usize>(labels: [&str; N], durations: &Durations) -> Sample {
-    Sample { labels: labels.map(Into::into).into(), value: Value::Durations(durations.tally()) }
+fn durations<const N: usize>(labels: [&str; N], durations: &DurationHistogram) -> Sample {
+    Sample { labels: labels.map(Into::into).into(), value: Value::Histogram(durations.totals()) }
 }

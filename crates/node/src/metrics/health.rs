@@ -10,10 +10,10 @@ use crate::{
 };
 
 /// Enough for two heartbeats and a round trip, with plenty to spare.
-const READY_TIMEOUT_MS: u64 = 2_000;
+const READY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The engine makes a step at each of its ticks.
-const LIVE_TIMEOUT_MS: u64 = 2_000;
-const LIVE_POLL_MS: u64 = 10;
+const LIVE_TIMEOUT: Duration = Duration::from_secs(2);
+const LIVE_POLL_PERIOD: Duration = Duration::from_millis(10);
 
 /// Succeeds if the process makes progress; if not, a restart may help. A node that waits for other nodes
 /// or for its disk is alive.
@@ -22,17 +22,17 @@ pub async fn live(node: &Node) -> Result<(), String> {
     let watchdog = member.engine.watchdog();
     let before = watchdog.step();
     member.engine.inbox().wake();
-    let looked = async {
+    let progress = async {
         while watchdog.step() == before {
-            sleep(Duration::from_millis(LIVE_POLL_MS)).await;
+            sleep(LIVE_POLL_PERIOD).await;
         }
     };
-    let looked = timeout(Duration::from_millis(LIVE_TIMEOUT_MS), looked).await;
-    looked.map_err(|_| format!("the engine has not moved for {} s", LIVE_TIMEOUT_MS / 1_000))
+    let progress = timeout(LIVE_TIMEOUT, progress).await;
+    progress.map_err(|_| format!("the engine has not moved for {} s", LIVE_TIMEOUT.as_secs()))
 }
 
 /// Succeeds if a linearizable read works here. A write at the leader would then work as well.
 pub async fn ready(node: &Arc<Node>) -> Result<(), String> {
-    let read = timeout(Duration::from_millis(READY_TIMEOUT_MS), read_barrier(node)).await;
+    let read = timeout(READY_TIMEOUT, read_barrier(node)).await;
     read.unwrap_or_else(|_| Err(unconfirmed_read())).map_err(|status| status.message().to_owned())
 }

@@ -28,7 +28,7 @@ use crate::{
 /// Further connections wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 8;
 /// Longest time from connecting to the last byte of the response.
-const CONNECTION_TIMEOUT_MS: u64 = 5_000;
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The request line and all headers; longer ones are answered with 431.
 const HEAD_MAX_BYTES: usize = 8 << 10;
 
@@ -47,16 +47,16 @@ async fn accept(node: Arc<Node>, listener: TcpListener, address: SocketAddr) {
         let (socket, _) = net::accept(|| listener.accept()).await;
         let node = node.clone();
         tokio::spawn(async move {
-            let _ended = timeout(Duration::from_millis(CONNECTION_TIMEOUT_MS), converse(node, socket)).await;
+            let _ended = timeout(CONNECTION_TIMEOUT, serve_connection(node, socket)).await;
             drop(permit);
         });
     }
 }
 
-async fn converse(node: Arc<Node>, socket: TcpStream) {
+async fn serve_connection(node: Arc<Node>, socket: TcpStream) {
     let service = service_fn(move |request| {
         let node = node.clone();
-        async move { Ok::<_, Infallible>(answer(&node, &request).await) }
+        async move { Ok::<_, Infallible>(respond(&node, &request).await) }
     });
     // Errors of a connection concern only its client.
     let _ = http1::Builder::new()
@@ -66,7 +66,7 @@ async fn converse(node: Arc<Node>, socket: TcpStream) {
         .await;
 }
 
-async fn answer(node: &Arc<Node>, request: &Request<Incoming>) -> Response<String> {
+async fn respond(node: &Arc<Node>, request: &Request<Incoming>) -> Response<String> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         let mut refusal = plain_text(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are answered here");
         refusal.headers_mut().insert(ALLOW, "GET, HEAD".parse().expect("a header's value"));
@@ -74,14 +74,14 @@ async fn answer(node: &Arc<Node>, request: &Request<Incoming>) -> Response<Strin
     }
     match request.uri().path() {
         "/metrics" => with_type(StatusCode::OK, text::CONTENT_TYPE, text::of(node)),
-        "/livez" => judged(health::live(node).await),
-        "/readyz" => judged(health::ready(node).await),
+        "/livez" => health_response(health::live(node).await),
+        "/readyz" => health_response(health::ready(node).await),
         _ => plain_text(StatusCode::NOT_FOUND, "the endpoints are /metrics, /livez and /readyz"),
     }
 }
 
-fn judged(verdict: Result<(), String>) -> Response<String> {
-    match verdict {
+fn health_response(health: Result<(), String>) -> Response<String> {
+    match health {
         Ok(()) => plain_text(StatusCode::OK, "ok"),
         Err(why) => plain_text(StatusCode::SERVICE_UNAVAILABLE, &why),
     }

@@ -2,20 +2,20 @@
 
 use std::fmt::Write as _;
 
-use super::families::{FAMILIES, Family, Look, Sample, Value};
+use super::families::{FAMILIES, Family, MetricsSnapshot, Sample, Value};
 use crate::{
     Node,
-    counters::durations::{BOUNDS_US, Tally},
+    counters::durations::{BOUNDS_US, HistogramTotals},
 };
 
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// All current metrics of a node.
 pub fn of(node: &Node) -> String {
-    let look = Look::at(node);
+    let snapshot = MetricsSnapshot::at(node);
     let mut text = String::new();
     for family in &FAMILIES {
-        write(&mut text, family, (family.read)(&look));
+        write(&mut text, family, (family.read)(&snapshot));
     }
     text
 }
@@ -35,16 +35,16 @@ fn write(text: &mut String, family: &Family, samples: Vec<Sample>) {
             .collect();
         match value {
             Value::Number(number) => line(text, name, "", &labels, number),
-            Value::Durations(tally) => write_durations(text, name, labels, &tally),
+            Value::Histogram(totals) => write_durations(text, name, labels, &totals),
         }
     }
 }
 
-fn write_durations(text: &mut String, name: &str, mut labels: Vec<String>, tally: &Tally) {
-    line(text, name, "_sum", &labels, tally.sum_s);
-    line(text, name, "_count", &labels, tally.count);
+fn write_durations(text: &mut String, name: &str, mut labels: Vec<String>, totals: &HistogramTotals) {
+    line(text, name, "_sum", &labels, totals.sum_s);
+    line(text, name, "_count", &labels, totals.count);
     let bounds = BOUNDS_US.iter().map(|bound| (*bound as f64 / 1e6).to_string());
-    for (bound, count) in bounds.chain(["+Inf".into()]).zip(tally.within.into_iter().chain([tally.count])) {
+    for (bound, count) in bounds.chain(["+Inf".into()]).zip(totals.within.into_iter().chain([totals.count])) {
         labels.push(format!("le=\"{bound}\""));
         line(text, name, "_bucket", &labels, count);
         labels.pop();
@@ -68,7 +68,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::{counters::durations::Durations, metrics::Kind};
+    use crate::{counters::durations::DurationHistogram, metrics::Kind};
 
     fn written(kind: Kind, labels: &'static [&'static str], samples: Vec<Sample>) -> String {
         let mut text = String::new();
@@ -94,11 +94,11 @@ mod tests {
         let labelled = written(Kind::Counter, &["peer", "name"], vec![number(&["1", "a\"b\\c\nd"], 4)]);
         assert!(labelled.ends_with("\nn{peer=\"1\",name=\"a\\\"b\\\\c\\nd\"} 4\n"), "{labelled}");
 
-        let durations = Durations::default();
+        let durations = DurationHistogram::default();
         durations.add(Duration::from_millis(2));
         durations.add(Duration::from_secs(60));
-        let tally = Sample { labels: vec!["read".into()], value: Value::Durations(durations.tally()) };
-        let text = written(Kind::Histogram, &["request"], vec![tally]);
+        let totals = Sample { labels: vec!["read".into()], value: Value::Histogram(durations.totals()) };
+        let text = written(Kind::Histogram, &["request"], vec![totals]);
         for line in [
             "# TYPE n histogram",
             "n_sum{request=\"read\"} 60.002",

@@ -34,13 +34,13 @@ pub struct ConnectionLimits {
 
 /// One slot; dropping it releases it.
 #[derive(Debug)]
-pub enum Permit {
+pub enum ConnectionPermit {
     Counted(#[allow(dead_code, reason = "held for its drop")] OwnedSemaphorePermit),
-    At(#[allow(dead_code, reason = "held for its drop")] AtAddress),
+    At(#[allow(dead_code, reason = "held for its drop")] AddressPermit),
 }
 
 #[derive(Debug)]
-pub struct AtAddress {
+pub struct AddressPermit {
     address: IpAddr,
     all: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
 }
@@ -56,20 +56,20 @@ impl ConnectionLimits {
         }
     }
 
-    pub fn node(&self) -> Option<Permit> {
+    pub fn node(&self) -> Option<ConnectionPermit> {
         take(&self.nodes)
     }
 
-    pub fn client(&self) -> Option<Permit> {
+    pub fn client(&self) -> Option<ConnectionPermit> {
         take(&self.clients)
     }
 
-    pub fn unauthenticated(&self) -> Option<Permit> {
+    pub fn unauthenticated(&self) -> Option<ConnectionPermit> {
         take(&self.unauthenticated)
     }
 
     /// Takes one of the slots of an address. A connection holds it from when it is accepted.
-    pub fn at(&self, address: IpAddr) -> Option<Permit> {
+    pub fn at(&self, address: IpAddr) -> Option<ConnectionPermit> {
         let address = address.to_canonical();
         let mut taken = self.by_address.lock().unwrap();
         let held = taken.get(&address).copied().unwrap_or(0);
@@ -77,11 +77,11 @@ impl ConnectionLimits {
             return None;
         }
         taken.insert(address, held + 1);
-        Some(Permit::At(AtAddress { address, all: self.by_address.clone() }))
+        Some(ConnectionPermit::At(AddressPermit { address, all: self.by_address.clone() }))
     }
 }
 
-impl Drop for AtAddress {
+impl Drop for AddressPermit {
     fn drop(&mut self) {
         let mut all = self.all.lock().unwrap();
         let left = all.get_mut(&self.address).map(|held| {
@@ -94,8 +94,8 @@ impl Drop for AtAddress {
     }
 }
 
-fn take(limits: &Arc<Semaphore>) -> Option<Permit> {
-    limits.clone().try_acquire_owned().ok().map(Permit::Counted)
+fn take(limits: &Arc<Semaphore>) -> Option<ConnectionPermit> {
+    limits.clone().try_acquire_owned().ok().map(ConnectionPermit::Counted)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
-//! What all listeners share: binding, accepting, and limits on connections.
+//! What all listeners share: binding, accepting, limits on connections, and streamed responses.
 
 mod limits;
+pub mod stream;
 pub mod subnet;
 pub mod traffic;
 
@@ -17,12 +18,12 @@ use tokio::{
     time::sleep,
 };
 
-pub use limits::{ConnectionLimits, Permit};
+pub use limits::{ConnectionLimits, ConnectionPermit};
 
 /// Pause after a failed accept, for example for lack of file descriptors.
-const ACCEPT_PAUSE_MS: u64 = 100;
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Interval between attempts to bind.
-const BIND_PAUSE_MS: u64 = 1_000;
+const BIND_PAUSE: Duration = Duration::from_secs(1);
 
 /// Listens at this address as soon as that is possible. An outgoing connection of any program may occupy the port
 /// for a while, and the address may not be assigned to this machine yet. For the log, `key` is the configuration
@@ -51,7 +52,7 @@ pub async fn bind_reporting(
             }
             Err(_) => {}
         }
-        sleep(Duration::from_millis(BIND_PAUSE_MS)).await;
+        sleep(BIND_PAUSE).await;
     }
 }
 
@@ -60,7 +61,7 @@ pub async fn accept<T, F: Future<Output = io::Result<T>>>(mut accept: impl FnMut
     loop {
         match accept().await {
             Ok(connection) => return connection,
-            Err(_) => sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await,
+            Err(_) => sleep(ACCEPT_PAUSE).await,
         }
     }
 }
@@ -93,3 +94,5 @@ pub async fn serve<F: Future<Output = ()> + Send + 'static>(
     drop(listener);
     while open.join_next().await.is_some() {}
 }
+
+pub use self::ConnectionPermit as Permit; // Former name.

@@ -4,25 +4,30 @@ use std::{collections::BTreeSet, fmt, io, net::Ipv4Addr};
 
 use if_addrs::{IfAddr, Interface};
 
-pub fn assigned() -> io::Result<Vec<Assigned>> {
-    Ok(if_addrs::get_if_addrs()?.into_iter().filter_map(Assigned::of).collect())
+pub fn assigned() -> io::Result<Vec<InterfaceAddress>> {
+    Ok(if_addrs::get_if_addrs()?.into_iter().filter_map(InterfaceAddress::of).collect())
 }
 
 /// An IPv4 address of this board.
 #[derive(Clone, Debug)]
-pub struct Assigned {
+pub struct InterfaceAddress {
     pub interface: String,
     pub ip: Ipv4Addr,
     pub netmask: Ipv4Addr,
     pub is_up: bool,
 }
 
-impl Assigned {
-    fn of(found: Interface) -> Option<Assigned> {
+impl InterfaceAddress {
+    fn of(found: Interface) -> Option<InterfaceAddress> {
         let IfAddr::V4(address) = &found.addr else { return None };
         // An address may have a label, such as eth0:1.
         let interface = found.name.split(':').next()?.to_owned();
-        Some(Assigned { interface, ip: address.ip, netmask: address.netmask, is_up: found.is_oper_up() })
+        Some(InterfaceAddress {
+            interface,
+            ip: address.ip,
+            netmask: address.netmask,
+            is_up: found.is_oper_up(),
+        })
     }
 
     /// Whether this is the shared address as keepalived assigns it, and not a board's own.
@@ -33,20 +38,20 @@ impl Assigned {
 
 /// Why no interface can have the address.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Unusable {
+pub enum UnusableAddress {
     NoSubnet,
     Own(String),
     NoHost,
     Name(String),
 }
 
-impl fmt::Display for Unusable {
+impl fmt::Display for UnusableAddress {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unusable::NoSubnet => write!(out, "no connected interface is in its subnet"),
-            Unusable::Own(interface) => write!(out, "it is this board's own address on {interface}"),
-            Unusable::NoHost => write!(out, "it is the subnet's network or broadcast address"),
-            Unusable::Name(interface) => {
+            UnusableAddress::NoSubnet => write!(out, "no connected interface is in its subnet"),
+            UnusableAddress::Own(interface) => write!(out, "it is this board's own address on {interface}"),
+            UnusableAddress::NoHost => write!(out, "it is the subnet's network or broadcast address"),
+            UnusableAddress::Name(interface) => {
                 write!(out, "the name of the interface {interface:?} is unusual; rename it")
             }
         }
@@ -54,26 +59,27 @@ impl fmt::Display for Unusable {
 }
 
 /// The connected interface in the subnet of `shared`. A cable is preferred to Wi-Fi.
-pub fn interface(shared: Ipv4Addr, assigned: &[Assigned]) -> Result<String, Unusable> {
+pub fn interface(shared: Ipv4Addr, assigned: &[InterfaceAddress]) -> Result<String, UnusableAddress> {
     let own = || assigned.iter().filter(|own| !own.is_shared(shared));
     if let Some(own) = own().find(|own| own.ip == shared) {
-        return Err(Unusable::Own(own.interface.clone()));
+        return Err(UnusableAddress::Own(own.interface.clone()));
     }
     let chosen = own()
         .filter(|own| own.is_up && own.ip & own.netmask == shared & own.netmask)
         .min_by_key(|own| (own.interface.starts_with("wl"), &own.interface))
-        .ok_or(Unusable::NoSubnet)?;
+        .ok_or(UnusableAddress::NoSubnet)?;
     if [shared & chosen.netmask, shared | !chosen.netmask].contains(&shared) {
-        return Err(Unusable::NoHost);
+        return Err(UnusableAddress::NoHost);
     }
-    match is_plain(&chosen.interface) {
-        true => Ok(chosen.interface.clone()),
-        false => Err(Unusable::Name(chosen.interface.clone())),
+    if is_plain(&chosen.interface) {
+        Ok(chosen.interface.clone())
+    } else {
+        Err(UnusableAddress::Name(chosen.interface.clone()))
     }
 }
 
 /// The connected subnets for a message, such as `192.168.1.0/24`.
-pub fn describe(assigned: &[Assigned]) -> String {
+pub fn describe(assigned: &[InterfaceAddress]) -> String {
     let connected = assigned
         .iter()
         .filter(|own| own.is_up && !own.ip.is_loopback() && own.netmask != Ipv4Addr::BROADCAST);
@@ -93,12 +99,13 @@ mod tests {
     use super::*;
 
     /// `board`: `eth0 10.0.0.2/24`, with ` down` for an interface without a link.
-    fn choose(shared: &str, board: &[&str]) -> Result<String, Unusable> {
+    fn choose(shared: &str, board: &[&str]) -> Result<String, UnusableAddress> {
         let parse = |line: &&str| {
             let words: Vec<&str> = line.split([' ', '/']).collect();
             let netmask = Ipv4Addr::from(u32::MAX << (32 - words[2].parse::<u32>().unwrap()));
-            let (interface, ip) = (words[0].into(), words[1].parse().unwrap());
-            Assigned { interface, ip, netmask, is_up: words.len() == 3 }
+            let interface = words[0].into();
+            let ip = words[1].parse().unwrap();
+            InterfaceAddress { interface, ip, netmask, is_up: words.len() == 3 }
         };
         interface(shared.parse().unwrap(), &board.iter().map(parse).collect::<Vec<_>>())
     }
@@ -108,7 +115,7 @@ mod tests {
         let board = ["lo 127.0.0.1/8", "docker0 172.17.0.1/16", "wlan0 10.0.0.3/24", "eth0 10.0.4.2/22"];
         assert_eq!(choose("10.0.0.50", &board).unwrap(), "wlan0");
         assert_eq!(choose("10.0.5.255", &board).unwrap(), "eth0");
-        assert_eq!(choose("10.0.1.50", &board), Err(Unusable::NoSubnet));
+        assert_eq!(choose("10.0.1.50", &board), Err(UnusableAddress::NoSubnet));
     }
 
     #[test]
@@ -122,15 +129,15 @@ mod tests {
     fn held_address_is_no_subnet() {
         let held = "eth0 10.0.0.50/32";
         assert_eq!(choose("10.0.0.50", &[held, "eth0 10.0.0.2/24"]).unwrap(), "eth0");
-        assert_eq!(choose("10.0.0.50", &[held]), Err(Unusable::NoSubnet));
+        assert_eq!(choose("10.0.0.50", &[held]), Err(UnusableAddress::NoSubnet));
     }
 
     #[test]
     fn unusable_addresses_are_rejected() {
         let board = ["eth0 10.0.0.2/24", "a#b 10.0.1.2/24"];
-        assert_eq!(choose("10.0.0.2", &board), Err(Unusable::Own("eth0".into())));
-        assert_eq!(choose("10.0.0.0", &board), Err(Unusable::NoHost));
-        assert_eq!(choose("10.0.0.255", &board), Err(Unusable::NoHost));
-        assert_eq!(choose("10.0.1.50", &board), Err(Unusable::Name("a#b".into())));
+        assert_eq!(choose("10.0.0.2", &board), Err(UnusableAddress::Own("eth0".into())));
+        assert_eq!(choose("10.0.0.0", &board), Err(UnusableAddress::NoHost));
+        assert_eq!(choose("10.0.0.255", &board), Err(UnusableAddress::NoHost));
+        assert_eq!(choose("10.0.1.50", &board), Err(UnusableAddress::Name("a#b".into())));
     }
 }

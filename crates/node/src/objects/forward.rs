@@ -14,15 +14,14 @@ use tokio::time::timeout;
 use super::proposal::Proposal;
 use crate::{
     Error, Node,
-    caller::revoked,
-    current_login,
     error::{not_executed, unknown},
-    peers::dial_known,
-    requests::{WRITE_TIMEOUT, member, not_leader, read_barrier},
-    shared::{
+    live_state::{
         relay::LeaderConnection,
         relay_stream::{RelayStream, no_response},
     },
+    peers::dial_known,
+    requests::{WRITE_TIMEOUT, member, not_leader, read_barrier},
+    security::{caller::revoked, current_login},
 };
 
 /// A leader that works responds sooner, if only with a timeout.

@@ -3,17 +3,18 @@
 //! The command line finds the leader itself and retries there. HTTP and plain gRPC clients do not: they send a request once, to
 //! any node. So this node forwards and retries on their behalf.
 
-mod expiry;
+mod abandoned_uploads;
+pub mod bucket_name;
 mod forward;
-mod intake;
+mod incoming;
 mod outgoing;
 mod proposal;
 mod relay;
 mod threshold;
 
-pub use expiry::expire_uploads;
-pub use intake::{Confirmed, Intake, Received};
-pub use outgoing::{Outgoing, is_lost, outgoing, outgoing_blobs};
+pub use abandoned_uploads::expire_uploads;
+pub use incoming::{ConfirmedBlob, IncomingValue, ReceivedValue};
+pub use outgoing::{OutgoingValue, is_lost, outgoing, outgoing_blobs};
 pub use proposal::{Proposal, date};
 pub use relay::{write, write_for_plain_client, write_here, write_proposal};
 
@@ -21,3 +22,11 @@ pub use relay::{write, write_for_plain_client, write_here, write_proposal};
 pub const KEPT_BUCKET: &str = "kept";
 /// The prefix of its keys.
 pub const KEPT: &str = "kept/";
+
+pub use self::ConfirmedBlob as Confirmed; // Former name.
+
+pub use self::IncomingValue as Intake; // Former name.
+
+pub use self::ReceivedValue as Received; // Former name.
+
+pub use self::OutgoingValue as Outgoing; // Former name.

@@ -15,17 +15,17 @@ use crate::{
     Error, Node,
     blobs::{RemoteRange, Unavailable, is_here, is_missing_everywhere},
     error::not_executed,
-    holdings::serve,
+    local_blobs::serve,
     requests::read_state,
 };
 
 const CHUNKS_QUEUED: usize = 2;
 
 /// Chunks in order. An error ends the stream; without one, all bytes arrive, and are those that were stored.
-pub type Outgoing = mpsc::Receiver<Result<Bytes, Error>>;
+pub type OutgoingValue = mpsc::Receiver<Result<Bytes, Error>>;
 
 /// A range of a blob.
-struct Piece {
+struct BlobRange {
     blob: BlobRef,
     range: Range<u64>,
     /// Keeps a collection from removing the blob before it is read.
@@ -33,7 +33,12 @@ struct Piece {
 }
 
 /// Bytes `offset..offset + length` of a value. They must lie within it.
-pub async fn outgoing(node: &Arc<Node>, value: &Value, offset: u64, length: u64) -> Result<Outgoing, Error> {
+pub async fn outgoing(
+    node: &Arc<Node>,
+    value: &Value,
+    offset: u64,
+    length: u64,
+) -> Result<OutgoingValue, Error> {
     let blobs = match *value {
         Value::Inline(ref bytes) => {
             let (chunks, queue) = mpsc::channel(CHUNKS_QUEUED);
@@ -63,18 +68,18 @@ pub async fn is_lost(node: &Arc<Node>, value: &Value) -> Result<bool, Error> {
 }
 
 /// A byte range of the concatenation of these blobs.
-pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Outgoing {
+pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length: u64) -> OutgoingValue {
     let (chunks, queue) = mpsc::channel(CHUNKS_QUEUED);
     let pieces = pieces(node, blobs, offset, length);
     let node = node.clone();
     tokio::spawn(async move {
         for piece in pieces {
             // Verifying a blob may take long, and the client may leave meanwhile.
-            let goes_on = tokio::select! {
-                goes_on = send(&node, &piece, &chunks) => goes_on,
+            let has_more = tokio::select! {
+                has_more = send(&node, &piece, &chunks) => has_more,
                 () = chunks.closed() => false,
             };
-            if !goes_on {
+            if !has_more {
                 return;
             }
         }
@@ -92,15 +97,16 @@ async fn parts(node: &Arc<Node>, list: u64, size: u64) -> Result<Vec<BlobRef>, E
 }
 
 /// The parts of a range, blob by blob.
-fn pieces(node: &Node, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Vec<Piece> {
+fn pieces(node: &Node, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Vec<BlobRange> {
     let end = offset + length;
     let mut start = 0;
     let mut pieces = Vec::new();
     for blob in blobs {
-        let (from, to) = (offset.max(start), end.min(start + blob.size));
+        let from = offset.max(start);
+        let to = end.min(start + blob.size);
         if from < to {
             let _hold = node.blobs.files.hold(&BlobHash(blob.hash));
-            pieces.push(Piece { blob, range: from - start..to - start, _hold });
+            pieces.push(BlobRange { blob, range: from - start..to - start, _hold });
         }
         start += blob.size;
     }
@@ -108,7 +114,7 @@ fn pieces(node: &Node, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Vec<Pie
 }
 
 /// Sends a piece from this disk, or from a peer's. Returns false if that was the end.
-async fn send(node: &Arc<Node>, piece: &Piece, chunks: &mpsc::Sender<Result<Bytes, Error>>) -> bool {
+async fn send(node: &Arc<Node>, piece: &BlobRange, chunks: &mpsc::Sender<Result<Bytes, Error>>) -> bool {
     let hash = BlobHash(piece.blob.hash);
     if is_here(node, piece.blob).await {
         let mut local = serve(node.blobs.clone(), hash, piece.range.clone(), !node.disk.is_full());

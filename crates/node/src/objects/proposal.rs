@@ -54,7 +54,7 @@ impl Proposal {
         let first_expiry = expiries(&mut self.command).map(|expires| *expires).min();
         let outcome = requests::write(node, self.command, acks).await?;
         if let Some(expires) = first_expiry {
-            node.timekeeper.ends(expires);
+            node.timekeeper.schedule_expiry(expires);
         }
         Ok(outcome)
     }
@@ -77,7 +77,7 @@ pub async fn date(node: &Node) -> Result<u64, Error> {
         if status.leader != Some(node.id) {
             return Err(not_leader(node, status.leader));
         }
-        if let Some(now) = node.timekeeper.known().clock.date(status.term, Instant::now()) {
+        if let Some(now) = node.timekeeper.state().clock.date(status.term, Instant::now()) {
             return Ok(now);
         }
         if Instant::now() >= deadline {

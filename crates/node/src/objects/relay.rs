@@ -14,7 +14,7 @@ use proto::v1::{self as wire, Reason};
 use replica::{BlobAcks, Command, Operation, Proposer, state::Outcome};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{forward::forward, intake::Confirmed, proposal::Proposal};
+use super::{forward::forward, incoming::ConfirmedBlob, proposal::Proposal};
 use crate::{
     Error, Node,
     blobs::{confirm, upload_failed},
@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// No retry begins this close to the deadline, so that the caller still learns that its write was not executed.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(150);
 /// How long a former leader may still respond. A healthy one does, and its refusal leaves no doubt.
-const FORMER_LEADER_TIMEOUT_MS: u64 = 200;
+const FORMER_LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long writes may be refused for lack of space before the client gets the error.
 const NO_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -36,7 +36,7 @@ const NO_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn write(
     node: &Arc<Node>,
     operation: Operation,
-    blob: Option<&mut Confirmed>,
+    blob: Option<&mut ConfirmedBlob>,
 ) -> Result<Outcome, Error> {
     write_proposal(node, Proposal::new(Command { session: None, operation, origin: None }), blob).await
 }
@@ -45,7 +45,7 @@ pub async fn write(
 pub async fn write_proposal(
     node: &Arc<Node>,
     proposal: Proposal,
-    blob: Option<&mut Confirmed>,
+    blob: Option<&mut ConfirmedBlob>,
 ) -> Result<Outcome, Error> {
     // The future is large, and would otherwise be part of every request's.
     Box::pin(relay(node, proposal, blob, None)).await
@@ -55,7 +55,7 @@ pub async fn write_proposal(
 pub async fn write_for_plain_client(
     node: &Arc<Node>,
     proposal: Proposal,
-    mut blob: Option<&mut Confirmed>,
+    mut blob: Option<&mut ConfirmedBlob>,
     deadline: Option<Instant>,
 ) -> Result<Outcome, Error> {
     if proposal.command.spec().proposer == Proposer::Leader {
@@ -84,36 +84,38 @@ fn may_be_election(error: &Error) -> bool {
 async fn relay(
     node: &Arc<Node>,
     mut proposal: Proposal,
-    mut blob: Option<&mut Confirmed>,
+    mut blob: Option<&mut ConfirmedBlob>,
     deadline: Option<Instant>,
 ) -> Result<Outcome, Error> {
     let deadline = deadline.unwrap_or_else(|| Instant::now() + RETRY_TIMEOUT);
     let mut session = node.relay.session(member(node)?.engine.status().applied)?;
     proposal.command.session = Some(session.stamp);
-    let mut doubt = None;
+    let mut unknown_outcome = None;
     let mut refused_since = None;
     loop {
         let attempt = async { propose(node, &proposal, acks(node, blob.as_deref_mut()).await?).await };
         let error = match timeout_at(deadline, attempt).await {
             Ok(Ok(outcome)) => return Ok(outcome),
             Ok(Err(error)) => error,
-            Err(_) => return Err(doubt.unwrap_or_else(unconfirmed_write)),
+            Err(_) => return Err(unknown_outcome.unwrap_or_else(unconfirmed_write)),
         };
         let is_full = lacks_space(&mut refused_since, error.reason(), Instant::now());
         match (error.outcome(), error.reason()) {
-            (wire::Outcome::Unknown, _) => doubt = Some(error.clone()),
+            (wire::Outcome::Unknown, _) => unknown_outcome = Some(error.clone()),
             // Another session would not show what became of the first attempt.
-            (wire::Outcome::NotExecuted, Reason::SessionExpired) if doubt.is_none() => {
+            (wire::Outcome::NotExecuted, Reason::SessionExpired) if unknown_outcome.is_none() => {
                 session.reopen(error.detail().session_index)?;
                 proposal.command.session = Some(session.stamp);
             }
-            (wire::Outcome::NotExecuted, Reason::SessionExpired) => return Err(doubt.unwrap_or(error)),
-            (wire::Outcome::NotExecuted, _) if is_full && doubt.is_none() => return Err(error),
+            (wire::Outcome::NotExecuted, Reason::SessionExpired) => {
+                return Err(unknown_outcome.unwrap_or(error));
+            }
+            (wire::Outcome::NotExecuted, _) if is_full && unknown_outcome.is_none() => return Err(error),
             (wire::Outcome::NotExecuted, _) => {}
-            _ => return Err(doubt.unwrap_or(error)),
+            _ => return Err(unknown_outcome.unwrap_or(error)),
         }
         if Instant::now() + RESPONSE_MARGIN >= deadline || node.is_stopping() {
-            return Err(doubt.unwrap_or(error));
+            return Err(unknown_outcome.unwrap_or(error));
         }
         sleep(PAUSE).await;
     }
@@ -129,13 +131,13 @@ fn lacks_space(refused_since: &mut Option<Instant>, reason: Reason, now: Instant
 pub async fn write_here(
     node: &Arc<Node>,
     proposal: Proposal,
-    blob: Option<&mut Confirmed>,
+    blob: Option<&mut ConfirmedBlob>,
 ) -> Result<Outcome, Error> {
     proposal.write(node, acks(node, blob).await?).await
 }
 
 /// The acknowledgements that the first attempt needs are those of the upload.
-async fn acks(node: &Arc<Node>, blob: Option<&mut Confirmed>) -> Result<Option<BlobAcks>, Error> {
+async fn acks(node: &Arc<Node>, blob: Option<&mut ConfirmedBlob>) -> Result<Option<BlobAcks>, Error> {
     let Some(blob) = blob else { return Ok(None) };
     match blob.acks.take() {
         Some(acks) => Ok(Some(acks)),
@@ -150,9 +152,10 @@ async fn propose(node: &Arc<Node>, proposal: &Proposal, acks: Option<BlobAcks>) 
     let mut status = member(node)?.engine.watch();
     let leader = status.borrow().leader.ok_or_else(|| not_leader(node, None))?;
     let attempt = async {
-        match leader == node.id {
-            true => proposal.clone().write(node, acks).await,
-            false => forward(node, leader, proposal, acks).await,
+        if leader == node.id {
+            proposal.clone().write(node, acks).await
+        } else {
+            forward(node, leader, proposal, acks).await
         }
     };
     let replaced = async {
@@ -160,7 +163,7 @@ async fn propose(node: &Arc<Node>, proposal: &Proposal, acks: Option<BlobAcks>) 
             // The engine has stopped, which the attempt reports.
             pending::<()>().await;
         }
-        sleep(Duration::from_millis(FORMER_LEADER_TIMEOUT_MS)).await;
+        sleep(FORMER_LEADER_TIMEOUT).await;
     };
     tokio::select! {
         biased;
@@ -176,7 +179,8 @@ mod tests {
 
     #[test]
     fn refusals_of_two_new_leaders_are_no_full_disk() {
-        let (mut since, start) = (None, Instant::now());
+        let mut since = None;
+        let start = Instant::now();
         let mut after =
             |timeouts, reason| lacks_space(&mut since, reason, start + NO_SPACE_TIMEOUT * timeouts);
         assert!(!after(0, Reason::NoRoom) && !after(1, Reason::NotLeader) && !after(2, Reason::NoRoom));

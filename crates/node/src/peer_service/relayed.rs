@@ -10,7 +10,8 @@ use replica::{Actor, BlobAcks, Command, Operation, Proposer};
 use tonic::Status;
 
 use crate::{
-    Error, Node, current_login, error::malformed, objects::Proposal, shared::relay_stream::response,
+    Error, Node, error::malformed, live_state::relay_stream::response, objects::Proposal,
+    security::current_login,
 };
 
 /// Writes of one stream that are in progress; beyond that, it is not read. The follower limits their bytes, and so does
@@ -50,7 +51,7 @@ pub async fn write(node: &Arc<Node>, request: RelayRequest) -> Result<Bytes, Err
     });
     let login = request.login.or_else(|| login_in_origin(&command));
     let outcome = match command.operation {
-        Operation::Used { used, .. } => Box::pin(crate::uses::append(node, used)).await?,
+        Operation::Used { used, .. } => Box::pin(crate::auth::last_used::append(node, used)).await?,
         _ => {
             current_login::scope(login, Proposal { command, has_ttl: request.has_ttl }.write(node, acks))
                 .await?

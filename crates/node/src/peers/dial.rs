@@ -11,7 +11,7 @@ use trust::Who;
 
 use super::socket::PeerSocket;
 use crate::{
-    Node, address_book::Address, holdings::push_links::PushLink, net::traffic::Traffic, shared::tls::Tls,
+    Node, address_book::Address, local_blobs::push_links::PushLink, net::traffic::Traffic, security::tls::Tls,
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ pub struct DialError {
 }
 
 /// A connection to the node that answers at an address.
-pub struct Dialed {
+pub struct PeerConnection {
     pub client: RaftClient<Channel>,
     /// The node named in its certificate; `None` in an open cluster, where nodes have no certificates.
     pub proven_id: Option<NodeId>,
@@ -42,7 +42,7 @@ pub struct Dialed {
 }
 
 /// Connects for messages.
-pub async fn dial(tls: &Tls, address: &Address) -> Result<Dialed, DialError> {
+pub async fn dial(tls: &Tls, address: &Address) -> Result<PeerConnection, DialError> {
     let configure = |endpoint: Endpoint| {
         endpoint
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
@@ -57,7 +57,7 @@ pub async fn dial(tls: &Tls, address: &Address) -> Result<Dialed, DialError> {
     let client = RaftClient::new(channel)
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
-    Ok(Dialed { client, proven_id, traffic })
+    Ok(PeerConnection { client, proven_id, traffic })
 }
 
 /// Connects to this node only, for blobs. They have a separate connection, so that a heartbeat never waits behind
@@ -127,9 +127,10 @@ async fn connect<S: dial::Socket>(
         .connect_timeout(CONNECT_TIMEOUT);
     Ok(match tls.current() {
         None => (dial::plain_wrapped(configure(endpoint), wrap).await.map_err(|error| failed(&error))?, None),
-        Some(secured) => {
-            let name = trust::server_name(&secured.cluster_id);
-            let connected = dial::tls_wrapped(configure(endpoint), secured.client.clone(), name, wrap).await;
+        Some(tls_configs) => {
+            let name = trust::server_name(&tls_configs.cluster_id);
+            let connected =
+                dial::tls_wrapped(configure(endpoint), tls_configs.client.clone(), name, wrap).await;
             let (channel, proof) = connected
                 .inspect_err(|error| tls.refused_at(address, &dial::cause(error)))
                 .map_err(|error| failed(&error))?;

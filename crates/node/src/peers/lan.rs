@@ -1,4 +1,4 @@
-//! mDNS on the LAN: the node announces itself and notes the addresses of others. Announcements are only
+//! mDNS on the LAN: the node announces itself and records the addresses of others. Announcements are only
 //! hints; each address is then asked for its identity.
 
 use std::{
@@ -39,7 +39,7 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
         let is_closed = credentials.borrow_and_update().is_some();
         let scope = if is_closed { &node.config.network.mdns_when_closed } else { &node.config.network.mdns };
         let scope_changed = async {
-            let _ = credentials.wait_for(|secured| secured.is_some() != is_closed).await;
+            let _ = credentials.wait_for(|configs| configs.is_some() != is_closed).await;
         };
         let Some(scope) = scope.clone() else {
             tokio::select! {
@@ -88,7 +88,7 @@ async fn warn_of_tunnels(node: &Node, scope: &Scope) -> Infallible {
     while let Scope::Named(_) = scope {
         checks.tick().await;
         let tunnels = scope.tunnels();
-        if node.unformed.note_tunnels(&tunnels) && !tunnels.is_empty() {
+        if node.unformed.set_tunnels(&tunnels) && !tunnels.is_empty() {
             log::warn!(interfaces = tunnels.as_str(); "{WITHOUT_MDNS}");
         }
     }
@@ -117,7 +117,7 @@ async fn announce_and_browse(
         tokio::select! {
             event = browser.next() => match event {
                 // Nodes of other clusters are ignored.
-                Some(Event::Seen(Sighting { record, .. })) if node.is_apart_from(record.cluster_name.as_str(), record.cluster_id) => {}
+                Some(Event::Seen(Sighting { record, .. })) if node.is_other_cluster(record.cluster_name.as_str(), record.cluster_id) => {}
                 Some(Event::Seen(sighting)) if sighting.record.node_id == node.id.0 => {
                     clones::suspect_announced_addresses(node, sighting.addresses);
                 }

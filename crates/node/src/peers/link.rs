@@ -15,7 +15,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    Dialed,
+    PeerConnection,
     backlog::{Backlog, FRAME_MESSAGES},
     dial,
 };
@@ -88,7 +88,7 @@ impl Link {
         let hello = wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(self.hello())) };
         frames.try_send(hello).expect("the queue is new");
         let (mut welcomes, level, traffic) = timeout(HELLO_TIMEOUT, async {
-            let Dialed { mut client, proven_id, traffic } =
+            let PeerConnection { mut client, proven_id, traffic } =
                 dial(&self.node.tls, address).await.map_err(|error| error.to_string())?;
             if proven_id.is_some_and(|proven_id| proven_id != self.peer) {
                 return Err("another node answers there now".to_owned());
@@ -105,7 +105,7 @@ impl Link {
             let is_other_node = identity.id != self.peer;
             let level = identity.level;
             if proven_id.is_none_or(|proven_id| proven_id == identity.id) {
-                self.node.book.answered(address, identity);
+                self.node.book.record_identity(address, identity);
             }
             if is_other_node {
                 Err("another node answers there now".to_owned())

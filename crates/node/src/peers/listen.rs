@@ -41,7 +41,7 @@ pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFr
         };
         seen_bytes = frames.traffic.bytes();
         if !messages.is_empty() {
-            node.book.contact(from);
+            node.book.record_contact(from);
             member.engine.inbox().deliver(messages);
         }
     }

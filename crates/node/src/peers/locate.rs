@@ -16,7 +16,7 @@ use proto::{
 use raft::NodeId;
 use tokio::{task::JoinSet, time::timeout};
 
-use super::{Dialed, dial};
+use super::{PeerConnection, dial};
 use crate::{Node, address_book::Address, convert::Identity};
 
 const UNFORMED_PERIOD: Duration = Duration::from_millis(200);
@@ -33,8 +33,11 @@ const MISSING_AFTER: Duration = Duration::from_secs(1);
 pub async fn locate(node: Arc<Node>) {
     loop {
         let is_formed = node.member().is_some();
-        let due =
-            if is_formed { addresses_to_search(&node) } else { node.book.to_ask(UNFORMED_PERIOD, |_| true) };
+        let due = if is_formed {
+            addresses_to_search(&node)
+        } else {
+            node.book.due_for_probe(UNFORMED_PERIOD, |_| true)
+        };
         let mut probes = JoinSet::new();
         for address in due {
             probes.spawn(probe_and_record(node.clone(), address));
@@ -58,7 +61,7 @@ pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option
     let candidates = named.into_iter().chain(called_from).chain(node.book.addresses_of(id));
     for address in candidates.take(ADDRESSES_MAX) {
         if let Some(identity) = probe(node, &address).await {
-            node.book.answered(&address, identity.clone());
+            node.book.record_identity(&address, identity.clone());
             if identity.id == id {
                 return Some(identity);
             }
@@ -86,14 +89,14 @@ enum ProbeResult {
 async fn probe_and_record(node: Arc<Node>, address: Address) {
     match timeout(PROBE_TIMEOUT, exchange_identities(&node, &address)).await.unwrap_or(ProbeResult::NoAnswer)
     {
-        ProbeResult::NoAnswer => node.book.silent(&address),
-        ProbeResult::Untrusted => node.book.apart(&address),
-        ProbeResult::Node(identity) => node.book.answered(&address, identity),
+        ProbeResult::NoAnswer => node.book.record_no_answer(&address),
+        ProbeResult::Untrusted => node.book.record_other_cluster(&address),
+        ProbeResult::Node(identity) => node.book.record_identity(&address, identity),
     }
 }
 
 async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
-    let Dialed { mut client, proven_id, .. } = match dial(&node.tls, address).await {
+    let PeerConnection { mut client, proven_id, .. } = match dial(&node.tls, address).await {
         Ok(dialed) => dialed,
         Err(error) if error.is_untrusted => return ProbeResult::Untrusted,
         Err(_) => return ProbeResult::NoAnswer,
@@ -110,13 +113,13 @@ async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
             if proven_id.is_some()
                 && details::read(refusal.details()).is_some_and(|detail| detail.reason() == Reason::Removed)
             {
-                node.removal.note_disowned(node.is_led());
+                node.removal.record_peer_claim(node.is_led());
             }
             return ProbeResult::NoAnswer;
         }
     };
     match answer.filter(|identity| proven_id.is_none_or(|proven_id| proven_id == identity.id)) {
-        Some(identity) if node.is_apart_from(&identity.cluster_name, identity.cluster_id) => {
+        Some(identity) if node.is_other_cluster(&identity.cluster_name, identity.cluster_id) => {
             ProbeResult::Untrusted
         }
         Some(identity) => ProbeResult::Node(identity),
@@ -138,7 +141,7 @@ fn addresses_to_search(node: &Node) -> Vec<Address> {
     if status.leader.is_none_or(without_address) {
         return node
             .book
-            .to_ask(REPROBE_PAUSE, |identity| identity.is_none_or(|identity| identity.id != node.id));
+            .due_for_probe(REPROBE_PAUSE, |identity| identity.is_none_or(|identity| identity.id != node.id));
     }
     let missing: Vec<_> =
         status.membership.members().filter(|id| *id != node.id && is_missing(*id)).collect();
@@ -147,7 +150,7 @@ fn addresses_to_search(node: &Node) -> Vec<Address> {
     }
     // An address of a member that is in contact is unlikely to lead to a missing one.
     let is_in_contact = |id| status.membership.contains(id) && !missing.contains(&id);
-    node.book.to_ask(REPROBE_PAUSE, |identity| {
+    node.book.due_for_probe(REPROBE_PAUSE, |identity| {
         identity.is_none_or(|identity| identity.id != node.id && !is_in_contact(identity.id))
     })
 }

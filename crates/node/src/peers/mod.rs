@@ -15,7 +15,8 @@ mod statuses;
 
 pub use clones::watch_for_clones;
 pub use dial::{
-    DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known, dial_link, dial_services,
+    DialError, PEER_MESSAGE_MAX_BYTES, PeerConnection, dial, dial_for_blobs, dial_known, dial_link,
+    dial_services,
 };
 pub use http_addresses::{http_address_of, http_addresses, public_address, public_host};
 pub use link::Link;

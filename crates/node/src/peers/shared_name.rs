@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use super::name_claim::{CheckResult, Claim, Role};
-use crate::{Node, net::subnet, shared::settings::NameStatus};
+use crate::{Node, live_state::settings::NameStatus, net::subnet};
 
 /// Interval between two checks of this node's role and addresses.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
@@ -56,7 +56,7 @@ fn problems(node: &Node, shared: &config::Shared) -> Vec<String> {
 fn why_unusable(node: &Node, address: Ipv4Addr) -> Option<String> {
     let assigned = subnet::assigned().ok()?;
     match subnet::interface(address, &assigned) {
-        Err(why @ subnet::Unusable::NoSubnet) => {
+        Err(why @ subnet::UnusableAddress::NoSubnet) => {
             return Some(format!("{why} (the board is in {})", subnet::describe(&assigned)));
         }
         Err(why) => return Some(why.to_string()),

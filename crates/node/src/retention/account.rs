@@ -13,11 +13,11 @@ use replica::{
 use storage::StateStore;
 
 use super::{
-    choice::evicting_bucket_bytes,
+    buckets::evicting_bucket_bytes,
     deletion::{Claim, ENTRY_BYTES, EvictingBuckets},
     planted::{Bug, is_planted},
 };
-use crate::holdings::touched::TouchedShards;
+use crate::local_blobs::dirty_shards::DirtyShards;
 
 /// An update ends after this many holders, and the next one continues.
 pub const UPDATE_HOLDERS_MAX: usize = 20_000;
@@ -102,15 +102,19 @@ impl Account {
         state: &dyn StateStore,
         buckets: &[Bucket],
         trashes: &[Trash],
-        touched: &TouchedShards,
+        dirty_shards: &DirtyShards,
     ) -> Result<StoredBytes, Error> {
         let nominal = StoredBytes::nominal(buckets, trashes);
         let evicting = EvictingBuckets::among(buckets);
-        let touched = touched.take();
+        let dirty_shards = dirty_shards.take();
         if nominal.total_bytes() == 0 {
             // Only what was touched after these sizes were read can need a correction.
-            *self =
-                Account { evicting: Some(evicting), stale: touched, is_empty: true, ..Account::default() };
+            *self = Account {
+                evicting: Some(evicting),
+                stale: dirty_shards,
+                is_empty: true,
+                ..Account::default()
+            };
             return Ok(nominal);
         }
         self.is_empty = false;
@@ -118,7 +122,7 @@ impl Account {
             self.stale = (0..Shard::COUNT).map(Shard).collect();
             self.evicting = Some(evicting.clone());
         }
-        self.stale.extend(touched.into_iter().filter(|shard| !self.crowded.contains_key(shard)));
+        self.stale.extend(dirty_shards.into_iter().filter(|shard| !self.crowded.contains_key(shard)));
         let drifted =
             self.crowded.iter().filter(|(_, then)| nominal.distance(**then) >= CROWDED_TOLERANCE_BYTES);
         self.stale.extend(drifted.map(|(shard, _)| *shard));

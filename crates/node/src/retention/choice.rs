@@ -17,11 +17,12 @@ use std::collections::BTreeMap;
 use raft::Index;
 use replica::{
     Error,
-    state::{self, Aged, Bucket, BucketChange, BucketRules, PurgeCause, WhenFull},
+    state::{self, Aged, Bucket, BucketChange, BucketRules, PurgeCause},
 };
 use storage::StateStore;
 
 use super::{
+    buckets::{evicts_oldest, holds_values},
     deletion::{Choice, DELETED_MAX, Deletion},
     order::{EvictionOrder, OldestFiles},
     planted::{Bug, is_planted},
@@ -29,7 +30,7 @@ use super::{
     trash::TrashExpiry,
     view::StateView,
 };
-use crate::shared::expiry_clock::Clock;
+use crate::expiry_clock::ExpiryClock;
 
 /// When disks are full, up to this many buckets have a full page of their list read; with more buckets, the pages
 /// are shorter.
@@ -59,7 +60,7 @@ impl Chooser {
         &mut self,
         state: &dyn StateStore,
         view: &StateView,
-        clock: &Clock,
+        clock: &ExpiryClock,
         quota: Quota,
     ) -> Result<Option<Choice>, Error> {
         let listed = || view.buckets.iter().filter(|bucket| !bucket.is_being_listed && holds_values(bucket));
@@ -92,7 +93,7 @@ impl Chooser {
         state: &dyn StateStore,
         view: &StateView,
         bucket: &Bucket,
-        clock: &Clock,
+        clock: &ExpiryClock,
     ) -> Result<Option<Choice>, Error> {
         let excess = excess_bytes(bucket);
         let keep_s = bucket.rules.keep_s;
@@ -186,32 +187,6 @@ fn newest_revision(bucket: &Bucket, page: &[Aged]) -> Index {
     page.last()
         .filter(|_| is_whole_list && !is_planted(Bug::NewestEvicted))
         .map_or(Index::MAX, |last| last.revision)
-}
-
-/// The buckets that can currently evict values for disk space.
-pub fn evicting_buckets(buckets: &[Bucket]) -> impl Iterator<Item = &Bucket> {
-    buckets.iter().filter(|bucket| evicts_oldest(bucket) && !bucket.is_being_listed)
-}
-
-pub fn evicting_bucket_bytes(buckets: &[Bucket]) -> u64 {
-    evicting_buckets(buckets).filter_map(|bucket| bucket.usage).map(|usage| usage.bytes).sum()
-}
-
-/// All bytes ever written to these buckets, less those that users deleted.
-pub fn net_bytes_written<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
-    buckets
-        .filter_map(|bucket| bucket.usage)
-        .map(|usage| usage.bytes.saturating_add(usage.retired_bytes))
-        .sum()
-}
-
-/// Whether a bucket evicts its oldest values when the disks are nearly full.
-pub fn evicts_oldest(bucket: &Bucket) -> bool {
-    bucket.rules.when_full == WhenFull::DeleteOldest
-}
-
-pub fn holds_values(bucket: &Bucket) -> bool {
-    bucket.usage.is_some_and(|usage| usage.values > 0)
 }
 
 /// Bytes to delete to bring the bucket back within its size.

@@ -14,7 +14,7 @@ use replica::{
 use storage::StateStore;
 
 use super::{
-    choice::evicting_buckets,
+    buckets::evicting_buckets,
     planted::{Bug, is_planted},
 };
 

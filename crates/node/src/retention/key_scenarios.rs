@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use raft::Term;
 use tokio::time::Instant;
 
-use crate::shared::expiry_clock::{Clock, Due, View, pause_s};
+use crate::expiry_clock::{ClockInput, DueTime, ExpiryClock, pause_s};
 
 const NODES: usize = 3;
 const SECOND_MS: u64 = 1_000;
@@ -32,7 +32,7 @@ struct Scenario {
     now_ms: u64,
     /// Interval between a node's checks.
     check_period_ms: u64,
-    nodes: [Clock; NODES],
+    nodes: [ExpiryClock; NODES],
     leader: usize,
     term: Term,
     /// The expiry time in the state.
@@ -54,7 +54,7 @@ impl Scenario {
             start,
             now_ms: 0,
             check_period_ms: SECOND_MS,
-            nodes: std::array::from_fn(|_| Clock::new(start)),
+            nodes: std::array::from_fn(|_| ExpiryClock::new(start)),
             leader: 0,
             term: Term(1),
             time: 0,
@@ -72,12 +72,12 @@ impl Scenario {
         self.start + Duration::from_millis(self.now_ms)
     }
 
-    fn check_clock(&mut self, node: usize) -> Option<Due> {
+    fn check_clock(&mut self, node: usize) -> Option<DueTime> {
         let leads = (node == self.leader).then_some(self.term);
-        let ends = self.keys.keys().next().copied();
-        let view = View { time: self.time, pause_s: self.rules_s, ends, leads };
+        let next_expiry = self.keys.keys().next().copied();
+        let view = ClockInput { time: self.time, pause_s: self.rules_s, next_expiry, leads };
         let now = self.now();
-        self.nodes[node].look(&view, now)
+        self.nodes[node].observe(&view, now)
     }
 
     fn apply(&mut self, at: u64) {
@@ -100,7 +100,7 @@ impl Scenario {
         while let Some(due) = self.check_clock(self.leader) {
             self.settle();
             self.apply(due.at);
-            self.nodes[self.leader].wrote(due, self.term, self.time);
+            self.nodes[self.leader].record_written(due, self.term, self.time);
         }
     }
 
@@ -138,7 +138,7 @@ impl Scenario {
     }
 
     fn restart(&mut self, node: usize) {
-        self.nodes[node] = Clock::new(self.now());
+        self.nodes[node] = ExpiryClock::new(self.now());
         if node == self.leader {
             self.elect(node);
         }

@@ -20,7 +20,7 @@ use crate::{
 
 /// The maximum size of an incoming value.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Limit {
+pub struct SizeLimit {
     rules: BucketRules,
     /// The size of the other parts of the same value.
     other_parts_bytes: u64,
@@ -30,18 +30,18 @@ pub struct Limit {
     allowed_bytes: Option<i64>,
 }
 
-impl Limit {
+impl SizeLimit {
     /// For a value of `key`. Fails if the client has `announced` a size that cannot fit.
-    pub async fn of(node: &Node, key: &[u8], announced: Option<u64>) -> Result<Limit, Error> {
+    pub async fn of(node: &Node, key: &[u8], announced: Option<u64>) -> Result<SizeLimit, Error> {
         if announced.is_some_and(|size| size <= INLINE_VALUE_MAX_BYTES as u64) {
-            return Ok(Limit::default());
+            return Ok(SizeLimit::default());
         }
-        Limit::read(node, key, None, announced).await
+        SizeLimit::read(node, key, None, announced).await
     }
 
     /// Fails if a copy of this size can never fit into the bucket of `key`. It needs no space on the disks.
     pub async fn check_copy(node: &Node, key: &[u8], size: u64) -> Result<(), Error> {
-        Limit::read(node, key, None, None).await?.check(size)
+        SizeLimit::read(node, key, None, None).await?.check(size)
     }
 
     /// Fails if a copy would take the working space of the buckets with `delete-oldest`, and counts it otherwise.
@@ -68,14 +68,14 @@ impl Limit {
         Err(rejected(Reason::NoRoom, message))
     }
 
-    /// Like [`Limit::of`], for part `number` of a multipart upload.
+    /// Like [`SizeLimit::of`], for part `number` of a multipart upload.
     pub async fn of_part(
         node: &Node,
         key: &[u8],
         (upload, number): (u64, u16),
         announced: Option<u64>,
-    ) -> Result<Limit, Error> {
-        Limit::read(node, key, Some((upload, number)), announced).await
+    ) -> Result<SizeLimit, Error> {
+        SizeLimit::read(node, key, Some((upload, number)), announced).await
     }
 
     async fn read(
@@ -83,10 +83,10 @@ impl Limit {
         key: &[u8],
         part: Option<(u64, u16)>,
         announced: Option<u64>,
-    ) -> Result<Limit, Error> {
+    ) -> Result<SizeLimit, Error> {
         let key = key.to_vec();
         let mut limit = read_state(node, move |state| {
-            let mut limit = Limit { rules: state::rules_of(state, &key)?, ..Limit::default() };
+            let mut limit = SizeLimit { rules: state::rules_of(state, &key)?, ..SizeLimit::default() };
             if limit.rules.refuses_above().is_some() {
                 limit.replaced_bytes = state::head(state, &key)?.map_or(0, |head| head.meta.size);
             }
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn parts_count_together() {
         let rules = BucketRules { max_bytes: Some(100), when_full: WhenFull::DeleteOldest, keep_s: None };
-        let limit = Limit { rules, other_parts_bytes: 60, ..Limit::default() };
+        let limit = SizeLimit { rules, other_parts_bytes: 60, ..SizeLimit::default() };
         assert!(limit.check(40).is_ok());
         assert_eq!(limit.check(41).unwrap_err().reason(), Reason::ValueSize);
     }
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn refusing_bucket_lets_a_value_shrink() {
         let rules = BucketRules { max_bytes: Some(100), ..BucketRules::default() };
-        let limit = Limit { rules, replaced_bytes: 500, ..Limit::default() };
+        let limit = SizeLimit { rules, replaced_bytes: 500, ..SizeLimit::default() };
         assert!(limit.check(500).is_ok());
         assert_eq!(limit.check(501).unwrap_err().outcome(), proto::v1::Outcome::Rejected);
     }

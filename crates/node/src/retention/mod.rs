@@ -5,13 +5,13 @@
 //! decision.
 //!
 //! - `task`: the loop that enforces the rules, using the modules below;
-//! - `timekeeper`: advances the expiry clock (`shared::expiry_clock`), by which values, uploads and keys with a
+//! - `clock_task`: advances the `expiry_clock`, by which values, uploads and keys with a
 //!   time to live expire;
 //! - `choice`: what the rules delete next;
 //! - `trash`: which entries of the trashes are due;
 //! - `order`: what is deleted first when space is short;
 //! - `deletion`: how many bytes that frees, and `account`: how many could be freed in all;
-//! - `view`: what these read of the state;
+//! - `view`: what these read of the state, and `buckets`: which buckets evict;
 //! - `space`: how much to evict before disks are full, and how much other buckets may take (`disk::allowance`);
 //! - `rate`: how fast data arrives;
 //! - `members`: what the other boards report about their disks, and `projection`: these disks with all files;
@@ -21,7 +21,9 @@
 //! - `limit`: values that can never fit.
 
 mod account;
+mod buckets;
 mod choice;
+mod clock_task;
 mod deletion;
 mod fit;
 #[cfg(test)]
@@ -41,7 +43,6 @@ mod review;
 mod scenarios;
 mod space;
 mod task;
-mod timekeeper;
 mod trash;
 mod unfinished;
 mod view;
@@ -50,11 +51,11 @@ use std::sync::atomic::Ordering;
 
 use crate::Node;
 
-pub use limit::Limit;
+pub use clock_task::run_expiry_clock;
+pub use limit::SizeLimit;
 pub use members::{disk_of, space_report};
 pub(crate) use space::margin;
 pub use task::enforce_bucket_rules;
-pub use timekeeper::run_expiry_clock;
 
 /// How much more of this disk the cache of thumbnails may take now.
 pub fn cache_growth_bytes(node: &Node) -> u64 {
@@ -68,3 +69,5 @@ pub(crate) fn needs_frozen_space(disk: &crate::disk::Disk) -> bool {
     disk.is_reclaiming.load(Ordering::Relaxed)
         && space::needs_frozen_space(space.spare_bytes(), disk.frozen().exclusive_bytes, space.low_mark_bytes)
 }
+
+pub use self::SizeLimit as Limit; // Former name.

@@ -17,7 +17,7 @@ use replica::{
 use storage::StateStore;
 
 use super::{
-    choice::evicting_buckets,
+    buckets::evicting_buckets,
     deletion::{Choice, Deletion},
     planted::{Bug, is_planted},
     space::Quota,

@@ -10,7 +10,7 @@
 use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
 use super::{
-    choice::{evicting_buckets, net_bytes_written},
+    buckets::{evicting_buckets, net_bytes_written},
     planted::{Bug, is_planted},
     view::StateView,
 };

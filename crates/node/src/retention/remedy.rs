@@ -7,7 +7,7 @@ use replica::state::Bucket;
 use rules::options::{Retention, approximate_size};
 
 use super::{
-    choice::evicting_buckets,
+    buckets::evicting_buckets,
     space::{Load, margin},
 };
 

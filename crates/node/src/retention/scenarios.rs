@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use super::{account::Account, choice::Chooser, deletion::Choice, space::Quota, view::StateView};
 use crate::{
-    holdings::touched::TouchedShards,
-    shared::expiry_clock::{Clock, View},
+    expiry_clock::{ClockInput, ExpiryClock},
+    local_blobs::dirty_shards::DirtyShards,
 };
 
 mod sharing;
@@ -29,10 +29,10 @@ struct Scenario {
     start: Instant,
     /// Seconds since the start, as a perfect clock counts them.
     now_s: u64,
-    clock: Clock,
+    clock: ExpiryClock,
     chooser: Chooser,
     account: Account,
-    touched: TouchedShards,
+    dirty_shards: DirtyShards,
     /// When each value was written.
     written: BTreeMap<String, u64>,
 }
@@ -41,7 +41,7 @@ impl Scenario {
     fn begin() -> Scenario {
         let start = Instant::now();
         let state = Counted::new(MemState::new());
-        let clock = Clock::new(start);
+        let clock = ExpiryClock::new(start);
         let chooser = Chooser::default();
         Scenario {
             state,
@@ -50,7 +50,7 @@ impl Scenario {
             clock,
             chooser,
             account: Account::default(),
-            touched: TouchedShards::default(),
+            dirty_shards: DirtyShards::default(),
             written: BTreeMap::new(),
         }
     }
@@ -61,11 +61,11 @@ impl Scenario {
             Command { session: None, operation, origin: Some(Origin { at, ..Origin::default() }) };
         let id = LogId::new(Term(1), self.state.applied().unwrap().index + 1);
         let entry = Entry { id, payload: Payload::Command(command.encode().into()) };
-        self.touched.add(&state::apply(&self.state, &[entry]).unwrap().touched);
+        self.dirty_shards.add(&state::apply(&self.state, &[entry]).unwrap().touched);
     }
 
     fn view(&mut self) -> StateView {
-        StateView::read(&self.state, &mut self.account, &self.touched).unwrap()
+        StateView::read(&self.state, &mut self.account, &self.dirty_shards).unwrap()
     }
 
     fn make(&self, name: &str) {
@@ -96,10 +96,10 @@ impl Scenario {
         let pause = self.view().pause_s();
         let now = self.start + Duration::from_secs(self.now_s);
         let time = state::expiry_time(&self.state).unwrap();
-        let clock_view = View { time, pause_s: pause, ends: None, leads: Some(Term(1)) };
-        if let Some(due) = self.clock.look(&clock_view, now) {
+        let clock_view = ClockInput { time, pause_s: pause, next_expiry: None, leads: Some(Term(1)) };
+        if let Some(due) = self.clock.observe(&clock_view, now) {
             self.run(Operation::Clock { at: due.at });
-            self.clock.wrote(due, Term(1), due.at);
+            self.clock.record_written(due, Term(1), due.at);
         }
         let mut made = Vec::new();
         loop {
@@ -138,7 +138,7 @@ impl Scenario {
     fn restart(&mut self, off_s: u64) {
         self.now_s += off_s;
         let now = self.start + Duration::from_secs(self.now_s);
-        self.clock = Clock::new(now);
+        self.clock = ExpiryClock::new(now);
         self.chooser = Chooser::default();
     }
 }

@@ -16,7 +16,8 @@ use tokio::{
 
 use super::{
     account::{Account, StoredBytes},
-    choice::{Chooser, net_bytes_written},
+    buckets::net_bytes_written,
+    choice::Chooser,
     deletion::Choice,
     members::{DiskReports, disk_of, is_newcomer},
     peak::{self, Peak},
@@ -180,7 +181,7 @@ impl RetentionTask {
 
     /// False in an idle cluster, whose state need not be read again.
     fn is_view_stale(&self, node: &Node, member: &Member) -> bool {
-        let is_uncounted = self.view.is_estimate || !node.blobs.inventory.touched.is_empty();
+        let is_uncounted = self.view.is_estimate || !node.blobs.inventory.dirty_shards.is_empty();
         is_uncounted || self.view.applied == 0 || member.engine.status().applied != self.view.applied
     }
 
@@ -190,7 +191,7 @@ impl RetentionTask {
         let mut account = std::mem::take(&mut self.account);
         let unfinished = std::mem::take(&mut self.unfinished);
         (self.view, self.account, self.unfinished) = read_state(node, move |state| {
-            let view = StateView::read(state, &mut account, &inventory.touched)?;
+            let view = StateView::read(state, &mut account, &inventory.dirty_shards)?;
             Ok((view, account, unfinished.updated(state)?))
         })
         .await?;

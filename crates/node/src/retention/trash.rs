@@ -13,7 +13,7 @@ use super::{
     deletion::{Choice, DELETED_MAX, Deletion},
     view::StateView,
 };
-use crate::shared::expiry_clock::Clock;
+use crate::expiry_clock::ExpiryClock;
 
 /// The trashes in which nothing was due, with the inputs of that result. Their lists are not read again until
 /// an input changes.
@@ -25,7 +25,7 @@ impl TrashExpiry {
         &mut self,
         state: &dyn StateStore,
         view: &StateView,
-        clock: &Clock,
+        clock: &ExpiryClock,
     ) -> Result<Option<Choice>, Error> {
         self.0.retain(|name, _| view.trashes.iter().any(|trash| trash.name == *name));
         for trash in view.filled_trashes() {
@@ -51,7 +51,7 @@ impl TrashExpiry {
     }
 }
 
-fn is_due(trash: &Trash, entry: &TrashEntry, rules: Option<BucketRules>, clock: &Clock) -> bool {
+fn is_due(trash: &Trash, entry: &TrashEntry, rules: Option<BucketRules>, clock: &ExpiryClock) -> bool {
     let elapsed_s = |since| clock.now().saturating_sub(clock.written_by(since));
     // A bucket's size bounds its trash too. Without one, an eviction has left this entry because its bytes were live.
     let is_bounded = rules.is_some_and(|rules| rules.deletes_above().is_some());

@@ -11,10 +11,10 @@ use storage::StateStore;
 
 use super::{
     account::{Account, StoredBytes},
-    choice::{evicts_oldest, holds_values},
+    buckets::{evicts_oldest, holds_values},
     space::working_bytes,
 };
-use crate::{disk::allowance::Reservation, holdings::touched::TouchedShards, shared::expiry_clock::pause_s};
+use crate::{disk::allowance::Reservation, expiry_clock::pause_s, local_blobs::dirty_shards::DirtyShards};
 
 /// The state at an index.
 #[derive(Clone, Default)]
@@ -33,13 +33,13 @@ impl StateView {
     pub fn read(
         state: &dyn StateStore,
         account: &mut Account,
-        touched: &TouchedShards,
+        dirty_shards: &DirtyShards,
     ) -> Result<StateView, Error> {
         let applied = state.applied()?.index;
         let uploads = state::uploads(state)?.into_iter().map(|upload| (upload.id, upload.key)).collect();
         let buckets = state::buckets(state)?;
         let trashes = state::trashes(state)?;
-        let held = account.update(state, &buckets, &trashes, touched)?;
+        let held = account.update(state, &buckets, &trashes, dirty_shards)?;
         let is_estimate = !account.is_complete();
         Ok(StateView { applied, uploads, buckets, trashes, held, is_estimate })
     }

@@ -9,15 +9,15 @@ use tokio::{fs, net::UdpSocket, time::sleep};
 const TABLE: &str = "/proc/self/net/arp";
 const DISCARD_PORT: u16 = 9;
 /// The kernel sends three requests, a second apart. These pauses end shortly after each.
-const PAUSES_MS: [u64; 3] = [200, 1_000, 1_000];
+const PAUSES: [Duration; 3] = [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(1)];
 
 /// The MAC address of a device at `address`, which must be in a subnet of this board. `is_board` knows the own
 /// addresses of the cluster's boards.
 pub async fn other_device(address: Ipv4Addr, is_board: impl Fn(Ipv4Addr) -> bool) -> Option<String> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;
     socket.send_to(&[], (address, DISCARD_PORT)).await.ok()?;
-    for pause in PAUSES_MS {
-        sleep(Duration::from_millis(pause)).await;
+    for pause in PAUSES {
+        sleep(pause).await;
         if let Some(mac) = find(&fs::read_to_string(TABLE).await.ok()?, address, &is_board) {
             return Some(mac.to_owned());
         }

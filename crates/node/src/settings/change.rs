@@ -16,7 +16,7 @@ use raft::NodeId;
 use replica::{Operation, levels, state::SettingsChange};
 use tokio::{task::JoinSet, time::timeout};
 
-use super::objections::{objections, own_address};
+use super::validate::{objections, own_address};
 use crate::{
     Error, Node,
     convert::settings::from_wire,
@@ -37,7 +37,7 @@ pub async fn set(node: &Arc<Node>, settings: SharedSettings, force: bool) -> Res
     require_level(node, levels::SETTINGS).await?;
     // Without a quorum, this fails while it is still certain that nothing was written.
     read_barrier(node).await?;
-    refuse_for(node, ask_members(node, enabled.clone(), force).await?)?;
+    fail_on_objections(node, collect_objections(node, enabled.clone(), force).await?)?;
     let mut values = from_wire(enabled);
     let changes = from_wire(settings).into_keys().map(|setting| (setting, values.remove(&setting))).collect();
     objects::write(node, Operation::Settings(SettingsChange::Set(changes)), None).await.map(drop)
@@ -60,7 +60,7 @@ fn check_syntax(settings: &SharedSettings) -> Result<(), Error> {
     rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, rule)| Err(malformed(rule)))
 }
 
-async fn ask_members(
+async fn collect_objections(
     node: &Arc<Node>,
     mut settings: SharedSettings,
     force: bool,
@@ -76,7 +76,7 @@ async fn ask_members(
     }
     let address = settings.address().parse().ok();
     let membership = member.engine.status().membership.clone();
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for id in membership.members() {
         let node = node.clone();
         // A learner may be at another site, where no camera needs it.
@@ -84,18 +84,18 @@ async fn ask_members(
             settings: Some(settings.clone()),
             force: force || !membership.is_voter(id),
         };
-        asked.spawn(async move {
-            let answer = timeout(CHECK_TIMEOUT, ask(&node, id, request)).await.ok().flatten();
+        requests.spawn(async move {
+            let answer = timeout(CHECK_TIMEOUT, objections_of(&node, id, request)).await.ok().flatten();
             let objections = answer.unwrap_or_else(|| {
-                Vec::from_iter(address.and_then(|address| on_behalf_of(&node, id, address)))
+                Vec::from_iter(address.and_then(|address| objection_of_absent(&node, id, address)))
             });
             (id, objections)
         });
     }
-    Ok(crate::tasks::join_all(asked).await)
+    Ok(crate::tasks::join_all(requests).await)
 }
 
-async fn ask(node: &Node, id: NodeId, request: CheckSettingsRequest) -> Option<Vec<Objection>> {
+async fn objections_of(node: &Node, id: NodeId, request: CheckSettingsRequest) -> Option<Vec<Objection>> {
     if id == node.id {
         return Some(objections(node, request.settings?, request.force).await);
     }
@@ -104,14 +104,14 @@ async fn ask(node: &Node, id: NodeId, request: CheckSettingsRequest) -> Option<V
 }
 
 /// A member that is down will want its last address back.
-fn on_behalf_of(node: &Node, id: NodeId, address: Ipv4Addr) -> Option<Objection> {
+fn objection_of_absent(node: &Node, id: NodeId, address: Ipv4Addr) -> Option<Objection> {
     let is_shared = node.settings.shared().address == Some(address);
     let was_there = node.book.addresses_of(id).iter().any(|known| known.is_at(address.into()));
     (was_there && !is_shared).then(|| own_address(address, &node.book.names([id])))
 }
 
 /// Gives each reason once, with the boards that have it.
-fn refuse_for(node: &Node, answers: Vec<(NodeId, Vec<Objection>)>) -> Result<(), Error> {
+fn fail_on_objections(node: &Node, answers: Vec<(NodeId, Vec<Objection>)>) -> Result<(), Error> {
     let mut boards: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (id, objections) in answers {
         let name = if id == node.id { node.config.node_name.to_string() } else { node.book.names([id]) };

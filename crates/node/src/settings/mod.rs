@@ -1,13 +1,14 @@
-//! The settings that cameras rely on, as a matter of the whole cluster. `shared::settings` has the values in effect.
+//! The settings that cameras rely on, as a matter of the whole cluster. `live_state::settings` has the values in effect.
 //!
-//! - `change`: stores new values, unless a member objects; `objections`: those of this board; `arp`: finds other devices;
-//! - `follow`: tells the cluster what boards have in their own files.
+//! - `change`: stores new values, unless a member objects; `validate`: this board's objections; `arp`: finds other
+//!   devices;
+//! - `publish_local`: tells the cluster what boards have in their own files.
 
 mod arp;
 mod change;
-mod follow;
-mod objections;
+mod publish_local;
+mod validate;
 
 pub use change::set;
-pub(crate) use follow::follow_settings;
-pub use objections::{objections, own_use_of};
+pub(crate) use publish_local::publish_local_settings;
+pub use validate::{objections, own_use_of};

@@ -1,5 +1,5 @@
 //! Fetches a snapshot from the leader that offered it. A node whose disk is nearly full does not
-//! fetch one and only lags. If the snapshot fits only in place of the old state, `recovery` takes over.
+//! fetch one and only lags. If the snapshot fits only in place of the old state, `state_repair` takes over.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -15,10 +15,10 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{SnapshotReceiver, SpaceWait, Untaken, aside::clear_aside};
+use super::{ReceiveError, SnapshotReceiver, SpaceWait, free_old_data::free_old_data};
 use crate::{
     Node,
-    engine::{Inbox, SnapshotRequests, Wanted},
+    engine::{Inbox, SnapshotRequest, SnapshotRequests},
     events,
     net::traffic::Incoming,
     peers::dial_for_blobs,
@@ -28,13 +28,13 @@ use crate::{
 /// A transfer is interrupted if nothing of it arrives for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause after a failed transfer; the next offer comes with a heartbeat.
-const RETRY_PAUSE_MS: u64 = 1_000;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Pause after a snapshot that did not fit, unless space becomes free earlier, or the leader says that the data has
 /// shrunk enough. Each attempt wears the card.
 const FULL_PAUSE_MAX: Duration = Duration::from_secs(86_400);
 
 /// Fetches one snapshot at a time.
-pub struct Fetcher {
+pub struct SnapshotFetcher {
     pub node: Arc<Node>,
     pub cluster_id: [u8; 16],
     pub home: Arc<dyn StateHome>,
@@ -42,14 +42,14 @@ pub struct Fetcher {
 }
 
 /// A partly fetched snapshot.
-struct Staging {
-    wanted: Wanted,
-    arriving: SnapshotReceiver,
+struct PartialSnapshot {
+    wanted: SnapshotRequest,
+    receiver: SnapshotReceiver,
     /// Free space before the transfer began.
     free_bytes: u64,
 }
 
-impl Fetcher {
+impl SnapshotFetcher {
     /// Runs until the engine stops.
     pub async fn run(self, requests: SnapshotRequests) {
         if let Err(error) = self.serve(requests).await {
@@ -58,56 +58,57 @@ impl Fetcher {
     }
 
     async fn serve(&self, mut requests: SnapshotRequests) -> Result<(), replica::Error> {
-        let mut staging: Option<Staging> = None;
+        let mut staging: Option<PartialSnapshot> = None;
         let mut space_wait = SpaceWait::default();
         while let Some(wanted) = requests.next().await {
             if self.node.disk.space.borrow().state == SpaceState::Floor {
-                sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
+                sleep(RETRY_PAUSE).await;
                 continue;
             }
             // A transfer can be continued from a new leader that offers the same position, because the state
             // is the same. For another position it starts from the beginning.
-            let resumable = |held: &Staging| {
-                held.wanted.fetch.mark == wanted.fetch.mark && held.wanted.generation == wanted.generation
+            let resumable = |partial: &PartialSnapshot| {
+                partial.wanted.fetch.mark == wanted.fetch.mark
+                    && partial.wanted.generation == wanted.generation
             };
-            let mut held = match staging.take().filter(resumable) {
-                Some(held) => held,
+            let mut partial = match staging.take().filter(resumable) {
+                Some(partial) => partial,
                 None => self.begin(wanted).await?,
             };
-            let begun = Instant::now();
-            match self.transfer(wanted, &mut held).await {
+            let started_at = Instant::now();
+            match self.transfer(wanted, &mut partial).await {
                 Ok(snapshot) => {
                     log::info!(
-                        mark:% = snapshot.mark, seconds = begun.elapsed().as_secs();
+                        mark:% = snapshot.mark, seconds = started_at.elapsed().as_secs();
                         "fetched a snapshot"
                     );
                     space_wait = SpaceWait::default();
                     requests.hand_over();
                     self.inbox.complete([Input::Staged(snapshot)]);
                 }
-                Err(Failure::Broken(reason)) => {
+                Err(TransferError::Interrupted(reason)) => {
                     log::info!(
                         from:% = wanted.fetch.from, reason = reason.as_str();
                         "a snapshot could not be fetched yet"
                     );
                     if self.node.disk.space.borrow().state != SpaceState::Floor {
-                        staging = Some(held);
+                        staging = Some(partial);
                     } else {
-                        self.give_up(held).await?;
+                        self.discard(partial).await?;
                     }
-                    sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
+                    sleep(RETRY_PAUSE).await;
                 }
-                Err(Failure::Untaken(Untaken::Wrong(reason))) => {
+                Err(TransferError::Rejected(ReceiveError::Wrong(reason))) => {
                     log::warn!(from:% = wanted.fetch.from, reason; "received a damaged snapshot; retrying");
-                    sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
+                    sleep(RETRY_PAUSE).await;
                 }
-                Err(Failure::Untaken(Untaken::NoSpace(shortage))) => {
+                Err(TransferError::Rejected(ReceiveError::NoSpace(shortage))) => {
                     let home = self.home.clone();
                     let old_state_bytes = on_disk(move || Ok(home.size_bytes(wanted.generation - 1))).await?;
                     let fits_in_place = old_state_bytes >= shortage.missing_bytes;
-                    // Once `recovery` is asked to replace the old state, only space for both helps here.
+                    // Once `state_repair` is asked to replace the old state, only space for both helps here.
                     let needed_bytes = shortage.needed_bytes(if fits_in_place { 0 } else { old_state_bytes });
-                    space_wait.note_failure(held.free_bytes, needed_bytes);
+                    space_wait.record_failure(partial.free_bytes, needed_bytes);
                     let low_mark_bytes = self.node.disk.space.borrow().low_mark_bytes;
                     log::warn!(
                         message_id = events::DISK_SHORT, free_bytes = shortage.left_bytes, low_mark_bytes,
@@ -115,27 +116,27 @@ impl Fetcher {
                         "the snapshot does not fit on the disk beside this node's old state; it lags \
                          until needed_bytes are free, or its disk is wiped and it joins again"
                     );
-                    self.give_up(held).await?;
-                    if !clear_aside(&self.node, self.cluster_id).await {
+                    self.discard(partial).await?;
+                    if !free_old_data(&self.node, self.cluster_id).await {
                         if fits_in_place {
                             self.offer_old_state().await;
                         }
                         self.wait_for_space(space_wait).await;
                     }
                 }
-                Err(Failure::Untaken(Untaken::Disk(error))) => return Err(error),
+                Err(TransferError::Rejected(ReceiveError::Disk(error))) => return Err(error),
             }
-            requests.forget();
+            requests.discard_queued();
         }
         Ok(())
     }
 
-    async fn begin(&self, wanted: Wanted) -> Result<Staging, replica::Error> {
+    async fn begin(&self, wanted: SnapshotRequest) -> Result<PartialSnapshot, replica::Error> {
         let home = self.home.clone();
         let state = on_disk(move || Ok(home.stage(wanted.generation)?)).await?;
         log::info!(from:% = wanted.fetch.from, mark:% = wanted.fetch.mark; "fetching a snapshot");
         let free_bytes = self.node.disk.space.borrow().free_bytes;
-        Ok(Staging { wanted, arriving: SnapshotReceiver::new(state, &self.node.config), free_bytes })
+        Ok(PartialSnapshot { wanted, receiver: SnapshotReceiver::new(state, &self.node.config), free_bytes })
     }
 
     /// Has the active state replaced like a damaged one.
@@ -146,21 +147,21 @@ impl Fetcher {
     }
 
     /// Removes a partly fetched snapshot, to free its space.
-    async fn give_up(&self, held: Staging) -> Result<(), replica::Error> {
+    async fn discard(&self, partial: PartialSnapshot) -> Result<(), replica::Error> {
         let home = self.home.clone();
         on_disk(move || {
-            let generation = held.wanted.generation;
-            drop(held);
+            let generation = partial.wanted.generation;
+            drop(partial);
             Ok(home.remove(generation)?)
         })
         .await
     }
 
     async fn wait_for_space(&self, wait: SpaceWait) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut space = self.node.disk.space.subscribe();
         self.node.disk.is_short_for_snapshot.store(true, Ordering::Relaxed);
-        let has_space = space.wait_for(|space| wait.is_over(space.free_bytes, begun.elapsed()));
+        let has_space = space.wait_for(|space| wait.is_over(space.free_bytes, started_at.elapsed()));
         tokio::select! {
             _ = timeout(FULL_PAUSE_MAX, has_space) => {}
             () = self.node.disk.has_come_to_fit.notified() => {}
@@ -168,14 +169,18 @@ impl Fetcher {
         self.node.disk.is_short_for_snapshot.store(false, Ordering::Relaxed);
     }
 
-    async fn transfer(&self, wanted: Wanted, staging: &mut Staging) -> Result<Snapshot, Failure> {
-        let mut pages = self.ask(wanted, staging.arriving.last()).await?;
+    async fn transfer(
+        &self,
+        wanted: SnapshotRequest,
+        staging: &mut PartialSnapshot,
+    ) -> Result<Snapshot, TransferError> {
+        let mut pages = self.open_stream(wanted, staging.receiver.last()).await?;
         loop {
-            let page = pages.next(STALL_TIMEOUT).await.map_err(|_| broken("the peer went silent"))?;
+            let page = pages.next(STALL_TIMEOUT).await.map_err(|_| interrupted("the peer went silent"))?;
             let page = page
-                .map_err(|status| broken(status.message()))?
-                .ok_or_else(|| broken("the stream ended early"))?;
-            match staging.arriving.take(page, wanted.fetch.mark).await {
+                .map_err(|status| interrupted(status.message()))?
+                .ok_or_else(|| interrupted("the stream ended early"))?;
+            match staging.receiver.receive(page, wanted.fetch.mark).await {
                 Ok(None) => {}
                 Ok(Some(position)) => {
                     return Ok(Snapshot {
@@ -184,16 +189,16 @@ impl Fetcher {
                         membership: position.membership,
                     });
                 }
-                Err(untaken) => return Err(Failure::Untaken(untaken)),
+                Err(error) => return Err(TransferError::Rejected(error)),
             }
         }
     }
 
-    async fn ask(
+    async fn open_stream(
         &self,
-        wanted: Wanted,
+        wanted: SnapshotRequest,
         after: &[u8],
-    ) -> Result<Incoming<wire::PullSnapshotResponse>, Failure> {
+    ) -> Result<Incoming<wire::PullSnapshotResponse>, TransferError> {
         let mut reason = "the address of the node that offers it is not known".to_owned();
         for address in self.node.book.addresses_of(wanted.fetch.from) {
             let request = wire::PullSnapshotRequest {
@@ -213,18 +218,18 @@ impl Fetcher {
                 Err(error) => reason = error.to_string(),
             }
         }
-        Err(Failure::Broken(reason))
+        Err(TransferError::Interrupted(reason))
     }
 }
 
-enum Failure {
+enum TransferError {
     /// The transfer can resume where it stopped.
-    Broken(String),
-    Untaken(Untaken),
+    Interrupted(String),
+    Rejected(ReceiveError),
 }
 
-fn broken(reason: impl Into<String>) -> Failure {
-    Failure::Broken(reason.into())
+fn interrupted(reason: impl Into<String>) -> TransferError {
+    TransferError::Interrupted(reason.into())
 }
 
 async fn on_disk<T: Send + 'static>(

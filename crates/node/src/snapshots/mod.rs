@@ -9,17 +9,17 @@
 //!   membership are read from the copy itself.
 //! - A staged snapshot is durable before the core learns of it.
 
-mod aside;
 mod fetch;
-mod guard;
+mod free_old_data;
 mod receiver;
 mod serve;
+mod space_guard;
 mod space_wait;
 
 pub use crate::convert::page::{Digest, crc_of};
-pub use aside::clear_aside_when_short;
-pub use fetch::Fetcher;
-pub use guard::guard_transfers;
-pub use receiver::{Shortage, SnapshotReceiver, Untaken};
-pub use serve::{give, give_offered};
+pub use fetch::SnapshotFetcher;
+pub use free_old_data::free_old_data_when_short;
+pub use receiver::{ReceiveError, Shortage, SnapshotReceiver};
+pub use serve::{send_copy, send_offered_copy};
+pub use space_guard::guard_transfers;
 pub use space_wait::SpaceWait;

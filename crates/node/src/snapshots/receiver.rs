@@ -50,16 +50,16 @@ impl Shortage {
 
 /// Why a page was rejected. The copy is then useless.
 #[derive(Debug)]
-pub enum Untaken {
+pub enum ReceiveError {
     Wrong(&'static str),
     /// The copy would fill up the disk. It has arrived to its end with the right hash, so the sender can read all of it.
     NoSpace(Shortage),
     Disk(replica::Error),
 }
 
-impl<E: Into<replica::Error>> From<E> for Untaken {
-    fn from(error: E) -> Untaken {
-        Untaken::Disk(error.into())
+impl<E: Into<replica::Error>> From<E> for ReceiveError {
+    fn from(error: E) -> ReceiveError {
+        ReceiveError::Disk(error.into())
     }
 }
 
@@ -84,20 +84,20 @@ impl SnapshotReceiver {
 
     /// Verifies a page and writes it. Returns the copy's position after the last page: the copy is then durable,
     /// and has the expected hash.
-    pub async fn take(
+    pub async fn receive(
         &mut self,
         page: wire::PullSnapshotResponse,
         mark: LogId,
-    ) -> Result<Option<Position>, Untaken> {
+    ) -> Result<Option<Position>, ReceiveError> {
         let pairs: Vec<Pair> =
             page.pairs.into_iter().map(|pair| (pair.key.to_vec(), pair.value.to_vec())).collect();
         if crc_of(&pairs) != page.crc {
-            return Err(Untaken::Wrong("a page's checksum does not match"));
+            return Err(ReceiveError::Wrong("a page's checksum does not match"));
         }
         if !pairs.is_sorted_by(|a, b| a.0 < b.0)
             || pairs.first().is_some_and(|(key, _)| !self.last.is_empty() && *key <= self.last)
         {
-            return Err(Untaken::Wrong("pages are out of order"));
+            return Err(ReceiveError::Wrong("pages are out of order"));
         }
         self.digest.update(&pairs);
         if let Some((key, _)) = pairs.last() {
@@ -106,15 +106,17 @@ impl SnapshotReceiver {
         if let Some(end) = &page.end
             && (end.pairs, &end.hash[..]) != (self.digest.finish().0, &self.digest.finish().1[..])
         {
-            return Err(Untaken::Wrong("the copy does not have the hash that was promised"));
+            return Err(ReceiveError::Wrong("the copy does not have the hash that was promised"));
         }
-        let (state, disk, is_last) = (self.state.clone(), self.disk.clone(), page.end.is_some());
+        let state = self.state.clone();
+        let disk = self.disk.clone();
+        let is_last = page.end.is_some();
         let page_bytes: u64 = pairs.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum();
         self.received_bytes += page_bytes;
         if let Some(shortage) = &mut self.shortage {
             shortage.missing_bytes += page_bytes;
             shortage.copy_bytes += page_bytes;
-            return if is_last { Err(Untaken::NoSpace(*shortage)) } else { Ok(None) };
+            return if is_last { Err(ReceiveError::NoSpace(*shortage)) } else { Ok(None) };
         }
         let least_bytes = self.left_free_min_bytes;
         let received_bytes = self.received_bytes;
@@ -135,7 +137,7 @@ impl SnapshotReceiver {
                 copy_bytes: received_bytes,
                 margin_bytes,
             });
-            Ok::<_, Untaken>((None, shortage))
+            Ok::<_, ReceiveError>((None, shortage))
         });
         let position;
         (position, self.shortage) = written.await.expect("work on the disk ends in a result")?;

@@ -21,7 +21,12 @@ type Pages = mpsc::Sender<Result<wire::PullSnapshotResponse, crate::Error>>;
 
 /// Sends everything after the key `after`, then the hash of the whole copy. Returns why the copy could not be read.
 /// The pages end early if the disk needs the space that the copy holds.
-pub async fn give(disk: Arc<Disk>, copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) -> Option<Error> {
+pub async fn send_copy(
+    disk: Arc<Disk>,
+    copy: Arc<dyn StateStore>,
+    after: Vec<u8>,
+    pages: Pages,
+) -> Option<Error> {
     let work = move || {
         let error = read(&disk.transfers, &*copy, after, &pages).err()?;
         log::warn!(error:%; "a snapshot cannot be read");
@@ -33,8 +38,8 @@ pub async fn give(disk: Arc<Disk>, copy: Arc<dyn StateStore>, after: Vec<u8>, pa
 
 /// The same for the copy that this node offers. If a value in it is damaged and has been deleted since, no peer will
 /// ever supply it. The offer is then withdrawn, because a newer copy does without that value.
-pub async fn give_offered(node: Arc<Node>, copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) {
-    let Some(Error::DamagedValue { key, .. }) = give(node.disk.clone(), copy, after, pages).await else {
+pub async fn send_offered_copy(node: Arc<Node>, copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) {
+    let Some(Error::DamagedValue { key, .. }) = send_copy(node.disk.clone(), copy, after, pages).await else {
         return;
     };
     let state = node.state.get();
@@ -53,7 +58,7 @@ fn read(transfers: &Transfers, copy: &dyn StateStore, after: Vec<u8>, pages: &Pa
         let mut pairs = copy.scan(&scan)?;
         digest.update(&pairs);
         read_bytes += pairs.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
-        transfers.note_progress(read_bytes);
+        transfers.record_progress(read_bytes);
         let last = pairs.last().map(|(key, _)| key.clone());
         // Pairs that the receiver already has are read only for the hash.
         pairs.retain(|(key, _)| after.is_empty() || *key > after);

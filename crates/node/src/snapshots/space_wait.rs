@@ -27,7 +27,7 @@ pub struct SpaceWait {
 
 impl SpaceWait {
     /// `free_bytes`: the free space when the attempt began.
-    pub fn note_failure(&mut self, free_bytes: u64, needed_bytes: u64) {
+    pub fn record_failure(&mut self, free_bytes: u64, needed_bytes: u64) {
         self.needed_bytes = needed_bytes;
         self.tried_bytes = self.tried_bytes.max(free_bytes);
         if free_bytes >= needed_bytes {
@@ -53,7 +53,7 @@ mod tests {
 
     fn after_failure(free_bytes: u64, needed_bytes: u64) -> SpaceWait {
         let mut wait = SpaceWait::default();
-        wait.note_failure(free_bytes, needed_bytes);
+        wait.record_failure(free_bytes, needed_bytes);
         wait
     }
 
@@ -74,8 +74,8 @@ mod tests {
     fn copy_that_may_compress_is_tried_once_with_more_space() {
         let mut wait = after_failure(100 * MIB, 900 * MIB);
         assert!(wait.is_over(200 * MIB, Duration::ZERO));
-        wait.note_failure(200 * MIB, 900 * MIB);
-        wait.note_failure(10 * MIB, 900 * MIB);
+        wait.record_failure(200 * MIB, 900 * MIB);
+        wait.record_failure(10 * MIB, 900 * MIB);
         assert!(!wait.is_over(200 * MIB, DAY));
     }
 
@@ -85,7 +85,7 @@ mod tests {
         let mut failed_at_s = 0;
         for now_s in 0..DAY.as_secs() {
             if wait.is_over(120 * MIB, Duration::from_secs(now_s - failed_at_s)) {
-                wait.note_failure(120 * MIB, 110 * MIB);
+                wait.record_failure(120 * MIB, 110 * MIB);
                 failed_at_s = now_s;
             }
         }

@@ -11,22 +11,22 @@ use super::member::MemberParts;
 use crate::{Node, peers::lan::WITHOUT_MDNS};
 
 /// A response older than this is ignored, because the board may have been wiped since.
-const FRESH_MS: u64 = 1_500;
-const PERIOD_MS: u64 = 100;
+const RESPONSE_MAX_AGE: Duration = Duration::from_millis(1_500);
+const PERIOD: Duration = Duration::from_millis(100);
 
 /// Runs until the node belongs to a cluster.
 pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
     // Otherwise boards that all lost their data at once, for example in a power cut, would form a new cluster
     // of the same name, healthy and empty, and delete the blobs of the old one as garbage.
-    let has_forgotten = DataDir::has_set_aside(&node.config.data_dir).unwrap_or(true);
+    let has_lost_data = DataDir::has_set_aside(&node.config.data_dir).unwrap_or(true);
     let plan = match &node.config.formation {
-        _ if has_forgotten => Plan::Forgot,
+        _ if has_lost_data => Plan::Forgot,
         config::Formation::Peers(peers) => Plan::Peers { addresses: peers.len() },
         config::Formation::Expect(nodes) => Plan::Expect { nodes: nodes.get().into() },
         config::Formation::Pending => Plan::Wait,
     };
     if let Some(promised) = &record.promised {
-        node.unformed.note_promise(promised.clone());
+        node.unformed.record_promise(promised.clone());
     }
     let mut formation = Formation::new(record, plan);
     let mut changes = node.book.changes();
@@ -34,7 +34,7 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
         // With a list of peers, this node makes its promise only to nodes at the listed addresses. After that,
         // the promises of the others are collected from any address.
         let listed_only = matches!(plan, Plan::Peers { .. }) && formation.record().promised.is_none();
-        let seen = node.book.seen(Duration::from_millis(FRESH_MS), listed_only);
+        let seen = node.book.recently_seen(RESPONSE_MAX_AGE, listed_only);
         let seen: Vec<_> = seen.into_iter().map(|(_, identity)| identity.sighting()).collect();
         let is_blank = formation.record().started.is_none() && formation.record().promised.is_none();
         if let Some(started) = node.unformed.take_start().filter(|_| is_blank) {
@@ -43,11 +43,14 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
                 return;
             }
         }
-        let heard = node
+        let step_after_hello = node
             .unformed
             .take_hello()
             .map(|hello| formation.heard_started(hello.from, hello.cluster_id, &hello.cluster_name));
-        match heard.filter(|step| matches!(step, Step::Start(_))).unwrap_or_else(|| formation.step(&seen)) {
+        match step_after_hello
+            .filter(|step| matches!(step, Step::Start(_)))
+            .unwrap_or_else(|| formation.step(&seen))
+        {
             Step::Wait(_) if let Some(own) = node.book.listed_self() => {
                 node.unformed
                     .wait_for(format!("--peers names this node itself ({own}); list only the others"));
@@ -62,7 +65,7 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
                     return;
                 }
                 log::info!(nodes = ids.len(); "promised to form a cluster");
-                node.unformed.note_promise(ids);
+                node.unformed.record_promise(ids);
                 continue;
             }
             Step::Start(started) => {
@@ -77,7 +80,7 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
                 return member.start(node, started).await;
             }
         }
-        let _ = tokio::time::timeout(Duration::from_millis(PERIOD_MS), changes.changed()).await;
+        let _ = tokio::time::timeout(PERIOD, changes.changed()).await;
     }
 }
 

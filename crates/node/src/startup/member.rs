@@ -7,28 +7,32 @@ use replica::{Keep, Limits, Replica, state};
 use storage::{Anchor, DataDir, LogImage, LogStore, Started, StateHome};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
+use super::periodic;
 use crate::{
-    Member, Node, auth,
+    Member, Node,
+    auth::{self, last_used::record_uses},
     backup::follow_backups,
     blobs::{backup_snapshots::BackupSnapshots, collect_garbage, fetch_missing},
-    disk::{compact_tables, disk_space_of, keep_usage_measured},
-    engine::{Condemn, Engine, NewPeer, Outbound, SnapshotRequests, Stores, Surroundings, TICK_MS},
+    disk::{compact_tables, disk_space_of, measure_usage},
+    engine::{
+        Engine, EngineContext, MarkSuspect, NewPeer, OutboundQueues, SnapshotRequests, Stores, TICK_MS,
+    },
     events,
-    fatal::Fatal,
+    fatal::FatalErrors,
     hardware::watch_hardware,
-    locks::{Locks, keep_locks},
-    membership::{features::keep_level, replacement::replace_failed_voters},
+    integrity::{
+        scrub::{BackgroundScrub, BlobChecker},
+        state_repair::watch_for_damage,
+        value_repair::{PeerFallback, repair_damaged_values, watch_for_lost_files},
+    },
+    locks::{Locks, expire_leases},
+    media::picture_index::build_picture_index,
+    membership::{features::raise_level_when_supported, replacement::replace_failed_voters},
     objects::expire_uploads,
     peers::{Link, watch_for_clones},
-    picture_index::build_picture_index,
-    recovery::watch_for_damage,
-    repair::{PeerFallback, keep_repaired, watch_for_lost_files},
     retention::{enforce_bucket_rules, run_expiry_clock},
-    scrub::{BlobChecker, Rounds},
-    settings::follow_settings,
-    snapshots::{Fetcher, clear_aside_when_short, guard_transfers},
-    supervision::maintenance,
-    uses::record_uses,
+    settings::publish_local_settings,
+    snapshots::{SnapshotFetcher, free_old_data_when_short, guard_transfers},
 };
 
 /// Everything that is needed to become a member; used once.
@@ -38,7 +42,7 @@ pub(super) struct MemberParts {
     pub image: LogImage,
     pub home: Arc<dyn StateHome>,
     pub anchor: Anchor,
-    pub fatal: Fatal,
+    pub fatal: FatalErrors,
     pub services: ServiceState,
 }
 
@@ -104,49 +108,49 @@ fn run(
     cluster_id: [u8; 16],
     replica: Replica,
     stores: Stores,
-    fatal: Fatal,
+    fatal: FatalErrors,
     services: ServiceState,
 ) {
     let home = stores.home.clone();
     home.set_fallback(Arc::new(PeerFallback::new(&node)));
-    let (outbound, new_peers) = Outbound::new();
-    let (wanted, requests) = SnapshotRequests::channel();
-    let around = Surroundings {
+    let (outbound, new_peers) = OutboundQueues::new();
+    let (request_sender, requests) = SnapshotRequests::channel();
+    let context = EngineContext {
         outbound,
         blobs: node.blobs.inventory.clone(),
         changes: node.changes.clone(),
         revocations: node.revocations.clone(),
         settings: node.settings.clone(),
-        wanted,
-        condemn: condemn(&node, fatal.clone()),
+        snapshot_requests: request_sender,
+        mark_suspect: mark_suspect(&node, fatal.clone()),
         counts: node.counts.clone(),
         fatal,
         requests_max: node.config.limits.requests_queued,
         is_reclaiming: node.disk.is_reclaiming.clone(),
         allowance: node.disk.allowance.clone(),
     };
-    let engine = Engine::start(replica, stores, around);
+    let engine = Engine::start(replica, stores, context);
     let space = node.disk.space.borrow().state;
     engine.set_disk_space(disk_space_of(space));
     let inbox = engine.inbox().clone();
     node.join(Member { cluster_id, engine });
     log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex::encode(cluster_id).as_str(); "member of a cluster");
     tokio::spawn(link(node.clone(), cluster_id, new_peers));
-    tokio::spawn(Fetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
-    tokio::spawn(clear_aside_when_short(node.clone(), cluster_id));
+    tokio::spawn(SnapshotFetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
+    tokio::spawn(free_old_data_when_short(node.clone(), cluster_id));
     tokio::spawn(guard_transfers(node.clone()));
     tokio::spawn(watch_for_clones(node.clone()));
     tokio::spawn(fetch_missing(node.clone()));
     tokio::spawn(collect_garbage(node.clone(), services.backup_snapshots));
     tokio::spawn(replace_failed_voters(node.clone()));
-    tokio::spawn(keep_level(node.clone()));
+    tokio::spawn(raise_level_when_supported(node.clone()));
     tokio::spawn(build_picture_index(node.clone()));
     tokio::spawn(expire_uploads(node.clone()));
     tokio::spawn(enforce_bucket_rules(node.clone()));
     tokio::spawn(run_expiry_clock(node.clone()));
     tokio::spawn(record_uses(node.clone()));
-    tokio::spawn(follow_settings(node.clone()));
-    tokio::spawn(keep_locks(node.clone(), services.locks));
+    tokio::spawn(publish_local_settings(node.clone()));
+    tokio::spawn(expire_leases(node.clone(), services.locks));
     tokio::spawn(compact_tables(
         node.state.clone(),
         node.disk.clone(),
@@ -154,22 +158,22 @@ fn run(
         node.shutdown.clone(),
     ));
     tokio::spawn(follow_backups(node.clone()));
-    tokio::spawn(scrub_rounds(&node).run(node.shutdown.clone()));
+    tokio::spawn(background_scrub(&node).run(node.shutdown.clone()));
     tokio::spawn(watch_for_damage(node.clone()));
-    tokio::spawn(keep_repaired(node.clone()));
+    tokio::spawn(repair_damaged_values(node.clone()));
     tokio::spawn(watch_for_lost_files(node.clone()));
-    tokio::spawn(keep_usage_measured(node.disk.clone(), node.config.data_dir.clone()));
+    tokio::spawn(measure_usage(node.disk.clone(), node.config.data_dir.clone()));
     tokio::spawn(watch_hardware(node.hardware.clone(), node.counts.clone(), node.shutdown.clone()));
     if node.tls.current().is_some() {
-        tokio::spawn(auth::keep_time(node.clone()));
-        tokio::spawn(auth::found(node.clone()));
-        tokio::spawn(auth::keep_renewed(node.clone()));
+        tokio::spawn(auth::advance_cluster_time(node.clone()));
+        tokio::spawn(auth::store_founder_authority(node.clone()));
+        tokio::spawn(auth::renew_when_due(node.clone()));
     }
-    tokio::spawn(maintenance::watch_role(node));
+    tokio::spawn(periodic::watch_role(node));
 }
 
-fn scrub_rounds(node: &Node) -> Rounds {
-    Rounds {
+fn background_scrub(node: &Node) -> BackgroundScrub {
+    BackgroundScrub {
         checker: BlobChecker {
             blobs: node.blobs.clone(),
             disk: node.disk.clone(),
@@ -192,7 +196,7 @@ async fn link(node: Arc<Node>, cluster_id: [u8; 16], mut new_peers: mpsc::Unboun
 
 /// Records durably that this node is suspect, before it stops. The next start then brings the
 /// board back as a new node.
-fn condemn(node: &Arc<Node>, fatal: Fatal) -> Condemn {
+fn mark_suspect(node: &Arc<Node>, fatal: FatalErrors) -> MarkSuspect {
     let data_dir = node.config.data_dir.clone();
     Box::new(move |suspect| {
         if let Err(error) = DataDir::condemn(&data_dir, &suspect.to_string()) {

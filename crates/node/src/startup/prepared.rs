@@ -10,52 +10,54 @@ use super::{
     board_hint,
     forming::form,
     member::{MemberParts, ServiceState},
-    running::Running,
+    periodic,
+    running::RunningNode,
     stores::{self, HomeFactory, OpenError, Stores, random, with_advice},
 };
 #[cfg(feature = "planted")]
 use crate::planted::Planted;
 use crate::{
-    Node, Parts,
-    address_book::{Address, Book, Memory, Origin},
+    Node, NodeParts,
+    address_book::{Address, AddressBook, AddressCache, Origin},
     events,
-    fatal::Fatal,
+    fatal::FatalErrors,
+    integrity::state_repair::RepairOutcome,
+    live_state::active_state::ActiveState,
     metrics,
     peers::{lan, locate},
-    recovery::Recovered,
-    shared::{active_state::ActiveState, tls::Tls},
-    supervision::{self, Phase, maintenance},
+    security::tls::Tls,
+    systemd::{self, Phase},
 };
 
 /// A node whose data is open and whose tasks do not run yet.
-pub struct Prepared {
+pub struct PreparedNode {
     node: Arc<Node>,
     member: MemberParts,
-    memory: Memory,
+    address_cache: AddressCache,
     space: SpaceMonitor,
     reserve: Reserve,
     failures: UnboundedReceiver<String>,
     dir: DataDir,
 }
 
-impl Prepared {
+impl PreparedNode {
     /// Opens everything on the disk. A damaged state is first fetched from the leader, which may take arbitrarily
     /// long. Cancelling is as safe as a power cut.
-    pub async fn open(config: Config, home: HomeFactory) -> Result<Prepared, String> {
+    pub async fn open(config: Config, home: HomeFactory) -> Result<PreparedNode, String> {
         let mut accept_damage = false;
         loop {
             let opening = config.clone();
             let opened = spawn_blocking(move || {
                 let stores = stores::open(&opening, home, accept_damage)?;
-                Ok(Prepared::new(opening, stores)?)
+                Ok(PreparedNode::new(opening, stores)?)
             });
-            match supervision::with_extended_timeout(Phase::Opening, opened)
+            match systemd::with_extended_timeout(Phase::Opening, opened)
                 .await
                 .map_err(|error| error.to_string())?
             {
                 Ok(prepared) => return Ok(prepared),
                 Err(OpenError::Damaged(damaged)) => {
-                    accept_damage = damaged.recover(&config).await? == Recovered::NotNow;
+                    accept_damage = damaged.recover(&config).await? == RepairOutcome::NotNow;
                 }
                 Err(OpenError::Failed(reason)) => return Err(reason),
             }
@@ -63,7 +65,7 @@ impl Prepared {
     }
 
     /// Builds a node on stores that are known to be intact. Blocks while it reads the data directory.
-    pub fn new(config: Config, mut stores: Stores) -> Result<Prepared, String> {
+    pub fn new(config: Config, mut stores: Stores) -> Result<PreparedNode, String> {
         check_cluster_name(&config, &mut stores)?;
         let Stores { dir, anchor, log, image, home, state } = stores;
         let id = image.formation.node;
@@ -71,13 +73,13 @@ impl Prepared {
         let space = SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes);
         let reserve = Reserve::new(&dir.reserve_path()).map_err(with_advice)?;
         let report = space.read().map_err(with_advice)?;
-        let book = Arc::new(Book::new(id, config.network.shared.clone()));
+        let book = Arc::new(AddressBook::new(id, config.network.shared.clone()));
         if let Formation::Peers(peers) = &config.formation {
             for peer in peers {
                 book.suggest(Address::from(peer), Origin::Fixed);
             }
         }
-        let memory = Memory::recall(dir.path(), &book);
+        let address_cache = AddressCache::load(dir.path(), &book);
         let tls = Tls::open(dir.path(), id).map_err(|error| error.to_string())?;
         // Without its credentials the node would admit everybody, and no other node would admit it.
         if tls.current().is_none()
@@ -89,9 +91,9 @@ impl Prepared {
                 dir.path().join("papers.toml").display()
             ));
         }
-        let (fatal, failures) = Fatal::channel();
+        let (fatal, failures) = FatalErrors::channel();
         let state = ActiveState::new(state);
-        let parts = Parts {
+        let parts = NodeParts {
             id,
             boot: random()?,
             board: board_hint::of(&config),
@@ -112,7 +114,7 @@ impl Prepared {
             log::error!(error:%; "cannot read which logins are revoked, so this node accepts none");
         }
         node.settings.load(&*node.state.get());
-        Ok(Prepared { node, member, memory, space, reserve, failures, dir })
+        Ok(PreparedNode { node, member, address_cache, space, reserve, failures, dir })
     }
 
     pub fn node(&self) -> &Arc<Node> {
@@ -124,16 +126,24 @@ impl Prepared {
     }
 
     /// Spawns the node's tasks. Peers reach it at `listen`.
-    pub fn start(self, listen: SocketAddr) -> Running {
-        let Prepared { node, member, memory, space, reserve, failures, dir } = self;
-        let (log, fatal) = (member.log.clone(), member.fatal.clone());
-        tokio::spawn(maintenance::watch_disk(node.clone(), space, reserve, log, fatal));
-        tokio::spawn(maintenance::remember_addresses(node.clone(), memory));
+    pub fn start(self, listen: SocketAddr) -> RunningNode {
+        let PreparedNode { node, member, address_cache, space, reserve, failures, dir } = self;
+        let log = member.log.clone();
+        let fatal = member.fatal.clone();
+        tokio::spawn(periodic::watch_disk(node.clone(), space, reserve, log, fatal));
+        tokio::spawn(periodic::remember_addresses(node.clone(), address_cache));
         tokio::spawn(locate(node.clone()));
         tokio::spawn(metrics::serve(node.clone()));
         tokio::spawn(form(node.clone(), member.image.formation.clone(), member));
         let announcer = tokio::spawn(lan::announce(node.clone(), listen));
-        Running { node, failures, draining: vec![announcer], leaving: Vec::new(), watchdog: None, _dir: dir }
+        RunningNode {
+            node,
+            failures,
+            draining: vec![announcer],
+            leaving: Vec::new(),
+            watchdog: None,
+            _dir: dir,
+        }
     }
 }
 
@@ -144,7 +154,7 @@ fn report_data_in_memory(node: &Node) {
             message_id = events::DATA_IN_MEMORY, data_dir:% = data_dir.display();
             "the data directory is in memory: a reboot loses everything that is written from now on"
         );
-        node.hardware.note_data_in_memory(storage.in_memory != InMemory::Allowed);
+        node.hardware.set_data_in_memory(storage.in_memory != InMemory::Allowed);
     }
 }
 

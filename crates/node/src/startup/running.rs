@@ -17,7 +17,7 @@ use tokio::{
 
 use crate::{
     Node,
-    supervision::{self, Phase},
+    systemd::{self, Phase},
 };
 
 /// How long a stopping node keeps serving for the sake of uploads over HTTP, S3 and FTP.
@@ -31,8 +31,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// How long it may take to save the inventory of blobs. Without it, the next start checks them in the background.
 const INVENTORY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// A node whose tasks run. Some of them end only with their runtime, so shut that down after [`Running::stop`].
-pub struct Running {
+/// A node whose tasks run. Some of them end only with their runtime, so shut that down after [`RunningNode::stop`].
+pub struct RunningNode {
     pub(super) node: Arc<Node>,
     pub(super) failures: UnboundedReceiver<String>,
     /// Tasks that end by themselves once the node stops, and are waited for.
@@ -44,7 +44,7 @@ pub struct Running {
     pub(super) _dir: DataDir,
 }
 
-impl Running {
+impl RunningNode {
     /// Spawns a protocol's server. It must end after [`Node::stopped`], when its requests are finished.
     pub fn serve(&mut self, server: impl Future<Output = ()> + Send + 'static) {
         self.draining.push(tokio::spawn(server));
@@ -57,18 +57,18 @@ impl Running {
 
     /// Reports READY to the service manager, and starts feeding its watchdog.
     pub fn report_ready(&mut self) {
-        supervision::notify(&Phase::of(&self.node), Some(NotifyState::Ready));
-        self.watchdog = Some(tokio::spawn(supervision::watch(self.node.clone())));
+        systemd::notify(&Phase::of(&self.node), Some(NotifyState::Ready));
+        self.watchdog = Some(tokio::spawn(systemd::watch(self.node.clone())));
     }
 
     /// Resolves with the reason if the node cannot continue. Its disk may then hold anything, so the process must
-    /// exit at once, without [`Running::stop`].
+    /// exit at once, without [`RunningNode::stop`].
     pub async fn failure(&mut self) -> String {
         self.failures.recv().await.unwrap_or_default()
     }
 
     pub async fn stop(self) {
-        let Running { node, draining, leaving, watchdog, _dir, .. } = self;
+        let RunningNode { node, draining, leaving, watchdog, _dir, .. } = self;
         if let Some(watchdog) = watchdog {
             watchdog.abort();
         }
@@ -78,9 +78,9 @@ impl Running {
         for task in leaving {
             let _ = task.await;
         }
-        supervision::notify(&Phase::HandingOver, Some(NotifyState::Stopping));
+        systemd::notify(&Phase::HandingOver, Some(NotifyState::Stopping));
         hand_over(&node).await;
-        supervision::notify(&Phase::Finishing, None);
+        systemd::notify(&Phase::Finishing, None);
         node.stop();
         let drained = async {
             for task in draining {
@@ -88,7 +88,7 @@ impl Running {
             }
         };
         let _ = timeout(DRAIN_TIMEOUT, drained).await;
-        supervision::notify(&Phase::Flushing, None);
+        systemd::notify(&Phase::Flushing, None);
         let stopping = node.clone();
         let flushed = spawn_blocking(move || {
             if let Some(member) = stopping.member() {
@@ -128,7 +128,7 @@ async fn finish_uploads(node: &Node) {
     if node.uploads().in_flight() == 0 {
         return;
     }
-    supervision::notify(&Phase::Uploading, Some(NotifyState::Stopping));
+    systemd::notify(&Phase::Uploading, Some(NotifyState::Stopping));
     if timeout(UPLOADS_TIMEOUT, node.uploads().finished()).await.is_err() {
         log::info!(uploads = node.uploads().in_flight(); "not waiting any longer for uploads");
     }

@@ -9,7 +9,7 @@ use storage::{
     Suspicion, suspicion,
 };
 
-use crate::{events, recovery::Damaged};
+use crate::{events, integrity::state_repair::DamagedMember};
 
 /// Entries of the log read into memory at start.
 const TAIL_BYTES: usize = 8 << 20;
@@ -37,7 +37,7 @@ pub struct Stores {
 /// Why the data directory is not open.
 pub(super) enum OpenError {
     /// The state can be fetched from the leader, and nothing else is lost.
-    Damaged(Box<Damaged>),
+    Damaged(Box<DamagedMember>),
     Failed(String),
 }
 
@@ -51,7 +51,7 @@ impl From<String> for OpenError {
 enum DataDirState {
     Intact(Box<Stores>),
     Suspect(NodeId, Suspicion),
-    Damaged(Box<Damaged>),
+    Damaged(Box<DamagedMember>),
 }
 
 /// Opens the data directory. If the disk has lost data that it once held, the node is suspect: it must never
@@ -128,7 +128,7 @@ fn try_open(
     {
         drop(state);
         let reached = anchor.read().reached;
-        return Ok(DataDirState::Damaged(Box::new(Damaged {
+        return Ok(DataDirState::Damaged(Box::new(DamagedMember {
             dir,
             log,
             image,
@@ -173,7 +173,8 @@ mod tests {
     #[test]
     fn full_disk_releases_the_reserve_at_start() {
         let dir = tempfile::tempdir().unwrap();
-        let (default_file, hostname) = (PathBuf::new(), "pi1".to_owned());
+        let default_file = PathBuf::new();
+        let hostname = "pi1".to_owned();
         let around =
             config::Surroundings { default_file, vars: vec![("HOME".into(), "/nowhere".into())], hostname };
         let mut config = config::load(&config::Request::default(), &around).unwrap();

@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Interval between checks of the node's names, addresses and time, while https is in use.
-const LOOK_PERIOD_MS: u64 = 60_000;
+const CHECK_PERIOD: Duration = Duration::from_secs(60);
 /// A certificate signed this long before or after now is replaced. The clock may also have jumped.
 const RENEW_AFTER_S: u64 = 30 * 86_400;
 /// When this code was written: 2026-12-20. A clock that reads earlier is wrong.
@@ -40,10 +40,10 @@ pub const DOMAINS: [&str; 3] = ["local", "lan", "home.arpa"];
 
 /// The authority for https in this node's state, which may be stale. Creates one if the cluster has none yet.
 pub async fn authority(node: &Arc<Node>) -> Result<WebAuthority, Error> {
-    if known(node).await?.is_none() {
+    if stored_authority(node).await?.is_none() {
         create(node).await?;
     }
-    let record = known(node).await?.ok_or_else(not_known_yet)?;
+    let record = stored_authority(node).await?.ok_or_else(not_known_yet)?;
     WebAuthority::from_der(&record.cert, &record.key).map_err(unusable)
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn record_of(authority: &WebAuthority) -> AuthorityRecord {
 /// Returns when this node's state has an authority, its own or another node's.
 async fn create(node: &Arc<Node>) -> Result<(), Error> {
     read_barrier(node).await?;
-    if known(node).await?.is_some() {
+    if stored_authority(node).await?.is_some() {
         return Ok(());
     }
     // Older members would exit on the entry.
@@ -80,10 +80,12 @@ async fn create(node: &Arc<Node>) -> Result<(), Error> {
             "not all nodes of the cluster know https yet; upgrade them all",
         ));
     }
-    let (name, now) = (node.config.cluster_name.as_str(), time(node).await?);
-    let made = match is_active(node, levels::HTTPS_ROTATION).await? {
-        true => WebAuthority::make(name, now),
-        false => WebAuthority::make_legacy(name, now),
+    let name = node.config.cluster_name.as_str();
+    let now = time(node).await?;
+    let made = if is_active(node, levels::HTTPS_ROTATION).await? {
+        WebAuthority::make(name, now)
+    } else {
+        WebAuthority::make_legacy(name, now)
     };
     let change = Operation::Access(AccessChange::Authority(record_of(&made.map_err(no_key)?)));
     // If two nodes create one at the same time, the first in the log wins.
@@ -104,24 +106,24 @@ fn unusable(error: trust::Error) -> Error {
     not_executed(Reason::Unreadable, error.to_string())
 }
 
-async fn known(node: &Arc<Node>) -> Result<Option<AuthorityRecord>, Error> {
+async fn stored_authority(node: &Arc<Node>) -> Result<Option<AuthorityRecord>, Error> {
     read_state(node, state::http_authority).await
 }
 
 /// The certificate that this node presents, with its TLS configuration.
 #[derive(Default)]
-pub struct Https {
-    shown: Mutex<Option<Shown>>,
+pub struct HttpsCertificate {
+    served: Mutex<Option<ServedCertificate>>,
 }
 
-struct Shown {
+struct ServedCertificate {
     config: Arc<ServerConfig>,
     /// The hash of the authority that signed it.
     authority: [u8; 32],
     subjects: Subjects,
     shared: config::Shared,
     signed: UnixSecs,
-    looked: Instant,
+    checked_at: Instant,
 }
 
 /// What a certificate is for.
@@ -131,28 +133,29 @@ struct Subjects {
     addresses: BTreeSet<IpAddr>,
 }
 
-impl Https {
+impl HttpsCertificate {
     /// The configuration for the next handshake.
     pub async fn config(&self, node: &Arc<Node>) -> Result<Arc<ServerConfig>, Error> {
         // If the state is unreadable, the certificate stays: the page can then still say what is wrong.
-        let current = known(node).await.ok().flatten().map(|record| record.hash);
-        let mut shown = self.shown.lock().await;
-        shown.take_if(|shown| current.is_some_and(|current| current != shown.authority));
+        let current = stored_authority(node).await.ok().flatten().map(|record| record.hash);
+        let mut served = self.served.lock().await;
+        served.take_if(|served| current.is_some_and(|current| current != served.authority));
         let shared = node.settings.shared();
-        if let Some(shown) = &*shown
-            && shown.shared == shared
-            && shown.looked.elapsed() < Duration::from_millis(LOOK_PERIOD_MS)
+        if let Some(served) = &*served
+            && served.shared == shared
+            && served.checked_at.elapsed() < CHECK_PERIOD
         {
-            return Ok(shown.config.clone());
+            return Ok(served.config.clone());
         }
-        let (subjects, now) = (Subjects::of(node), time(node).await?);
-        if let Some(shown) = &mut *shown
-            && shown.subjects == subjects
-            && shown.signed.0.abs_diff(now.0) < RENEW_AFTER_S
+        let subjects = Subjects::of(node);
+        let now = time(node).await?;
+        if let Some(served) = &mut *served
+            && served.subjects == subjects
+            && served.signed.0.abs_diff(now.0) < RENEW_AFTER_S
         {
-            shown.looked = Instant::now();
-            shown.shared = shared;
-            return Ok(shown.config.clone());
+            served.checked_at = Instant::now();
+            served.shared = shared;
+            return Ok(served.config.clone());
         }
         let authority = authority(node).await?;
         let names: Vec<String> = subjects.names.iter().cloned().collect();
@@ -164,13 +167,13 @@ impl Https {
             names = subjects.names.len(), addresses = subjects.addresses.len();
             "made a certificate for https"
         );
-        *shown = Some(Shown {
+        *served = Some(ServedCertificate {
             config: config.clone(),
             authority: authority.hash(),
             subjects,
             shared,
             signed: now,
-            looked: Instant::now(),
+            checked_at: Instant::now(),
         });
         Ok(config)
     }
@@ -197,7 +200,8 @@ impl Subjects {
 
 /// mDNS answers for the host's name, whatever the node is called.
 fn names(node: &str, host: &str, shared: Option<&str>) -> BTreeSet<String> {
-    let (node, host) = (node.to_ascii_lowercase(), host.trim().to_ascii_lowercase());
+    let node = node.to_ascii_lowercase();
+    let host = host.trim().to_ascii_lowercase();
     let short = host.split('.').next().unwrap_or_default();
     let in_domains = |name: &str| DOMAINS.map(|domain| format!("{name}.{domain}"));
     let mut names = BTreeSet::from(["localhost".to_owned(), host.clone()]);
@@ -219,6 +223,8 @@ fn best_guess(clock: WallTime, cluster_s: u64) -> UnixSecs {
     let clock_s = clock.ms / 1_000;
     UnixSecs(if clock.is_certain { clock_s } else { clock_s.max(cluster_s).max(WRITTEN_S) })
 }
+
+pub use self::HttpsCertificate as Https; // Former name.
 
 #[cfg(test)]
 mod tests {

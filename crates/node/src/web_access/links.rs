@@ -1,17 +1,17 @@
-//! Links that log a browser in. The pass is in the URL fragment, which browsers never send.
+//! Links that log a browser in. The session token is in the URL fragment, which browsers never send.
 
 use std::{net::IpAddr, sync::Arc};
 
 use replica::state::AccessKey;
 
-use super::{authority, pass::Pass};
+use super::{authority, session_token::SessionToken};
 use crate::{Error, Node};
 
 /// The link to the page at `host:port`.
 pub async fn link(node: &Arc<Node>, key: &AccessKey, address: &str) -> Result<String, Error> {
     let now_s = authority::time(node).await?.0;
     let scheme = if key.allow_http || is_loopback(address) { "http" } else { "https" };
-    Ok(format!("{scheme}://{address}/#pass={}", Pass::link(key, now_s).text()))
+    Ok(format!("{scheme}://{address}/#pass={}", SessionToken::link(key, now_s).text()))
 }
 
 /// Whether traffic to this address stays on this board.

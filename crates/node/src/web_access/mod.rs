@@ -1,9 +1,11 @@
 //! What clients need before they can use a node over HTTP, and can ask for over gRPC.
 //!
 //! - [`authority`]: certificates for https;
-//! - [`pass`]: browser authentication;
+//! - [`session_token`]: browser authentication;
 //! - [`links`]: login links.
 
 pub mod authority;
 pub mod links;
-pub mod pass;
+pub mod session_token;
+
+pub use self::session_token as pass; // Former name.

@@ -168,7 +168,8 @@ pub fn mtime_ns(about: &Metadata) -> Option<i64> {
 
 pub fn with_mtime(mut about: Metadata, mtime_ns: Option<i64>) -> Metadata {
     if let Some(ns) = mtime_ns {
-        let (sign, ns) = (if ns < 0 { "-" } else { "" }, ns.unsigned_abs());
+        let sign = if ns < 0 { "-" } else { "" };
+        let ns = ns.unsigned_abs();
         let text = format!("{sign}{}.{:09}", ns / SECOND_NS, ns % SECOND_NS);
         about.set_header(MTIME, Some(text.trim_end_matches('0').trim_end_matches('.').to_owned()));
     }

@@ -95,7 +95,8 @@ fn four_digits_give_way_to_a_modification_time_on_that_day() {
 #[test]
 fn rename_keeps_the_time_unless_the_new_name_has_one() {
     let mut file = ("cams/a/20261219_093812.jpg".to_owned(), about(NOW, &[]));
-    let (first, second) = (Local(NOW - DAY_MS), Local(NOW));
+    let first = Local(NOW - DAY_MS);
+    let second = Local(NOW);
     for (name, expected) in
         [("b.jpg", first), ("2026-12-19/c.jpg", first), ("20261220_093812.jpg", second), ("d.jpg", second)]
     {

@@ -10,7 +10,8 @@ use tokio::time::Instant;
 
 use crate::{
     disk::allowance::Allowance,
-    holdings::touched::TouchedShards,
+    expiry_clock::ExpiryClock,
+    local_blobs::dirty_shards::DirtyShards,
     retention::{
         account::Account,
         choice::Chooser,
@@ -19,7 +20,6 @@ use crate::{
         space::{Disk, EvictionPlanner, EvictionTarget, Load},
         view::StateView,
     },
-    shared::expiry_clock::Clock,
 };
 
 pub struct Leader {
@@ -38,7 +38,7 @@ pub struct Memory {
     planner: EvictionPlanner,
     chooser: Chooser,
     account: Account,
-    touched: TouchedShards,
+    dirty_shards: DirtyShards,
 }
 
 impl Leader {
@@ -67,12 +67,12 @@ impl Leader {
         let origin = Some(Origin { at: self.wall_time, is_admin: true, ..Origin::default() });
         let payload = Payload::Command(Command { session: None, operation, origin }.encode().into());
         let applied = state::apply(&self.state, &[Entry { id, payload }]).unwrap();
-        self.memory.touched.add(&applied.touched);
+        self.memory.dirty_shards.add(&applied.touched);
         (id.index, matches!(applied.outcomes[0].1, Some(Outcome::Done(_))))
     }
 
     pub fn observe(&mut self) -> StateView {
-        let view = StateView::read(&self.state, &mut self.memory.account, &self.memory.touched).unwrap();
+        let view = StateView::read(&self.state, &mut self.memory.account, &self.memory.dirty_shards).unwrap();
         self.memory.allowance.reserve(view.reservation(self.low_mark_bytes));
         self.saved_peak = self.memory.peak.observe(&view).unwrap_or(self.saved_peak);
         view
@@ -99,7 +99,7 @@ impl Leader {
     pub fn delete_next(&mut self, target: &mut EvictionTarget, now: Instant) -> Option<Choice> {
         let view = self.observe();
         let quota = target.quota(view.held.file_bytes, self.memory.peak.protected_bytes(&view));
-        let choice = self.memory.chooser.next(&self.state, &view, &Clock::new(now), quota).unwrap()?;
+        let choice = self.memory.chooser.next(&self.state, &view, &ExpiryClock::new(now), quota).unwrap()?;
         self.memory.peak.record_eviction(choice.evicted_bytes);
         for change in &choice.changes {
             self.apply(Operation::Bucket(change.clone()));

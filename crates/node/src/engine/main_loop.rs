@@ -1,0 +1,264 @@
+//! The engine's main loop: feeds its input to the replica and carries out the replica's effects.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Instant,
+};
+
+use raft::LogId;
+use replica::{Effects, Input, Replica, Reply, Ticket};
+use tokio::sync::watch;
+
+use super::{
+    EngineStatus, MarkSuspect, OfferedSnapshot, OutboundQueues, ReplyTo, Request, SnapshotRequest, Worker,
+    apply, apply_pace::ApplyPace, blocked_writes::BlockedWrites, inbox::PendingInput, maintenance, persist,
+    ticker::Ticker,
+};
+use crate::{
+    disk::allowance::Allowance, events, fatal::FatalErrors, local_blobs::inventory::Inventory,
+    security::revocations::Revocations,
+};
+
+/// Limit on the requests that wait for their commit or their read index; further ones are refused as
+/// overloaded.
+const TICKETS_MAX: usize = 16_384;
+
+/// The threads that do the disk work. Their queues are unbounded, because a bounded one would make the engine
+/// wait for a disk. The core already limits the work in progress (uncommitted bytes, window per peer).
+pub(super) struct DiskWorkers {
+    pub persist: Worker<persist::Job>,
+    pub apply: Worker<apply::Job>,
+    pub log_reads: Worker<raft::NeedEntries>,
+    pub maintenance: Worker<maintenance::Job>,
+}
+
+/// The replica, and everything that its effects go to.
+pub(super) struct EngineLoop {
+    pub replica: Replica,
+    pub ticker: Ticker,
+    /// Whether a request has arrived since the last decision to sleep or not.
+    pub had_requests: bool,
+    /// The last entry that is committed and durable here, for the anchor.
+    pub settled: Arc<Mutex<LogId>>,
+    pub jobs: DiskWorkers,
+    pub apply_pace: ApplyPace,
+    pub outbound: OutboundQueues,
+    pub publish: watch::Sender<Arc<EngineStatus>>,
+    pub tickets: BTreeMap<Ticket, ReplyTo>,
+    pub next_ticket: Ticket,
+    pub blocked_writes: BlockedWrites,
+    pub allowance: Arc<Allowance>,
+    pub revocations: Arc<Revocations>,
+    /// Generation of the current state.
+    pub generation: u64,
+    pub blobs: Arc<Inventory>,
+    pub offered: Arc<OfferedSnapshot>,
+    pub snapshot_requests: tokio::sync::mpsc::Sender<SnapshotRequest>,
+    /// Number of snapshots handed to the replica, whether it could use them or not.
+    pub staged: u64,
+    /// `None` after it has been called: the process then exits, but not immediately.
+    pub mark_suspect: Option<MarkSuspect>,
+    pub alarm: Arc<Mutex<String>>,
+    pub fatal: FatalErrors,
+}
+
+impl EngineLoop {
+    /// Handles queued input and elapsed ticks.
+    pub fn run_once(&mut self, pending: PendingInput) {
+        let now = Instant::now();
+        let was_sleeping = self.ticker.is_sleeping();
+        // These ticks passed before the input arrived, so they must not count against the timers that it restarts.
+        let slept_ticks = self.ticker.take_slept(now);
+        self.tick(slept_ticks);
+        self.had_requests |= !pending.requests.is_empty();
+        for input in pending.completions {
+            self.staged += u64::from(matches!(input, Input::Staged(_)));
+            self.replica.handle(input);
+        }
+        for message in pending.messages {
+            self.replica.handle(Input::Message(message));
+        }
+        for request in pending.requests {
+            let is_refusing = || self.replica.node().is_refusing();
+            if let Some(request) = self.blocked_writes.block_if_full(request, is_refusing, now) {
+                self.admit(request);
+            }
+        }
+        let due_ticks = self.ticker.take_due(now);
+        self.tick(due_ticks);
+        let ticked = slept_ticks + due_ticks > 0;
+        if ticked {
+            self.apply_pace.tick();
+            let is_refusing = || self.replica.node().is_refusing();
+            for request in self.blocked_writes.take_unblocked(is_refusing, now) {
+                self.admit(request);
+            }
+        }
+        let effects = self.replica.effects();
+        self.execute_effects(effects);
+        if ticked || was_sleeping {
+            self.update_streams();
+            let has_changed = self.publish();
+            self.plan_sleep(has_changed);
+        } else if self.publish.borrow().is_stale(self.replica.node()) {
+            self.publish();
+        }
+    }
+
+    /// The number of requests awaiting a reply.
+    pub fn in_flight(&self) -> usize {
+        self.tickets.len()
+    }
+
+    /// Waits until the threads that do the disk work have finished.
+    pub fn end(self) {
+        self.jobs.persist.join();
+        self.jobs.apply.join();
+        self.jobs.log_reads.join();
+        self.jobs.maintenance.join();
+    }
+
+    fn tick(&mut self, ticks: u32) {
+        for _ in 0..ticks {
+            self.replica.handle(Input::Tick);
+        }
+    }
+
+    /// An engine with work runs at every tick. Otherwise it sleeps until the core's next timer.
+    fn plan_sleep(&mut self, has_changed: bool) {
+        let had_requests = std::mem::take(&mut self.had_requests);
+        let has_work =
+            !self.tickets.is_empty() || !self.blocked_writes.is_empty() || self.apply_pace.is_holding();
+        let is_busy = has_changed || had_requests || has_work;
+        self.ticker.sleep(if is_busy { 0 } else { self.replica.node().idle_ticks() });
+    }
+
+    fn admit(&mut self, request: Request) {
+        #[cfg(feature = "planted")]
+        let Some(request) = self.answer_at_once(request) else { return };
+        if let Some(failure) = request.login().and_then(|login| self.login_failure(login)) {
+            return request.refuse(failure);
+        }
+        let ticket = self.next_ticket;
+        self.next_ticket += 1;
+        let overloaded = self.tickets.len() >= TICKETS_MAX;
+        let (reply, input) = match request {
+            Request::Write { command, acks, reply, .. } => (reply, Input::Write { ticket, command, acks }),
+            Request::Read { reply } => (reply, Input::Read { ticket }),
+            Request::Change { change, reply, .. } => (reply, Input::Change { ticket, change }),
+            Request::Transfer { to, reply, .. } => (reply, Input::Transfer { ticket, to }),
+            Request::Compact { reply } => (reply, Input::Compact { ticket }),
+        };
+        if overloaded {
+            reply.send(Reply::NotExecuted(replica::Failure::Overloaded));
+            return;
+        }
+        // Otherwise the replica refuses the write for a better reason.
+        if let Input::Write { command, .. } = &input
+            && self.replica.node().is_leader()
+            && !self.allowance.admits(&command.operation, Instant::now())
+            && !self.replica.node().is_refusing()
+        {
+            reply.send(Reply::NotExecuted(replica::Failure::SpaceReserved));
+            return;
+        }
+        self.tickets.insert(ticket, reply);
+        self.replica.handle(input);
+    }
+
+    /// A new leader knows all revocations once it has applied the first entry of its term.
+    fn login_failure(&self, login: u64) -> Option<replica::Failure> {
+        if self.replica.applied() < self.replica.node().leads_since()? {
+            return Some(replica::Failure::Busy);
+        }
+        self.revocations.contains(login).then_some(replica::Failure::Revoked)
+    }
+
+    /// The planted fault: a follower answers a read without asking the leader.
+    #[cfg(feature = "planted")]
+    fn answer_at_once(&self, request: Request) -> Option<Request> {
+        match request {
+            Request::Read { reply }
+                if crate::planted::Planted::LocalReads.is_chosen() && !self.replica.node().is_leader() =>
+            {
+                let _ = reply.send(Reply::ReadNow);
+                None
+            }
+            honest => Some(honest),
+        }
+    }
+
+    fn execute_effects(&mut self, effects: Effects) {
+        *self.settled.lock().unwrap() = self.replica.settled();
+        if let Some((seq, batch)) = effects.persist {
+            self.jobs.persist.submit(persist::Job { seq, batch });
+        }
+        self.outbound.send(effects.send);
+        if let Some(job) = self.apply_pace.next(effects.apply, !self.tickets.is_empty()) {
+            if let replica::ApplyJob::Switch { generation } = job {
+                self.generation = generation;
+            }
+            self.jobs.apply.submit(apply::Job::Replica(job));
+        }
+        if let Some(index) = effects.flush {
+            self.jobs.maintenance.submit(maintenance::Job::Flush(index));
+        }
+        if effects.checkpoint {
+            self.jobs.maintenance.submit(maintenance::Job::Checkpoint { generation: self.generation });
+        }
+        if effects.release_checkpoint
+            && let Some(copy) = self.offered.take()
+        {
+            self.jobs.maintenance.submit(maintenance::Job::Remove(copy));
+        }
+        if let Some(fetch) = effects.fetch {
+            let _ = self.snapshot_requests.try_send(SnapshotRequest {
+                fetch,
+                generation: self.replica.next_generation(),
+                staged: self.staged,
+            });
+        }
+        if let Some(collect) = effects.collected {
+            self.blobs.collect_applied(collect);
+        }
+        if let Some(alarm) = effects.alarm {
+            log::error!(message_id = events::STATES_DIFFER, alarm = alarm.as_str(); "the members' states \
+                                                                                     differ");
+            *self.alarm.lock().unwrap() = alarm;
+        }
+        if let Some(suspect) = &effects.suspect
+            && let Some(mark_suspect) = self.mark_suspect.take()
+        {
+            mark_suspect(suspect);
+        }
+        if let Some(contradiction) = &effects.contradiction {
+            self.fatal.report("this node", contradiction);
+        }
+        for need in effects.need_entries {
+            self.jobs.log_reads.submit(need);
+        }
+        for (ticket, reply) in effects.replies {
+            if let Some(reply_to) = self.tickets.remove(&ticket) {
+                reply_to.send(reply);
+            }
+        }
+    }
+
+    fn update_streams(&mut self) {
+        let me = self.replica.node().id();
+        self.outbound.retain(self.replica.node().peers_to_reach().into_iter().filter(|id| *id != me));
+    }
+
+    /// Returns whether the status has changed.
+    fn publish(&self) -> bool {
+        let status = EngineStatus::of(&self.replica);
+        self.publish.send_if_modified(|current| {
+            let changed = **current != status;
+            if changed {
+                *current = Arc::new(status);
+            }
+            changed
+        })
+    }
+}

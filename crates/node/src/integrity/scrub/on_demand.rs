@@ -1,0 +1,287 @@
+//! Verifies all blobs and the state of this disk at once, and waits until damaged values are replaced.
+//!
+//! Operators who ask at the same time share one run. It ends early when nobody waits for it any more.
+
+use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
+
+use replica::state::{self, BlobRef};
+use storage::BlobHash;
+use tokio::{
+    sync::watch,
+    task::spawn_blocking,
+    time::{Instant, sleep, timeout},
+};
+
+use super::{
+    check::{BlobChecker, BlobStatus},
+    database,
+    progress::{Scrub, ScrubProgress},
+};
+use crate::{
+    Node,
+    blobs::{is_here, is_unreferenced},
+    integrity::value_repair::repair_all,
+    live_state::lost_blob::LostBlob,
+};
+
+/// Interval between progress reports.
+const REPORT_PERIOD: Duration = Duration::from_millis(250);
+/// The fetcher retries a lost blob within this time, so a board that has just come back is asked too.
+const LOST_CERTAIN_AFTER: Duration = Duration::from_secs(25);
+/// The run stops waiting for a missing blob after this long without progress. The fetcher keeps trying.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
+const REPAIR_POLL_PERIOD: Duration = Duration::from_millis(500);
+/// Blobs looked up at a time.
+const PAGE_ITEMS: usize = 256;
+/// Maximum number of damaged or missing blobs to wait for. More means that the whole disk is failing.
+const LEFT_MAX: usize = 4_096;
+/// Limits on the report of blobs that could not be replaced.
+const NAMED_MAX: usize = 64;
+const KEYS_MAX: usize = 4;
+
+/// Verifies everything. Returns a receiver for the progress.
+pub fn verify_now(node: &Arc<Node>, scrub: &Arc<Scrub>) -> watch::Receiver<ScrubProgress> {
+    let mut run = scrub.run.lock().unwrap();
+    if let Some(run) = &*run {
+        return run.subscribe();
+    }
+    let sender = Arc::new(watch::Sender::new(ScrubProgress::default()));
+    let receiver = sender.subscribe();
+    *run = Some(sender.clone());
+    tokio::spawn(run_while_watched(node.clone(), scrub.clone(), sender));
+    receiver
+}
+
+async fn run_while_watched(node: Arc<Node>, scrub: Arc<Scrub>, sender: Arc<watch::Sender<ScrubProgress>>) {
+    let mut run = pin!(ScrubRun::new(&node, &sender).verify_all());
+    loop {
+        let ended = tokio::select! {
+            ended = &mut run => Some(ended),
+            () = sender.closed() => None,
+        };
+        let mut shared = scrub.run.lock().unwrap();
+        // A new caller may have subscribed since the last one left.
+        if ended.is_some() || sender.receiver_count() == 0 {
+            *shared = None;
+            sender.send_replace(ended.unwrap_or_default());
+            return;
+        }
+    }
+}
+
+struct ScrubRun<'a> {
+    node: &'a Arc<Node>,
+    checker: BlobChecker,
+    sender: &'a watch::Sender<ScrubProgress>,
+    progress: ScrubProgress,
+    reported_at: Instant,
+    /// Damaged blobs, and others that could not be read yet.
+    damaged: BTreeSet<BlobRef>,
+    unread: BTreeSet<BlobRef>,
+}
+
+impl<'a> ScrubRun<'a> {
+    fn new(node: &'a Arc<Node>, sender: &'a watch::Sender<ScrubProgress>) -> ScrubRun<'a> {
+        let damaged = BTreeSet::new();
+        let unread = BTreeSet::new();
+        let checker =
+            BlobChecker { blobs: node.blobs.clone(), disk: node.disk.clone(), counts: node.counts.clone() };
+        ScrubRun {
+            node,
+            checker,
+            sender,
+            progress: ScrubProgress::default(),
+            reported_at: Instant::now(),
+            damaged,
+            unread,
+        }
+    }
+
+    async fn verify_all(mut self) -> ScrubProgress {
+        let repaired_before = self.node.damage.repaired.get();
+        (0..=u8::MAX).for_each(|folder| self.node.blobs.inventory.check(folder));
+        self.checker.remove_orphaned_checksums().await;
+        // The state comes last, because a node with damaged tables soon restarts.
+        let mut ended = self.verify_blobs().await;
+        if ended.is_ok() {
+            ended = self.verify_database(repaired_before).await;
+        }
+        if let Err(replica::Error::Storage(storage::Error::DamagedTables { .. })) = ended {
+            self.node.damage.set_in_tables(true);
+            ended = Ok(());
+        }
+        if self.node.damage.is_in_tables() {
+            self.progress.has_damaged_tables = true;
+            self.progress.damaged += 1;
+            self.progress.not_repaired += 1;
+        }
+        ScrubProgress { ended: Some(ended.map_err(|error| error.to_string())), ..self.progress }
+    }
+
+    async fn verify_blobs(&mut self) -> Result<(), replica::Error> {
+        let mut after = None;
+        while let Some(page) = self.page(&mut after).await? {
+            self.progress.blobs += page.len() as u64;
+            self.progress.bytes += page.iter().map(|blob| blob.size).sum::<u64>();
+            self.report();
+        }
+        let mut after = None;
+        while let Some(page) = self.page(&mut after).await? {
+            for blob in page {
+                self.verify(blob).await;
+                self.progress.read_blobs += 1;
+            }
+        }
+        self.wait_for_repairs().await;
+        self.report_unrepaired().await
+    }
+
+    async fn verify_database(&mut self, repaired_before: u64) -> Result<(), replica::Error> {
+        let node = self.node;
+        let state = self.node.state.get();
+        let _ = self.reporting(spawn_blocking(move || state.drop_caches())).await;
+        let mut next = Some(Vec::new());
+        while let Some(start) = next {
+            let step = self.reporting(database::step(&node.state, &node.damage, start)).await?;
+            self.progress.database_bytes += step.bytes;
+            next = step.next;
+        }
+        node.damage.expire_owners();
+        self.reporting(repair_all(node)).await;
+        let repaired = node.damage.repaired.get() - repaired_before;
+        let left = node.damage.values();
+        self.progress.damaged += repaired + left;
+        self.progress.repaired += repaired;
+        self.progress.not_repaired += left;
+        self.progress.named.extend(node.damage.lost());
+        Ok(())
+    }
+
+    /// Keeps reporting during `work`, so that the client does not time out while peers are slow.
+    async fn reporting<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        loop {
+            self.report();
+            if let Ok(done) = timeout(REPORT_PERIOD, &mut work).await {
+                return done;
+            }
+        }
+    }
+
+    /// The next blobs that the state refers to.
+    async fn page(&self, after: &mut Option<[u8; 32]>) -> Result<Option<Vec<BlobRef>>, replica::Error> {
+        let state = self.node.state.get();
+        let from = *after;
+        let page = spawn_blocking(move || state::blobs(&*state, from, PAGE_ITEMS)).await;
+        // It fails only if the node is stopping.
+        let page = page.unwrap_or_else(|_| Ok(Vec::new()))?;
+        *after = page.last().map(|blob| blob.hash);
+        Ok(after.map(|_| page))
+    }
+
+    async fn verify(&mut self, blob: BlobRef) {
+        let before = self.progress.read_bytes;
+        let found = self
+            .checker
+            .check(blob, |bytes| {
+                self.progress.read_bytes += bytes;
+                report(self.sender, &self.progress, &mut self.reported_at);
+                Duration::ZERO
+            })
+            .await;
+        match found {
+            BlobStatus::Intact => drop(self.unread.remove(&blob)),
+            BlobStatus::Damaged => {
+                self.unread.remove(&blob);
+                self.progress.damaged += 1;
+                self.track_unrepaired(blob, true);
+            }
+            // It may have just been written, and be on its way here.
+            BlobStatus::Unread => self.track_unrepaired(blob, false),
+        }
+        self.progress.read_bytes = before + blob.size;
+    }
+
+    fn track_unrepaired(&mut self, blob: BlobRef, is_damaged: bool) {
+        if self.damaged.len() + self.unread.len() == LEFT_MAX {
+            self.progress.not_repaired += 1;
+        } else if is_damaged {
+            self.damaged.insert(blob);
+        } else {
+            self.unread.insert(blob);
+        }
+    }
+
+    /// Waits while the fetcher fetches what is missing.
+    async fn wait_for_repairs(&mut self) {
+        let started_at = Instant::now();
+        let mut before = (0, 0);
+        let mut since = started_at;
+        loop {
+            for blob in self.damaged.clone() {
+                if is_here(self.node, blob).await {
+                    self.progress.repaired += 1;
+                    self.damaged.remove(&blob);
+                } else if is_unreferenced(self.node, blob).await {
+                    self.damaged.remove(&blob);
+                }
+            }
+            for blob in self.unread.clone() {
+                if is_unreferenced(self.node, blob).await {
+                    self.unread.remove(&blob);
+                } else if is_here(self.node, blob).await {
+                    let counted = self.progress.read_bytes;
+                    self.verify(blob).await;
+                    self.progress.read_bytes = counted;
+                }
+            }
+            self.report();
+            let left = self.unrepaired();
+            let lost = self.node.blobs.lost();
+            let is_certain = started_at.elapsed() > LOST_CERTAIN_AFTER;
+            if left.is_empty() || is_certain && left.iter().all(|hash| lost.contains(hash)) {
+                return;
+            }
+            let files = self.node.blobs.files.clone();
+            let count = left.len();
+            let fetched = spawn_blocking(move || {
+                left.iter().map(|hash| files.pulled_bytes(hash).unwrap_or(0)).sum::<u64>()
+            });
+            let progress = (count, fetched.await.unwrap_or(0));
+            if progress != before {
+                before = progress;
+                since = Instant::now();
+            } else if since.elapsed() > REPAIR_TIMEOUT {
+                return;
+            }
+            sleep(REPAIR_POLL_PERIOD).await;
+        }
+    }
+
+    /// The blobs of which there is no intact copy here yet.
+    fn unrepaired(&self) -> Vec<BlobHash> {
+        self.damaged.iter().chain(&self.unread).map(|blob| BlobHash(blob.hash)).collect()
+    }
+
+    async fn report_unrepaired(&mut self) -> Result<(), replica::Error> {
+        let left = self.unrepaired();
+        self.progress.not_repaired += left.len() as u64;
+        let state = self.node.state.get();
+        let named = spawn_blocking(move || {
+            left.into_iter().take(NAMED_MAX).map(|hash| LostBlob::of(&*state, hash, KEYS_MAX)).collect()
+        });
+        self.progress.named = named.await.unwrap_or_else(|_| Ok(Vec::new()))?;
+        Ok(())
+    }
+
+    fn report(&mut self) {
+        report(self.sender, &self.progress, &mut self.reported_at);
+    }
+}
+
+fn report(sender: &watch::Sender<ScrubProgress>, progress: &ScrubProgress, reported_at: &mut Instant) {
+    if reported_at.elapsed() >= REPORT_PERIOD {
+        *reported_at = Instant::now();
+        sender.send_replace(progress.clone());
+    }
+}

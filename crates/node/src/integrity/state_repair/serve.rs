@@ -1,0 +1,120 @@
+//! The leader's side: sends a frozen copy of the state to a board that has lost its own.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use proto::v1::{self as wire, Reason};
+use raft::{NodeId, RoleName};
+use tokio::{sync::mpsc, time::timeout};
+
+use super::transfer_slot::TransferSlot;
+use crate::{
+    Error, Node,
+    engine::EngineStatus,
+    error::not_executed,
+    net::stream::{ResponseStream, response_stream},
+    requests::{member, not_leader, read_barrier, read_state},
+    snapshots,
+};
+
+/// A board that was allowed to stop has restarted and requested the state by then.
+const RESERVATION_TIME: Duration = Duration::from_secs(120);
+/// Another board waits no longer than this, however slow the transfer is.
+const TRANSFER_TIME_MAX: Duration = Duration::from_secs(3_600);
+/// How long the entries that are in the log now may take to be applied.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
+/// A member silent for this long does not count towards the remaining majority.
+const SILENT_AFTER: Duration = Duration::from_secs(3);
+/// Pages read from the copy and not yet sent.
+const PAGES_QUEUED: usize = 1;
+
+/// Offers the state to the member `to`, and sends it unless the member `asks_only` whether it may stop for
+/// it.
+pub async fn serve_state(
+    node: &Arc<Node>,
+    transfer_slot: &TransferSlot,
+    to: NodeId,
+    asks_only: bool,
+) -> Result<ResponseStream<wire::RenewStateResponse>, Error> {
+    leading(node)?;
+    read_barrier(node).await?;
+    // What `to` has acknowledged in this term is in the log by now.
+    let status_at_request = leading(node)?;
+    if !can_spare(node, &status_at_request, to) {
+        return Err(not_executed(
+            Reason::WouldLoseQuorum,
+            "the other boards that are up are not a majority without this one",
+        ));
+    }
+    if *node.disk.transfers.paused.borrow() {
+        return Err(not_executed(Reason::Busy, "the leader first makes space for the transfer"));
+    }
+    let lifetime = if asks_only { RESERVATION_TIME } else { TRANSFER_TIME_MAX };
+    let permit = transfer_slot.take(to, Instant::now(), lifetime).ok_or_else(|| {
+        not_executed(Reason::Busy, "another board is receiving the state; this one is next")
+    })?;
+    let offer = |mark| wire::RenewStateResponse {
+        offer: Some(wire::renew_state_response::Offer {
+            mark: Some(crate::convert::log_id_to_wire(mark)),
+            term: status_at_request.term.0,
+            giver: node.id.0,
+        }),
+        page: None,
+    };
+    if asks_only {
+        permit.reserve();
+        let (parts, stream) = response_stream();
+        let _ = parts.give(Ok(offer(status_at_request.last))).await;
+        return Ok(stream);
+    }
+    let mut statuses = node.member().expect("it leads").engine.watch();
+    let applied = statuses.wait_for(|status| status.applied >= status_at_request.last.index);
+    if timeout(APPLY_TIMEOUT, applied).await.is_err() {
+        return Err(not_executed(Reason::TimedOut, "the latest writes are not committed yet"));
+    }
+    let (copy, mark) = read_state(node, move |state| {
+        let copy = state.freeze()?;
+        let mark = copy.applied()?;
+        Ok((copy, mark))
+    })
+    .await?;
+    if leading(node)?.term != status_at_request.term {
+        return Err(not_executed(Reason::LeaderChanged, "the leader changed; ask again"));
+    }
+    log::info!(to:% = to, mark:% = mark; "sending the state to a board with a damaged database");
+    let (pages, read) = mpsc::channel(PAGES_QUEUED);
+    tokio::spawn(snapshots::send_copy(node.disk.clone(), copy, Vec::new(), pages));
+    let (parts, stream) = response_stream();
+    let first = offer(mark);
+    tokio::spawn(async move {
+        let sending = async {
+            if parts.give(Ok(first)).await.is_ok() {
+                let part = |page| Ok(wire::RenewStateResponse { offer: None, page: Some(page?) });
+                parts.give_all(read, part).await;
+            }
+        };
+        // On a timeout, the receiver notices that the last page is missing.
+        let _ = timeout(TRANSFER_TIME_MAX, sending).await;
+        drop(permit);
+    });
+    Ok(stream)
+}
+
+/// The status of this node if it leads and has committed an entry of its own term.
+fn leading(node: &Arc<Node>) -> Result<Arc<EngineStatus>, Error> {
+    let status = member(node)?.engine.status();
+    if status.role == RoleName::Leader && status.settled_leader {
+        Ok(status)
+    } else {
+        Err(not_leader(node, status.leader))
+    }
+}
+
+/// Whether the members that are up are a quorum without `id`.
+fn can_spare(node: &Node, status: &EngineStatus, id: NodeId) -> bool {
+    let is_up =
+        |other| other == node.id || node.book.since_contact(other).is_some_and(|since| since < SILENT_AFTER);
+    status.membership.has_quorum(|other| other != id && is_up(other))
+}

@@ -1,0 +1,91 @@
+//! Lets one board at a time receive the state.
+
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use raft::NodeId;
+
+/// Cheap to clone; all clones share the same slot.
+#[derive(Clone, Default)]
+pub struct TransferSlot(Arc<Mutex<SlotState>>);
+
+#[derive(Default)]
+struct SlotState {
+    holder: Option<(NodeId, Instant)>,
+    /// Counts the permits, so that the end of an earlier one does not end the current one.
+    number: u64,
+}
+
+/// One board's use of the slot. It ends when this is dropped, or when its time is over.
+pub struct TransferPermit {
+    transfer_slot: TransferSlot,
+    number: u64,
+}
+
+impl TransferSlot {
+    /// `None` if another board has the slot. A board that asks again gets a new permit.
+    pub fn take(&self, node: NodeId, now: Instant, lifetime: Duration) -> Option<TransferPermit> {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.holder.is_some_and(|(holder, until)| holder != node && now < until) {
+            return None;
+        }
+        state.holder = Some((node, now + lifetime));
+        state.number += 1;
+        Some(TransferPermit { transfer_slot: self.clone(), number: state.number })
+    }
+}
+
+impl TransferPermit {
+    /// Keeps the slot for its board until the time is over.
+    pub fn reserve(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for TransferPermit {
+    fn drop(&mut self) {
+        let mut state = self.transfer_slot.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.number == self.number {
+            state.holder = None;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LASTS: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn one_board_at_a_time_has_the_turn_until_it_is_done_or_takes_too_long() {
+        let transfer_slot = TransferSlot::default();
+        let now = Instant::now();
+        let first = transfer_slot.take(NodeId(1), now, LASTS).unwrap();
+        assert!(transfer_slot.take(NodeId(2), now, LASTS).is_none());
+        drop(first);
+        let second = transfer_slot.take(NodeId(2), now, LASTS).unwrap();
+        assert!(transfer_slot.take(NodeId(1), now + LASTS / 2, LASTS).is_none());
+        let third = transfer_slot.take(NodeId(1), now + LASTS, LASTS).unwrap();
+        drop(second);
+        assert!(
+            transfer_slot.take(NodeId(2), now + LASTS, LASTS).is_none(),
+            "a late end is not the end of another's turn"
+        );
+        drop(third);
+    }
+
+    #[test]
+    fn a_board_that_may_stop_finds_its_turn_kept_when_it_is_back() {
+        let transfer_slot = TransferSlot::default();
+        let now = Instant::now();
+        transfer_slot.take(NodeId(1), now, LASTS).unwrap().reserve();
+        assert!(transfer_slot.take(NodeId(2), now, LASTS).is_none());
+        let back = transfer_slot.take(NodeId(1), now, LASTS).unwrap();
+        assert!(transfer_slot.take(NodeId(2), now, LASTS).is_none());
+        drop(back);
+        assert!(transfer_slot.take(NodeId(2), now, LASTS).is_some());
+    }
+}

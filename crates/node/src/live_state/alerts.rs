@@ -1,0 +1,88 @@
+//! What status and metrics show of the alerts. The crate `alerts` evaluates them, and publishes the result here.
+
+use std::{
+    collections::BTreeMap,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
+
+use raft::NodeId;
+use replica::state::MirrorStatus;
+
+/// The boards decide within this time of each other who reports an outage that is over.
+const UNTOLD_LIFETIME: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub struct Alerts {
+    /// By receiver: when this node last held back a `no-quorum` because the quorum was back.
+    untold: Mutex<BTreeMap<u64, Instant>>,
+    summary: Mutex<AlertSummary>,
+    outage: Mutex<Outage>,
+    mirrors: Mutex<Vec<MirrorStatus>>,
+}
+
+/// The last time without a leader. A node's start counts as one.
+#[derive(Debug, Default)]
+struct Outage {
+    ended: Option<Instant>,
+    /// When this node last had a `no-quorum` of its own to resolve.
+    reported: Option<Instant>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct AlertSummary {
+    /// The boards that are down, with the time in milliseconds since 1970.
+    pub down_since_ms: Vec<(NodeId, u64)>,
+    /// Alert, subject and severity, with the number of such alerts.
+    pub gauges: Vec<([String; 3], u64)>,
+}
+
+impl Alerts {
+    pub fn publish(&self, summary: AlertSummary) {
+        *self.summary.lock().unwrap() = summary;
+    }
+
+    pub fn note_mirrors(&self, mirrors: Vec<MirrorStatus>) {
+        *self.mirrors.lock().unwrap() = mirrors;
+    }
+
+    /// As of the last few seconds.
+    pub fn mirrors(&self) -> Vec<MirrorStatus> {
+        self.mirrors.lock().unwrap().clone()
+    }
+
+    /// `None` while there is no leader.
+    pub fn note_outage_end(&self, ended: Option<Instant>) {
+        self.outage.lock().unwrap().ended = ended;
+    }
+
+    pub fn note_outage_reported(&self, now: Instant) {
+        self.outage.lock().unwrap().reported = Some(now);
+    }
+
+    pub fn note_untold(&self, receiver: u64, now: Instant) {
+        self.untold.lock().unwrap().insert(receiver, now);
+    }
+
+    pub(crate) fn untold_receivers(&self, now: Instant) -> Vec<u64> {
+        let mut untold = self.untold.lock().unwrap();
+        untold.retain(|_, at| now - *at < UNTOLD_LIFETIME);
+        untold.keys().copied().collect()
+    }
+
+    /// The time since the last outage, unless this node has reported it.
+    pub(crate) fn unreported_outage(&self) -> Option<Duration> {
+        let Outage { ended, reported } = *self.outage.lock().unwrap();
+        ended.filter(|ended| reported.is_none_or(|reported| reported < *ended)).map(|ended| ended.elapsed())
+    }
+
+    pub(crate) fn down_since_ms(&self, id: NodeId) -> Option<u64> {
+        self.summary.lock().unwrap().down_since_ms.iter().find(|(down, _)| *down == id).map(|(_, ms)| *ms)
+    }
+
+    pub(crate) fn gauges(&self) -> Vec<([String; 3], u64)> {
+        self.summary.lock().unwrap().gauges.clone()
+    }
+}
+
+pub use self::AlertSummary as Published; // Former name.

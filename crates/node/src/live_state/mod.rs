@@ -1,0 +1,18 @@
+//! In-memory data that several features, or a feature and the status, reach through [`Node`](crate::Node).
+//!
+//! Nothing here starts work or knows the node. Data that only one feature uses belongs in that feature's module.
+
+pub mod active_state;
+pub mod alerts;
+pub mod damage;
+pub mod feature_level;
+pub mod last_backup;
+pub mod last_used;
+pub mod lost_blob;
+pub mod relay;
+pub mod relay_stream;
+pub mod removal;
+pub mod settings;
+pub mod shutdown;
+pub mod unformed;
+pub mod uploads;

@@ -1,0 +1,48 @@
+//! Whether this node was removed from its cluster.
+
+use std::{
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+/// How long this node must be without a leader before it believes a member's statement that it was removed:
+/// long enough for several elections.
+const DISOWNED_AFTER: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub struct Removal {
+    is_certain: AtomicBool,
+    disowned: Mutex<Option<Instant>>,
+    /// Held while this node, as leader, removes a member.
+    pub of_another: tokio::sync::Mutex<()>,
+}
+
+impl Removal {
+    /// The node's own state says that it was removed. An id never comes back, so this is final.
+    pub fn set_certain(&self) {
+        self.is_certain.store(true, Ordering::Relaxed);
+    }
+
+    /// A member says that this node was removed. That member may itself be the one that was removed, or belong to
+    /// a recovered cluster while this one keeps running, so the claim counts only while this node has no leader.
+    pub fn record_peer_claim(&self, is_led: bool) {
+        if !is_led {
+            self.disowned.lock().unwrap().get_or_insert_with(Instant::now);
+        }
+    }
+
+    pub fn is_removed(&self, is_led: impl Fn() -> bool) -> bool {
+        self.is_certain.load(Ordering::Relaxed) || self.is_disowned(is_led)
+    }
+
+    fn is_disowned(&self, is_led: impl Fn() -> bool) -> bool {
+        let mut disowned = self.disowned.lock().unwrap();
+        if disowned.is_some() && is_led() {
+            *disowned = None;
+        }
+        disowned.is_some_and(|since| since.elapsed() >= DISOWNED_AFTER)
+    }
+}

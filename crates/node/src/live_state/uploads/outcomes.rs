@@ -1,0 +1,237 @@
+//! How the uploads at this node end, whatever the cause. The alerts and the shared address follow that.
+//!
+//! - Failures form a streak until an upload is stored. Small and large files have a streak each, because a board
+//!   can fail at one kind alone.
+//! - Only time in which an upload waits for this node counts, not time in which the node waits for the client.
+//! - Time is an argument, and nothing here reads or writes a disk.
+
+use std::{
+    collections::BTreeMap,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
+
+use proto::v1 as wire;
+use replica::INLINE_VALUE_MAX_BYTES;
+
+/// A step hangs after this time.
+const HANG: Duration = Duration::from_secs(10);
+/// A client that leaves after this time has given up waiting. Cameras do so after a few seconds.
+const GIVEN_UP: Duration = Duration::from_secs(1);
+/// Both times grow with the size of the file, by what a slow card needs to sync it.
+const SYNC_BYTES_PER_S: u64 = 1 << 20;
+/// A streak ends this long after its last failure.
+const STREAK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+const HUNG: &str = "uploads hang";
+
+#[derive(Debug, Default)]
+pub struct UploadOutcomes(Mutex<OutcomesState>);
+
+#[derive(Debug, Default)]
+struct OutcomesState {
+    /// Small files, and large ones.
+    classes: [SizeClass; 2],
+    /// At most one for each upload in flight.
+    steps: BTreeMap<u64, Step>,
+    next_id: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+struct SizeClass {
+    stored: Option<Instant>,
+    streak: Option<Streak>,
+}
+
+/// Failures without a stored upload between them.
+#[derive(Clone, Debug)]
+pub struct Streak {
+    pub first: Instant,
+    pub last: Instant,
+    pub failure: Failure,
+}
+
+#[derive(Clone, Debug)]
+pub struct Failure {
+    pub cause: String,
+    /// Another board might have stored the upload.
+    pub is_local: bool,
+}
+
+/// A part of an upload during which the client waits for this node.
+#[derive(Clone, Copy, Debug)]
+pub struct Step {
+    id: u64,
+    began: Instant,
+    /// Of the file so far.
+    bytes: u64,
+}
+
+/// How a step has ended.
+#[derive(Debug)]
+pub enum StepEnd {
+    /// It says nothing about this node: the upload continues, or is the client's mistake.
+    Neutral,
+    Failed(Failure),
+    /// The client has left.
+    Dropped,
+}
+
+impl Step {
+    fn class(self) -> usize {
+        usize::from(self.bytes > INLINE_VALUE_MAX_BYTES as u64)
+    }
+
+    fn has_waited(self, time: Duration, now: Instant) -> bool {
+        now - self.began >= time + Duration::from_secs(self.bytes / SYNC_BYTES_PER_S)
+    }
+}
+
+impl Failure {
+    fn hung() -> Failure {
+        Failure { cause: HUNG.into(), is_local: true }
+    }
+}
+
+impl SizeClass {
+    fn fail(&mut self, began: Instant, failure: Failure, now: Instant) {
+        let began = self.stored.map_or(began, |stored| stored.max(began));
+        let known = self.streak.take().filter(|streak| now - streak.last < STREAK_TIMEOUT);
+        let first = known.map_or(began, |streak| streak.first.min(began));
+        self.streak = Some(Streak { first, last: now, failure });
+    }
+}
+
+impl UploadOutcomes {
+    /// The caller must pass the step to [`UploadOutcomes::end`].
+    pub fn begin(&self, bytes: u64, now: Instant) -> Step {
+        let mut inner = self.0.lock().unwrap();
+        inner.next_id += 1;
+        let step = Step { id: inner.next_id, began: now, bytes };
+        inner.steps.insert(step.id, step);
+        step
+    }
+
+    pub fn end(&self, step: Step, end: StepEnd, now: Instant) {
+        let mut inner = self.0.lock().unwrap();
+        inner.steps.remove(&step.id);
+        let failure = match end {
+            StepEnd::Failed(failure) => failure,
+            StepEnd::Dropped if step.has_waited(GIVEN_UP, now) => Failure::hung(),
+            StepEnd::Dropped | StepEnd::Neutral => return,
+        };
+        inner.classes[step.class()].fail(step.began, failure, now);
+    }
+
+    /// A large file has also passed all that a small one must.
+    pub fn note_stored(&self, bytes: u64, now: Instant) {
+        let class = Step { id: 0, began: now, bytes }.class();
+        self.0.lock().unwrap().classes[..=class].fill(SizeClass { stored: Some(now), streak: None });
+    }
+
+    pub fn streaks(&self, now: Instant) -> impl Iterator<Item = Streak> {
+        self.classes(now).into_iter().filter_map(|class| class.streak)
+    }
+
+    pub(crate) fn to_wire(&self, now: Instant) -> Vec<wire::UploadOutcomes> {
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let to_wire = |(SizeClass { stored, streak }, large)| wire::UploadOutcomes {
+            large,
+            stored_ms_ago: stored.map(|at| ms(now - at)),
+            failed_ms_ago: streak.as_ref().map(|streak| ms(now - streak.last)),
+            failing_ms: streak.as_ref().map_or(0, |streak| ms(streak.last - streak.first)),
+            cause: streak.map(|streak| streak.failure.cause).unwrap_or_default(),
+        };
+        self.classes(now).into_iter().zip([false, true]).map(to_wire).collect()
+    }
+
+    /// With the steps that hang as failures of this moment.
+    fn classes(&self, now: Instant) -> [SizeClass; 2] {
+        let inner = self.0.lock().unwrap();
+        let mut classes = inner.classes.clone();
+        for step in inner.steps.values().filter(|step| step.has_waited(HANG, now)) {
+            let class = &mut classes[step.class()];
+            if class.stored.is_none_or(|stored| now - stored >= HANG) {
+                class.fail(step.began, Failure::hung(), now);
+            }
+        }
+        for class in &mut classes {
+            class.streak.take_if(|streak| now - streak.last >= STREAK_TIMEOUT);
+        }
+        classes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SMALL: u64 = INLINE_VALUE_MAX_BYTES as u64;
+    const LARGE: u64 = SMALL + 1;
+    const NONE: [u64; 0] = [];
+
+    struct Node(UploadOutcomes, Instant);
+
+    impl Node {
+        fn new() -> Node {
+            Node(UploadOutcomes::default(), Instant::now())
+        }
+
+        fn at(&self, seconds: u64) -> Instant {
+            self.1 + Duration::from_secs(seconds)
+        }
+
+        fn fail(&self, bytes: u64, at_s: u64) {
+            let end = StepEnd::Failed(Failure { cause: "no space".into(), is_local: true });
+            self.0.end(self.0.begin(bytes, self.at(at_s)), end, self.at(at_s));
+        }
+
+        /// The length of each streak.
+        fn failing_s(&self, at_s: u64) -> Vec<u64> {
+            self.0.streaks(self.at(at_s)).map(|streak| (streak.last - streak.first).as_secs()).collect()
+        }
+    }
+
+    #[test]
+    fn small_files_do_not_hide_that_large_ones_fail() {
+        let node = Node::new();
+        for at_s in 0..=7 {
+            node.fail(LARGE, at_s);
+            node.0.note_stored(SMALL, node.at(at_s));
+        }
+        assert_eq!(node.failing_s(8), [7]);
+        node.fail(SMALL, 8);
+        node.0.note_stored(LARGE, node.at(9));
+        assert_eq!(node.failing_s(9), NONE);
+    }
+
+    #[test]
+    fn streak_ends_without_attempts() {
+        let node = Node::new();
+        let timeout_s = STREAK_TIMEOUT.as_secs();
+        node.fail(SMALL, 0);
+        node.fail(SMALL, timeout_s - 1);
+        assert_eq!(node.failing_s(2 * timeout_s - 2), [timeout_s - 1]);
+        assert_eq!(node.failing_s(2 * timeout_s - 1), NONE);
+        node.fail(SMALL, 2 * timeout_s);
+        assert_eq!(node.failing_s(2 * timeout_s), [0]);
+    }
+
+    #[test]
+    fn step_hangs_unless_its_file_is_huge_or_others_are_stored() {
+        let node = Node::new();
+        node.0.begin(100 << 20, node.at(0));
+        assert_eq!((node.failing_s(109), node.failing_s(110)), (vec![], vec![110]));
+        node.0.note_stored(LARGE, node.at(110));
+        assert_eq!((node.failing_s(119), node.failing_s(120)), (vec![], vec![10]));
+    }
+
+    #[test]
+    fn client_that_gives_up_is_a_failure_and_one_that_leaves_at_once_is_not() {
+        let node = Node::new();
+        node.0.end(node.0.begin(SMALL, node.at(0)), StepEnd::Dropped, node.at(0));
+        node.0.end(node.0.begin(SMALL, node.at(0)), StepEnd::Neutral, node.at(60));
+        assert_eq!(node.failing_s(60), NONE);
+        node.0.end(node.0.begin(SMALL, node.at(60)), StepEnd::Dropped, node.at(62));
+        assert_eq!(node.failing_s(90), [2]);
+    }
+}

@@ -1,0 +1,158 @@
+//! The lists of missing blobs and of garbage, which apply feeds and the fetcher and the collector work off.
+//!
+//! No lock here is held during work on the disk, so apply and the engine never wait for blobs (safety rules 5, 18).
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use raft::Index;
+use replica::{
+    blobs::{Candidates, Folder, Garbage, Missing},
+    state::{self, Applied, BlobRef, Position},
+};
+use storage::{BlobHash, Blobs, Released, StateStore};
+use tokio::sync::{Notify, watch};
+
+use super::{dirty_shards::DirtyShards, uncollected::UncollectedBytes};
+
+/// Missing blobs that are listed at a time. Two folders of a million blobs fit.
+const MISSING_MAX: usize = 8_192;
+/// Released blobs that are listed, in about 3 MB. Beyond that, listing a folder costs little beside unlinking.
+pub const GARBAGE_MAX: usize = 65_536;
+
+#[derive(Default)]
+pub struct Inventory {
+    missing: Mutex<Missing>,
+    garbage: Mutex<Garbage>,
+    pub uncollected: UncollectedBytes,
+    pub dirty_shards: DirtyShards,
+    /// The newest applied `collect` entry.
+    collect: AtomicU64,
+    /// The end of the first run of entries whose released blobs are not saved; 0 if there is none.
+    pub unsaved: AtomicU64,
+    pub wakes_fetcher: Notify,
+    pub wakes_collector: Notify,
+    /// The fetcher and the collector subscribe as long as they run.
+    pub closing: watch::Sender<bool>,
+}
+
+impl Inventory {
+    /// Continues with what the last process saved. Must be called before anything is applied. Blocks on the disk.
+    pub fn open(
+        &self,
+        files: &Blobs,
+        state: &dyn StateStore,
+        position: &Position,
+    ) -> Result<(), storage::Error> {
+        let applied = position.applied.index;
+        let complete = files.take_complete(position.hash)?;
+        let released = files.released();
+        // Only a check of all folders can make up for a damaged list of garbage.
+        // And a joint phase gives up copies, which the record of a clean stop must not justify.
+        let is_joint = position.membership.as_ref().is_some_and(|(_, membership)| membership.is_joint());
+        let complete = if released.is_some() && !is_joint { complete } else { BTreeSet::new() };
+        *self.missing() = Missing::new(MISSING_MAX, applied, &complete);
+        let Released { mut blobs, folders } = released.unwrap_or_default();
+        blobs.retain(|hash| !matches!(state::refers_to(state, hash), Ok(true)));
+        let mut garbage = Garbage::new(GARBAGE_MAX, applied);
+        garbage.add_all(Candidates { blobs, folders });
+        *self.garbage() = garbage;
+        Ok(())
+    }
+
+    /// Ends the fetcher and the collector, and waits until they have handed back what they took from the lists.
+    pub async fn close(&self) {
+        self.closing.send_replace(true);
+        self.closing.closed().await;
+    }
+
+    /// Saves both lists for the next process, after [`close`](Inventory::close). Blocks on the disk.
+    pub fn save(&self, files: &Blobs, state: &dyn StateStore) -> Result<(), replica::Error> {
+        let Candidates { blobs, folders } = self.garbage().to_save();
+        // First, because the other file lets the next process skip the check that would find this garbage.
+        files.save_released(&Released { blobs, folders })?;
+        let (applied, mut folders) = {
+            let missing = self.missing();
+            (missing.applied_through(), missing.complete_folders())
+        };
+        // Somebody may have removed a whole folder while this process ran.
+        folders.retain(|folder| {
+            files.has_folder(*folder) || state::blobs_in(state, *folder).is_ok_and(|blobs| blobs.is_empty())
+        });
+        let position = state::position(state)?;
+        if position.applied.index == applied {
+            files.save_complete(position.hash, &folders)?;
+        }
+        Ok(())
+    }
+
+    pub fn missing(&self) -> MutexGuard<'_, Missing> {
+        self.missing.lock().unwrap()
+    }
+
+    pub fn garbage(&self) -> MutexGuard<'_, Garbage> {
+        self.garbage.lock().unwrap()
+    }
+
+    /// Called after the entries were written to the state.
+    pub fn applied(&self, applied: &Applied) {
+        self.missing().applied(applied);
+        self.garbage().applied(applied);
+        self.uncollected.applied(applied);
+        self.dirty_shards.add(&applied.touched);
+        self.wakes_fetcher.notify_one();
+        if !applied.released.is_empty() {
+            self.record_unsaved(applied.through.index);
+        }
+    }
+
+    /// Called after a snapshot has replaced the state.
+    pub fn replaced(&self, applied: Index) {
+        self.missing().replaced(applied);
+        self.garbage().replaced(applied);
+        self.dirty_shards.add_all();
+        self.wakes_fetcher.notify_one();
+        self.record_unsaved(applied);
+    }
+
+    fn record_unsaved(&self, index: Index) {
+        let _ = self.unsaved.compare_exchange(0, index, Ordering::Relaxed, Ordering::Relaxed);
+        self.wakes_collector.notify_one();
+    }
+
+    pub fn collect_applied(&self, index: Index) {
+        self.collect.fetch_max(index, Ordering::Release);
+        self.wakes_collector.notify_one();
+    }
+
+    pub fn newest_collect(&self) -> Index {
+        self.collect.load(Ordering::Acquire)
+    }
+
+    /// Called after a blob was stored, or found on the disk without a reference.
+    pub fn arrived(&self, hash: BlobHash) {
+        let mut garbage = self.garbage();
+        // With other arrivals, its timer runs already.
+        if !garbage.has_arrivals() {
+            self.wakes_collector.notify_one();
+        }
+        garbage.arrived(hash.0);
+    }
+
+    /// Called for a referenced blob that a reader did not find.
+    pub fn absent(&self, blob: BlobRef) {
+        self.missing().look_for(blob);
+        self.wakes_fetcher.notify_one();
+    }
+
+    /// Has the fetcher compare the files of a folder with the references, in both directions.
+    pub fn check(&self, folder: Folder) {
+        self.missing().check_again(folder);
+        self.wakes_fetcher.notify_one();
+    }
+}

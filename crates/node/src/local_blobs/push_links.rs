@@ -1,0 +1,82 @@
+//! Connections to peers that were used to send a blob, kept for a while to send the next one. A camera or a
+//! folder of pictures brings many small blobs, and connecting takes longer than sending one.
+//!
+//! Each connection carries one blob at a time, so a peer that is slow to accept one does not delay others.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use dial::Channel;
+use proto::v1::raft_client::RaftClient;
+use raft::NodeId;
+use tokio::time::{Instant, sleep};
+
+use crate::net::traffic::Traffic;
+
+const IDLE_MAX: Duration = Duration::from_secs(10);
+/// After this time a connection is not used again, because certificates and addresses change.
+const AGE_MAX: Duration = Duration::from_secs(600);
+
+#[derive(Debug, Default)]
+pub struct PushLinks {
+    idle: Mutex<BTreeMap<NodeId, Vec<PushLink>>>,
+}
+
+/// A connection to a peer.
+#[derive(Clone, Debug)]
+pub struct PushLink {
+    pub client: RaftClient<Channel>,
+    pub traffic: Traffic,
+    peer: NodeId,
+    opened: Instant,
+    idle_since: Instant,
+}
+
+impl PushLink {
+    pub fn new(client: RaftClient<Channel>, traffic: Traffic, peer: NodeId) -> PushLink {
+        PushLink { client, traffic, peer, opened: Instant::now(), idle_since: Instant::now() }
+    }
+}
+
+impl PushLinks {
+    pub fn take(&self, peer: NodeId) -> Option<PushLink> {
+        self.idle.lock().unwrap().get_mut(&peer)?.pop()
+    }
+
+    /// Keeps a connection whose last request succeeded.
+    pub fn keep(self: &Arc<PushLinks>, link: PushLink) {
+        if link.opened.elapsed() >= AGE_MAX {
+            return;
+        }
+        let mut idle = self.idle.lock().unwrap();
+        if idle.is_empty() {
+            tokio::spawn(self.clone().close_idle());
+        }
+        idle.entry(link.peer).or_default().push(PushLink { idle_since: Instant::now(), ..link });
+    }
+
+    /// Drops the idle connections to a peer after one has failed. If the peer restarted, all are dead, and each
+    /// would cost an upload one more attempt.
+    pub fn forget(&self, peer: NodeId) {
+        // The entry itself stays, because the task below ends when there is none.
+        if let Some(links) = self.idle.lock().unwrap().get_mut(&peer) {
+            links.clear();
+        }
+    }
+
+    /// Runs as long as there are idle connections.
+    async fn close_idle(self: Arc<PushLinks>) {
+        loop {
+            sleep(IDLE_MAX).await;
+            let mut idle = self.idle.lock().unwrap();
+            idle.values_mut().for_each(|links| links.retain(|link| link.idle_since.elapsed() < IDLE_MAX));
+            idle.retain(|_, links| !links.is_empty());
+            if idle.is_empty() {
+                return;
+            }
+        }
+    }
+}

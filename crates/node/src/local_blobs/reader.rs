@@ -1,0 +1,123 @@
+//! Reads a blob's file block by block, and verifies what it reads. Everything here blocks on the disk.
+//!
+//! With block checksums, a [`VerifyingReader`] returns no wrong byte. Without them it covers the whole blob, and
+//! returns the last chunk only if the hash matches.
+
+use std::{ops::Range, sync::Arc};
+
+use bytes::Bytes;
+use replica::state::BlobRef;
+use storage::{BLOB_BLOCK_BYTES, BlobHash, BlobHasher, BlobReader, Blobs, BlockChecksums, Error};
+
+const _: () = assert!(BLOB_BLOCK_BYTES <= super::CHUNK_BYTES as u64, "a block is sent as one chunk");
+
+/// An open blob that is not verified yet.
+#[derive(Clone)]
+pub struct BlobFile {
+    reader: Arc<BlobReader>,
+    pub hash: BlobHash,
+}
+
+/// A range of a blob that is being read.
+pub struct VerifyingReader {
+    file: BlobFile,
+    unread: Range<u64>,
+    checksums: Option<Arc<BlockChecksums>>,
+    /// Present if the whole blob is compared with its hash.
+    hasher: Option<BlobHasher>,
+    /// What was read is dropped from the page cache.
+    leaves_cache: bool,
+}
+
+impl BlobFile {
+    /// A file that the disk cannot even open is damaged. Other errors, such as too many open files, say nothing
+    /// about it.
+    pub fn open(blobs: &Blobs, hash: BlobHash) -> Result<Option<BlobFile>, Error> {
+        let reader = blobs.open_blob(&hash).map_err(|error| match &error {
+            Error::Io { source, .. }
+                if matches!(source.raw_os_error(), Some(libc::EIO | libc::EBADMSG | libc::EUCLEAN)) =>
+            {
+                damaged(hash, error.to_string())
+            }
+            _ => error,
+        })?;
+        Ok(reader.map(|reader| BlobFile { reader: Arc::new(reader), hash }))
+    }
+
+    pub fn size(&self) -> u64 {
+        self.reader.len()
+    }
+
+    fn read_block(&self, offset: u64) -> Result<Bytes, Error> {
+        let mut block = vec![0; BLOB_BLOCK_BYTES.min(self.size() - offset) as usize];
+        match self.reader.read_at(offset, &mut block) {
+            Ok(read) if read == block.len() => Ok(block.into()),
+            Ok(_) => Err(damaged(self.hash, "it ends too early")),
+            Err(error) => Err(damaged(self.hash, error.to_string())),
+        }
+    }
+}
+
+impl VerifyingReader {
+    pub(super) fn whole(file: BlobFile, checksums: Option<Arc<BlockChecksums>>) -> VerifyingReader {
+        let unread = 0..file.size();
+        VerifyingReader { file, unread, checksums, hasher: Some(BlobHasher::default()), leaves_cache: false }
+    }
+
+    pub(super) fn range(
+        file: BlobFile,
+        range: Range<u64>,
+        checksums: Arc<BlockChecksums>,
+    ) -> VerifyingReader {
+        let unread = range.start..range.end.min(file.size());
+        VerifyingReader { file, unread, checksums: Some(checksums), hasher: None, leaves_cache: false }
+    }
+
+    /// Reads the whole blob from the disk, bypassing the page cache. Returns `None` if it is not here.
+    pub fn uncached(blobs: &Blobs, blob: BlobRef) -> Result<Option<VerifyingReader>, Error> {
+        let Some(file) = BlobFile::open(blobs, BlobHash(blob.hash))? else { return Ok(None) };
+        if file.size() != blob.size {
+            return Err(damaged(file.hash, format!("it has {} bytes instead of {}", file.size(), blob.size)));
+        }
+        file.reader.leave_cache(0, 0);
+        Ok(Some(VerifyingReader { leaves_cache: true, ..VerifyingReader::whole(file, None) }))
+    }
+
+    /// The next chunk; `None` at the end.
+    pub(crate) fn next(&mut self) -> Result<Option<Bytes>, Error> {
+        let chunk = if self.unread.is_empty() { None } else { Some(self.read_chunk()?) };
+        if self.unread.is_empty()
+            && self.hasher.as_ref().is_some_and(|hasher| hasher.hash() != self.file.hash)
+        {
+            return Err(damaged(self.file.hash, "its bytes do not have its hash"));
+        }
+        Ok(chunk)
+    }
+
+    /// The checksums that a reader without any has computed, once it is at its end.
+    pub fn new_checksums(&self) -> Option<BlockChecksums> {
+        let has_new = self.unread.is_empty() && self.checksums.is_none();
+        self.hasher.as_ref().filter(|_| has_new).map(BlobHasher::checksums)
+    }
+
+    fn read_chunk(&mut self) -> Result<Bytes, Error> {
+        let skipped = self.unread.start % BLOB_BLOCK_BYTES;
+        let offset = self.unread.start - skipped;
+        let block = self.file.read_block(offset)?;
+        if self.leaves_cache {
+            self.file.reader.leave_cache(offset, block.len() as u64);
+        }
+        if self.checksums.as_ref().is_some_and(|checksums| !checksums.matches(offset, &block)) {
+            return Err(damaged(self.file.hash, format!("the block at byte {offset} has a wrong checksum")));
+        }
+        if let Some(hasher) = &mut self.hasher {
+            hasher.update(&block);
+        }
+        self.unread.start = self.unread.end.min(offset + block.len() as u64);
+        Ok(block.slice(skipped as usize..(self.unread.start - offset) as usize))
+    }
+}
+
+pub fn damaged(hash: BlobHash, detail: impl Into<String>) -> Error {
+    Error::Corrupt { what: format!("blob {hash}"), detail: detail.into() }
+}

@@ -1,0 +1,228 @@
+//! Sends a range of a blob from this disk to a client or a peer. A stream with wrong bytes never completes.
+//!
+//! Each block is compared with its checksum before it is sent, because clients keep the bytes of an aborted download
+//! when they resume it. If the checksums are not cached, one full read computes them first. The exception is a whole
+//! blob above [`VERIFIED_FIRST_MAX_BYTES`]: it is sent during that read, and its last chunk only if the hash matches.
+//!
+//! A thread is occupied only while the disk is read, and not while the receiver is slow. Otherwise slow clients
+//! could exhaust the blocking thread pool, which everything else shares.
+
+#[cfg(test)]
+mod tests;
+
+use std::{
+    io,
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use bytes::Bytes;
+use storage::{BlobHash, BlockChecksums, Error, SMALL_BLOB_MAX_BYTES};
+use tokio::{sync::mpsc, task::spawn_blocking};
+
+use super::{
+    CHUNKS_QUEUED, LocalBlobs,
+    full_reads::FullReadResult,
+    reader::{BlobFile, VerifyingReader, damaged},
+};
+
+/// With a larger blob, clients would time out while they wait for the first byte of a whole download.
+const VERIFIED_FIRST_MAX_BYTES: u64 = 32 << 20;
+const _: () =
+    assert!(thumbnails::FILE_MAX_BYTES as u64 <= VERIFIED_FIRST_MAX_BYTES, "a decoder may stop early");
+
+type Chunks = mpsc::Sender<Result<Bytes, Error>>;
+
+#[derive(Clone)]
+struct RangeRequest {
+    local_blobs: Arc<LocalBlobs>,
+    hash: BlobHash,
+    range: Range<u64>,
+    has_space: bool,
+}
+
+enum OpenedBlob {
+    Ready(Box<VerifyingReader>),
+    NeedsFullRead(BlobFile),
+}
+
+/// Why a full read has no result. The next request that waits for it starts over.
+enum FullReadError {
+    Abandoned,
+    Failed(Error),
+}
+
+/// Sends the part of `range` that lies within the blob. New checksums are saved only if the disk `has_space`.
+///
+/// If the bytes are wrong, the stream ends with an error. From then on this node counts the blob as missing: it reads
+/// the copy of a peer, and fetches it. The same happens if a worn card returns no bytes. Otherwise other nodes that
+/// lack the blob would ask this one over and over.
+pub fn serve(
+    local_blobs: Arc<LocalBlobs>,
+    hash: BlobHash,
+    range: Range<u64>,
+    has_space: bool,
+) -> mpsc::Receiver<Result<Bytes, Error>> {
+    let (chunks, queue) = mpsc::channel(CHUNKS_QUEUED);
+    if range.is_empty() {
+        return queue;
+    }
+    let request = RangeRequest { local_blobs, hash, range, has_space };
+    tokio::spawn(async move {
+        if let Err(error) = request.send(&chunks).await {
+            log::warn!(blob:% = hash, error:%; "a blob cannot be read");
+            let error = match error {
+                Error::Corrupt { .. } => report_damage(&request.local_blobs, hash, error).await,
+                other => other,
+            };
+            let _ = chunks.send(Err(error)).await;
+        }
+    });
+    queue
+}
+
+impl RangeRequest {
+    async fn send(&self, chunks: &Chunks) -> Result<(), Error> {
+        let request = self.clone();
+        let mut reader = match on_disk(self.hash, move || request.open()).await? {
+            OpenedBlob::Ready(reader) => *reader,
+            OpenedBlob::NeedsFullRead(file) => {
+                let Some(checksums) = self.wait_for_checksums(&file, chunks).await? else { return Ok(()) };
+                VerifyingReader::range(file, self.range.clone(), checksums)
+            }
+        };
+        // Reserve queue space before reading. An error means that the receiver is gone.
+        while let Ok(permit) = chunks.reserve().await {
+            let chunk;
+            (chunk, reader) = on_disk(self.hash, move || Ok((reader.next()?, reader))).await?;
+            let Some(chunk) = chunk else { break };
+            permit.send(Ok(chunk));
+        }
+        if let Some(checksums) = reader.new_checksums() {
+            self.save(Arc::new(checksums)).await;
+        }
+        Ok(())
+    }
+
+    /// Blocks on the disk.
+    fn open(&self) -> Result<OpenedBlob, Error> {
+        let file = BlobFile::open(&self.local_blobs.files, self.hash)?;
+        let file = file.ok_or_else(|| damaged(self.hash, "it is not on this disk"))?;
+        let is_whole = self.is_whole(&file);
+        let reader = match self.local_blobs.files.checksums(&self.hash, file.size()) {
+            Some(checksums) if is_whole => VerifyingReader::whole(file, Some(checksums)),
+            Some(checksums) => VerifyingReader::range(file, self.range.clone(), checksums),
+            None if is_whole && is_sent_while_hashed(file.size()) => VerifyingReader::whole(file, None),
+            None if file.size() > SMALL_BLOB_MAX_BYTES => return Ok(OpenedBlob::NeedsFullRead(file)),
+            None => {
+                let mut full = VerifyingReader::whole(file.clone(), None);
+                while full.next()?.is_some() {}
+                let checksums = self.finish_full_read(&file, &full);
+                VerifyingReader::range(file, self.range.clone(), checksums)
+            }
+        };
+        Ok(OpenedBlob::Ready(Box::new(reader)))
+    }
+
+    /// Joins the blob's full read, or starts one. Returns `None` if that was given up because the receiver is gone.
+    async fn wait_for_checksums(
+        &self,
+        file: &BlobFile,
+        chunks: &Chunks,
+    ) -> Result<Option<Arc<BlockChecksums>>, Error> {
+        let shared = self.local_blobs.full_reads.join(self.hash);
+        let is_reading = AtomicBool::new(false);
+        let full_read = shared.get_or_try_init(|| {
+            is_reading.store(true, Ordering::Relaxed);
+            self.read_in_full(file, chunks)
+        });
+        let left_while_waiting = async {
+            chunks.closed().await;
+            !is_reading.load(Ordering::Relaxed)
+        };
+        let result = tokio::select! {
+            biased;
+            result = full_read => result,
+            true = left_while_waiting => Err(FullReadError::Abandoned),
+        };
+        match result {
+            Ok(result) => result.clone().map(Some).map_err(|detail| damaged(self.hash, detail)),
+            Err(FullReadError::Abandoned) => Ok(None),
+            Err(FullReadError::Failed(error)) => Err(error),
+        }
+    }
+
+    async fn read_in_full(&self, file: &BlobFile, chunks: &Chunks) -> Result<FullReadResult, FullReadError> {
+        let mut full = VerifyingReader::whole(file.clone(), None);
+        let mut permit = None;
+        loop {
+            if chunks.is_closed() && permit.is_none() {
+                permit =
+                    Some(self.local_blobs.full_reads.permit_to_continue().ok_or(FullReadError::Abandoned)?);
+            }
+            let chunk;
+            (chunk, full) =
+                on_disk(self.hash, move || Ok((full.next(), full))).await.map_err(FullReadError::Failed)?;
+            match chunk {
+                Ok(Some(_)) => {}
+                Ok(None) => break,
+                Err(Error::Corrupt { detail, .. }) => return Ok(Err(detail)),
+                Err(error) => return Err(FullReadError::Failed(error)),
+            }
+        }
+        let checksums = self.finish_full_read(file, &full);
+        self.save(checksums.clone()).await;
+        Ok(Ok(checksums))
+    }
+
+    fn finish_full_read(&self, file: &BlobFile, full: &VerifyingReader) -> Arc<BlockChecksums> {
+        let checksums = Arc::new(full.new_checksums().expect("the blob was read to its end"));
+        // Further ranges usually follow. Whole downloads would only displace their checksums.
+        if !self.is_whole(file) {
+            self.local_blobs.files.remember_checksums(checksums.clone());
+        }
+        checksums
+    }
+
+    async fn save(&self, checksums: Arc<BlockChecksums>) {
+        if self.has_space && checksums.is_worth_saving() {
+            let blobs = self.local_blobs.files.clone();
+            let _ = spawn_blocking(move || blobs.save_checksums(&checksums)).await;
+        }
+    }
+
+    fn is_whole(&self, file: &BlobFile) -> bool {
+        self.range.start == 0 && self.range.end >= file.size()
+    }
+}
+
+/// A blob of one block needs no read in advance, because its only chunk is the last one.
+fn is_sent_while_hashed(size: u64) -> bool {
+    size <= storage::BLOB_BLOCK_BYTES || size > VERIFIED_FIRST_MAX_BYTES
+}
+
+/// Records that the blob is damaged or missing, as the error says, and returns the error.
+pub async fn report_damage(local_blobs: &Arc<LocalBlobs>, hash: BlobHash, error: Error) -> Error {
+    let local_blobs = local_blobs.clone();
+    let recorded = on_disk(hash, move || {
+        local_blobs.found_damaged(hash, &error);
+        Ok(error)
+    });
+    recorded.await.unwrap_or_else(|stopped| stopped)
+}
+
+/// Fails if the node stops before the work is done: ending without an error would look like the end of the blob.
+pub async fn on_disk<T: Send + 'static>(
+    hash: BlobHash,
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let stopped = |error| Error::Io {
+        what: "cannot read",
+        path: hash.to_string().into(),
+        source: io::Error::other(error),
+    };
+    spawn_blocking(work).await.map_err(stopped)?
+}

@@ -1,0 +1,98 @@
+//! How many bytes the next collection of blobs will free on this disk. Nothing is evicted for those.
+//!
+//! Only blobs that were released since the last collection began are counted. So those that cannot be removed do not
+//! pass for free space for ever.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard},
+};
+
+use replica::{blobs::Hash, state::Applied};
+
+/// Blobs that are tracked. Further ones are not counted; these already have 4 GiB or more.
+const BLOBS_MAX: usize = 65_536;
+/// Blobs whose sizes one measurement looks up. The others wait for the next one.
+const LOOKUPS_MAX: usize = 4_096;
+
+#[derive(Debug, Default)]
+pub struct UncollectedBytes(Mutex<ReleasedBlobs>);
+
+#[derive(Debug, Default)]
+struct ReleasedBlobs {
+    /// With their sizes, once these are known.
+    released: BTreeMap<Hash, Option<u64>>,
+    /// What the running collection frees.
+    collecting_bytes: u64,
+}
+
+impl UncollectedBytes {
+    pub fn applied(&self, applied: &Applied) {
+        let released = &mut self.blobs().released;
+        for blob in &applied.blobs {
+            released.remove(&blob.hash);
+        }
+        let free_slots = BLOBS_MAX - released.len();
+        released.extend(applied.released.iter().take(free_slots).map(|hash| (*hash, None)));
+    }
+
+    /// `garbage_size`: the size of a blob's file, unless something still refers to it. No lock is held meanwhile.
+    pub fn measure(&self, garbage_size: impl Fn(&Hash) -> Option<u64>) -> u64 {
+        let unknown: Vec<Hash> = {
+            let blobs = self.blobs();
+            let unknown = blobs.released.iter().filter(|(_, size)| size.is_none());
+            unknown.map(|(hash, _)| *hash).take(LOOKUPS_MAX).collect()
+        };
+        for hash in unknown {
+            let size = garbage_size(&hash).unwrap_or(0);
+            self.blobs().released.entry(hash).and_modify(|known| *known = Some(size));
+        }
+        let blobs = self.blobs();
+        blobs.collecting_bytes + blobs.released.values().flatten().sum::<u64>()
+    }
+
+    pub fn begin_collection(&self) {
+        let mut blobs = self.blobs();
+        blobs.collecting_bytes = std::mem::take(&mut blobs.released).into_values().flatten().sum();
+    }
+
+    pub fn end_collection(&self) {
+        self.blobs().collecting_bytes = 0;
+    }
+
+    fn blobs(&self) -> MutexGuard<'_, ReleasedBlobs> {
+        self.0.lock().unwrap()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::state::BlobRef;
+
+    use super::*;
+
+    #[test]
+    fn garbage_counts_until_its_collection_ends() {
+        let uncollected = UncollectedBytes::default();
+        let measure = || uncollected.measure(|hash| (hash[0] != 3).then_some(100));
+        uncollected.applied(&Applied { released: vec![[1; 32], [2; 32], [3; 32]], ..Applied::default() });
+        assert_eq!(measure(), 200, "the third still has a key");
+        uncollected
+            .applied(&Applied { blobs: vec![BlobRef { hash: [1; 32], size: 100 }], ..Applied::default() });
+        uncollected.begin_collection();
+        assert_eq!(measure(), 100, "the first has a key again");
+        uncollected.end_collection();
+        assert_eq!(measure(), 0);
+    }
+
+    #[test]
+    fn lookups_and_memory_are_bounded() {
+        let uncollected = UncollectedBytes::default();
+        let released = (0..=BLOBS_MAX).map(|number| blake3::hash(&number.to_be_bytes()).into()).collect();
+        uncollected.applied(&Applied { released, ..Applied::default() });
+        let sums: Vec<u64> =
+            (0..=BLOBS_MAX / LOOKUPS_MAX).map(|_| uncollected.measure(|_| Some(1))).collect();
+        assert_eq!(sums[0], LOOKUPS_MAX as u64);
+        assert_eq!(sums.last(), Some(&(BLOBS_MAX as u64)));
+    }
+}

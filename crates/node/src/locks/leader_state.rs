@@ -1,0 +1,12 @@
+//! The leader's in-memory lock state.
+
+use std::sync::Mutex;
+
+use super::{leases::Leases, queue::WaitQueues};
+
+/// A leader's record of lock holders and waiters.
+#[derive(Debug, Default)]
+pub struct Locks {
+    pub(super) leases: Mutex<Leases>,
+    pub(super) queue: Mutex<WaitQueues>,
+}

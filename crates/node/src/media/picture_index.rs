@@ -1,0 +1,95 @@
+//! Builds the index of pictures for the keys from before its feature levels, in small log entries.
+//!
+//! The progress is part of the state, so any leader continues. The task ends on every node when the index is
+//! complete.
+
+use std::{sync::Arc, time::Duration};
+
+use replica::{
+    Command, Key, Operation, levels,
+    state::{self, AlbumStep},
+};
+use storage::{Blobs, StateStore};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Error, Node, media,
+    requests::{member, read_state, write},
+};
+
+/// Keys that one entry looks at. Writes wait while it is applied.
+const STEP_KEYS: u16 = 500;
+/// A step ends early once it has read so many bytes of keys and small values, or its entry has so many bytes of keys, or
+/// it has read files for this long.
+const STEP_BYTES: usize = 1 << 20;
+const ENTRY_BYTES: usize = 32 << 10;
+const STEP_TIME: Duration = Duration::from_millis(500);
+/// After each step the leader pauses for this multiple of the time it took, to limit the effect on requests.
+const REST_FACTOR: u32 = 3;
+/// Poll interval while this node cannot take a step.
+const PERIOD: Duration = Duration::from_secs(1);
+
+pub async fn build_picture_index(node: Arc<Node>) {
+    while !node.is_stopping() {
+        match step(&node).await {
+            Ok(None) => return,
+            Ok(Some(pause)) => sleep(pause).await,
+            Err(status) => {
+                log::debug!(reason = status.message(); "the index of pictures cannot be built now");
+                sleep(PERIOD).await;
+            }
+        }
+    }
+}
+
+/// Returns the pause until the next step; `None` if the index is complete.
+async fn step(node: &Arc<Node>) -> Result<Option<Duration>, Error> {
+    if node.features.level() < levels::PICTURES {
+        return Ok(Some(PERIOD));
+    }
+    let built = |state: &dyn StateStore| Ok((state::has_picture_index(state)?, state::album_build(state)?));
+    let (has_cameras, albums_from) = read_state(node, built).await?;
+    if has_cameras && albums_from.is_none() {
+        return Ok(None);
+    }
+    if !member(node)?.engine.status().settled_leader || has_cameras && node.features.level() < levels::ALBUMS
+    {
+        return Ok(Some(PERIOD));
+    }
+    let started = Instant::now();
+    let operation = match albums_from.filter(|_| has_cameras) {
+        None => Operation::IndexPictures { keys: STEP_KEYS },
+        Some(from) => {
+            let own = node.clone();
+            let is_over = move || started.elapsed() > STEP_TIME;
+            let step =
+                move |state: &dyn StateStore| album_step(state, Some(&own.blobs().files), &from, is_over);
+            Operation::IndexAlbums(read_state(node, step).await?)
+        }
+    };
+    write(node, Command { session: None, operation, origin: None }, None).await?;
+    Ok(Some(started.elapsed() * REST_FACTOR))
+}
+
+/// Decides about the next keys, at least one. What is written meanwhile has its decision in its own command.
+pub fn album_step(
+    state: &dyn StateStore,
+    blobs: Option<&Blobs>,
+    from: &[u8],
+    is_over: impl Fn() -> bool,
+) -> Result<AlbumStep, replica::Error> {
+    let mut step = AlbumStep { files: Vec::new(), next: None };
+    let mut bytes = 0;
+    for (key, head) in state::heads(state, b"", from, STEP_KEYS.into(), STEP_BYTES)? {
+        let media = media::of_stored(state, blobs, &key, &head);
+        if media.is_some() || key.contains(&b'/') && state::is_indexed(state, &key)? {
+            bytes += key.len();
+            step.files.extend(Key::new(key.clone()).map(|key| (key, head.meta.modified, media)));
+        }
+        step.next = Some([&key[..], &[0]].concat());
+        if bytes > ENTRY_BYTES || is_over() {
+            break;
+        }
+    }
+    Ok(step)
+}

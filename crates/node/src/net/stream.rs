@@ -1,0 +1,161 @@
+//! A streamed response: produced by a task, and sent as fast as the client reads it.
+//!
+//! If a client reads nothing for `UNREAD_TIMEOUT`, the task ends and releases what it holds. If the client
+//! then resumes reading, it gets the messages already queued and then an error, never a regular end: half a list
+//! would otherwise look complete.
+
+use std::{
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use proto::v1::Reason;
+use tokio::{sync::mpsc, time::timeout};
+use tokio_stream::Stream;
+
+use crate::{Error, error::not_executed};
+
+/// What a gRPC call returns. `T` is a message or a [`ResponseStream`].
+pub type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
+
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// Messages produced and not yet read.
+const MESSAGES_QUEUED: usize = 2;
+
+/// The end that the client reads.
+pub struct ResponseStream<T> {
+    messages: mpsc::Receiver<Result<T, Error>>,
+    given_up: Arc<AtomicBool>,
+    _held: Option<Box<dyn Send>>,
+}
+
+/// The end that the task fills.
+pub struct ResponseSender<T> {
+    messages: mpsc::Sender<Result<T, Error>>,
+    given_up: Arc<AtomicBool>,
+    limit: Duration,
+}
+
+/// The client has disconnected, or reads nothing.
+#[derive(Debug)]
+pub struct ReaderGone;
+
+pub fn response_stream<T>() -> (ResponseSender<T>, ResponseStream<T>) {
+    within(UNREAD_TIMEOUT)
+}
+
+fn within<T>(limit: Duration) -> (ResponseSender<T>, ResponseStream<T>) {
+    let (sender, receiver) = mpsc::channel(MESSAGES_QUEUED);
+    let given_up = Arc::new(AtomicBool::new(false));
+    (
+        ResponseSender { messages: sender, given_up: given_up.clone(), limit },
+        ResponseStream { messages: receiver, given_up, _held: None },
+    )
+}
+
+impl<T> ResponseStream<T> {
+    /// Keeps `held` until the client has read everything, or has disconnected.
+    pub fn holding(self, held: impl Send + 'static) -> ResponseStream<T> {
+        ResponseStream { _held: Some(Box::new(held)), ..self }
+    }
+}
+
+impl<T> ResponseSender<T> {
+    pub async fn give(&self, message: Result<T, Error>) -> Result<(), ReaderGone> {
+        match timeout(self.limit, self.messages.send(message)).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) => Err(ReaderGone),
+            Err(_) => {
+                self.given_up.store(true, Ordering::Release);
+                Err(ReaderGone)
+            }
+        }
+    }
+
+    /// Forwards the items of a queue, up to the first error.
+    pub async fn give_all<M>(&self, mut queue: mpsc::Receiver<M>, message: impl Fn(M) -> Result<T, Error>) {
+        while let Some(next) = queue.recv().await {
+            let next = message(next);
+            let is_last = next.is_err();
+            if self.give(next).await.is_err() || is_last {
+                return;
+            }
+        }
+    }
+}
+
+impl<T> Stream for ResponseStream<T> {
+    type Item = Result<T, tonic::Status>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        match self.messages.poll_recv(cx) {
+            Poll::Ready(None) if self.given_up.swap(false, Ordering::Acquire) => Poll::Ready(Some(Err(
+                not_executed(Reason::TooSlow, "the answer was not read for too long; ask again").into(),
+            ))),
+            other => other.map_err(Into::into),
+        }
+    }
+}
+
+pub use self::ResponseSender as Source; // Former name.
+
+pub use self::ReaderGone as Unread; // Former name.
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep};
+    use tokio_stream::StreamExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn unread_stream_times_out_and_ends_with_an_error() {
+        let limit = Duration::from_millis(100);
+        let (source, mut answer) = within::<usize>(limit);
+        let started_at = Instant::now();
+        let mut given = 0;
+        while source.give(Ok(given)).await.is_ok() {
+            given += 1;
+        }
+        assert!(started_at.elapsed() >= limit);
+        assert_eq!(given, MESSAGES_QUEUED);
+        drop(source);
+        for expected in 0..MESSAGES_QUEUED {
+            assert_eq!(answer.next().await.unwrap().unwrap(), expected);
+        }
+        let status = answer.next().await.unwrap().unwrap_err();
+        assert_eq!(Error::from_peer(&status).unwrap().reason(), Reason::TooSlow);
+        assert!(answer.next().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_slow_reader_gets_everything_and_an_end() {
+        let (source, mut answer) = within::<usize>(Duration::from_secs(10));
+        tokio::spawn(async move {
+            for number in 0..10 {
+                source.give(Ok(number)).await.unwrap();
+            }
+        });
+        for expected in 0..10 {
+            sleep(Duration::from_millis(5)).await;
+            assert_eq!(answer.next().await.unwrap().unwrap(), expected);
+        }
+        assert!(answer.next().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn what_it_was_given_to_hold_lasts_as_long_as_it() {
+        let held = Arc::new(());
+        let (source, answer) = response_stream::<usize>();
+        let answer = answer.holding(held.clone());
+        drop(source);
+        assert_eq!(Arc::strong_count(&held), 2);
+        drop(answer);
+        assert_eq!(Arc::strong_count(&held), 1);
+    }
+}

@@ -1,0 +1,231 @@
+//! An incoming value, whose size is unknown until it ends.
+//!
+//! Small values stay in memory and become part of the log. Larger ones go to the disks of this node and of its
+//! peers as they arrive, so memory use does not grow with their size.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use bytes::{Bytes, BytesMut};
+use md5::{Digest as _, Md5};
+use proto::v1::Reason;
+use replica::{
+    BlobAcks, Etag, Failure, Value,
+    state::{BlobRef, SHARED_MIN_BYTES},
+};
+use storage::{BlobHash, Hold};
+use tokio::{sync::OwnedSemaphorePermit, time::timeout};
+
+use super::threshold::BLOB_THRESHOLD_BYTES;
+use crate::{
+    Error, Node,
+    blobs::{Upload, UploadError, is_here, upload_failed},
+    error::{not_executed, rejected},
+    local_blobs::CHUNK_BYTES,
+    requests::{member, refused, try_permit},
+    retention::SizeLimit,
+};
+
+/// How long to wait for an upload permit. The client sends nothing meanwhile.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub struct IncomingValue {
+    node: Arc<Node>,
+    limit: SizeLimit,
+    received_bytes: u64,
+    /// `None` at the leader, whose client sends a BLAKE3 hash instead.
+    md5: Option<Md5>,
+    /// Bytes not forwarded yet: at most a chunk, or a small value.
+    buffer: BytesMut,
+    large: Option<Upload>,
+    permit: Option<OwnedSemaphorePermit>,
+    is_always_blob: bool,
+}
+
+/// A value that has arrived, and that no key refers to yet.
+pub struct ReceivedValue {
+    pub value: Value,
+    pub size: u64,
+    pub md5: Option<[u8; 16]>,
+    /// Present if the value is a blob; the write that refers to it needs this.
+    pub blob: Option<ConfirmedBlob>,
+    /// At the leader, an upload counts until its write is done.
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl ReceivedValue {
+    /// The MD5 of a larger value is stored, so that S3 listings need not read the value.
+    pub fn etag(&self) -> Etag {
+        match &self.value {
+            Value::Inline(bytes) if bytes.len() < SHARED_MIN_BYTES => Etag::OfValue,
+            _ => self.md5.map_or(Etag::OfValue, Etag::Md5),
+        }
+    }
+}
+
+/// A blob that a quorum holds.
+pub struct ConfirmedBlob {
+    pub hash: BlobHash,
+    pub size: u64,
+    /// `None` if a leader change has invalidated them.
+    pub acks: Option<BlobAcks>,
+    _hold: Hold,
+}
+
+impl ConfirmedBlob {
+    /// For a copy of a stored value; `None` if it is not a blob. The write gets a quorum to confirm it.
+    pub fn of_value(node: &Node, value: &Value) -> Option<ConfirmedBlob> {
+        let &Value::Blob { hash, size } = value else { return None };
+        let hash = BlobHash(hash);
+        Some(ConfirmedBlob { hash, size, acks: None, _hold: node.blobs.files.hold(&hash) })
+    }
+
+    /// For a blob that may already be on this disk; `None` if it is not. The write gets a quorum to confirm it.
+    pub async fn on_disk(node: &Arc<Node>, blob: BlobRef) -> Option<ConfirmedBlob> {
+        let hash = BlobHash(blob.hash);
+        let _hold = node.blobs.files.hold(&hash);
+        let is_here = is_here(node, blob).await;
+        is_here.then(|| ConfirmedBlob { hash, size: blob.size, acks: None, _hold })
+    }
+}
+
+impl IncomingValue {
+    pub fn new(node: &Arc<Node>, limit: SizeLimit) -> IncomingValue {
+        IncomingValue {
+            node: node.clone(),
+            limit,
+            received_bytes: 0,
+            md5: Some(Md5::new()),
+            buffer: BytesMut::new(),
+            large: None,
+            permit: None,
+            is_always_blob: false,
+        }
+    }
+
+    /// For a client that retries by itself: it does not wait for a permit or for disk space, and fails when this
+    /// node stops leading.
+    pub fn at_leader(node: &Arc<Node>, limit: SizeLimit) -> Result<IncomingValue, Error> {
+        let permit = try_permit(&node.blobs.uploads, "uploads")?;
+        if member(node)?.engine.status().refusing && !node.disk.is_reclaiming.load(Ordering::Relaxed) {
+            return Err(refused(node, Failure::NoSpace));
+        }
+        Ok(IncomingValue { md5: None, permit: Some(permit), ..IncomingValue::new(node, limit) })
+    }
+
+    /// Fails instead of waiting for a permit. Waiting streams would use up the window of a gRPC connection.
+    pub fn without_waiting(node: &Arc<Node>, limit: SizeLimit) -> Result<IncomingValue, Error> {
+        Ok(IncomingValue {
+            permit: Some(try_permit(&node.blobs.uploads, "uploads")?),
+            ..IncomingValue::new(node, limit)
+        })
+    }
+
+    pub fn size(&self) -> u64 {
+        self.received_bytes
+    }
+
+    fn is_at_leader(&self) -> bool {
+        self.md5.is_none()
+    }
+
+    /// For a part of a larger value: it becomes a blob, however small it is.
+    pub fn for_part(node: &Arc<Node>, limit: SizeLimit) -> IncomingValue {
+        IncomingValue { is_always_blob: true, ..IncomingValue::new(node, limit) }
+    }
+
+    /// Takes bytes of any length. Waits while the disks cannot keep up.
+    pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Error> {
+        self.received_bytes += bytes.len() as u64;
+        self.limit.check(self.received_bytes)?;
+        self.limit.check_allowance(&self.node, self.received_bytes)?;
+        if let Some(md5) = &mut self.md5 {
+            md5.update(&bytes);
+        }
+        while !bytes.is_empty() {
+            // gRPC's chunks have a good size already, so they are not copied.
+            if self.is_at_leader()
+                && let Some(upload) = &mut self.large
+            {
+                return upload.write(bytes).await.map_err(|error| upload_failed(&self.node, error));
+            }
+            let capacity = if self.large.is_some() { CHUNK_BYTES } else { *BLOB_THRESHOLD_BYTES };
+            let part = bytes.split_to(bytes.len().min(capacity - self.buffer.len()));
+            if self.large.is_some() {
+                self.buffer.reserve(capacity - self.buffer.len());
+            }
+            self.buffer.extend_from_slice(&part);
+            if self.buffer.len() == capacity && (self.large.is_some() || !bytes.is_empty()) {
+                match self.large.is_none() && !self.is_at_leader() {
+                    // The first chunk is filled like the others, because each one wakes all nodes.
+                    true => self.open().await?,
+                    false => self.flush_buffer().await?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins the transfer to the disks, unless it has begun.
+    async fn open(&mut self) -> Result<(), Error> {
+        if self.permit.is_none() {
+            let permit = self.node.blobs.uploads.clone().acquire_owned();
+            let Ok(Ok(permit)) = timeout(PERMIT_TIMEOUT, permit).await else {
+                let message = "too many uploads are in progress; try again";
+                return Err(not_executed(Reason::Overloaded, message));
+            };
+            self.permit = Some(permit);
+        }
+        if self.large.is_none() {
+            let member = member(&self.node)?;
+            let status = member.engine.status();
+            self.large =
+                Some(Upload::open(self.node.clone(), member.cluster_id, &status, self.is_at_leader()));
+        }
+        Ok(())
+    }
+
+    async fn flush_buffer(&mut self) -> Result<(), Error> {
+        self.open().await?;
+        let upload = self.large.as_mut().expect("opened above");
+        let chunk = self.buffer.split().freeze();
+        upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))
+    }
+
+    /// Returns once a quorum holds the value, if it is a large one.
+    pub async fn finish(self) -> Result<ReceivedValue, Error> {
+        self.finish_with(None).await
+    }
+
+    /// `promised`: the expected BLAKE3 hash of the bytes. Required at the leader.
+    pub async fn finish_with(mut self, promised: Option<[u8; 32]>) -> Result<ReceivedValue, Error> {
+        let is_large = self.large.is_some() || self.is_always_blob;
+        if is_large && !self.buffer.is_empty() || self.is_always_blob && self.large.is_none() {
+            self.flush_buffer().await?;
+        }
+        let is_at_leader = self.is_at_leader();
+        let _permit = self.permit.take_if(|_| is_at_leader);
+        let md5 = self.md5.map(|md5| md5.finalize().into());
+        let Some(upload) = self.large else {
+            if promised.is_some_and(|hash| blake3::hash(&self.buffer) != hash) {
+                return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent"));
+            }
+            let value = self.buffer.to_vec();
+            let size = self.buffer.len() as u64;
+            return Ok(ReceivedValue { value: Value::Inline(value), size, md5, blob: None, _permit });
+        };
+        let hash = promised.map_or_else(|| upload.hash(), BlobHash);
+        let size = upload.size();
+        let hold = self.node.blobs.files.hold(&hash);
+        let acks = match upload.finish(hash).await {
+            Ok((_, acks)) => Some(acks),
+            // It is durable here, and is offered to the others again when it is written.
+            Err(UploadError::Deposed) if !is_at_leader => None,
+            Err(error) => return Err(upload_failed(&self.node, error)),
+        };
+        let blob = ConfirmedBlob { hash, size, acks, _hold: hold };
+        Ok(ReceivedValue { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob), _permit })
+    }
+}

@@ -1,0 +1,100 @@
+//! Advances the expiry clock. The rules are in [`ExpiryClock`](crate::expiry_clock::ExpiryClock).
+//!
+//! The leader wakes when the next key expires, so a key is deleted within about a second of its expiry.
+
+use std::{sync::Arc, time::Duration};
+
+use raft::{Index, Term};
+use replica::{Command, Operation, levels, state};
+use tokio::time::{Instant, timeout};
+
+use crate::{
+    Error, Member, Node,
+    expiry_clock::ClockInput,
+    requests::{read_barrier, read_state, write},
+};
+
+/// Intervals between checks: until the clock has started or after an error, normally, and while keys have a time
+/// to live, so that a new leader soon notices that it leads.
+const STARTUP_PERIOD: Duration = Duration::from_secs(1);
+const PERIOD: Duration = Duration::from_secs(5);
+const FAST_PERIOD: Duration = Duration::from_secs(1);
+/// After an entry, the leader pauses for this multiple of the time it took: thousands of keys may expire at once.
+const REST_FACTOR: u32 = 3;
+
+/// The state at an index, and the term in which this node led then.
+#[derive(Default)]
+struct ClockState {
+    applied: Index,
+    time: u64,
+    leads: Option<Term>,
+}
+
+/// Follows the expiry clock, and advances it while this node is the leader. Runs as long as the node.
+pub async fn run_expiry_clock(node: Arc<Node>) {
+    let Some(member) = node.member() else { return };
+    let mut last_read = ClockState::default();
+    while !node.is_stopping() {
+        let pause = run_pass(&node, member, &mut last_read).await.unwrap_or_else(|status| {
+            log::debug!(reason = status.message(); "the expiry clock cannot advance now");
+            STARTUP_PERIOD
+        });
+        let _woken_early = timeout(pause, node.timekeeper.wake.notified()).await;
+    }
+}
+
+/// Does what is due, and returns the delay until the next check.
+async fn run_pass(node: &Arc<Node>, member: &Member, last_read: &mut ClockState) -> Result<Duration, Error> {
+    // Below that level, members may not understand time entries.
+    if node.features.level() < levels::OBJECTS {
+        return Ok(STARTUP_PERIOD);
+    }
+    let status = member.engine.status();
+    let leads = status.settled_leader.then_some(status.term);
+    if leads.is_some() && leads != last_read.leads {
+        // A new leader may not have applied everything that the previous one wrote and timestamped.
+        read_barrier(node).await?;
+    }
+    // Avoid rereading the state of an idle cluster.
+    let is_stale = std::mem::take(&mut node.timekeeper.state().is_stale);
+    if is_stale || last_read.applied == 0 || leads != last_read.leads || status.applied != last_read.applied {
+        read_clock_state(node, last_read).await?;
+        last_read.leads = leads;
+    }
+    let (due, view) = {
+        let mut expiry = node.timekeeper.state();
+        let view = ClockInput {
+            time: last_read.time,
+            pause_s: expiry.pause_s,
+            next_expiry: expiry.next_expiry,
+            leads,
+        };
+        (expiry.clock.observe(&view, Instant::now()), view)
+    };
+    if let (Some(due), Some(term)) = (due, leads) {
+        let started = Instant::now();
+        let operation = Operation::Clock { at: due.at };
+        write(node, Command { session: None, operation, origin: None }, None).await?;
+        read_clock_state(node, last_read).await?;
+        node.timekeeper.state().clock.record_written(due, term, last_read.time);
+        // More keys may have expired than one entry deletes.
+        return Ok(started.elapsed() * REST_FACTOR);
+    }
+    let Some(next_expiry) = view.next_expiry else { return Ok(PERIOD) };
+    let left = node.timekeeper.state().clock.until(next_expiry, Instant::now());
+    Ok(if leads.is_some() { left.min(FAST_PERIOD) } else { FAST_PERIOD })
+}
+
+async fn read_clock_state(node: &Node, last_read: &mut ClockState) -> Result<(), Error> {
+    let (applied, time, next_expiry) = read_state(node, move |state| {
+        Ok((state.applied()?.index, state::expiry_time(state)?, state::next_expiry(state)?))
+    })
+    .await?;
+    last_read.applied = applied;
+    last_read.time = time;
+    let mut expiry = node.timekeeper.state();
+    if !expiry.is_stale {
+        expiry.next_expiry = next_expiry;
+    }
+    Ok(())
+}

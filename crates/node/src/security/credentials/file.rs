@@ -1,0 +1,223 @@
+//! Stores a node's credentials in the file `papers.toml` in its data directory.
+//!
+//! Invariants:
+//! - the file is replaced through a temporary file, a sync, a rename and a sync of the directory, so that a
+//!   power cut leaves either the old credentials or the new ones;
+//! - only the user that the node runs as can read the file. If others can, for example because it was copied,
+//!   it is made private again and the log reports it. The node does not refuse to start, because nobody may
+//!   be near the board to fix it;
+//! - the last line is a comment with a copy of the contents and its hash. A damaged bit in either part therefore does
+//!   not lock the node out, and older versions read the file as before;
+//! - `Debug` shows no key.
+
+use std::{fmt, fs, io, os::unix::fs::PermissionsExt as _, path::Path};
+
+use atomic_file::{FileSync, Options, replace_file};
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use serde::{Deserialize, Serialize};
+use trust::Credentials;
+
+/// A larger file was not written by this program.
+const FILE_MAX_BYTES: u64 = 64 << 10;
+const MODE: u32 = 0o600;
+/// Permission bits of the group and of all others.
+const OTHERS: u32 = 0o077;
+const PREAMBLE: &str =
+    "# This node's key and certificate. They never leave the board; whoever copies them is this node.\n";
+
+/// Begins the line with the copy.
+const COPY_PREFIX: &str = "# Copy:";
+
+/// The credentials that prove this node's identity.
+#[derive(Clone)]
+pub struct NodeCredentials {
+    pub tls: Credentials,
+    /// The id of the cluster that the node belongs to or is joining.
+    pub formed_id: [u8; 16],
+    /// Cluster time when these credentials were written.
+    pub time_s: u64,
+    /// Only on the node that creates the cluster: data that still has to be written to the log.
+    pub founding: Option<FounderKeys>,
+}
+
+#[derive(Clone)]
+pub struct FounderKeys {
+    /// The authority's key, PKCS#8.
+    pub authority_key: Vec<u8>,
+    pub voters: u8,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum CredentialsError {
+    #[error("{path}: {error}")]
+    File { path: String, error: io::Error },
+    #[error(
+        "{path} is damaged: {why}. Put it back as it was; or move the data directory away, start the node \
+         and join again with a token: the board then \
+         is a new node"
+    )]
+    Damaged { path: String, why: String },
+    #[error(transparent)]
+    Trust(#[from] trust::Error),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OnDisk {
+    format: u32,
+    formed_id: String,
+    time_s: u64,
+    key: String,
+    leaf: String,
+    authorities: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    founding: Option<FoundingOnDisk>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FoundingOnDisk {
+    authority_key: String,
+    voters: u8,
+}
+
+const FORMAT: u32 = 1;
+
+impl NodeCredentials {
+    /// Reads the credentials; `None` if there is no such file.
+    pub fn read(path: &Path) -> Result<Option<NodeCredentials>, CredentialsError> {
+        let meta = match fs::metadata(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            found => found.map_err(|error| file(path, error))?,
+        };
+        if meta.len() > FILE_MAX_BYTES {
+            return Err(damaged(path, "it is far too large"));
+        }
+        if meta.permissions().mode() & OTHERS != 0 {
+            fs::set_permissions(path, fs::Permissions::from_mode(MODE)).map_err(|error| file(path, error))?;
+            log::warn!(
+                path:% = path.display();
+                "its key was readable by other users; the permissions are fixed now. If someone may have \
+                 read it: `rusty-kv ca rotate`, and its --finish at once"
+            );
+        }
+        let stored = fs::read(path).map_err(|error| file(path, error))?;
+        let text = contents(&String::from_utf8_lossy(&stored), path);
+        let disk: OnDisk = toml::from_str(&text).map_err(|error| damaged(path, error.message()))?;
+        if disk.format != FORMAT {
+            return Err(damaged(path, "it is of a later version of this program"));
+        }
+        let bytes = |text: &String| BASE64.decode(text).map_err(|error| damaged(path, &error.to_string()));
+        let founding = disk.founding.as_ref().map(|founding| {
+            Ok::<_, CredentialsError>(FounderKeys {
+                authority_key: bytes(&founding.authority_key)?,
+                voters: founding.voters,
+            })
+        });
+        Ok(Some(NodeCredentials {
+            tls: Credentials {
+                leaf: bytes(&disk.leaf)?,
+                key: bytes(&disk.key)?,
+                authorities: disk.authorities.iter().map(bytes).collect::<Result<_, _>>()?,
+            },
+            formed_id: bytes(&disk.formed_id)?
+                .try_into()
+                .map_err(|_| damaged(path, "its cluster id is invalid"))?,
+            time_s: disk.time_s,
+            founding: founding.transpose()?,
+        }))
+    }
+
+    pub fn write(&self, path: &Path) -> Result<(), CredentialsError> {
+        let text = |bytes: &Vec<u8>| BASE64.encode(bytes);
+        let disk = OnDisk {
+            format: FORMAT,
+            formed_id: BASE64.encode(self.formed_id),
+            time_s: self.time_s,
+            key: text(&self.tls.key),
+            leaf: text(&self.tls.leaf),
+            authorities: self.tls.authorities.iter().map(text).collect(),
+            founding: self.founding.as_ref().map(|founding| FoundingOnDisk {
+                authority_key: text(&founding.authority_key),
+                voters: founding.voters,
+            }),
+        };
+        let body = toml::to_string(&disk).expect("credentials always serialize");
+        replace(path, with_copy(&format!("{PREAMBLE}{body}")).as_bytes()).map_err(|error| file(path, error))
+    }
+}
+
+impl fmt::Debug for NodeCredentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeCredentials")
+            .field("time_s", &self.time_s)
+            .field("founding", &self.founding.is_some())
+            .finish_non_exhaustive()
+    }
+}
+
+fn with_copy(text: &str) -> String {
+    let copy = [blake3::hash(text.as_bytes()).as_bytes(), text.as_bytes()].concat();
+    format!("{text}{COPY_PREFIX} {}\n", BASE64.encode(copy))
+}
+
+/// The copy if it is intact, or else what precedes it. Repairs the file from an intact copy.
+fn contents(stored: &str, path: &Path) -> String {
+    let copy = stored.split_whitespace().next_back().and_then(|copy| {
+        let copy = BASE64.decode(copy).ok()?;
+        let (hash, text) = copy.split_first_chunk::<{ blake3::OUT_LEN }>()?;
+        String::from_utf8(text.to_vec()).ok().filter(|_| blake3::hash(text) == *hash)
+    });
+    let Some(text) = copy else { return stored.split(COPY_PREFIX).next().unwrap_or(stored).to_owned() };
+    let intact = with_copy(&text);
+    if stored != intact {
+        let is_repaired = replace(path, intact.as_bytes()).is_ok();
+        log::warn!(path:% = path.display(), is_repaired; "the credentials were changed or damaged; using their copy");
+    }
+    text
+}
+
+fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let temporary = path.with_extension("tmp");
+    let options = Options {
+        temporary: &temporary,
+        mode: MODE,
+        owner: None,
+        sync_file: FileSync::All,
+        sync_directory: true,
+    };
+    Ok(replace_file(path, bytes, options)?)
+}
+
+fn file(path: &Path, error: io::Error) -> CredentialsError {
+    CredentialsError::File { path: path.display().to_string(), error }
+}
+
+fn damaged(path: &Path, why: &str) -> CredentialsError {
+    CredentialsError::Damaged { path: path.display().to_string(), why: why.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_single_bit_changes_the_credentials() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("papers.toml");
+        let tls = Credentials { leaf: vec![1; 9], key: vec![2; 9], authorities: vec![vec![3; 9]] };
+        NodeCredentials { tls, formed_id: [4; 16], time_s: 5, founding: None }.write(&path).unwrap();
+        let intact = fs::read(&path).unwrap();
+        assert!(toml::from_slice::<OnDisk>(&intact).is_ok(), "as older versions read it");
+        for at in 0..intact.len() {
+            let mut bytes = intact.clone();
+            bytes[at] ^= 1 << (at % 8);
+            fs::write(&path, bytes).unwrap();
+            let read =
+                NodeCredentials::read(&path).unwrap_or_else(|error| panic!("byte {at}: {error}")).unwrap();
+            let Credentials { leaf, key, authorities } = &read.tls;
+            let is_same = *leaf == [1; 9] && *key == [2; 9] && *authorities == [[3; 9]];
+            assert!(is_same && read.formed_id == [4; 16] && read.time_s == 5, "byte {at}");
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! This node's credentials in a closed cluster, the TLS configurations made from them, and cluster time.
+//!
+//! Invariants:
+//! - credentials are durable before they are presented to anybody;
+//! - refused callers are counted, and logged once for each address.
+
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, SocketAddr},
+    path::{Path, PathBuf},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use dial::Cause;
+use raft::NodeId;
+use tokio::{sync::watch, time::Instant};
+use trust::{Clock, Credentials, UnixSecs, Who};
+
+use crate::{
+    address_book::Address,
+    security::credentials::{CredentialsError, NodeCredentials},
+};
+
+/// How many refused addresses are logged; callers from further addresses are only counted.
+const REFUSED_LOGGED_MAX: usize = 64;
+
+/// The node's credentials and everything else that it needs in a closed cluster.
+#[derive(Debug)]
+pub struct Tls {
+    path: PathBuf,
+    configs: watch::Sender<Option<Arc<TlsConfigs>>>,
+    /// The latest cluster time that this node has learned.
+    time: Arc<AtomicU64>,
+    /// When the node learned it.
+    time_learned_at: Mutex<Instant>,
+    /// Turns false for all connections accepted so far when an authority is no longer trusted.
+    standing: Mutex<watch::Sender<bool>>,
+    /// Held while this node creates or joins a cluster, so that only one such request runs at a time.
+    pub(crate) entering: tokio::sync::Mutex<()>,
+    refused: AtomicU64,
+    logged: Mutex<BTreeSet<IpAddr>>,
+    logged_removed: Mutex<BTreeSet<IpAddr>>,
+}
+
+/// The active credentials, with the TLS configurations made from them.
+pub struct TlsConfigs {
+    pub cluster_id: [u8; 16],
+    pub credentials: NodeCredentials,
+    /// Hash of the authority that signed the node's certificate.
+    pub signer: [u8; 32],
+    /// When this node started to trust these authorities; `None` if that was before this run.
+    pub since: Option<Instant>,
+    pub server: Arc<rustls::ServerConfig>,
+    pub client: Arc<rustls::ClientConfig>,
+}
+
+impl std::fmt::Debug for TlsConfigs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Secured").field("credentials", &self.credentials).finish_non_exhaustive()
+    }
+}
+
+impl Tls {
+    /// Reads the credentials from the data directory, if there are any. Credentials of another node, which
+    /// ran on this board before its disk lost its data, are set aside: the board has to join again.
+    pub fn open(data_dir: &Path, id: NodeId) -> Result<Tls, CredentialsError> {
+        let opened = Tls {
+            path: data_dir.join("papers.toml"),
+            configs: watch::Sender::new(None),
+            time: Arc::default(),
+            time_learned_at: Mutex::new(Instant::now()),
+            standing: Mutex::new(watch::Sender::new(true)),
+            entering: tokio::sync::Mutex::default(),
+            refused: AtomicU64::new(0),
+            logged: Mutex::default(),
+            logged_removed: Mutex::default(),
+        };
+        let credentials = NodeCredentials::read(&opened.path)?;
+        let damaged = |why: trust::Error| CredentialsError::Damaged {
+            path: opened.path.display().to_string(),
+            why: why.to_string(),
+        };
+        if let Some(credentials) = &credentials
+            && credentials.tls.subject().map_err(damaged)?.who != Who::Node(id.0)
+        {
+            let set_aside = std::fs::rename(&opened.path, opened.path.with_extension("old"));
+            set_aside
+                .map_err(|error| CredentialsError::File { path: opened.path.display().to_string(), error })?;
+            log::warn!(
+                path:% = opened.path.display();
+                "these credentials are of the node that this board was before; it is a new one, and joins \
+                 again"
+            );
+            return Ok(opened);
+        }
+        if let Some(credentials) = credentials {
+            opened.advance_time(credentials.time_s);
+            let configs = TlsConfigs { since: None, ..opened.build_configs(credentials).map_err(damaged)? };
+            opened.configs.send_replace(Some(Arc::new(configs)));
+        }
+        Ok(opened)
+    }
+
+    /// The active credentials; `None` outside a closed cluster.
+    pub fn current(&self) -> Option<Arc<TlsConfigs>> {
+        self.configs.borrow().clone()
+    }
+
+    /// Stays true until one of the authorities trusted now is no longer trusted.
+    pub fn standing(&self) -> watch::Receiver<bool> {
+        self.standing.lock().unwrap().subscribe()
+    }
+
+    pub fn watch(&self) -> watch::Receiver<Option<Arc<TlsConfigs>>> {
+        self.configs.subscribe()
+    }
+
+    /// Activates credentials once they are durable. Blocks on the disk.
+    pub fn install(&self, credentials: NodeCredentials) -> Result<(), CredentialsError> {
+        let configs = self.build_configs(credentials)?;
+        configs.credentials.write(&self.path)?;
+        self.advance_time(configs.credentials.time_s);
+        let before = self.configs.send_replace(Some(Arc::new(configs)));
+        let now = self.current().expect("just installed");
+        let now = &now.credentials.tls.authorities;
+        let all_stay = before.is_none_or(|before| {
+            before.credentials.tls.authorities.iter().all(|authority| now.contains(authority))
+        });
+        if !all_stay {
+            // Connections accepted until now end, so that every caller proves its identity again.
+            std::mem::replace(&mut *self.standing.lock().unwrap(), watch::Sender::new(true))
+                .send_replace(false);
+        }
+        Ok(())
+    }
+
+    /// The last known cluster time, in seconds since 1970.
+    pub fn time(&self) -> UnixSecs {
+        UnixSecs(self.time.load(Ordering::Relaxed))
+    }
+
+    /// Cluster time, including the time that has passed since it was learned. So a token that is valid for an
+    /// hour expires within the hour, although the log advances less often.
+    pub fn now(&self) -> UnixSecs {
+        let since = self.time_learned_at.lock().unwrap().elapsed().as_secs();
+        UnixSecs(self.time().0.saturating_add(since))
+    }
+
+    /// Time until the node's certificate expires, by cluster time; `None` outside a closed cluster.
+    pub fn certificate_left_s(&self) -> Option<u64> {
+        let ends = self.current()?.credentials.tls.expires().ok()?;
+        Some(ends.0.saturating_sub(self.time().0))
+    }
+
+    /// Adopts the time from the log or from new credentials. Cluster time never goes backwards.
+    pub fn advance_time(&self, time_s: u64) {
+        if self.time.fetch_max(time_s, Ordering::Relaxed) < time_s {
+            *self.time_learned_at.lock().unwrap() = Instant::now();
+        }
+    }
+
+    /// Counts a caller that could not prove its identity.
+    pub fn refused(&self, address: IpAddr, why: &str) {
+        self.refused.fetch_add(1, Ordering::Relaxed);
+        if is_first(&self.logged, address) {
+            log::warn!(address:%, reason = why; "refused a caller; more from this address are only counted");
+        }
+    }
+
+    /// Counts a call of a removed node. It has a line of its own, which no stray caller from its address may hide.
+    pub fn refused_removed(&self, address: IpAddr) {
+        self.refused.fetch_add(1, Ordering::Relaxed);
+        if is_first(&self.logged_removed, address) {
+            log::warn!(address:%; "refused a removed node; its further calls are only counted");
+        }
+    }
+
+    /// Counts an address where something answered that could not prove to be a node of this cluster. An
+    /// address that does not answer is not counted.
+    pub fn refused_at(&self, address: &Address, cause: &Cause) {
+        if matches!(cause, Cause::Untrusted(_) | Cause::NoCertificate)
+            && let Ok(address) = address.to_string().parse::<SocketAddr>()
+        {
+            self.refused(address.ip(), &cause.to_string());
+        }
+    }
+
+    pub fn refused_count(&self) -> u64 {
+        self.refused.load(Ordering::Relaxed)
+    }
+
+    fn clock(&self) -> Clock {
+        let time = self.time.clone();
+        Arc::new(move || UnixSecs(time.load(Ordering::Relaxed)))
+    }
+
+    fn build_configs(&self, credentials: NodeCredentials) -> Result<TlsConfigs, trust::Error> {
+        let tls: &Credentials = &credentials.tls;
+        let now = self.current();
+        let as_before = now.filter(|now| now.credentials.tls.authorities == tls.authorities);
+        let since = as_before.map_or_else(|| Some(Instant::now()), |now| now.since);
+        Ok(TlsConfigs {
+            cluster_id: tls.subject()?.cluster_id,
+            signer: tls.signer()?,
+            since,
+            server: trust::server_config(tls, self.clock())?,
+            client: trust::client_config(tls, self.clock())?,
+            credentials,
+        })
+    }
+}
+
+/// Records the address, and returns whether to log it.
+fn is_first(logged: &Mutex<BTreeSet<IpAddr>>, address: IpAddr) -> bool {
+    let mut logged = logged.lock().unwrap();
+    logged.len() < REFUSED_LOGGED_MAX && logged.insert(address)
+}
+
+pub use self::TlsConfigs as Secured; // Former name.

@@ -1,0 +1,51 @@
+//! Frees the space that this board's earlier node still takes in `aside.<n>/`, when the disk needs it.
+//!
+//! Those files may be the last remains of a cluster. So they go only when that same cluster, by its id, has a leader
+//! that has supplied its whole state. No quorum ever shrinks for a suspect node, so that state lacks nothing committed.
+
+use std::{sync::Arc, time::Duration};
+
+use storage::{DataDir, SpaceReport};
+use tokio::{task::spawn_blocking, time::sleep};
+
+use crate::{Node, requests::read_barrier};
+
+/// Buckets delete pictures for space below about this many low marks.
+const SHORT_LOW_MARKS: u64 = 2;
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// Waits until the disk is short of space and this node is up to date.
+pub async fn free_old_data_when_short(node: Arc<Node>, cluster_id: [u8; 16]) {
+    let dir = node.config.data_dir.clone();
+    if !matches!(spawn_blocking(move || DataDir::has_set_aside(&dir)).await, Ok(Ok(true))) {
+        return;
+    }
+    let is_short =
+        |space: &SpaceReport| space.free_bytes < space.low_mark_bytes.saturating_mul(SHORT_LOW_MARKS);
+    while !node.is_stopping() {
+        let is_short = is_short(&node.disk.space.borrow());
+        if is_short && read_barrier(&node).await.is_ok() {
+            free_old_data(&node, cluster_id).await;
+            return;
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Returns whether that has freed anything.
+pub(super) async fn free_old_data(node: &Node, cluster_id: [u8; 16]) -> bool {
+    let dir = node.config.data_dir.clone();
+    match spawn_blocking(move || DataDir::clear_set_aside(&dir, cluster_id)).await {
+        Ok(Ok(true)) => {
+            log::info!(
+                "deleted the database and the log of this board's earlier node, because the disk needs the space"
+            );
+            true
+        }
+        Ok(Err(error)) => {
+            log::warn!(error:%; "the files of this board's earlier node could not be deleted");
+            false
+        }
+        _ => false,
+    }
+}

@@ -1,0 +1,204 @@
+//! Periodic tasks of a running node: they watch the free disk space, check for stores that failed in the
+//! background, log changes of role and save the members' addresses.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use raft::RoleName;
+use storage::{BlobHash, LogStore, Reserve, SpaceMonitor, SpaceState, StateStore};
+use tokio::{task::spawn_blocking, time::Instant};
+
+use crate::{Node, address_book::AddressCache, disk::disk_space_of, events, fatal::FatalErrors};
+
+const SPACE_PERIOD: Duration = Duration::from_secs(1);
+/// Changes come in bursts: all members are found within seconds.
+const SAVE_PAUSE: Duration = Duration::from_millis(300);
+
+/// Reads the free space each second, and asks both stores whether they still work.
+pub async fn watch_disk(
+    node: Arc<Node>,
+    monitor: SpaceMonitor,
+    reserve: Reserve,
+    log: Arc<dyn LogStore>,
+    fatal: FatalErrors,
+) {
+    let stores = Arc::new((monitor, reserve, log.clone()));
+    let mut before = None;
+    loop {
+        let own_stores = stores.clone();
+        let state = node.state.get();
+        let owner = node.clone();
+        // Read these before the free space, so that the reading includes what they have freed.
+        let swept = node.blobs.inventory.garbage().swept();
+        let compacted = node.disk.compacted();
+        let reading = spawn_blocking(move || {
+            let (monitor, reserve, log) = &*own_stores;
+            log.check()?;
+            state.check()?;
+            let uncollected_bytes = uncollected_bytes(&owner, &*state);
+            let frozen = state.frozen_size();
+            let mut report = monitor.read()?;
+            if owner.thumbnails().trim(&report) {
+                report = monitor.read()?;
+            }
+            keep_reserve(reserve, &report);
+            let awaits_compaction = state.has_reclaimable_space(&owner.disk.space_for_compaction(report));
+            let reclaimed = if awaits_compaction { swept.min(compacted) } else { swept };
+            Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes, frozen))
+        });
+        match reading.await {
+            Ok(Ok((report, reclaimed, uncollected_bytes, frozen))) => {
+                node.disk.set_frozen(frozen);
+                node.disk.record_space(report, node.thumbnails().bytes(), reclaimed, Instant::now());
+                node.disk.set_uncollected_bytes(uncollected_bytes);
+                node.disk.set_log_bytes(log.size_bytes());
+                if before != Some(report.state) {
+                    match report.state {
+                        SpaceState::Enough if before.is_none() => {}
+                        SpaceState::Enough => {
+                            log::info!(free_bytes = report.free_bytes; "the disk has free space again")
+                        }
+                        _ => {
+                            log::warn!(message_id = events::DISK_SHORT, free_bytes = report.free_bytes, low_mark_bytes = report.low_mark_bytes; "the disk is low on space; new data is refused")
+                        }
+                    }
+                    before = Some(report.state);
+                }
+                if let Some(member) = node.member() {
+                    // A node that waits for space for a snapshot accepts no entries, and no other node
+                    // should keep its log for it.
+                    let waits = node.disk.is_short_for_snapshot.load(Ordering::Relaxed);
+                    member.engine.set_disk_space(if waits {
+                        raft::DiskSpace::Floor
+                    } else {
+                        disk_space_of(report.state)
+                    });
+                }
+            }
+            Ok(Err(error)) => return fatal.report("the disk", &error),
+            Err(_) => return,
+        }
+        tokio::time::sleep(SPACE_PERIOD).await;
+    }
+}
+
+/// What the next collection and compaction will free. Blocks on the disk.
+fn uncollected_bytes(node: &Node, state: &dyn StateStore) -> u64 {
+    let blob_bytes = node.blobs.inventory.uncollected.measure(|hash| {
+        let is_referenced = replica::state::refers_to(state, hash).ok()?;
+        if is_referenced { None } else { node.blobs.files.has(&BlobHash(*hash)).ok()? }
+    });
+    let space = node.disk.space_for_compaction(*node.disk.space.borrow());
+    blob_bytes + state.reclaimable_bytes(&space)
+}
+
+/// Logs each change of role or leader, once.
+pub async fn watch_role(node: Arc<Node>) {
+    let Some(member) = node.member() else { return };
+    let mut statuses = member.engine.watch();
+    let mut logged = None;
+    let mut led_by = None;
+    loop {
+        let status = statuses.borrow_and_update().clone();
+        let now = (status.role == RoleName::Leader, status.leader, status.term);
+        if logged != Some(now)
+            && (status.leader.is_some() || logged.is_some_and(|(_, leader, _)| leader.is_some()))
+        {
+            match status.leader {
+                Some(leader) if leader == node.id => {
+                    log::info!(message_id = events::LEADS, role = "leader", term = status.term.0, index = status.last.index; "this node leads")
+                }
+                Some(leader) => {
+                    log::info!(message_id = events::FOLLOWS, role = "follower", term = status.term.0, leader:% = leader, index = status.last.index; "follows a leader")
+                }
+                None => {
+                    log::info!(message_id = events::LEADERLESS, term = status.term.0; "no leader is known")
+                }
+            }
+            logged = Some(now);
+        }
+        if status.leader.is_some() && status.leader != led_by {
+            if led_by.is_some() {
+                node.counts.leader_changes.add_one();
+            }
+            led_by = status.leader;
+        }
+        if statuses.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Saves the addresses of the members when they or the members have changed.
+pub async fn remember_addresses(node: Arc<Node>, mut address_cache: AddressCache) {
+    let mut changes = node.book.changes();
+    let mut formed = node.formed();
+    loop {
+        tokio::time::sleep(SAVE_PAUSE).await;
+        let saved =
+            node.member().map(|member| (member.engine.watch(), member.engine.status().membership.clone()));
+        if let Some((_, members)) = &saved {
+            let members = members.clone();
+            let book = node.book.clone();
+            let me = node.id;
+            let kept = spawn_blocking(move || {
+                address_cache.save(&book, members.members().filter(|id| *id != me));
+                address_cache
+            });
+            match kept.await {
+                Ok(kept) => address_cache = kept,
+                Err(_) => return,
+            }
+        }
+        // A removal changes no address, but `cluster recover` takes the file for the list of members.
+        let membership_changes = async {
+            let (mut statuses, members) = saved?;
+            statuses.wait_for(|status| status.membership != members).await.ok().map(drop)
+        };
+        tokio::select! {
+            Some(()) = membership_changes => {}
+            _ = changes.changed() => {}
+            _ = formed.changed() => {}
+        }
+    }
+}
+
+/// Releases the reserve below the floor mark, and sets it aside again once there is enough space.
+fn keep_reserve(reserve: &Reserve, report: &storage::SpaceReport) {
+    // With a small low mark, taking it back could cross the floor and release it again, every second.
+    let fits = report.free_bytes >= report.floor_bytes.saturating_add(reserve.bytes());
+    let done = match report.state {
+        SpaceState::Enough if fits => reserve.restore(),
+        SpaceState::Enough | SpaceState::Low => Ok(()),
+        SpaceState::Floor => reserve.release(),
+    };
+    if let Err(error) = done {
+        log::warn!(error:%; "the disk reserve could not be changed");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reserve_is_not_restored_below_the_floor() {
+        let dir = tempfile::tempdir().unwrap();
+        let reserve = Reserve::new(&dir.path().join("reserve")).unwrap();
+        let is_held_with = |free_bytes| {
+            let used_bytes = 0;
+            let low_mark_bytes = 4_000;
+            let floor_bytes = 1_000;
+            let state = SpaceState::Enough;
+            keep_reserve(
+                &reserve,
+                &storage::SpaceReport { free_bytes, used_bytes, low_mark_bytes, floor_bytes, state },
+            );
+            reserve.is_held()
+        };
+        assert!(!is_held_with(reserve.bytes()));
+        assert!(is_held_with(reserve.bytes() + 1_000));
+    }
+}
