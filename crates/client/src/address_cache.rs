@@ -17,11 +17,11 @@ use crate::home;
 use crate::random::random;
 
 /// Most clusters remembered. The one whose file was not written for the longest time is dropped first.
-const CLUSTERS: usize = 8;
+const CLUSTERS_MAX: usize = 8;
 /// Most addresses kept of a cluster.
-const ADDRESSES: usize = 32;
+const ADDRESSES_MAX: usize = 32;
 /// A larger file is not ours.
-const FILE_BYTES: u64 = 16 * 1024;
+const FILE_MAX_BYTES: u64 = 16 * 1024;
 
 /// The directory with the files.
 #[derive(Clone, Debug)]
@@ -38,7 +38,7 @@ pub struct KnownCluster {
 }
 
 #[derive(Serialize, Deserialize)]
-struct OnDisk {
+struct CacheFile {
     cluster_id: String,
     cluster_name: String,
     addresses: Vec<String>,
@@ -48,7 +48,7 @@ impl KnownCluster {
     pub fn new(id: ClusterId, name: &str, addresses: impl IntoIterator<Item = String>) -> KnownCluster {
         let peers: BTreeSet<Peer> =
             addresses.into_iter().filter_map(|address| address.parse().ok()).collect();
-        KnownCluster { id, name: name.into(), peers: peers.into_iter().take(ADDRESSES).collect() }
+        KnownCluster { id, name: name.into(), peers: peers.into_iter().take(ADDRESSES_MAX).collect() }
     }
 }
 
@@ -96,7 +96,7 @@ impl AddressCache {
         self.evict_oldest(path)?;
         let addresses = cluster.peers.iter().map(Peer::to_string).collect();
         let disk =
-            OnDisk { cluster_id: cluster.id.to_string(), cluster_name: cluster.name.clone(), addresses };
+            CacheFile { cluster_id: cluster.id.to_string(), cluster_name: cluster.name.clone(), addresses };
         let temporary = self.dir.join(format!(".{:08x}.tmp", random()));
         let options = Options {
             temporary: &temporary,
@@ -111,7 +111,7 @@ impl AddressCache {
     fn evict_oldest(&self, for_path: &Path) -> io::Result<()> {
         let mut others: Vec<PathBuf> = self.files().into_iter().filter(|path| path != for_path).collect();
         others.sort_by_key(|path| fs::metadata(path).and_then(|meta| meta.modified()).ok());
-        let too_many = (others.len() + 1).saturating_sub(CLUSTERS);
+        let too_many = (others.len() + 1).saturating_sub(CLUSTERS_MAX);
         others.iter().take(too_many).try_for_each(fs::remove_file)
     }
 
@@ -125,10 +125,10 @@ impl AddressCache {
 }
 
 fn read(path: &Path) -> Option<KnownCluster> {
-    if fs::metadata(path).ok()?.len() > FILE_BYTES {
+    if fs::metadata(path).ok()?.len() > FILE_MAX_BYTES {
         return None;
     }
-    let disk: OnDisk = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
+    let disk: CacheFile = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
     let id = ClusterId::from_hex(&disk.cluster_id)?;
     let ours = path.file_stem()?.to_str()? == id.to_string();
     ours.then(|| KnownCluster::new(id, &disk.cluster_name, disk.addresses))
@@ -172,7 +172,7 @@ mod tests {
             cache.store(&cluster(n, &["pi1:50051"]));
         }
         let left = cache.load();
-        assert_eq!(left.len(), CLUSTERS);
+        assert_eq!(left.len(), CLUSTERS_MAX);
         assert!(left.contains(&cluster(19, &["pi1:50051"])));
     }
 

@@ -19,7 +19,7 @@ use crate::fault::{Effect, Fault};
 use crate::find::{self, Found};
 use crate::meta::{Condition, Meta};
 use crate::options::Options;
-use crate::refresh::keep_fresh;
+use crate::refresh::start_refresh;
 use crate::survey::Survey;
 use crate::{INLINE_VALUE_BYTES, KEY_BYTES};
 
@@ -81,16 +81,17 @@ impl Client {
     /// renews the login until the last clone is dropped.
     pub async fn connect(targets: Targets, options: Options) -> Result<Client, Error> {
         let cache = AddressCache::of_user();
-        let keep = cache.clone().filter(|_| options.remember);
-        let (wanted, login) = (options.cluster.as_deref(), options.login.as_ref());
+        let cache_to_update = cache.clone().filter(|_| options.remember);
+        let wanted = options.cluster.as_deref();
+        let login = options.login.as_ref();
         let may_search = matches!(targets, Targets::Find);
         let Found { peers, cluster } = match targets {
             Targets::Given(peers) => Found { peers, cluster: None },
             Targets::Find => find::find(wanted, cache.as_ref(), login, options.timeout).await?,
         };
-        let pool = Pool::new(peers, options.cluster.clone(), cluster, keep, options.connections);
+        let pool = Pool::new(peers, options.cluster.clone(), cluster, cache_to_update, options.connections);
         let pool = pool.with_login(options.login.clone());
-        Ok(Client { pool: keep_fresh(pool, may_search), options })
+        Ok(Client { pool: start_refresh(pool, may_search), options })
     }
 
     /// Asks the given addresses to identify themselves, so that [`Client::ambiguity`] has an answer. Ends
@@ -110,11 +111,13 @@ impl Client {
     }
 
     /// Whether both handles share their connections.
+    #[doc(hidden)]
     pub fn is_clone_of(&self, other: &Client) -> bool {
         Arc::ptr_eq(&self.pool, &other.pool)
     }
 
     /// Whether this client's own certificate was signed by the authority with this hash.
+    #[doc(hidden)]
     pub fn is_trusted_by(&self, authority: &[u8]) -> bool {
         self.pool.is_trusted_by(authority)
     }
@@ -157,7 +160,7 @@ impl Client {
             mtime_ns,
             ..Default::default()
         };
-        self.write(|session| Call::Set(v1::SetRequest { session, ..request.clone() }), was_set).await
+        self.write(|session| Call::Set(v1::SetRequest { session, ..request.clone() }), parse_set).await
     }
 
     /// Reads a key; None if there is no such key.
@@ -175,11 +178,11 @@ impl Client {
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
         let mut retry = Retry::new(&self.pool, time);
         loop {
-            let node = retry.next().await?;
-            let answer = node.call(Call::Get(request.clone()), Effect::None, retry.attempt_bound()).await;
-            match answer.and_then(value) {
+            let node = retry.next_node().await?;
+            let answer = node.call(Call::Get(request.clone()), Effect::None, retry.attempt_deadline()).await;
+            match answer.and_then(parse_get) {
                 Ok(value) => return Ok(value),
-                Err(fault) => retry.failed(&node, fault).await?,
+                Err(fault) => retry.record_failure(&node, fault).await?,
             }
         }
     }
@@ -192,7 +195,8 @@ impl Client {
             condition: Condition::to_wire(condition),
             ..Default::default()
         };
-        self.write(|session| Call::Delete(v1::DeleteRequest { session, ..request.clone() }), deleted).await
+        self.write(|session| Call::Delete(v1::DeleteRequest { session, ..request.clone() }), parse_delete)
+            .await
     }
 
     /// Asks every member for its own view of the cluster, which needs no quorum. Ends within `time`.
@@ -206,22 +210,22 @@ impl Client {
         call: impl Fn(Option<v1::Session>) -> Call,
         read: impl Fn(Answer) -> Result<T, Fault>,
     ) -> Result<T, Error> {
-        let mut retry = Retry::of_write(&self.pool, self.options.timeout);
-        let mut opened = None;
+        let mut retry = Retry::for_write(&self.pool, self.options.timeout);
+        let mut retry_session = None;
         loop {
-            let node = retry.next().await?;
-            let session = opened.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
+            let node = retry.next_node().await?;
+            let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let answer =
-                node.call(call(Some(session.stamp())), Effect::Possible, retry.attempt_bound()).await;
+                node.call(call(Some(session.stamp())), Effect::Possible, retry.attempt_deadline()).await;
             match answer.and_then(|answer| Ok((revision(&answer), read(answer)?))) {
                 Ok((revision, done)) => {
-                    self.pool.sessions.give_back(session, revision);
-                    return Ok(self.led(&node.peer, done));
+                    self.pool.sessions.release(session, revision);
+                    return Ok(self.remember_leader(&node.peer, done));
                 }
                 Err(fault) => {
                     let expired = fault.expired;
-                    retry.failed(&node, fault).await?;
-                    opened = Some(self.pool.sessions.after(session, expired)?);
+                    retry.record_failure(&node, fault).await?;
+                    retry_session = Some(self.pool.sessions.for_retry(session, expired)?);
                 }
             }
         }
@@ -231,8 +235,8 @@ impl Client {
         Retry::new(&self.pool, self.options.timeout)
     }
 
-    /// `peer` executed a write, so it is the leader.
-    pub(crate) fn led<T>(&self, peer: &Peer, done: T) -> T {
+    /// `peer` executed a write, so it is the leader. Passes `done` through.
+    pub(crate) fn remember_leader<T>(&self, peer: &Peer, done: T) -> T {
         self.pool.prefer(peer);
         done
     }
@@ -240,7 +244,7 @@ impl Client {
 
 /// Reads the answer to a write. An answer that cannot be read may mean "done", so the outcome is then
 /// unknown.
-pub(crate) fn written(result: WriteResult, meta: Option<v1::Meta>) -> Result<Written, Fault> {
+pub(crate) fn parse_write_result(result: WriteResult, meta: Option<v1::Meta>) -> Result<Written, Fault> {
     let meta = meta.map(Meta::from_wire).transpose().map_err(Fault::of_write)?;
     match (result, meta) {
         (WriteResult::Done, Some(meta)) => Ok(Written::Done(meta)),
@@ -259,14 +263,14 @@ fn revision(answer: &Answer) -> u64 {
     meta.map_or(0, |meta| meta.modify_revision)
 }
 
-fn was_set(answer: Answer) -> Result<Written, Fault> {
+fn parse_set(answer: Answer) -> Result<Written, Fault> {
     match answer {
-        Answer::Set(response) => written(response.result(), response.meta),
+        Answer::Set(response) => parse_write_result(response.result(), response.meta),
         _ => Err(Fault::not_understood("another kind than the call").of_write()),
     }
 }
 
-fn deleted(answer: Answer) -> Result<Deleted, Fault> {
+fn parse_delete(answer: Answer) -> Result<Deleted, Fault> {
     let Answer::Delete(response) = answer else {
         return Err(Fault::not_understood("another kind than the call").of_write());
     };
@@ -281,7 +285,7 @@ fn deleted(answer: Answer) -> Result<Deleted, Fault> {
     }
 }
 
-fn value(answer: Answer) -> Result<Option<(Value, Option<i64>)>, Fault> {
+fn parse_get(answer: Answer) -> Result<Option<(Value, Option<i64>)>, Fault> {
     let Answer::Get(response) = answer else {
         return Err(Fault::not_understood("another kind than the call"));
     };

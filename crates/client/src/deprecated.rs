@@ -24,6 +24,7 @@ pub type Memory = AddressCache;
 pub type Moment = Snapshot;
 
 #[deprecated(note = "renamed to `matches_cluster`")]
+#[doc(hidden)]
 pub fn is_meant(wanted: Option<&str>, name: &str, id: Option<ClusterId>) -> bool {
     matches_cluster(wanted, name, id)
 }
@@ -66,6 +67,7 @@ impl LockQueue {
 
 impl Login {
     #[deprecated(note = "renamed to `readable_key`")]
+    #[doc(hidden)]
     pub fn some_key(&self) -> Vec<u8> {
         self.readable_key()
     }

@@ -53,6 +53,7 @@ impl Error {
     }
 
     /// A local file or stream failed; `what` describes the operation.
+    #[doc(hidden)]
     pub fn file(what: impl Into<String>, source: std::io::Error) -> Error {
         let kind =
             if source.kind() == std::io::ErrorKind::BrokenPipe { Kind::OutputClosed } else { Kind::File };

@@ -13,12 +13,12 @@ use crate::survey::Survey;
 use crate::view::{ClusterView, quorum};
 
 /// Most addresses named in one message.
-const NAMED: usize = 8;
+const LISTED_PEERS_MAX: usize = 8;
 
-const LOG_IN: &str = "on one of the cluster's boards, repeat the command with sudo. Or log in with a token: \
+const LOG_IN_ADVICE: &str = "on one of the cluster's boards, repeat the command with sudo. Or log in with a token: \
                       `rusty-kv login TOKEN`; `sudo rusty-kv token new --client` on a board makes one";
 
-const OPEN_CLUSTER: &str = "add --cluster NAME to use an open cluster; to use the cluster of your login, \
+const OPEN_CLUSTER_ADVICE: &str = "add --cluster NAME to use an open cluster; to use the cluster of your login, \
                             name one of its nodes with \
                             --addr. `rusty-kv logout` removes a login that you no longer need";
 
@@ -43,13 +43,13 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
     let seconds = format!("{:.1} s", elapsed.as_secs_f32());
     let refusal = best_refusal(failures);
     if survey.answers.is_empty() && !refusal.is_some_and(|refusal| refusal.is_response()) {
-        return nobody(failures, &format!(" after {seconds}"));
+        return no_node_answers(failures, &format!(" after {seconds}"));
     }
     let not_executed = |message: String, next: &str| Error::new(Kind::NotExecuted, message, next);
     // Only a member's report outweighs a specific reason. A blank node knows nothing about the cluster.
     let is_explained = answering == 0 && refusal.is_some_and(|refusal| refusal.is_specific());
-    if !is_explained && let Some(trouble) = trouble(survey) {
-        return tried_for(trouble, elapsed);
+    if !is_explained && let Some(outage) = outage_error(survey) {
+        return with_elapsed(outage, elapsed);
     }
     match refusal {
         Some(Refusal { peer, reason, text }) => not_executed(
@@ -58,7 +58,7 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
         )
         .because(reason),
         None => not_executed(
-            format!("gave up after {seconds}: {}", list(failures)),
+            format!("gave up after {seconds}: {}", describe_failures(failures)),
             "try again; `rusty-kv status` shows the state of the cluster",
         ),
     }
@@ -105,8 +105,8 @@ pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &S
         }
     };
     let sent = format!("{peer}: the {what} was sent, but its outcome is unknown: {}", fault.message);
-    let (message, next) = match trouble(survey) {
-        Some(trouble) => (format!("{sent}; {}", trouble.message), format!("{advice}; {}", trouble.next)),
+    let (message, next) = match outage_error(survey) {
+        Some(outage) => (format!("{sent}; {}", outage.message), format!("{advice}; {}", outage.next)),
         None => (sent, advice.to_string()),
     };
     Error::new(Kind::Unknown, message, next).because(fault.reason)
@@ -121,7 +121,7 @@ pub fn refusal(peer: &Peer, fault: &Fault) -> Error {
 
 /// What keeps a cluster from serving, if the nodes that answer have no leader. Silence alone proves nothing: this
 /// machine may be busy, or cut off from a working cluster.
-fn trouble(survey: &Survey) -> Option<Error> {
+fn outage_error(survey: &Survey) -> Option<Error> {
     let view = ClusterView::of(survey);
     // A leader that is only silent here is one that all answering voters name.
     let statuses = view.voters().filter_map(|voter| voter.status.as_ref());
@@ -130,17 +130,18 @@ fn trouble(survey: &Survey) -> Option<Error> {
     if survey.answers.is_empty() || has_leader {
         return None;
     }
-    let trouble =
+    let not_executed =
         |found: String, next: &str, reason| Some(Error::new(Kind::NotExecuted, found, next).because(reason));
     let voters: Vec<_> = view.voters().collect();
     let silent: Vec<&str> =
         voters.iter().filter(|voter| voter.status.is_none()).map(|voter| voter.label.as_str()).collect();
-    let (all, answering) = (voters.len(), voters.len() - silent.len());
+    let all = voters.len();
+    let answering = voters.len() - silent.len();
     if all == 0 {
         let waits: Vec<&str> = view.waits.iter().map(|wait| wait.text.as_str()).collect();
         let waits = if waits.is_empty() { String::new() } else { format!(": {}", waits.join("; ")) };
         let found = format!("no cluster is formed yet{waits}");
-        return trouble(found, "`rusty-kv status` shows what each node waits for", Reason::Unformed);
+        return not_executed(found, "`rusty-kv status` shows what each node waits for", Reason::Unformed);
     }
     let found = format!(
         "found {all} node{}, {answering} answer{}",
@@ -149,10 +150,10 @@ fn trouble(survey: &Survey) -> Option<Error> {
     );
     if answering < quorum(all) {
         let next = format!("check power and network of {}", silent.join(", "));
-        return trouble(format!("{found}; a quorum needs {}", quorum(all)), &next, Reason::NoLeader);
+        return not_executed(format!("{found}; a quorum needs {}", quorum(all)), &next, Reason::NoLeader);
     }
     let next = "try again; `rusty-kv status` shows what the nodes wait for";
-    trouble(format!("{found}, but no leader is elected"), next, Reason::NoLeader)
+    not_executed(format!("{found}, but no leader is elected"), next, Reason::NoLeader)
 }
 
 /// The error of a request that only a leader can answer, if none was found in `elapsed`.
@@ -160,21 +161,21 @@ pub fn no_leader(survey: &Survey, elapsed: Duration) -> Error {
     if survey.answers.is_empty() {
         return no_answer(survey);
     }
-    let trouble = trouble(survey).unwrap_or_else(|| {
+    let outage = outage_error(survey).unwrap_or_else(|| {
         Error::new(Kind::NotExecuted, "the leader does not answer here", "name its address with --addr")
             .because(Reason::NoLeader)
     });
-    tried_for(trouble, elapsed)
+    with_elapsed(outage, elapsed)
 }
 
-fn tried_for(error: Error, elapsed: Duration) -> Error {
+fn with_elapsed(error: Error, elapsed: Duration) -> Error {
     Error { message: format!("{} (tried for {:.1} s)", error.message, elapsed.as_secs_f32()), ..error }
 }
 
 /// The error if no node answered at all in the first round.
 pub fn no_answer(survey: &Survey) -> Error {
     let failures: BTreeMap<Peer, NodeError> = survey.silent.iter().cloned().collect();
-    permanent_failure(&failures).unwrap_or_else(|| nobody(&failures, ""))
+    permanent_failure(&failures).unwrap_or_else(|| no_node_answers(&failures, ""))
 }
 
 /// The error if nodes of a closed cluster do not admit this user and no other node serves the request. Silent
@@ -182,11 +183,13 @@ pub fn no_answer(survey: &Survey) -> Error {
 pub fn locked_out(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     // A revocation is final, whatever the other nodes say.
     if failures.values().any(|failure| matches!(failure, NodeError::LockedOut(text) if text == REVOKED)) {
-        return Some(Error::new(Kind::Rejected, REVOKED, LOG_IN).because(Reason::NotAdmitted));
+        return Some(Error::new(Kind::Rejected, REVOKED, LOG_IN_ADVICE).because(Reason::NotAdmitted));
     }
     let any = failures.values().any(|failure| matches!(failure, NodeError::LockedOut(_)));
     let alone = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
-    (any && alone).then(|| Error::new(Kind::Rejected, list(failures), LOG_IN).because(Reason::Permission))
+    (any && alone).then(|| {
+        Error::new(Kind::Rejected, describe_failures(failures), LOG_IN_ADVICE).because(Reason::Permission)
+    })
 }
 
 /// The error if waiting cannot help: this user is not admitted, the cluster was replaced, or only nodes that cannot
@@ -216,11 +219,11 @@ fn all_foreign(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
             "name the other cluster with --cluster, or an address of the one you mean with --addr"
         }
         // The client uses a login, but the node there belongs to an open cluster or to none yet.
-        Reason::Permission => OPEN_CLUSTER,
+        Reason::Permission => OPEN_CLUSTER_ADVICE,
         Reason::Removed => next_step(Kind::Rejected, reason),
         _ => "check the port (the default is 50051), and that client and node have the same version",
     };
-    Some(Error::new(Kind::Rejected, list(failures), next).because(reason))
+    Some(Error::new(Kind::Rejected, describe_failures(failures), next).because(reason))
 }
 
 /// What to do about a refusal.
@@ -260,19 +263,19 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
     }
 }
 
-fn nobody(failures: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
+fn no_node_answers(failures: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
     let next =
         "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with --addr";
-    Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", list(failures)), next)
+    Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", describe_failures(failures)), next)
 }
 
 /// `pi1:50051, pi2:50051: no answer; pi3:50051: Connection refused`. What nodes said comes first, because it
 /// helps more than the silence of others.
-fn list(failures: &BTreeMap<Peer, NodeError>) -> String {
+fn describe_failures(failures: &BTreeMap<Peer, NodeError>) -> String {
     let mut sorted: Vec<(&Peer, &NodeError)> = failures.iter().collect();
     sorted.sort_by_key(|(_, failure)| matches!(failure, NodeError::Unreachable(_)));
     let mut alike: Vec<(String, Vec<String>)> = Vec::new();
-    for (peer, failure) in sorted.into_iter().take(NAMED) {
+    for (peer, failure) in sorted.into_iter().take(LISTED_PEERS_MAX) {
         match alike.iter_mut().find(|(text, _)| *text == failure.to_string()) {
             Some((_, peers)) => peers.push(peer.to_string()),
             None => alike.push((failure.to_string(), vec![peer.to_string()])),
@@ -280,8 +283,8 @@ fn list(failures: &BTreeMap<Peer, NodeError>) -> String {
     }
     let mut named: Vec<String> =
         alike.into_iter().map(|(text, peers)| format!("{}: {text}", peers.join(", "))).collect();
-    if failures.len() > NAMED {
-        named.push(format!("and {} more", failures.len() - NAMED));
+    if failures.len() > LISTED_PEERS_MAX {
+        named.push(format!("and {} more", failures.len() - LISTED_PEERS_MAX));
     }
     if named.is_empty() { "no address is known".into() } else { named.join("; ") }
 }

@@ -146,7 +146,7 @@ impl Fault {
 }
 
 fn from_code(status: &Status, effect: Effect) -> Fault {
-    let message = innermost(status);
+    let message = root_cause(status);
     let (outcome, reason) = match status.code() {
         _ if never_connected(status) => (Outcome::NotExecuted, Reason::Unspecified),
         // No rusty-kv node answers like this, and a server that does has not executed anything: it lacks the
@@ -168,7 +168,7 @@ fn never_connected(status: &Status) -> bool {
 
 /// The last cause in the chain is the most specific one: "Connection refused", not "transport error". The
 /// words for a code are the least specific ones, so they stand only where nothing else was said.
-pub fn innermost(status: &Status) -> String {
+pub fn root_cause(status: &Status) -> String {
     match causes(status).last() {
         Some(cause) => cause.to_string(),
         None if status.message().is_empty() => status.code().to_string(),

@@ -23,20 +23,20 @@ use crate::fault::NodeError;
 use crate::login::file::Login;
 
 /// Longest time to browse. A node that is up answers within 1.2 s, so two queries fit into this time.
-const BROWSE_MS: u64 = 3_000;
+const BROWSE_TIME_MAX: Duration = Duration::from_secs(3);
 /// Duration of one query, which is one start of an mDNS engine. For a second after an announcement a node may
 /// not repeat the same records (RFC 6762, section 6) and answers with the rest only: a name without its text,
 /// or an IPv6 address alone. An engine does not ask again for what it received in part, so after that second
 /// a new engine asks.
-const QUERY_MS: u64 = 1_250;
+const QUERY_TIME: Duration = Duration::from_millis(1_250);
 /// A query that begins with less time left would find no node.
-const QUERY_MIN_MS: u64 = 250;
+const QUERY_TIME_MIN: Duration = Duration::from_millis(250);
 /// How long to wait for other nodes after the first one, so that a second cluster is not overlooked.
-const SETTLE_MS: u64 = 500;
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// The same if the first node belongs to a cluster that was never used before. Another cluster may have
 /// formed within this second, and only the second query would find it. Losing a second once is better than
 /// writing to the wrong cluster.
-const SETTLE_UNKNOWN_CLUSTER_MS: u64 = QUERY_MS + SETTLE_MS;
+const UNKNOWN_CLUSTER_SETTLE_TIME: Duration = QUERY_TIME.saturating_add(SETTLE_TIME);
 
 /// Possible causes when mDNS shows no node.
 const NO_NODE_HINT: &str = "check that rusty-kvd runs (with --interface lo only its own machine sees it, with \
@@ -54,6 +54,7 @@ pub struct Seen {
     pub addresses: Vec<Peer>,
 }
 
+#[doc(hidden)]
 pub struct Found {
     pub peers: Vec<Peer>,
     /// `None` if only nodes without a cluster are in sight.
@@ -72,21 +73,23 @@ pub async fn discover(wanted: Option<&str>, time: Duration) -> Result<Vec<Seen>,
 /// The addresses of all matching nodes, for a caller that can recognise the right cluster by its proof. Other
 /// clusters in sight do not matter to such a caller.
 pub async fn all_addresses(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>, Error> {
-    let time = Duration::from_millis(BROWSE_MS).min(time);
-    let seen = browse(time, |_| Duration::from_millis(SETTLE_UNKNOWN_CLUSTER_MS)).await?;
+    let time = BROWSE_TIME_MAX.min(time);
+    let seen = browse(time, |_| UNKNOWN_CLUSTER_SETTLE_TIME).await?;
     Ok(matching(wanted, seen)?.into_iter().flat_map(|node| node.addresses).collect())
 }
 
 fn matching(wanted: Option<&str>, seen: Vec<Seen>) -> Result<Vec<Seen>, Error> {
     let (matching, others): (Vec<Seen>, Vec<Seen>) =
         seen.into_iter().partition(|node| matches_cluster(wanted, &node.cluster_name, node.cluster_id));
-    match matching.is_empty() {
-        true => Err(not_in_sight(wanted, others.into_iter().map(|node| node.cluster_name).collect())),
-        false => Ok(matching),
+    if matching.is_empty() {
+        Err(not_in_sight(wanted, others.into_iter().map(|node| node.cluster_name).collect()))
+    } else {
+        Ok(matching)
     }
 }
 
 /// Finds the one cluster that is meant, within `time`.
+#[doc(hidden)]
 pub async fn find(
     wanted: Option<&str>,
     cache: Option<&AddressCache>,
@@ -96,28 +99,26 @@ pub async fn find(
     let until = Instant::now() + time;
     let mut known = cache.map(AddressCache::load).unwrap_or_default();
     if let Some(login) = login {
-        known = with_own(known, login.cluster_id, &login.cluster_name, &login.peers);
+        known = with_login_addresses(known, login.cluster_id, &login.cluster_name, &login.peers);
     }
     known.retain(|cluster| matches_cluster(wanted, &cluster.name, Some(cluster.id)));
-    let browse_time = Duration::from_millis(BROWSE_MS).min(time);
+    let browse_time = BROWSE_TIME_MAX.min(time);
     // If several clusters are remembered under one name, those that no longer exist prove nothing. With a
     // login, multicast is not used as long as nodes prove themselves at their known addresses, because
     // anybody can answer a multicast query.
     if (wanted.is_some() || login.is_some())
-        && let [cluster] = &prove_all(known.clone(), login, browse_time).await.0[..]
+        && let [cluster] = &probe_clusters(known.clone(), login, browse_time).await.0[..]
     {
         return Ok(Found { peers: cluster.peers.clone(), cluster: Some(cluster.id) });
     }
-    let browse_time = browse_time
-        .min(until.saturating_duration_since(Instant::now()))
-        .max(Duration::from_millis(SETTLE_MS));
+    let browse_time = browse_time.min(until.saturating_duration_since(Instant::now())).max(SETTLE_TIME);
     let used: Vec<ClusterId> = known.iter().map(|cluster| cluster.id).collect();
     let settle = |node: &Seen| match node.cluster_id {
-        Some(id) if used.contains(&id) => Duration::from_millis(SETTLE_MS),
-        _ => Duration::from_millis(SETTLE_UNKNOWN_CLUSTER_MS),
+        Some(id) if used.contains(&id) => SETTLE_TIME,
+        _ => UNKNOWN_CLUSTER_SETTLE_TIME,
     };
     let ((proven, failures), seen) =
-        tokio::join!(prove_all(known, login, browse_time), browse(browse_time, settle));
+        tokio::join!(probe_clusters(known, login, browse_time), browse(browse_time, settle));
     // A node at a known address that refuses this user says more than the fact that no node announces itself,
     // so the refusal is reported.
     let why = |error: Error| match error.kind {
@@ -129,12 +130,12 @@ pub async fn find(
         seen => seen.map_err(why)?,
     };
     let (proven, seen) = match login {
-        Some(login) => only_own(login.cluster_id, proven, seen),
+        Some(login) => only_login_cluster(login.cluster_id, proven, seen),
         None => (proven, seen),
     };
     // Another cluster would refuse this login. While the login's own cluster is out of reach, the error has
     // to say so, because advice to log in would mislead the user.
-    choose(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen).map_err(why)
+    choose_cluster(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen).map_err(why)
 }
 
 /// Selects the login whose cluster is in reach: at the given addresses, or else where the cluster was before,
@@ -146,27 +147,31 @@ pub async fn reachable_login(
     cache: Option<&AddressCache>,
     time: Duration,
 ) -> Result<Option<Login>, Error> {
-    let time = Duration::from_millis(BROWSE_MS).min(time);
+    let time = BROWSE_TIME_MAX.min(time);
     let known = cache.map(AddressCache::load).unwrap_or_default();
-    let mut proving = JoinSet::new();
+    let mut probes = JoinSet::new();
     for login in logins.iter().cloned() {
         let known = known.iter().filter(|cluster| cluster.id == login.cluster_id).cloned().collect();
-        let mut cluster = with_own(known, login.cluster_id, &login.cluster_name, &login.peers).remove(0);
+        let mut cluster =
+            with_login_addresses(known, login.cluster_id, &login.cluster_name, &login.peers).remove(0);
         if let Some(given) = given {
             cluster.peers = given.to_vec();
         }
-        proving.spawn(async move { prove(cluster, Some(login), time).await.ok().map(|cluster| cluster.id) });
+        probes.spawn(async move {
+            probe_cluster(cluster, Some(login), time).await.ok().map(|cluster| cluster.id)
+        });
     }
-    let (mut ids, mut until) = (Vec::new(), Instant::now() + time);
-    while let Ok(Some(proven)) = timeout_at(until, proving.join_next()).await {
+    let mut ids = Vec::new();
+    let mut until = Instant::now() + time;
+    while let Ok(Some(proven)) = timeout_at(until, probes.join_next()).await {
         if let Some(id) = proven.expect("asking a node does not panic") {
             ids.push(id);
             // Waiting for clusters that are gone would use up all the time.
-            until = until.min(Instant::now() + Duration::from_millis(SETTLE_MS));
+            until = until.min(Instant::now() + SETTLE_TIME);
         }
     }
     if ids.is_empty() && given.is_none() {
-        let seen = browse(time, |_| Duration::from_millis(SETTLE_MS)).await.unwrap_or_default();
+        let seen = browse(time, |_| SETTLE_TIME).await.unwrap_or_default();
         ids = seen.iter().filter_map(|node| node.cluster_id).collect();
     }
     let mut in_reach: Vec<Login> =
@@ -183,7 +188,12 @@ pub async fn reachable_login(
 }
 
 /// The addresses that the user's own cluster had at login count as remembered, too.
-fn with_own(mut known: Vec<KnownCluster>, id: ClusterId, name: &str, peers: &[Peer]) -> Vec<KnownCluster> {
+fn with_login_addresses(
+    mut known: Vec<KnownCluster>,
+    id: ClusterId,
+    name: &str,
+    peers: &[Peer],
+) -> Vec<KnownCluster> {
     match known.iter_mut().find(|cluster| cluster.id == id) {
         Some(own) => {
             let missing: Vec<Peer> = peers.iter().filter(|peer| !own.peers.contains(peer)).cloned().collect();
@@ -197,7 +207,7 @@ fn with_own(mut known: Vec<KnownCluster>, id: ClusterId, name: &str, peers: &[Pe
 /// A user who has logged in means that cluster, if it is in sight: the login works for no other, and anybody
 /// can announce another cluster just to have the user refused. After a recovery the cluster has an id that no
 /// login knows; then all clusters in sight are considered.
-fn only_own(
+fn only_login_cluster(
     id: ClusterId,
     mut proven: Vec<KnownCluster>,
     mut seen: Vec<Seen>,
@@ -210,7 +220,7 @@ fn only_own(
 }
 
 /// Combines the hints. Pure.
-fn choose(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<Seen>) -> Result<Found, Error> {
+fn choose_cluster(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<Seen>) -> Result<Found, Error> {
     let mut clusters: BTreeMap<ClusterId, KnownCluster> =
         proven.into_iter().map(|cluster| (cluster.id, cluster)).collect();
     let mut unformed: Vec<Peer> = Vec::new();
@@ -247,6 +257,7 @@ fn choose(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<Seen>) -> R
 }
 
 /// The error if it is not clear which of these clusters is meant.
+#[doc(hidden)]
 pub fn ambiguous_cluster(clusters: &[KnownCluster]) -> Error {
     let show = |cluster: &KnownCluster| {
         let address = cluster.peers.first().map(Peer::to_string).unwrap_or_default();
@@ -284,12 +295,12 @@ async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<V
     loop {
         let discovery = Discovery::start(Scope::Everywhere).map_err(failed)?;
         let mut browser = discovery.browse();
-        let query_end = Instant::now() + Duration::from_millis(QUERY_MS);
+        let query_end = Instant::now() + QUERY_TIME;
         while let Ok(Some(event)) = timeout_at(until.min(query_end), browser.next()).await {
             match event {
                 Event::Gone(node_id) => drop(nodes.remove(&node_id)),
                 Event::Seen(sighting) => {
-                    let node = seen(sighting);
+                    let node = from_sighting(sighting);
                     if node.addresses.is_empty() && nodes.contains_key(&node.node_id) {
                         continue;
                     }
@@ -302,7 +313,7 @@ async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<V
         }
         // The browser ends before this time only if its engine failed.
         sleep_until(until.min(query_end)).await;
-        if until < Instant::now() + Duration::from_millis(QUERY_MIN_MS) {
+        if until < Instant::now() + QUERY_TIME_MIN {
             break;
         }
     }
@@ -315,7 +326,7 @@ async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<V
     Ok(nodes.into_values().collect())
 }
 
-fn seen(sighting: Sighting) -> Seen {
+fn from_sighting(sighting: Sighting) -> Seen {
     let record = sighting.record;
     let cluster_id = record.cluster_id.filter(|_| record.state == State::Formed).map(ClusterId);
     let peer = |address: &SocketAddr| Peer { host: address.ip().to_string(), port: address.port() };
@@ -335,15 +346,16 @@ fn needs_zone(address: &SocketAddr) -> bool {
 }
 
 /// The clusters that still answer at their known addresses, and why the nodes of the others cannot be used.
-async fn prove_all(
+async fn probe_clusters(
     known: Vec<KnownCluster>,
     login: Option<&Login>,
     time: Duration,
 ) -> (Vec<KnownCluster>, BTreeMap<Peer, NodeError>) {
-    let mut proving: JoinSet<_> =
-        known.into_iter().map(|cluster| prove(cluster, login.cloned(), time)).collect();
-    let (mut proven, mut failures) = (Vec::new(), BTreeMap::new());
-    while let Some(joined) = proving.join_next().await {
+    let mut probes: JoinSet<_> =
+        known.into_iter().map(|cluster| probe_cluster(cluster, login.cloned(), time)).collect();
+    let mut proven = Vec::new();
+    let mut failures = BTreeMap::new();
+    while let Some(joined) = probes.join_next().await {
         match joined.expect("asking a node does not panic") {
             Ok(cluster) => proven.push(cluster),
             Err(why) => failures.extend(why),
@@ -353,7 +365,7 @@ async fn prove_all(
 }
 
 /// Asks all remembered addresses of a cluster at once. The first that answers for the cluster is put first.
-async fn prove(
+async fn probe_cluster(
     cluster: KnownCluster,
     login: Option<Login>,
     time: Duration,
@@ -362,7 +374,8 @@ async fn prove(
     let pool = Arc::new(Pool::new(Vec::new(), None, Some(cluster.id), None, 1).with_login(login));
     let mut dialling = JoinSet::new();
     for peer in &cluster.peers {
-        let (pool, peer) = (pool.clone(), peer.clone());
+        let pool = pool.clone();
+        let peer = peer.clone();
         dialling.spawn(async move {
             let node = pool.dial(&peer, 0).await;
             (peer, node)
@@ -405,6 +418,7 @@ pub async fn in_reach(
 }
 
 #[deprecated(note = "renamed to `ambiguous_cluster`")]
+#[doc(hidden)]
 pub fn several(clusters: &[KnownCluster]) -> Error {
     ambiguous_cluster(clusters)
 }
@@ -434,7 +448,7 @@ mod tests {
 
     #[test]
     fn seen_and_cached_addresses_are_merged() {
-        let found = choose(
+        let found = choose_cluster(
             None,
             vec![remembered(1, "home", "pi7")],
             vec![seen_node(1, "home", Some(1)), seen_node(2, "home", None)],
@@ -450,7 +464,7 @@ mod tests {
             (vec![], vec![seen_node(1, "home", Some(1)), seen_node(2, "shed", Some(2))]),
             (vec![remembered(2, "shed", "pi7")], vec![seen_node(1, "home", Some(1))]),
         ] {
-            let Err(error) = choose(None, proven, seen) else { panic!("one was taken") };
+            let Err(error) = choose_cluster(None, proven, seen) else { panic!("one was taken") };
             assert_eq!(error.kind, Kind::Usage);
             assert!(
                 error.message.contains("\"home\" (01010101)")
@@ -464,13 +478,13 @@ mod tests {
     fn the_named_cluster_is_taken_and_two_of_one_name_need_an_id() {
         let seen =
             vec![seen_node(1, "home", Some(1)), seen_node(2, "shed", Some(2)), seen_node(3, "shed", Some(3))];
-        assert_eq!(shown(&choose(Some("home"), vec![], seen.clone()).unwrap()), ["10.0.0.1:50051"]);
+        assert_eq!(shown(&choose_cluster(Some("home"), vec![], seen.clone()).unwrap()), ["10.0.0.1:50051"]);
         assert_eq!(
-            choose(Some("shed"), vec![], seen.clone()).err().map(|error| error.kind),
+            choose_cluster(Some("shed"), vec![], seen.clone()).err().map(|error| error.kind),
             Some(Kind::Usage)
         );
-        assert_eq!(shown(&choose(Some("0303"), vec![], seen.clone()).unwrap()), ["10.0.0.3:50051"]);
-        let Err(error) = choose(Some("barn"), vec![], seen) else { panic!("one was taken") };
+        assert_eq!(shown(&choose_cluster(Some("0303"), vec![], seen.clone()).unwrap()), ["10.0.0.3:50051"]);
+        let Err(error) = choose_cluster(Some("barn"), vec![], seen) else { panic!("one was taken") };
         assert_eq!(error.message, "cluster \"barn\" is not in sight, only \"home\", \"shed\"");
     }
 
@@ -479,26 +493,38 @@ mod tests {
         let own = ClusterId([1; 16]);
         let others =
             || vec![seen_node(2, "home", Some(2)), seen_node(3, "home", None), seen_node(4, "home", Some(1))];
-        let (proven, seen) =
-            only_own(own, vec![remembered(1, "home", "pi7"), remembered(3, "home", "pi8")], others());
-        assert_eq!(shown(&choose(None, proven, seen).unwrap()), ["10.0.0.4:50051", "pi7:50051"]);
-        let (proven, seen) = only_own(ClusterId([9; 16]), vec![], others());
-        assert!(choose(None, proven, seen).is_err(), "none of them is its own: which is meant must be said");
+        let (proven, seen) = only_login_cluster(
+            own,
+            vec![remembered(1, "home", "pi7"), remembered(3, "home", "pi8")],
+            others(),
+        );
+        assert_eq!(shown(&choose_cluster(None, proven, seen).unwrap()), ["10.0.0.4:50051", "pi7:50051"]);
+        let (proven, seen) = only_login_cluster(ClusterId([9; 16]), vec![], others());
+        assert!(
+            choose_cluster(None, proven, seen).is_err(),
+            "none of them is its own: which is meant must be said"
+        );
     }
 
     #[test]
     fn login_addresses_extend_cached_ones() {
-        let (own, peers) = (ClusterId([1; 16]), ["pi7", "pi9"].map(|peer| peer.parse().unwrap()));
-        let known =
-            with_own(vec![remembered(1, "home", "pi7"), remembered(2, "shed", "pi8")], own, "home", &peers);
+        let own = ClusterId([1; 16]);
+        let peers = ["pi7", "pi9"].map(|peer| peer.parse().unwrap());
+        let known = with_login_addresses(
+            vec![remembered(1, "home", "pi7"), remembered(2, "shed", "pi8")],
+            own,
+            "home",
+            &peers,
+        );
         assert_eq!(known.iter().map(|cluster| cluster.peers.len()).collect::<Vec<_>>(), [2, 1]);
-        assert_eq!(with_own(vec![], own, "home", &peers)[0].peers, peers);
+        assert_eq!(with_login_addresses(vec![], own, "home", &peers)[0].peers, peers);
     }
 
     #[test]
     fn falls_back_to_unformed_nodes() {
         let found =
-            choose(None, vec![], vec![seen_node(1, "home", None), seen_node(2, "home", None)]).unwrap();
+            choose_cluster(None, vec![], vec![seen_node(1, "home", None), seen_node(2, "home", None)])
+                .unwrap();
         assert_eq!((found.cluster, shown(&found).len()), (None, 2));
     }
 }

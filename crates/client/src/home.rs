@@ -16,18 +16,19 @@ const DIRECTORY_MODE: u32 = 0o700;
 
 /// The directory for the user's settings and credentials; `None` without a home directory.
 pub fn config() -> Option<PathBuf> {
-    below("XDG_CONFIG_HOME", ".config")
+    xdg_dir("XDG_CONFIG_HOME", ".config")
 }
 
 /// The directory for what programs remember.
 pub fn state() -> Option<PathBuf> {
-    below("XDG_STATE_HOME", ".local/state")
+    xdg_dir("XDG_STATE_HOME", ".local/state")
 }
 
-fn below(variable: &str, usual: &str) -> Option<PathBuf> {
+fn xdg_dir(variable: &str, default_in_home: &str) -> Option<PathBuf> {
     let absolute = |path: PathBuf| Some(path).filter(|path| path.is_absolute());
     let named = std::env::var_os(variable).map(PathBuf::from).and_then(absolute);
-    let dir = named.or_else(|| std::env::home_dir().and_then(absolute).map(|home| home.join(usual)))?;
+    let dir =
+        named.or_else(|| std::env::home_dir().and_then(absolute).map(|home| home.join(default_in_home)))?;
     Some(dir.join(PROGRAM))
 }
 

@@ -40,9 +40,11 @@ mod cluster_id;
 mod connection;
 mod deprecated;
 mod error;
+#[doc(hidden)]
 pub mod explain;
 mod fault;
 pub mod find;
+#[doc(hidden)]
 pub mod home;
 mod list;
 mod locks;
@@ -59,17 +61,16 @@ pub mod watch;
 
 pub use address_cache::AddressCache;
 pub use admin::{
-    alerts::local_alerts,
     members::{Change, Changed, Compacted, Stage},
     objects::NewAccessKey,
 };
-pub use backup::{SavedValue, Snapshot, SnapshotError};
+pub use backup::{Snapshot, SnapshotError};
 pub use client::{Client, Deleted, Targets, Value, Written};
-pub use cluster_id::{ClusterId, matches_cluster};
+pub use cluster_id::ClusterId;
 pub use deprecated::*;
 pub use discovery::{Peer, parse_peers};
 pub use error::{Error, Kind};
-pub use fault::{Effect, NodeError};
+pub use fault::NodeError;
 pub use find::{Seen, discover};
 pub use list::{Item, Listing};
 pub use locks::{Answer, Lock, LockHolder, LockQueue};
@@ -88,10 +89,16 @@ pub use transfer::{
     folder::{Folder, Found, hash_of},
     sink::Sink,
     source::Source,
-    standard,
     upload::Ready,
 };
 pub use view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, Verdict};
+
+// Only the command line needs the hidden items. They were released, so they stay public and compatible.
+#[doc(hidden)]
+pub use {
+    admin::alerts::local_alerts, backup::SavedValue, cluster_id::matches_cluster, fault::Effect,
+    transfer::stdio as standard,
+};
 
 /// Values up to this size travel in one message and live in the database; larger ones are streamed.
 pub const INLINE_VALUE_BYTES: usize = 64 * 1024;

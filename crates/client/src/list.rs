@@ -76,17 +76,19 @@ impl Listing {
             let (node, mut stream) = match self.stream.take() {
                 Some(open) => open,
                 None => {
-                    let node = retry.next().await?;
-                    match attempt(retry.attempt_bound(), Effect::None, node.kv().list(self.request())).await {
+                    let node = retry.next_node().await?;
+                    match attempt(retry.attempt_deadline(), Effect::None, node.kv().list(self.request()))
+                        .await
+                    {
                         Ok(stream) => (node, stream),
                         Err(fault) => {
-                            retry.failed(&node, fault).await?;
+                            retry.record_failure(&node, fault).await?;
                             continue;
                         }
                     }
                 }
             };
-            let page = next_message(retry.attempt_bound(), &mut stream).await;
+            let page = next_message(retry.attempt_deadline(), &mut stream).await;
             match page.and_then(|page| page.map(|page| self.accept(page)).transpose()) {
                 Ok(None) => self.ended = true,
                 Ok(Some(items)) => {
@@ -95,7 +97,7 @@ impl Listing {
                         return Ok(Some(items));
                     }
                 }
-                Err(fault) => retry.failed(&node, fault).await?,
+                Err(fault) => retry.record_failure(&node, fault).await?,
             }
         }
         Ok(None)
@@ -114,8 +116,8 @@ impl Listing {
         let mut items = Vec::with_capacity(page.items.len());
         for item in page.items {
             // If the keys did not increase, the listing might never end.
-            let rises = item.key > self.after && item.key.starts_with(&self.prefix);
-            let (true, Some(meta)) = (rises, item.meta) else {
+            let is_in_order = item.key > self.after && item.key.starts_with(&self.prefix);
+            let Some(meta) = item.meta.filter(|_| is_in_order) else {
                 return Err(Fault::not_understood("keys out of order"));
             };
             self.after = item.key.clone();

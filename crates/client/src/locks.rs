@@ -28,15 +28,15 @@ use crate::fault::Effect;
 use crate::meta::WallTime;
 
 /// How long a node may take for an answer beyond the time that it was asked to wait.
-const ANSWER_MS: u64 = 3_000;
+const RESPONSE_MARGIN: Duration = Duration::from_secs(3);
 /// Longest time for which a node is asked to wait.
-const WAIT_MAX_S: u64 = 50;
+const WAIT_MAX: Duration = Duration::from_secs(50);
 /// Longest time between two readings of the clock, because timers stand still while the machine sleeps.
-const CLOCK_POLL_MS: u64 = 1_000;
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A lock is renewed after this part of its lease.
-const RENEWED_AFTER: u32 = 6;
+const RENEWAL_DIVISOR: u32 = 6;
 /// A node that does not answer for this part of the lease is given up for another one.
-const ATTEMPT: u32 = 8;
+const ATTEMPT_DIVISOR: u32 = 8;
 
 /// A waiter for a lock. It keeps its position in the queue between calls.
 pub struct LockQueue {
@@ -63,14 +63,14 @@ pub struct Lock {
     client: Client,
     name: String,
     fence: u64,
-    times: Times,
-    held: watch::Receiver<Held>,
+    times: LeaseTimes,
+    state: watch::Receiver<LeaseState>,
     renewing: JoinHandle<()>,
 }
 
 /// What is known of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Held {
+enum LeaseState {
     /// Its last successful renewal was sent at this time since the machine's start.
     Renewed(Duration),
     /// The cluster has freed it.
@@ -79,11 +79,11 @@ enum Held {
 
 /// The parts of a lease.
 #[derive(Clone, Copy, Debug)]
-struct Times {
+struct LeaseTimes {
     lease: Duration,
 }
 
-impl Times {
+impl LeaseTimes {
     /// After this time without a renewal, whatever the lock protects should end.
     fn expiring(self) -> Duration {
         self.lease * 3 / 4
@@ -101,12 +101,12 @@ impl LockHolder {
     }
 }
 
-impl Held {
+impl LeaseState {
     /// How much of `part` is left, which counts from the last renewal.
     fn left(self, part: Duration, now: Duration) -> Duration {
         match self {
-            Held::Renewed(sent) => (sent + part).saturating_sub(now),
-            Held::Lost => Duration::ZERO,
+            LeaseState::Renewed(sent) => (sent + part).saturating_sub(now),
+            LeaseState::Lost => Duration::ZERO,
         }
     }
 }
@@ -135,21 +135,22 @@ impl LockQueue {
     /// Waits for the lock, at most for about `timeout`, and not longer than a minute. Call it again to keep
     /// waiting; the position in the queue is kept for some seconds.
     pub async fn acquire(&mut self, timeout: Duration) -> Result<Answer, Error> {
-        let (client, started) = (&self.client, Instant::now());
+        let client = &self.client;
+        let started = Instant::now();
         let mut retry = Retry::new(&client.pool, timeout + client.options.timeout);
         loop {
             let node = retry.next_leader().await?;
             let left = timeout.saturating_sub(started.elapsed()).as_millis().div_ceil(1_000) as u64;
-            let wait_s = left.min(WAIT_MAX_S);
+            let wait_s = left.min(WAIT_MAX.as_secs());
             let request = TakeLockRequest { wait_s: wait_s as u32, ..self.request.clone() };
-            let sent = since_start();
-            let bound = Instant::now() + Duration::from_millis(wait_s * 1_000 + ANSWER_MS);
+            let sent = since_boot();
+            let deadline = Instant::now() + Duration::from_secs(wait_s) + RESPONSE_MARGIN;
             // The same holder may ask again, whatever became of an earlier attempt.
-            let answer = attempt(bound, Effect::None, node.locks().take_lock(request)).await;
+            let answer = attempt(deadline, Effect::None, node.locks().take_lock(request)).await;
             let answer = match answer {
-                Ok(answer) => client.led(&node.peer, answer),
+                Ok(answer) => client.remember_leader(&node.peer, answer),
                 Err(fault) => {
-                    retry.failed(&node, fault).await?;
+                    retry.record_failure(&node, fault).await?;
                     continue;
                 }
             };
@@ -157,11 +158,12 @@ impl LockQueue {
                 Some(lock) if answer.taken => lock,
                 held => return Ok(Answer::Held(held.map(LockHolder::from_wire))),
             };
-            let times = Times { lease: Duration::from_secs(lock.lease_s.into()) };
+            let times = LeaseTimes { lease: Duration::from_secs(lock.lease_s.into()) };
             // The lease counts from before the waiting, and may be over.
-            let sent = match since_start().saturating_sub(sent) < times.lease / RENEWED_AFTER {
-                true => Some(sent),
-                false => renew(client, &lock.name, lock.fence, times.lease, client.options.timeout).await?,
+            let sent = if since_boot().saturating_sub(sent) < times.lease / RENEWAL_DIVISOR {
+                Some(sent)
+            } else {
+                renew(client, &lock.name, lock.fence, times.lease, client.options.timeout).await?
             };
             if let Some(sent) = sent {
                 let lock = Lock::begin(client.clone(), lock.name, lock.fence, times, sent);
@@ -172,10 +174,10 @@ impl LockQueue {
 }
 
 impl Lock {
-    fn begin(client: Client, name: String, fence: u64, times: Times, sent: Duration) -> Lock {
-        let (sender, held) = watch::channel(Held::Renewed(sent));
-        let renewing = tokio::spawn(keep(client.clone(), name.clone(), fence, times.lease, sender));
-        Lock { client, name, fence, times, held, renewing }
+    fn begin(client: Client, name: String, fence: u64, times: LeaseTimes, sent: Duration) -> Lock {
+        let (sender, state) = watch::channel(LeaseState::Renewed(sent));
+        let renewing = tokio::spawn(keep_renewed(client.clone(), name.clone(), fence, times.lease, sender));
+        Lock { client, name, fence, times, state, renewing }
     }
 
     /// The fencing token: a number that grows with every holder of the lock.
@@ -185,23 +187,23 @@ impl Lock {
 
     /// Returns when the lock could not be renewed for so long that whatever it protects should end.
     pub async fn expiring(&self) {
-        self.runs_out(self.times.expiring()).await;
+        self.wait_until_unrenewed_for(self.times.expiring()).await;
     }
 
     /// Returns when whatever the lock protects must have ended, because others may get the lock soon.
     pub async fn expired(&self) {
-        self.runs_out(self.times.expired()).await;
+        self.wait_until_unrenewed_for(self.times.expired()).await;
     }
 
-    async fn runs_out(&self, part: Duration) {
-        let mut updates = self.held.clone();
+    async fn wait_until_unrenewed_for(&self, part: Duration) {
+        let mut updates = self.state.clone();
         loop {
-            let left = updates.borrow_and_update().left(part, since_start());
+            let left = updates.borrow_and_update().left(part, since_boot());
             if left.is_zero() {
                 return;
             }
             tokio::select! {
-                () = sleep(left.min(Duration::from_millis(CLOCK_POLL_MS))) => {}
+                () = sleep(left.min(CLOCK_POLL_INTERVAL)) => {}
                 Ok(()) = updates.changed() => {}
             }
         }
@@ -214,7 +216,7 @@ impl Lock {
         let retry = Retry::new(&self.client.pool, self.client.options.timeout);
         // Freeing it twice has the same effect as freeing it once.
         retry
-            .send(Effect::None, Retry::attempt_bound, request, async |node, request| {
+            .send(Effect::None, Retry::attempt_deadline, request, async |node, request| {
                 node.locks().free_lock(request).await
             })
             .await
@@ -229,9 +231,15 @@ impl Drop for Lock {
 }
 
 /// Renews a lock until it is lost.
-async fn keep(client: Client, name: String, fence: u64, lease: Duration, sender: watch::Sender<Held>) {
+async fn keep_renewed(
+    client: Client,
+    name: String,
+    fence: u64,
+    lease: Duration,
+    sender: watch::Sender<LeaseState>,
+) {
     loop {
-        sleep(lease / RENEWED_AFTER).await;
+        sleep(lease / RENEWAL_DIVISOR).await;
         let renewed = loop {
             // Longer than the lease, so that no time is spent on finding out what is wrong with the cluster.
             match renew(&client, &name, fence, lease, 2 * lease).await {
@@ -242,7 +250,7 @@ async fn keep(client: Client, name: String, fence: u64, lease: Duration, sender:
                 }
             }
         };
-        sender.send_replace(renewed.map_or(Held::Lost, Held::Renewed));
+        sender.send_replace(renewed.map_or(LeaseState::Lost, LeaseState::Renewed));
         if renewed.is_none() {
             return;
         }
@@ -259,19 +267,19 @@ async fn renew(
 ) -> Result<Option<Duration>, Error> {
     let mut retry = Retry::new(&client.pool, timeout);
     loop {
-        let node = retry.next().await?;
-        let sent = since_start();
-        let bound = retry.bound().min(Instant::now() + lease / ATTEMPT);
+        let node = retry.next_node().await?;
+        let sent = since_boot();
+        let deadline = retry.deadline().min(Instant::now() + lease / ATTEMPT_DIVISOR);
         let call = async { node.locks().renew_lock(RenewLockRequest { name: name.into(), fence }).await };
-        match attempt(bound, Effect::None, call).await {
-            Ok(answer) => return Ok(client.led(&node.peer, answer.held.then_some(sent))),
-            Err(fault) => retry.failed(&node, fault).await?,
+        match attempt(deadline, Effect::None, call).await {
+            Ok(answer) => return Ok(client.remember_leader(&node.peer, answer.held.then_some(sent))),
+            Err(fault) => retry.record_failure(&node, fault).await?,
         }
     }
 }
 
 /// The time since this machine was started, including the time in which it slept.
-fn since_start() -> Duration {
+fn since_boot() -> Duration {
     let now = clock_gettime(ClockId::Boottime);
     Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec as u32)
 }
@@ -283,12 +291,12 @@ mod tests {
     #[test]
     fn the_parts_of_a_lease_count_from_its_last_renewal() {
         let s = Duration::from_secs;
-        let times = Times { lease: s(40) };
-        let held = Held::Renewed(s(100));
+        let times = LeaseTimes { lease: s(40) };
+        let held = LeaseState::Renewed(s(100));
         assert_eq!(held.left(times.expiring(), s(110)), s(20));
         assert_eq!(held.left(times.expiring(), s(130)), s(0));
         assert_eq!(held.left(times.expired(), s(130)), s(6));
         assert_eq!(held.left(times.expired(), s(500)), s(0), "the machine slept");
-        assert_eq!(Held::Lost.left(times.expired(), s(100)), s(0));
+        assert_eq!(LeaseState::Lost.left(times.expired(), s(100)), s(0));
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::connection::pool::{LEARNED_PEERS, Pool};
+use crate::connection::pool::{LEARNED_PEERS_MAX, Pool};
 use crate::find::discover;
 
 /// Far less than the day that root's login lasts.
@@ -19,7 +19,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 
 /// Starts the task. `may_search`: whether it may use mDNS.
-pub fn keep_fresh(pool: Pool, may_search: bool) -> Arc<Pool> {
+pub fn start_refresh(pool: Pool, may_search: bool) -> Arc<Pool> {
     let (sender, outages) = mpsc::channel(1);
     let pool = Arc::new(pool.reporting_outages(sender));
     tokio::spawn(run(Arc::downgrade(&pool), outages, may_search));
@@ -65,7 +65,7 @@ async fn search(pool: &Pool) {
     let mut nodes = discover(None, SEARCH_TIME).await.unwrap_or_default();
     nodes.retain(|node| node.cluster_id == pool.cluster() || pool.is_member(node.node_id));
     let mut recovered = None;
-    for peer in nodes.into_iter().flat_map(|node| node.addresses).take(LEARNED_PEERS) {
+    for peer in nodes.into_iter().flat_map(|node| node.addresses).take(LEARNED_PEERS_MAX) {
         match pool.probe(&peer).await {
             Ok(status) if status.leader_id != 0 => return pool.promote(peer),
             Err(failure) if failure.is_recovered() => recovered = Some(peer),

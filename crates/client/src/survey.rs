@@ -14,7 +14,7 @@ pub struct Survey {
 }
 
 /// Whether `peer` is the name or the address that this node shares with the others, and so not its own.
-pub(crate) fn is_shared(peer: &Peer, status: &StatusResponse) -> bool {
+pub(crate) fn is_failover_address(peer: &Peer, status: &StatusResponse) -> bool {
     status.shared.as_ref().is_some_and(|shared| {
         let host = peer.host.to_ascii_lowercase();
         let label = [".local", ".lan", ".home.arpa"].iter().find_map(|domain| host.strip_suffix(domain));

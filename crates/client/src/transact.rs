@@ -23,7 +23,7 @@ use crate::connection::retry::{Retry, attempt};
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::meta::Condition;
-use crate::transfer::source::{Opened, Source};
+use crate::transfer::source::{OpenedSource, Source};
 
 /// Conditions and writes, of which a cluster takes up to 128 each. Keys and values have at most 1 MiB
 /// together.
@@ -96,24 +96,24 @@ impl Client {
         let request = &transaction.0;
         let conditions = request.conditions.iter().map(|condition| &condition.key);
         conditions.chain(request.writes.iter().map(|write| &write.key)).try_for_each(|key| check_key(key))?;
-        let mut retry = Retry::of_write(&self.pool, self.options.timeout);
-        let mut opened = None;
+        let mut retry = Retry::for_write(&self.pool, self.options.timeout);
+        let mut retry_session = None;
         loop {
             let node = retry.next_leader().await?;
-            let session = opened.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
+            let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let request = v1::TransactRequest { session: Some(session.stamp()), ..request.clone() };
             let call = async { node.keys().transact(request).await };
-            let answer = attempt(retry.attempt_bound(), Effect::Possible, call).await;
-            match answer.and_then(|answer| transacted(&answer, transaction)) {
+            let answer = attempt(retry.attempt_deadline(), Effect::Possible, call).await;
+            match answer.and_then(|answer| parse_response(&answer, transaction)) {
                 Ok(transacted) => {
                     let revision = if let Transacted::Done { revision } = transacted { revision } else { 0 };
-                    self.pool.sessions.give_back(session, revision);
-                    return Ok(self.led(&node.peer, transacted));
+                    self.pool.sessions.release(session, revision);
+                    return Ok(self.remember_leader(&node.peer, transacted));
                 }
                 Err(fault) => {
                     let expired = fault.expired;
-                    retry.failed(&node, fault).await?;
-                    opened = Some(self.pool.sessions.after(session, expired)?);
+                    retry.record_failure(&node, fault).await?;
+                    retry_session = Some(self.pool.sessions.for_retry(session, expired)?);
                 }
             }
         }
@@ -126,9 +126,9 @@ impl Client {
         let mut retry = self.retry();
         loop {
             let node = retry.next_leader().await?;
-            match attempt(retry.attempt_bound(), Effect::None, node.kv().get(request.clone())).await {
+            match attempt(retry.attempt_deadline(), Effect::None, node.kv().get(request.clone())).await {
                 Ok(response) => return Ok(response.ttl_s.map(Duration::from_secs)),
-                Err(fault) => retry.failed(&node, fault).await?,
+                Err(fault) => retry.record_failure(&node, fault).await?,
             }
         }
     }
@@ -149,7 +149,7 @@ impl Client {
             _ => false,
         };
         let opened = if is_large_file { None } else { Some(source.open().await?) };
-        let Some(Opened::Inline(value)) = opened else {
+        let Some(OpenedSource::Inline(value)) = opened else {
             let message = "the value is too large: with a time to live, it must have at most 64 KiB";
             let next = "store it without --ttl, or in a bucket whose rules delete old values: `rusty-kv \
                         bucket set NAME --keep TIME`";
@@ -164,10 +164,10 @@ impl Client {
     }
 }
 
-fn transacted(answer: &v1::TransactResponse, asked: &Transaction) -> Result<Transacted, Fault> {
+fn parse_response(answer: &v1::TransactResponse, transaction: &Transaction) -> Result<Transacted, Fault> {
     let index = answer.false_condition as usize;
     match answer.revision {
-        0 if index < asked.0.conditions.len() => Ok(Transacted::ConditionFalse { place: index }),
+        0 if index < transaction.0.conditions.len() => Ok(Transacted::ConditionFalse { place: index }),
         0 => Err(Fault::not_understood("neither a revision nor a condition").of_write()),
         revision => Ok(Transacted::Done { revision }),
     }

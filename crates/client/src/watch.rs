@@ -74,28 +74,28 @@ pub enum Watched {
 pub struct Watch {
     client: Client,
     prefix: Bytes,
-    position: Position,
+    position: ResumePoint,
     stream: Option<(Arc<Node>, Streaming<WatchResponse>)>,
     /// Received since the last mark, from which the next node would go on.
-    part: Part,
+    batch: PendingBatch,
     /// Changes of listed keys, until all keys are listed.
-    later: Vec<KeyChanged>,
-    later_bytes: usize,
+    deferred: Vec<KeyChanged>,
+    deferred_bytes: usize,
     /// All keys are listed, and the changes that waited for that are delivered next.
     is_current: bool,
 }
 
 /// Where the next node goes on.
-enum Position {
+enum ResumePoint {
     Now,
     Listing(Option<Listed>),
     After(u64),
 }
 
 #[derive(Default)]
-struct Part {
+struct PendingBatch {
     changes: Vec<KeyChanged>,
-    later: Vec<KeyChanged>,
+    deferred: Vec<KeyChanged>,
 }
 
 impl Client {
@@ -106,14 +106,14 @@ impl Client {
             client: self.clone(),
             prefix: Bytes::copy_from_slice(prefix),
             position: match from {
-                None => Position::Now,
-                Some(0) => Position::Listing(None),
-                Some(revision) => Position::After(revision),
+                None => ResumePoint::Now,
+                Some(0) => ResumePoint::Listing(None),
+                Some(revision) => ResumePoint::After(revision),
             },
             stream: None,
-            part: Part::default(),
-            later: Vec::new(),
-            later_bytes: 0,
+            batch: PendingBatch::default(),
+            deferred: Vec::new(),
+            deferred_bytes: 0,
             is_current: false,
         }
     }
@@ -123,9 +123,9 @@ impl Watch {
     /// Everything up to this revision has been delivered; `None` before that is known, or while keys are
     /// listed.
     pub fn revision(&self) -> Option<u64> {
-        let Position::After(revision) = self.position else { return None };
+        let ResumePoint::After(revision) = self.position else { return None };
         // After `Current`, the changes that came during the listing are still to be delivered.
-        Some(self.later.first().map_or(revision, |next| next.revision - 1))
+        Some(self.deferred.first().map_or(revision, |next| next.revision - 1))
     }
 
     /// Waits for what comes next, however long it takes. An error means that no node could be watched within
@@ -133,13 +133,13 @@ impl Watch {
     pub async fn next(&mut self) -> Result<Watched, Error> {
         loop {
             if std::mem::take(&mut self.is_current) {
-                self.later_bytes = 0;
-                return Ok(Watched::Changes(std::mem::take(&mut self.later)));
+                self.deferred_bytes = 0;
+                return Ok(Watched::Changes(std::mem::take(&mut self.deferred)));
             }
             let response = match &mut self.stream {
                 None => match self.open().await? {
-                    Opened::With(first) => first,
-                    Opened::TooOld { begin_after } => return Ok(Watched::TooOld { begin_after }),
+                    OpenResult::FirstResponse(first) => first,
+                    OpenResult::TooOld { begin_after } => return Ok(Watched::TooOld { begin_after }),
                 },
                 Some((node, stream)) => match stream.message().await {
                     Ok(Some(response)) => response,
@@ -151,7 +151,7 @@ impl Watch {
                                 "the watch goes on elsewhere"
                             );
                             if fault.broken {
-                                self.client.pool.forget(node).await;
+                                self.client.pool.disconnect(node).await;
                             }
                         }
                         self.stream = None;
@@ -159,7 +159,7 @@ impl Watch {
                     }
                 },
             };
-            match self.take(response) {
+            match self.accept(response) {
                 Ok(None) => {}
                 Ok(Some(event)) => return Ok(event),
                 Err(fault) => {
@@ -172,27 +172,27 @@ impl Watch {
 
     /// Opens a stream at a node that knows all that is missing, and returns its first message, which comes at
     /// once.
-    async fn open(&mut self) -> Result<Opened, Error> {
-        self.part = Part::default();
+    async fn open(&mut self) -> Result<OpenResult, Error> {
+        self.batch = PendingBatch::default();
         let mut retry = self.client.retry();
         // What the nodes said since one of them gave another answer.
         let mut too_old = Vec::new();
         loop {
-            let node = retry.next().await?;
-            let begun = timeout_at(retry.attempt_bound(), begin(&node, self.request())).await;
-            let fault = match begun {
+            let node = retry.next_node().await?;
+            let opened = timeout_at(retry.attempt_deadline(), open_stream(&node, self.request())).await;
+            let fault = match opened {
                 Ok(Ok((stream, first))) => {
                     self.stream = Some((node, stream));
-                    return Ok(Opened::With(first));
+                    return Ok(OpenResult::FirstResponse(first));
                 }
                 Ok(Err(status)) => {
                     match begin_after(&status) {
                         // All others have been asked since it said so the first time.
                         Some(_) if too_old.iter().any(|(peer, _)| *peer == node.peer) => {
                             let earliest = too_old.iter().map(|(_, begin_after)| *begin_after).min();
-                            let lists = matches!(self.position, Position::Listing(_));
+                            let lists = matches!(self.position, ResumePoint::Listing(_));
                             let begin_after = earliest.filter(|_| !lists).unwrap_or(0);
-                            return Ok(Opened::TooOld { begin_after });
+                            return Ok(OpenResult::TooOld { begin_after });
                         }
                         Some(begin_after) => too_old.push((node.peer.clone(), begin_after)),
                         None => too_old.clear(),
@@ -204,62 +204,62 @@ impl Watch {
                     Fault::timed_out(Effect::None)
                 }
             };
-            retry.failed(&node, fault).await?;
+            retry.record_failure(&node, fault).await?;
         }
     }
 
     fn request(&self) -> WatchRequest {
         let (after, listed) = match &self.position {
-            Position::Now => (None, None),
-            Position::Listing(listed) => (Some(0), listed.clone()),
-            Position::After(revision) => (Some(*revision), None),
+            ResumePoint::Now => (None, None),
+            ResumePoint::Listing(listed) => (Some(0), listed.clone()),
+            ResumePoint::After(revision) => (Some(*revision), None),
         };
         WatchRequest { prefix: self.prefix.clone(), after, listed }
     }
 
     /// Takes a message, and returns the event that it completes, if any.
-    fn take(&mut self, response: WatchResponse) -> Result<Option<Watched>, Fault> {
+    fn accept(&mut self, response: WatchResponse) -> Result<Option<Watched>, Fault> {
         let WatchResponse { changes, complete, current, listed } = response;
         for change in changes {
-            let change = read(change)?;
+            let change = parse_change(change)?;
             match &self.position {
-                Position::Listing(mark) if !self.part.is_next(mark.as_ref(), &change) => {
-                    self.part.later.push(change);
+                ResumePoint::Listing(mark) if !self.batch.is_next(mark.as_ref(), &change) => {
+                    self.batch.deferred.push(change);
                 }
-                _ => self.part.changes.push(change),
+                _ => self.batch.changes.push(change),
             }
         }
         if complete == 0 && listed.is_none() {
             return Ok(None);
         }
-        let Part { mut changes, later } = std::mem::take(&mut self.part);
-        self.later_bytes += later.iter().map(KeyChanged::size).sum::<usize>();
-        self.later.extend(later);
+        let PendingBatch { mut changes, deferred } = std::mem::take(&mut self.batch);
+        self.deferred_bytes += deferred.iter().map(KeyChanged::size).sum::<usize>();
+        self.deferred.extend(deferred);
         match listed {
-            Some(listed) if complete == 0 => self.position = Position::Listing(Some(listed)),
-            _ => self.position = Position::After(complete),
+            Some(listed) if complete == 0 => self.position = ResumePoint::Listing(Some(listed)),
+            _ => self.position = ResumePoint::After(complete),
         }
         if current {
             self.is_current = true;
             // The last page is empty, unless keys came after it was read. These are changes.
-            self.later.extend(changes);
-            self.later.sort_by_key(|change| change.revision);
+            self.deferred.extend(changes);
+            self.deferred.sort_by_key(|change| change.revision);
             return Ok(Some(Watched::Current));
         }
-        if self.later_bytes > CHANGES_WAITING_MAX_BYTES {
-            self.later_bytes = 0;
-            changes.append(&mut self.later);
+        if self.deferred_bytes > CHANGES_WAITING_MAX_BYTES {
+            self.deferred_bytes = 0;
+            changes.append(&mut self.deferred);
         }
         Ok(Some(Watched::Changes(changes)))
     }
 }
 
-enum Opened {
-    With(WatchResponse),
+enum OpenResult {
+    FirstResponse(WatchResponse),
     TooOld { begin_after: u64 },
 }
 
-impl Part {
+impl PendingBatch {
     /// Whether this is the next key of a listing, and not a change of one that was listed. Only listed keys
     /// come in byte order.
     fn is_next(&self, mark: Option<&Listed>, change: &KeyChanged) -> bool {
@@ -275,7 +275,7 @@ impl KeyChanged {
     }
 }
 
-async fn begin(
+async fn open_stream(
     node: &Node,
     request: WatchRequest,
 ) -> Result<(Streaming<WatchResponse>, WatchResponse), Status> {
@@ -291,7 +291,7 @@ fn begin_after(status: &Status) -> Option<u64> {
     Some(detail.begin_after)
 }
 
-fn read(change: KeyChange) -> Result<KeyChanged, Fault> {
+fn parse_change(change: KeyChange) -> Result<KeyChanged, Fault> {
     let what = match (change.r#type(), change.meta) {
         (ChangeType::Put, Some(meta)) => {
             let meta = Meta::from_wire(meta)?;
@@ -359,22 +359,22 @@ mod tests {
     async fn only_complete_revisions_are_delivered() {
         let mut watch = watch(Some(4)).await;
         let half = WatchResponse { changes: vec![put("a", 5)], ..Default::default() };
-        assert_eq!(watch.take(half.clone()).unwrap(), None);
+        assert_eq!(watch.accept(half.clone()).unwrap(), None);
         // The stream breaks here, and `open` starts again.
-        watch.part = Part::default();
+        watch.batch = PendingBatch::default();
         assert_eq!(watch.request().after, Some(4));
-        assert_eq!(watch.take(half).unwrap(), None);
+        assert_eq!(watch.accept(half).unwrap(), None);
         let rest = WatchResponse { changes: vec![deleted("b", 5)], complete: 7, ..Default::default() };
-        assert_eq!(changes_of(watch.take(rest).unwrap()), these(&[("a", 5), ("b", 5)]));
+        assert_eq!(changes_of(watch.accept(rest).unwrap()), these(&[("a", 5), ("b", 5)]));
         assert_eq!((watch.revision(), watch.request().after), (Some(7), Some(7)));
     }
 
     #[tokio::test]
     async fn all_keys_come_once_and_then_what_changed_meanwhile() {
         let mut watch = watch(Some(0)).await;
-        let first = watch.take(page(vec![put("a", 1), put("b", 2)], "b", 4)).unwrap();
+        let first = watch.accept(page(vec![put("a", 1), put("b", 2)], "b", 4)).unwrap();
         assert_eq!(changes_of(first), these(&[("a", 1), ("b", 2)]));
-        let second = watch.take(page(vec![put("c", 3), put("d", 6), deleted("a", 5), put("b", 7)], "d", 7));
+        let second = watch.accept(page(vec![put("c", 3), put("d", 6), deleted("a", 5), put("b", 7)], "d", 7));
         assert_eq!(changes_of(second.unwrap()), these(&[("c", 3), ("d", 6)]));
         assert_eq!(watch.revision(), None);
         let WatchRequest { after, listed, .. } = watch.request();
@@ -385,7 +385,7 @@ mod tests {
             current: true,
             listed: None,
         };
-        assert_eq!(watch.take(last).unwrap(), Some(Watched::Current));
+        assert_eq!(watch.accept(last).unwrap(), Some(Watched::Current));
         assert_eq!(watch.revision(), Some(4), "a watch from there delivers all remaining changes");
         let meanwhile = these(&[("a", 5), ("b", 7), ("b", 8), ("e", 9)]);
         assert_eq!(changes_of(Some(watch.next().await.unwrap())), meanwhile);

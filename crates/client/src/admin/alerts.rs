@@ -14,11 +14,11 @@ use crate::connection::retry::attempt;
 use crate::error::Error;
 use crate::explain;
 use crate::fault::Effect;
-use crate::login::admission::{in_time, local, refused};
+use crate::login::admission::{local, refused, with_local_timeout};
 use crate::survey::Survey;
 
 /// A node that has not listed its alerts by then is passed over. It needs time to ask the others.
-const ATTEMPT_MS: u64 = 4_000;
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Client {
     /// The alerts that this user may see, the most severe first. Asks the nodes that answered
@@ -38,8 +38,8 @@ impl Client {
         members.sort_by_key(|(_, status)| Reverse((status.role() == Role::Leader, status.term)));
         let mut failure = None;
         for (peer, _) in members {
-            let bound = deadline.min(Instant::now() + Duration::from_millis(ATTEMPT_MS));
-            match self.alerts_at(peer, bound).await {
+            let attempt_deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT);
+            match self.alerts_at(peer, attempt_deadline).await {
                 Ok(listed) => return Ok(Some(listed)),
                 Err(error) if error.reason == Reason::ProtocolVersion => {}
                 Err(error) => failure = failure.or(Some(error)),
@@ -48,9 +48,9 @@ impl Client {
         failure.map_or(Ok(None), Err)
     }
 
-    async fn alerts_at(&self, peer: &Peer, bound: Instant) -> Result<ListAlertsResponse, Error> {
-        let node = self.node_at(&[peer.to_string()], bound).await?;
-        let listed = attempt(bound, Effect::None, node.alerts().list_alerts(ListAlertsRequest {})).await;
+    async fn alerts_at(&self, peer: &Peer, deadline: Instant) -> Result<ListAlertsResponse, Error> {
+        let node = self.node_at(&[peer.to_string()], deadline).await?;
+        let listed = attempt(deadline, Effect::None, node.alerts().list_alerts(ListAlertsRequest {})).await;
         listed.map_err(|fault| explain::refusal(peer, &fault))
     }
 }
@@ -64,5 +64,5 @@ pub async fn local_alerts(socket: &Path, time: Duration) -> Result<Option<ListAl
             Err(status) => Err(refused(&status)),
         }
     };
-    in_time(socket, time, asking).await
+    with_local_timeout(socket, time, asking).await
 }

@@ -22,27 +22,28 @@ impl Client {
         // Without an id, a retry finds the name taken, which does no harm.
         let request_id = getrandom::u64().unwrap_or(0);
         let request = v1::AddCameraRequest { name: name.into(), silent_after_s, request_id };
-        let added =
-            self.send_change(advise, request, async |node, request| node.cameras().add_camera(request).await);
+        let added = self.send_change(with_advice, request, async |node, request| {
+            node.cameras().add_camera(request).await
+        });
         added.await.map(|added| added.camera.is_some().then_some(added))
     }
 
     /// The cameras whose folders this user may read.
     pub async fn list_cameras(&self) -> Result<v1::ListCamerasResponse, Error> {
         // Many folders that are not indexed yet may take longer than the usual attempt.
-        let listed = Retry::of_operator(&self.pool, self.options.timeout).send(
+        let listed = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
-            Retry::bound,
+            Retry::deadline,
             v1::ListCamerasRequest {},
             async |node, request| node.cameras().list_cameras(request).await,
         );
-        listed.await.map_err(advise)
+        listed.await.map_err(with_advice)
     }
 
     /// Changes when a camera counts as silent, from feature level 8 on. `silent_after_s`: 0 lets the cluster choose.
     /// Returns false if there is no such camera.
     pub async fn set_camera(&self, name: &str, silent_after_s: u64) -> Result<bool, Error> {
-        let advise = |error: Error| match error.reason {
+        let with_advice = |error: Error| match error.reason {
             Reason::Busy | Reason::ProtocolVersion => Error {
                 next: "this needs feature level 8: try again when all members are up and have this version"
                     .into(),
@@ -51,16 +52,18 @@ impl Client {
             _ => error,
         };
         let request = v1::SetCameraRequest { name: name.into(), silent_after_s };
-        let done =
-            self.send_change(advise, request, async |node, request| node.cameras().set_camera(request).await);
+        let done = self.send_change(with_advice, request, async |node, request| {
+            node.cameras().set_camera(request).await
+        });
         done.await.map(|done| done.found)
     }
 
     /// Revokes a camera's access key, and keeps its pictures. Returns whether the last attempt found the camera.
     pub async fn remove_camera(&self, name: &str) -> Result<bool, Error> {
         let request = v1::RemoveCameraRequest { name: name.into() };
-        let done = self
-            .send_change(advise, request, async |node, request| node.cameras().remove_camera(request).await);
+        let done = self.send_change(with_advice, request, async |node, request| {
+            node.cameras().remove_camera(request).await
+        });
         done.await.map(|done| done.removed)
     }
 
@@ -68,13 +71,14 @@ impl Client {
     /// has revoked that key.
     pub async fn restore_camera(&self, camera: v1::Camera) -> Result<bool, Error> {
         let request = v1::RestoreCameraRequest { camera: Some(camera) };
-        let done = self
-            .send_change(advise, request, async |node, request| node.cameras().restore_camera(request).await);
+        let done = self.send_change(with_advice, request, async |node, request| {
+            node.cameras().restore_camera(request).await
+        });
         done.await.map(|done| done.restored)
     }
 }
 
-fn advise(error: Error) -> Error {
+fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => {
             "`rusty-kv camera list` shows whether it took effect; if a new camera's secret was lost, remove the \

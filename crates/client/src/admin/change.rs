@@ -10,14 +10,14 @@ use crate::error::Error;
 use crate::fault::Effect;
 
 impl Client {
-    /// `advise` adds the next step to an error.
+    /// `with_advice` adds the next step to an error.
     pub(super) async fn send_change<Q: Clone, A>(
         &self,
-        advise: fn(Error) -> Error,
+        with_advice: fn(Error) -> Error,
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
-        let retry = Retry::of_write(&self.pool, self.options.timeout);
-        retry.send(Effect::Possible, Retry::attempt_bound, request, call).await.map_err(advise)
+        let retry = Retry::for_write(&self.pool, self.options.timeout);
+        retry.send(Effect::Possible, Retry::attempt_deadline, request, call).await.map_err(with_advice)
     }
 }

@@ -17,7 +17,7 @@ impl Client {
         name: &str,
     ) -> Result<v1::NewTokenResponse, Error> {
         let request = v1::NewNamedTokenRequest { token: Some(token), name: name.into() };
-        self.administer(Effect::Possible, request, async |node, request| {
+        self.send_admin(Effect::Possible, request, async |node, request| {
             node.logins().new_named_token(request).await
         })
         .await
@@ -25,7 +25,7 @@ impl Client {
 
     /// All logins, including revoked ones, the oldest first.
     pub async fn list_logins(&self) -> Result<Vec<v1::Login>, Error> {
-        let listed = self.administer(Effect::None, v1::ListLoginsRequest {}, async |node, request| {
+        let listed = self.send_admin(Effect::None, v1::ListLoginsRequest {}, async |node, request| {
             node.logins().list_logins(request).await
         });
         listed.await.map(|listed| listed.logins)
@@ -33,7 +33,7 @@ impl Client {
 
     /// Revokes a login and the token that it was made with. Returns whether there is such a login.
     pub async fn revoke_login(&self, id: u64) -> Result<bool, Error> {
-        let done = self.administer(Effect::None, v1::RevokeLoginRequest { id }, async |node, request| {
+        let done = self.send_admin(Effect::None, v1::RevokeLoginRequest { id }, async |node, request| {
             node.logins().revoke_login(request).await
         });
         let is_own = self.options.login.as_ref().is_some_and(|login| login.id() == Some(id));
@@ -45,7 +45,7 @@ impl Client {
 
     /// Revokes this client's own login, unless it is revoked already.
     pub async fn log_out(&self) -> Result<(), Error> {
-        let done = self.administer(Effect::None, v1::LogOutRequest {}, async |node, request| {
+        let done = self.send_admin(Effect::None, v1::LogOutRequest {}, async |node, request| {
             node.logins().log_out(request).await
         });
         match done.await {
@@ -57,7 +57,7 @@ impl Client {
 
     /// What the cluster knows of this client's login.
     pub async fn who_am_i(&self) -> Result<v1::WhoAmIResponse, Error> {
-        self.administer(Effect::None, v1::WhoAmIRequest {}, async |node, request| {
+        self.send_admin(Effect::None, v1::WhoAmIRequest {}, async |node, request| {
             node.logins().who_am_i(request).await
         })
         .await
@@ -65,9 +65,9 @@ impl Client {
 
     /// Adds the logins and revocations of a backup. No revocation is taken back.
     pub async fn restore_logins(&self, logins: &[v1::Login]) -> Result<(), Error> {
-        for some in logins.chunks(RESTORED_AT_ONCE) {
-            let request = v1::RestoreLoginsRequest { logins: some.to_vec() };
-            self.administer(Effect::None, request, async |node, request| {
+        for batch in logins.chunks(RESTORED_AT_ONCE) {
+            let request = v1::RestoreLoginsRequest { logins: batch.to_vec() };
+            self.send_admin(Effect::None, request, async |node, request| {
                 node.logins().restore_logins(request).await
             })
             .await?;

@@ -76,13 +76,13 @@ impl Client {
     /// Changes the membership. Returns once the change is committed, which may be before it is complete.
     pub async fn change_member(&self, change: &Change) -> Result<Changed, Error> {
         let request = v1::ChangeMemberRequest { change: Some(to_wire(change)) };
-        let mut retry = Retry::of_operator(&self.pool, self.options.timeout);
+        let mut retry = Retry::for_admin(&self.pool, self.options.timeout);
         loop {
-            let node = retry.next().await?;
+            let node = retry.next_node().await?;
             let call = async { node.admin().change_member(request.clone()).await };
-            match attempt(retry.bound(), Effect::Possible, call).await.and_then(changed) {
-                Ok(changed) => return Ok(self.led(&node.peer, changed)),
-                Err(fault) => retry.failed(&node, fault).await?,
+            match attempt(retry.deadline(), Effect::Possible, call).await.and_then(parse_change) {
+                Ok(changed) => return Ok(self.remember_leader(&node.peer, changed)),
+                Err(fault) => retry.record_failure(&node, fault).await?,
             }
         }
     }
@@ -91,34 +91,34 @@ impl Client {
     /// the voter that was asked to stand for election, possibly before it leads.
     pub async fn transfer_leader(&self, to: Option<u64>) -> Result<u64, Error> {
         let request = v1::TransferLeaderRequest { node_id: to.unwrap_or(0) };
-        let asked = self.administer(Effect::Possible, request, async |node, request| {
+        let response = self.send_admin(Effect::Possible, request, async |node, request| {
             node.admin().transfer_leader(request).await
         });
-        asked.await.map(|asked| asked.node_id)
+        response.await.map(|response| response.node_id)
     }
 
     /// Asks the node at one of these addresses, and no other node, to compact its log.
     pub async fn compact(&self, addresses: &[String]) -> Result<Compacted, Error> {
-        let bound = Instant::now() + self.options.timeout;
-        let node = self.node_at(addresses, bound).await?;
+        let deadline = Instant::now() + self.options.timeout;
+        let node = self.node_at(addresses, deadline).await?;
         let call = async { node.admin().compact(v1::CompactRequest {}).await };
         // Compacting twice has the same effect as compacting once.
-        match attempt(bound, Effect::None, call).await {
+        match attempt(deadline, Effect::None, call).await {
             Ok(response) => {
                 Ok(Compacted { mark_index: response.mark_index, freed_entries: response.freed_entries })
             }
             Err(fault) => {
-                self.pool.forget(&node).await;
+                self.pool.disconnect(&node).await;
                 Err(explain::refusal(&node.peer, &fault))
             }
         }
     }
 
     /// A connection to the node at one of these addresses.
-    pub(crate) async fn node_at(&self, addresses: &[String], bound: Instant) -> Result<Arc<Node>, Error> {
+    pub(crate) async fn node_at(&self, addresses: &[String], deadline: Instant) -> Result<Arc<Node>, Error> {
         let mut last = Error::new(Kind::NotExecuted, "no address of it is known", "name it with --addr HOST");
         for peer in addresses.iter().filter_map(|address| address.parse::<Peer>().ok()) {
-            let left = bound.saturating_duration_since(Instant::now());
+            let left = deadline.saturating_duration_since(Instant::now());
             let why = match timeout(left, self.pool.dial(&peer, 0)).await {
                 Ok(Ok(node)) => return Ok(node),
                 Ok(Err(failure)) => failure.to_string(),
@@ -149,7 +149,7 @@ fn to_wire(change: &Change) -> WireChange {
 
 /// Reads the answer to a change. An answer that cannot be read may mean "done", so the outcome is then
 /// unknown.
-fn changed(response: v1::ChangeMemberResponse) -> Result<Changed, Fault> {
+fn parse_change(response: v1::ChangeMemberResponse) -> Result<Changed, Fault> {
     let stage = match response.stage() {
         ChangeStage::Done => Stage::Done,
         ChangeStage::Unchanged => Stage::Unchanged,

@@ -11,39 +11,44 @@ use crate::fault::Effect;
 impl Client {
     /// The mirrors whose files this user may read.
     pub async fn list_mirrors(&self) -> Result<Vec<v1::Mirror>, Error> {
-        let listed = Retry::of_operator(&self.pool, self.options.timeout).send(
+        let listed = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
-            Retry::attempt_bound,
+            Retry::attempt_deadline,
             v1::ListMirrorsRequest {},
             async |node, request| node.mirrors().list_mirrors(request).await,
         );
-        listed.await.map(|listed| listed.mirrors).map_err(advise)
+        listed.await.map(|listed| listed.mirrors).map_err(with_advice)
     }
 
     /// Records a mirror. One of this name keeps its position only if the fingerprint is the same.
+    #[doc(hidden)]
     pub async fn start_mirror(&self, settings: v1::MirrorSettings) -> Result<(), Error> {
         let request = v1::StartMirrorRequest { settings: Some(settings) };
-        self.send_change(advise, request, async |node, request| node.mirrors().start_mirror(request).await)
-            .await
-            .map(drop)
+        self.send_change(with_advice, request, async |node, request| {
+            node.mirrors().start_mirror(request).await
+        })
+        .await
+        .map(drop)
     }
 
     /// One page of the files below `prefix` that got their keys at these revisions, from their end.
+    #[doc(hidden)]
     pub async fn list_written_files(
         &self,
         prefix: &[u8],
         revisions: v1::Revisions,
     ) -> Result<v1::ListWrittenFilesResponse, Error> {
-        let listed = Retry::of_operator(&self.pool, self.options.timeout).send(
+        let listed = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
-            Retry::attempt_bound,
+            Retry::attempt_deadline,
             v1::ListWrittenFilesRequest { prefix: prefix.to_vec().into(), revisions: Some(revisions) },
             async |node, request| node.mirrors().list_written_files(request).await,
         );
-        listed.await.map_err(advise)
+        listed.await.map_err(with_advice)
     }
 
     /// Fails if the mirror was removed, or has another fingerprint.
+    #[doc(hidden)]
     pub async fn save_mirror(
         &self,
         name: &str,
@@ -51,28 +56,34 @@ impl Client {
         position: v1::MirrorPosition,
     ) -> Result<(), Error> {
         let request = v1::SaveMirrorRequest { name: name.into(), fingerprint, position: Some(position) };
-        self.send_change(advise, request, async |node, request| node.mirrors().save_mirror(request).await)
-            .await
-            .map(drop)
+        self.send_change(with_advice, request, async |node, request| {
+            node.mirrors().save_mirror(request).await
+        })
+        .await
+        .map(drop)
     }
 
     /// Records what a check has found. Fails if the stored proof is not the expected one. It needs feature level 9.
+    #[doc(hidden)]
     pub async fn prove_mirror(&self, request: v1::ProveMirrorRequest) -> Result<(), Error> {
-        self.send_change(advise, request, async |node, request| node.mirrors().prove_mirror(request).await)
-            .await
-            .map(drop)
+        self.send_change(with_advice, request, async |node, request| {
+            node.mirrors().prove_mirror(request).await
+        })
+        .await
+        .map(drop)
     }
 
     /// Returns whether the last attempt found it. Fails while it has a worker.
     pub async fn remove_mirror(&self, name: &str) -> Result<bool, Error> {
         let request = v1::RemoveMirrorRequest { name: name.into() };
-        let done = self
-            .send_change(advise, request, async |node, request| node.mirrors().remove_mirror(request).await);
+        let done = self.send_change(with_advice, request, async |node, request| {
+            node.mirrors().remove_mirror(request).await
+        });
         done.await.map(|done| done.removed)
     }
 }
 
-fn advise(error: Error) -> Error {
+fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => "run the command again, which is safe",
         (_, Reason::Busy | Reason::ProtocolVersion) => {

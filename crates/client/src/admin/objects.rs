@@ -37,50 +37,58 @@ impl Client {
         with_trash: bool,
     ) -> Result<v1::CreateBucketResponse, Error> {
         let request = v1::CreateBucketRequest { name: name.into(), with_trash };
-        self.manage(Effect::None, request, async |node, request| node.objects().create_bucket(request).await)
-            .await
+        self.send_objects_request(Effect::None, request, async |node, request| {
+            node.objects().create_bucket(request).await
+        })
+        .await
     }
 
     /// The buckets with keys that this user may read.
     pub async fn list_buckets(&self) -> Result<Vec<v1::Bucket>, Error> {
-        let found = self.manage(Effect::None, v1::ListBucketsRequest {}, async |node, request| {
-            node.objects().list_buckets(request).await
-        });
+        let found =
+            self.send_objects_request(Effect::None, v1::ListBucketsRequest {}, async |node, request| {
+                node.objects().list_buckets(request).await
+            });
         found.await.map(|found| found.buckets)
     }
 
     /// Sets all rules of a bucket. Returns whether they changed.
     pub async fn set_bucket(&self, name: &str, rules: v1::BucketRules) -> Result<bool, Error> {
         let request = v1::SetBucketRequest { name: name.into(), rules: Some(rules) };
-        let done = self
-            .manage(Effect::None, request, async |node, request| node.objects().set_bucket(request).await);
+        let done = self.send_objects_request(Effect::None, request, async |node, request| {
+            node.objects().set_bucket(request).await
+        });
         done.await.map(|done| done.changed)
     }
 
     /// Makes a link that logs a browser in. `key_id`: the access key whose rights it gives, or nothing.
     pub async fn new_link(&self, key_id: &str) -> Result<v1::NewLinkResponse, Error> {
         let request = v1::NewLinkRequest { key_id: key_id.into() };
-        self.manage(Effect::None, request, async |node, request| node.page().new_link(request).await).await
+        self.send_objects_request(Effect::None, request, async |node, request| {
+            node.page().new_link(request).await
+        })
+        .await
     }
 
     /// Deletes a bucket, which must have no keys. Returns whether there was one.
     pub async fn delete_bucket(&self, name: &str) -> Result<bool, Error> {
         let request = v1::DeleteBucketRequest { name: name.into() };
-        let done = self
-            .manage(Effect::None, request, async |node, request| node.objects().delete_bucket(request).await);
+        let done = self.send_objects_request(Effect::None, request, async |node, request| {
+            node.objects().delete_bucket(request).await
+        });
         done.await.map(|done| done.deleted)
     }
 
     /// Makes an access key. If the answer is lost, so is the secret, because this request is not repeated.
     pub async fn new_access_key(&self, request: v1::NewAccessKeyRequest) -> Result<NewAccessKey, Error> {
-        let made = self.manage(Effect::Possible, request, async |node, request| {
+        let made = self.send_objects_request(Effect::Possible, request, async |node, request| {
             node.objects().new_access_key(request).await
         });
         match made.await? {
             v1::NewAccessKeyResponse { key: Some(key), secret, addresses } => {
                 Ok(NewAccessKey { key, secret, addresses })
             }
-            _ => Err(advise(Error::new(Kind::Unknown, "the answer has no access key", ""))),
+            _ => Err(with_advice(Error::new(Kind::Unknown, "the answer has no access key", ""))),
         }
     }
 
@@ -90,9 +98,10 @@ impl Client {
 
     /// The access keys, and from feature level 7 on their last use and their rotations.
     pub async fn list_access_keys_with_activity(&self) -> Result<v1::ListAccessKeysResponse, Error> {
-        let found = self.manage(Effect::None, v1::ListAccessKeysRequest {}, async |node, request| {
-            node.objects().list_access_keys(request).await
-        });
+        let found =
+            self.send_objects_request(Effect::None, v1::ListAccessKeysRequest {}, async |node, request| {
+                node.objects().list_access_keys(request).await
+            });
         found.await
     }
 
@@ -108,7 +117,7 @@ impl Client {
             Error::new(Kind::NotExecuted, format!("no random numbers: {error}"), "try again")
         })?;
         let request = v1::RotateAccessKeyRequest { id: id.into(), rotations, request_id: request_id.max(1) };
-        let advise = |error: Error| {
+        let with_advice = |error: Error| {
             let next = match (error.kind, error.reason) {
                 (Kind::Unknown, _) => "the old secret may have stopped working; rotate the key again",
                 (_, Reason::Busy | Reason::ProtocolVersion) => {
@@ -119,7 +128,7 @@ impl Client {
             };
             Error { next: next.into(), ..error }
         };
-        self.send_change(advise, request, async |node, request| {
+        self.send_change(with_advice, request, async |node, request| {
             node.objects().rotate_access_key(request).await
         })
         .await
@@ -128,7 +137,7 @@ impl Client {
     /// Revokes the access key with this id. Returns whether there was one.
     pub async fn revoke_access_key(&self, id: &str) -> Result<bool, Error> {
         let request = v1::RevokeAccessKeyRequest { id: id.into() };
-        let done = self.manage(Effect::None, request, async |node, request| {
+        let done = self.send_objects_request(Effect::None, request, async |node, request| {
             node.objects().revoke_access_key(request).await
         });
         done.await.map(|done| done.revoked)
@@ -141,9 +150,10 @@ impl Client {
 
     /// The [root](Client::http_authority), and whether it may have been replaced.
     pub async fn http_authority_response(&self) -> Result<v1::GetHttpAuthorityResponse, Error> {
-        let found = self.manage(Effect::None, v1::GetHttpAuthorityRequest {}, async |node, request| {
-            node.objects().get_http_authority(request).await
-        });
+        let found =
+            self.send_objects_request(Effect::None, v1::GetHttpAuthorityRequest {}, async |node, request| {
+                node.objects().get_http_authority(request).await
+            });
         found.await
     }
 
@@ -152,7 +162,7 @@ impl Client {
     /// was replaced before. Needs feature level 6.
     pub async fn rotate_http_authority(&self, old: Bytes) -> Result<bool, Error> {
         let request = v1::RotateHttpAuthorityRequest { old_certificate: old };
-        let done = self.manage(Effect::Possible, request, async |node, request| {
+        let done = self.send_objects_request(Effect::Possible, request, async |node, request| {
             node.objects().rotate_http_authority(request).await
         });
         done.await.map(|done| done.rotated).map_err(|error| match error.kind {
@@ -163,18 +173,18 @@ impl Client {
         })
     }
 
-    async fn manage<Q: Clone, A>(
+    async fn send_objects_request<Q: Clone, A>(
         &self,
         effect: Effect,
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
-        self.administer(effect, request, call).await.map_err(advise)
+        self.send_admin(effect, request, call).await.map_err(with_advice)
     }
 }
 
 /// The advice for other requests of an operator is about the membership.
-fn advise(error: Error) -> Error {
+fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => {
             "`rusty-kv key list` shows whether there is a new access key. Nobody has its secret: revoke it, \

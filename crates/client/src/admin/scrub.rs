@@ -11,15 +11,15 @@ use crate::fault::{Effect, Fault};
 
 impl Client {
     /// Asks the node at one of these addresses to read all its blobs and to replace damaged ones. Calls
-    /// `seen` with each progress report, and returns the last answer. It may take hours;
+    /// `on_progress` with each progress report, and returns the last answer. It may take hours;
     /// [`Options::stall`](crate::Options::stall) limits the time between two answers.
     pub async fn scrub(
         &self,
         addresses: &[String],
-        mut seen: impl FnMut(&ScrubNowResponse),
+        mut on_progress: impl FnMut(&ScrubNowResponse),
     ) -> Result<ScrubNowResponse, Error> {
-        let bound = Instant::now() + self.options.timeout;
-        let node = self.node_at(addresses, bound).await?;
+        let deadline = Instant::now() + self.options.timeout;
+        let node = self.node_at(addresses, deadline).await?;
         let failed = |fault: Fault| match (fault.outcome, fault.reason) {
             (Outcome::Rejected, Reason::ProtocolVersion) => {
                 let message = format!("{}: its version cannot verify files on request", node.peer);
@@ -29,20 +29,20 @@ impl Client {
             _ => explain::refusal(&node.peer, &fault),
         };
         let mut scrub = node.scrub();
-        let asked = attempt(bound, Effect::None, scrub.scrub_now(ScrubNowRequest {})).await;
-        let mut answers = match asked {
+        let started = attempt(deadline, Effect::None, scrub.scrub_now(ScrubNowRequest {})).await;
+        let mut answers = match started {
             Ok(answers) => answers,
             Err(fault) => {
-                self.pool.forget(&node).await;
+                self.pool.disconnect(&node).await;
                 return Err(failed(fault));
             }
         };
         loop {
-            let bound = Instant::now() + self.options.stall;
-            let Some(answer) = next_message(bound, &mut answers).await.map_err(failed)? else {
+            let deadline = Instant::now() + self.options.stall;
+            let Some(answer) = next_message(deadline, &mut answers).await.map_err(failed)? else {
                 return Err(failed(Fault::silent(Effect::None, "it stopped before it was done")));
             };
-            seen(&answer);
+            on_progress(&answer);
             if answer.done {
                 return Ok(answer);
             }

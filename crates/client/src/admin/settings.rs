@@ -12,17 +12,17 @@ impl Client {
     /// an admin and feature level 9, and can be repeated.
     pub async fn set_settings(&self, request: v1::SetSettingsRequest) -> Result<(), Error> {
         // The boards' checks take longer than an ordinary attempt may.
-        let sent = Retry::of_write(&self.pool, self.options.timeout).send(
+        let sent = Retry::for_write(&self.pool, self.options.timeout).send(
             Effect::Possible,
-            Retry::bound,
+            Retry::deadline,
             request,
             async |node, request| node.settings().set_settings(request).await,
         );
-        sent.await.map(drop).map_err(advise)
+        sent.await.map(drop).map_err(with_advice)
     }
 }
 
-fn advise(error: Error) -> Error {
+fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => "run the command again, which is safe",
         (_, Reason::Busy | Reason::ProtocolVersion) => {

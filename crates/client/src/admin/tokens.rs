@@ -17,14 +17,14 @@ use crate::fault::Effect;
 impl Client {
     /// Makes a token. If the answer is lost, so is the token, because this request is not repeated.
     pub async fn new_token(&self, request: v1::NewTokenRequest) -> Result<v1::NewTokenResponse, Error> {
-        self.administer(Effect::Possible, request, async |node, request| {
+        self.send_admin(Effect::Possible, request, async |node, request| {
             node.trust().new_token(request).await
         })
         .await
     }
 
     pub async fn list_tokens(&self) -> Result<v1::ListTokensResponse, Error> {
-        self.administer(Effect::None, v1::ListTokensRequest {}, async |node, request| {
+        self.send_admin(Effect::None, v1::ListTokensRequest {}, async |node, request| {
             node.trust().list_tokens(request).await
         })
         .await
@@ -33,7 +33,7 @@ impl Client {
     /// Revokes the token with this id. Returns whether there was one.
     pub async fn revoke_token(&self, id: u64) -> Result<bool, Error> {
         let request = v1::RevokeTokenRequest { id: id.to_be_bytes().to_vec().into() };
-        let done = self.administer(Effect::None, request, async |node, request| {
+        let done = self.send_admin(Effect::None, request, async |node, request| {
             node.trust().revoke_token(request).await
         });
         done.await.map(|done| done.revoked)
@@ -45,23 +45,23 @@ impl Client {
         step: v1::RotationStep,
     ) -> Result<v1::RotateAuthorityResponse, Error> {
         let request = v1::RotateAuthorityRequest { step: step.into() };
-        self.administer(Effect::None, request, async |node, request| {
+        self.send_admin(Effect::None, request, async |node, request| {
             node.trust().rotate_authority(request).await
         })
         .await
     }
 
     /// Sends a request until there is an answer, or until `effect` forbids another attempt.
-    pub(crate) async fn administer<Q: Clone, A>(
+    pub(crate) async fn send_admin<Q: Clone, A>(
         &self,
         effect: Effect,
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
-        let bound = match effect {
-            Effect::None => Retry::attempt_bound,
-            Effect::Possible => Retry::bound,
+        let deadline = match effect {
+            Effect::None => Retry::attempt_deadline,
+            Effect::Possible => Retry::deadline,
         };
-        Retry::of_operator(&self.pool, self.options.timeout).send(effect, bound, request, call).await
+        Retry::for_admin(&self.pool, self.options.timeout).send(effect, deadline, request, call).await
     }
 }

@@ -24,12 +24,12 @@ pub use snapshot::{Snapshot, SnapshotError};
 
 impl Client {
     /// Sends a request that can be repeated until a node carries it out.
-    async fn repeat<Q: Clone, A>(
+    async fn send_idempotent<Q: Clone, A>(
         &self,
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
         let retry = Retry::new(&self.pool, self.options.stall);
-        retry.send(Effect::None, Retry::bound, request, call).await
+        retry.send(Effect::None, Retry::deadline, request, call).await
     }
 }

@@ -17,7 +17,7 @@ use crate::client::Client;
 use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::fault::{Effect, Fault};
-use crate::transfer::source::fill;
+use crate::transfer::source::read_up_to;
 use crate::{CHUNK_BYTES, Progress};
 
 /// Chunks buffered between the file and the connection.
@@ -26,8 +26,9 @@ const CHUNKS_IN_FLIGHT: usize = 4;
 impl Client {
     /// Writes keys as they were, at most 64. The results have the order of the records.
     pub async fn restore_keys(&self, request: v1::RestoreKeysRequest) -> Result<Vec<RestoreResult>, Error> {
-        let answer =
-            self.repeat(request, async |node, request| node.backup().restore_keys(request).await).await?;
+        let answer = self
+            .send_idempotent(request, async |node, request| node.backup().restore_keys(request).await)
+            .await?;
         Ok(answer.results().collect())
     }
 
@@ -38,7 +39,7 @@ impl Client {
     ) -> Result<Vec<RestoreResult>, Error> {
         let request = v1::RestoreAccessKeysRequest { keys };
         let answer = self
-            .repeat(request, async |node, request| node.backup().restore_access_keys(request).await)
+            .send_idempotent(request, async |node, request| node.backup().restore_access_keys(request).await)
             .await?;
         Ok(answer.results().collect())
     }
@@ -46,15 +47,18 @@ impl Client {
     /// Gives a bucket its CORS rules. Other rules that it has are kept unless `overwrite`. Needs feature level 6.
     pub async fn restore_cors(&self, cors: v1::BucketCors, overwrite: bool) -> Result<RestoreResult, Error> {
         let request = v1::RestoreCorsRequest { cors: Some(cors), overwrite };
-        let answer =
-            self.repeat(request, async |node, request| node.backup().restore_cors(request).await).await?;
+        let answer = self
+            .send_idempotent(request, async |node, request| node.backup().restore_cors(request).await)
+            .await?;
         Ok(answer.result())
     }
 
     /// Makes the fences of all locks that are taken from now on larger than `floor`. Needs feature level 5.
     pub async fn raise_fence(&self, floor: u64) -> Result<(), Error> {
         let request = v1::RaiseFenceRequest { floor };
-        self.repeat(request, async |node, request| node.backup().raise_fence(request).await).await.map(drop)
+        self.send_idempotent(request, async |node, request| node.backup().raise_fence(request).await)
+            .await
+            .map(drop)
     }
 
     /// Writes a key whose large value is in a file.
@@ -67,11 +71,11 @@ impl Client {
         let mut retry = Retry::new(&self.pool, self.options.stall);
         let mut furthest = 0;
         loop {
-            let node = retry.next().await?;
+            let node = retry.next_node().await?;
             let opened = File::open(file).await.map_err(|error| unreadable(file, error))?;
             let (parts, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
-            let (moved, mut moves) = watch::channel(0);
-            let feeding = tokio::spawn(feed(opened, header.clone(), parts, moved));
+            let (sent_bytes, mut sent_updates) = watch::channel(0);
+            let sending = tokio::spawn(send_parts(opened, header.clone(), parts, sent_bytes));
             let mut backup = node.backup();
             let mut call = std::pin::pin!(backup.restore_value(ReceiverStream::new(queue)));
             let answer = loop {
@@ -79,15 +83,15 @@ impl Client {
                     answer = &mut call => {
                         break answer.map_err(|status| Fault::of(&status, Effect::None));
                     }
-                    () = sleep_until(retry.bound()) => break Err(Fault::timed_out(Effect::None)),
-                    Ok(()) = moves.changed() => {
-                        let moved = *moves.borrow_and_update();
+                    () = sleep_until(retry.deadline()) => break Err(Fault::timed_out(Effect::None)),
+                    Ok(()) = sent_updates.changed() => {
+                        let sent_bytes = *sent_updates.borrow_and_update();
                         // Only what no attempt has sent before is progress.
-                        if moved > furthest {
-                            furthest = moved;
+                        if sent_bytes > furthest {
+                            furthest = sent_bytes;
                             retry.extend(self.options.stall);
                         }
-                        progress(moved, None);
+                        progress(sent_bytes, None);
                     }
                 }
             };
@@ -95,12 +99,12 @@ impl Client {
                 Ok(answer) => return Ok(answer.into_inner().result()),
                 Err(fault) => {
                     // If the file could not be read, the node got too few bytes and says so.
-                    if feeding.is_finished()
-                        && let Ok(Err(error)) = feeding.await
+                    if sending.is_finished()
+                        && let Ok(Err(error)) = sending.await
                     {
                         return Err(unreadable(file, error));
                     }
-                    retry.failed(&node, fault).await?;
+                    retry.record_failure(&node, fault).await?;
                 }
             }
         }
@@ -108,23 +112,23 @@ impl Client {
 }
 
 /// Hands all parts of a value to the connection. Ends early if that takes no more.
-async fn feed(
+async fn send_parts(
     mut file: File,
     header: Header,
     parts: mpsc::Sender<v1::RestoreValueRequest>,
-    moved: watch::Sender<u64>,
+    sent_bytes: watch::Sender<u64>,
 ) -> io::Result<()> {
     let part = |part| v1::RestoreValueRequest { part: Some(part) };
     if parts.send(part(Part::Header(header))).await.is_err() {
         return Ok(());
     }
     loop {
-        let chunk = fill(&mut file, CHUNK_BYTES).await?;
+        let chunk = read_up_to(&mut file, CHUNK_BYTES).await?;
         let bytes = chunk.len() as u64;
         if chunk.is_empty() || parts.send(part(Part::Chunk(chunk))).await.is_err() {
             return Ok(());
         }
-        moved.send_modify(|moved| *moved += bytes);
+        sent_bytes.send_modify(|sent_bytes| *sent_bytes += bytes);
     }
 }
 

@@ -25,6 +25,7 @@ impl<'a, R> SavedValue<'a, R> {
 impl Sink<'_> {
     /// Writes a value of a backup. Fails with [`Kind::Verification`] if its blob cannot be read or has other
     /// bytes. A file then stays as it was.
+    #[doc(hidden)]
     pub async fn write_saved(
         &mut self,
         value: SavedValue<'_, impl AsyncRead + Unpin>,

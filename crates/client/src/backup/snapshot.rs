@@ -24,7 +24,7 @@ use crate::{Progress, explain};
 const PAGE_MAX_BYTES: usize = 16 << 20;
 /// Maximum number of times that the transfer of one value is resumed after a transient failure.
 const INTERRUPTIONS_MAX: u32 = 20;
-const PAUSE_MS: u64 = 500;
+const RESUME_PAUSE: Duration = Duration::from_millis(500);
 
 /// A consistent view of the whole state. The node keeps it until this is dropped.
 pub struct Snapshot {
@@ -48,13 +48,13 @@ pub enum SnapshotError {
 }
 
 /// Why a transfer ended early.
-enum Ended {
+enum AttemptError {
     Fault(Fault),
     Local(Error),
 }
 
 /// The progress of a large value's download.
-struct TransferState {
+struct DownloadProgress {
     offset: u64,
     hasher: blake3::Hasher,
 }
@@ -64,10 +64,10 @@ impl Client {
     pub async fn freeze(&self) -> Result<Snapshot, Error> {
         let mut retry = Retry::new(&self.pool, self.options.stall);
         loop {
-            let node = retry.next().await?;
-            match begin(&node, retry.bound()).await {
+            let node = retry.next_node().await?;
+            match open_snapshot(&node, retry.deadline()).await {
                 Ok((head, _stream)) => return Ok(Snapshot { client: self.clone(), node, head, _stream }),
-                Err(fault) => retry.failed(&node, fault).await?,
+                Err(fault) => retry.record_failure(&node, fault).await?,
             }
         }
     }
@@ -76,12 +76,12 @@ impl Client {
     pub async fn freeze_avoiding(&self, avoided: &[u64]) -> Result<Snapshot, Error> {
         let candidates = if avoided.is_empty() { Vec::new() } else { self.pool.candidates() };
         for peer in candidates {
-            if let Ok(node) = self.pool.dial(&peer, self.pool.lane()).await
+            if let Ok(node) = self.pool.dial(&peer, self.pool.next_lane()).await
                 && !avoided.contains(&node.identity.node_id)
             {
-                match begin(&node, Instant::now() + self.options.stall).await {
+                match open_snapshot(&node, Instant::now() + self.options.stall).await {
                     Ok((head, _stream)) => return Ok(Snapshot { client: self.clone(), node, head, _stream }),
-                    Err(fault) if fault.broken => self.pool.forget(&node).await,
+                    Err(fault) if fault.broken => self.pool.disconnect(&node).await,
                     Err(_) => {}
                 }
             }
@@ -90,8 +90,11 @@ impl Client {
     }
 
     /// Tells the cluster which backups of a directory are protected. Returns false if it is too old to record that.
+    #[doc(hidden)]
     pub async fn report_protected(&self, request: v1::ReportProtectedRequest) -> Result<bool, Error> {
-        match self.repeat(request, async |node, request| node.backup().report_protected(request).await).await
+        match self
+            .send_idempotent(request, async |node, request| node.backup().report_protected(request).await)
+            .await
         {
             Err(error) if error.reason == Reason::ProtocolVersion => Ok(false),
             response => Ok(response?.recorded),
@@ -99,26 +102,27 @@ impl Client {
     }
 
     /// Records in the cluster that a backup of all keys is complete.
+    #[doc(hidden)]
     pub async fn complete_backup(&self, request: v1::CompleteBackupRequest) -> Result<(), Error> {
-        self.repeat(request, async |node, request| node.backup().complete_backup(request).await)
+        self.send_idempotent(request, async |node, request| node.backup().complete_backup(request).await)
             .await
             .map(drop)
     }
 }
 
-async fn begin(
+async fn open_snapshot(
     node: &Node,
-    bound: Instant,
+    deadline: Instant,
 ) -> Result<(v1::FreezeResponse, Streaming<v1::FreezeResponse>), Fault> {
     let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
-    first_message(bound, attempt(bound, Effect::None, backup.freeze(v1::FreezeRequest {})).await?).await
+    first_message(deadline, attempt(deadline, Effect::None, backup.freeze(v1::FreezeRequest {})).await?).await
 }
 
 async fn first_message(
-    bound: Instant,
+    deadline: Instant,
     mut stream: Streaming<v1::FreezeResponse>,
 ) -> Result<(v1::FreezeResponse, Streaming<v1::FreezeResponse>), Fault> {
-    match next_message(bound, &mut stream).await? {
+    match next_message(deadline, &mut stream).await? {
         Some(head) => Ok((head, stream)),
         None => Err(Fault::silent(Effect::None, "the snapshot stream ended before its first message")),
     }
@@ -144,16 +148,16 @@ impl Snapshot {
                 Error::new(Kind::Rejected, message, "leave out --cluster").because(Reason::OtherCluster)
             );
         }
-        let bound = Instant::now() + options.stall;
+        let deadline = Instant::now() + options.stall;
         let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
-        let begun = async {
+        let opening = async {
             first_message(
-                bound,
-                attempt(bound, Effect::None, backup.freeze_stale(v1::FreezeRequest {})).await?,
+                deadline,
+                attempt(deadline, Effect::None, backup.freeze_stale(v1::FreezeRequest {})).await?,
             )
             .await
         };
-        let (head, _stream) = begun.await.map_err(|fault| {
+        let (head, _stream) = opening.await.map_err(|fault| {
             let error = explain::refusal(&node.peer, &fault);
             match fault.reason {
                 Reason::ProtocolVersion => Error {
@@ -213,7 +217,7 @@ impl Snapshot {
             after: after.clone(),
         };
         let mut backup = self.node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
-        match attempt(self.bound(), Effect::None, backup.read_keys(request)).await {
+        match attempt(self.deadline(), Effect::None, backup.read_keys(request)).await {
             Ok(page) if page.records.first().is_none_or(|first| first.key > *after) => Ok(page.records),
             Ok(_) => Err(self.classify(Fault::not_understood("keys out of order")).await),
             Err(fault) => Err(self.classify(fault).await),
@@ -227,7 +231,7 @@ impl Snapshot {
         sink: &mut Sink<'_>,
         progress: Progress<'_>,
     ) -> Result<(), SnapshotError> {
-        let mut state = TransferState { offset: 0, hasher: blake3::Hasher::new() };
+        let mut state = DownloadProgress { offset: 0, hasher: blake3::Hasher::new() };
         let mut interruptions = 0;
         loop {
             let fault = match self.stream(record, &mut state, sink, progress).await {
@@ -238,8 +242,8 @@ impl Snapshot {
                     reason: Reason::HashMismatch,
                     ..Fault::silent(Effect::None, "the bytes received do not have their hash")
                 },
-                Err(Ended::Local(error)) => return Err(SnapshotError::Final(error)),
-                Err(Ended::Fault(fault)) => fault,
+                Err(AttemptError::Local(error)) => return Err(SnapshotError::Final(error)),
+                Err(AttemptError::Fault(fault)) => fault,
             };
             interruptions += 1;
             let is_transient =
@@ -249,53 +253,53 @@ impl Snapshot {
             }
             // By now the node has noticed the damage, and sends another node's copy.
             if fault.reason == Reason::HashMismatch {
-                state = TransferState { offset: 0, hasher: blake3::Hasher::new() };
+                state = DownloadProgress { offset: 0, hasher: blake3::Hasher::new() };
                 if !sink.rewind().await.map_err(SnapshotError::Final)? {
                     return Err(self.classify(fault).await);
                 }
             }
-            sleep(Duration::from_millis(PAUSE_MS)).await;
+            sleep(RESUME_PAUSE).await;
         }
     }
 
     async fn stream(
         &self,
         record: &v1::BackupRecord,
-        state: &mut TransferState,
+        state: &mut DownloadProgress,
         sink: &mut Sink<'_>,
         progress: Progress<'_>,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), AttemptError> {
         let request = v1::ReadValueRequest {
             moment: self.head.moment,
             key: record.key.clone(),
             offset: state.offset,
             local_only: self.head.stale.is_some(),
         };
-        let answer = attempt(self.bound(), Effect::None, self.node.backup().read_value(request)).await;
-        let mut stream = answer.map_err(Ended::Fault)?;
+        let answer = attempt(self.deadline(), Effect::None, self.node.backup().read_value(request)).await;
+        let mut stream = answer.map_err(AttemptError::Fault)?;
         while state.offset < record.size {
-            let part = next_message(self.bound(), &mut stream).await.map_err(Ended::Fault)?;
+            let part = next_message(self.deadline(), &mut stream).await.map_err(AttemptError::Fault)?;
             let Some(v1::ReadValueResponse { chunk }) = part else {
-                return Err(Ended::Fault(Fault::silent(Effect::None, "the stream ended early")));
+                return Err(AttemptError::Fault(Fault::silent(Effect::None, "the stream ended early")));
             };
             state.offset += chunk.len() as u64;
             if state.offset > record.size {
-                return Err(Ended::Fault(Fault::not_understood("more bytes than the value has")));
+                return Err(AttemptError::Fault(Fault::not_understood("more bytes than the value has")));
             }
-            sink.write(&chunk).await.map_err(Ended::Local)?;
+            sink.write(&chunk).await.map_err(AttemptError::Local)?;
             state.hasher.update(&chunk);
             progress(state.offset, Some(record.size));
         }
         Ok(())
     }
 
-    fn bound(&self) -> Instant {
+    fn deadline(&self) -> Instant {
         Instant::now() + self.client.options.stall
     }
 
     async fn classify(&self, fault: Fault) -> SnapshotError {
         if fault.broken {
-            self.client.pool.forget(&self.node).await;
+            self.client.pool.disconnect(&self.node).await;
         }
         let error = explain::refusal(&self.node.peer, &fault);
         match fault.reason {

@@ -18,7 +18,7 @@ use trust::KeyPair;
 use crate::login::admission::log_in_locally;
 use crate::login::file::Login;
 
-const RENEWAL_TIMEOUT_MS: u64 = 1_000;
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct ActiveLogin {
     login: Mutex<Login>,
@@ -37,7 +37,7 @@ impl ActiveLogin {
     /// Replaces root's login after a node has refused it. Returns the new one.
     pub async fn replace_local(&self) -> Option<Login> {
         let old = self.current();
-        let new = log_in_locally(old.socket.as_ref()?, Duration::from_millis(RENEWAL_TIMEOUT_MS)).await;
+        let new = log_in_locally(old.socket.as_ref()?, RENEWAL_TIMEOUT).await;
         // The board may have joined another cluster.
         let new = new.ok().filter(|new| new.cluster_id == old.cluster_id)?;
         *self.login.lock().unwrap() = new.clone();
@@ -55,9 +55,7 @@ impl ActiveLogin {
         let Ok(key) = KeyPair::make() else { return };
         let Ok(csr) = key.csr() else { return };
         let mut node = TrustClient::new(channel.clone());
-        let answer =
-            timeout(Duration::from_millis(RENEWAL_TIMEOUT_MS), node.renew(RenewRequest { csr: csr.into() }))
-                .await;
+        let answer = timeout(RENEWAL_TIMEOUT, node.renew(RenewRequest { csr: csr.into() })).await;
         if let Ok(Ok(answer)) = answer
             && let Ok(new) = old.renewed(answer.into_inner(), &key)
         {

@@ -29,97 +29,98 @@ use crate::fault::{Effect, Fault};
 const CALLS_MAX: usize = 1_024;
 
 /// An open stream. It ends when this is dropped.
-pub struct Calls {
-    shared: Arc<Shared>,
+pub struct CallStream {
+    queue: Arc<CallQueue>,
 }
 
 /// Why a call has no answer.
-pub enum Lost {
+pub enum CallError {
     /// The node does not know this method, and has executed nothing.
     NoSuchMethod,
     Fault(Fault),
 }
 
-struct Shared {
-    state: Mutex<State>,
+/// Passes calls and their answers between the callers and the task that runs the stream.
+struct CallQueue {
+    state: Mutex<QueueState>,
     permits: Semaphore,
 }
 
 #[derive(Default)]
-struct State {
+struct QueueState {
     next_tag: u64,
     /// Requests that the connection has not taken yet, in the order of their tags.
-    queue: VecDeque<CallRequest>,
+    unsent: VecDeque<CallRequest>,
     /// Every call without an answer, by its tag.
     waiting: BTreeMap<u64, oneshot::Sender<Answer>>,
     /// Wakes the connection.
-    connection: Option<Waker>,
+    waker: Option<Waker>,
     /// No further call will be made.
     closed: bool,
-    end: Option<End>,
+    end: Option<StreamEnd>,
 }
 
 /// How a stream ended.
 #[derive(Clone)]
-enum End {
+enum StreamEnd {
     /// The node, or something on the way to it, did not accept the stream.
     Refused(Status),
     /// Calls may have been executed without an answer.
     Broken(String),
 }
 
-impl Calls {
+impl CallStream {
     /// Must be called in a runtime, which runs the stream until it ends.
-    pub fn open(channel: Channel) -> Calls {
-        let shared = Arc::new(Shared { state: Mutex::default(), permits: Semaphore::new(CALLS_MAX) });
-        tokio::spawn(run_stream(shared.clone(), channel));
-        Calls { shared }
+    pub fn open(channel: Channel) -> CallStream {
+        let queue = Arc::new(CallQueue { state: Mutex::default(), permits: Semaphore::new(CALLS_MAX) });
+        tokio::spawn(run_stream(queue.clone(), channel));
+        CallStream { queue }
     }
 
     pub fn has_ended(&self) -> bool {
-        self.shared.state.lock().unwrap().end.is_some()
+        self.queue.state.lock().unwrap().end.is_some()
     }
 
-    pub async fn call(&self, call: Call, effect: Effect, bound: Instant) -> Result<Answer, Lost> {
-        let not_sent = || Lost::Fault(Fault::timed_out(Effect::None));
-        let _permit = match self.shared.permits.try_acquire() {
+    pub async fn call(&self, call: Call, effect: Effect, deadline: Instant) -> Result<Answer, CallError> {
+        let not_sent = || CallError::Fault(Fault::timed_out(Effect::None));
+        let _permit = match self.queue.permits.try_acquire() {
             Ok(permit) => permit,
-            Err(_) => timeout_at(bound, self.shared.permits.acquire())
+            Err(_) => timeout_at(deadline, self.queue.permits.acquire())
                 .await
                 .map_err(|_| not_sent())?
                 .expect("nobody closes it"),
         };
-        let Some(mut waiting) = self.shared.enqueue(call) else {
-            return Err(self.shared.lost(false, effect));
+        let Some(mut waiting) = self.queue.enqueue(call) else {
+            return Err(self.queue.error_after_end(false, effect));
         };
-        match timeout_at(bound, &mut waiting.answer).await {
+        match timeout_at(deadline, &mut waiting.answer).await {
             Ok(Ok(answer)) => {
                 waiting.answered = true;
                 Ok(answer)
             }
-            Ok(Err(_)) => Err(self.shared.lost(waiting.withdraw(), effect)),
-            Err(_) if waiting.withdraw() => Err(Lost::Fault(Fault::timed_out(effect))),
+            Ok(Err(_)) => Err(self.queue.error_after_end(waiting.withdraw(), effect)),
+            Err(_) if waiting.withdraw() => Err(CallError::Fault(Fault::timed_out(effect))),
             Err(_) => Err(not_sent()),
         }
     }
 }
 
-impl Drop for Calls {
+impl Drop for CallStream {
     fn drop(&mut self) {
-        let connection = {
-            let mut state = self.shared.state.lock().unwrap();
+        let waker = {
+            let mut state = self.queue.state.lock().unwrap();
             state.closed = true;
-            state.connection.take()
+            state.waker.take()
         };
-        if let Some(connection) = connection {
-            connection.wake();
+        if let Some(waker) = waker {
+            waker.wake();
         }
     }
 }
 
 /// A call without an answer yet. If it is dropped before it is sent, it is never sent.
 struct PendingCall<'a> {
-    shared: &'a Shared,
+    queue: &'a CallQueue,
     tag: u64,
     answer: oneshot::Receiver<Answer>,
     answered: bool,
@@ -129,13 +130,13 @@ impl PendingCall<'_> {
     /// Withdraws the call and returns whether it had already left. This is one step, so that a call reported
     /// as not sent is not sent a moment later.
     fn withdraw(&self) -> bool {
-        let mut state = self.shared.state.lock().unwrap();
+        let mut state = self.queue.state.lock().unwrap();
         state.waiting.remove(&self.tag);
-        let unsent = state.queue.binary_search_by_key(&self.tag, |request| request.tag);
-        if let Ok(at) = unsent {
-            state.queue.remove(at);
+        let position = state.unsent.binary_search_by_key(&self.tag, |request| request.tag);
+        if let Ok(at) = position {
+            state.unsent.remove(at);
         }
-        unsent.is_err()
+        position.is_err()
     }
 }
 
@@ -147,45 +148,47 @@ impl Drop for PendingCall<'_> {
     }
 }
 
-impl Shared {
+impl CallQueue {
     /// `None` if the stream has ended.
     fn enqueue(&self, call: Call) -> Option<PendingCall<'_>> {
         let (sender, answer) = oneshot::channel();
-        let (tag, connection) = {
+        let (tag, waker) = {
             let mut state = self.state.lock().unwrap();
             if state.end.is_some() {
                 return None;
             }
             let tag = state.next_tag;
             state.next_tag += 1;
-            state.queue.push_back(CallRequest { tag, call: Some(call) });
+            state.unsent.push_back(CallRequest { tag, call: Some(call) });
             state.waiting.insert(tag, sender);
-            (tag, state.connection.take())
+            (tag, state.waker.take())
         };
-        if let Some(connection) = connection {
-            connection.wake();
+        if let Some(waker) = waker {
+            waker.wake();
         }
-        Some(PendingCall { shared: self, tag, answer, answered: false })
+        Some(PendingCall { queue: self, tag, answer, answered: false })
     }
 
     /// What the end of the stream means for a call.
-    fn lost(&self, sent: bool, effect: Effect) -> Lost {
+    fn error_after_end(&self, sent: bool, effect: Effect) -> CallError {
         let effect = if sent { effect } else { Effect::None };
         match &self.state.lock().unwrap().end {
-            Some(End::Refused(status)) if status.code() == Code::Unimplemented => Lost::NoSuchMethod,
-            Some(End::Refused(status)) => Lost::Fault(Fault::of(status, effect)),
-            Some(End::Broken(why)) => Lost::Fault(Fault::silent(effect, why.clone())),
+            Some(StreamEnd::Refused(status)) if status.code() == Code::Unimplemented => {
+                CallError::NoSuchMethod
+            }
+            Some(StreamEnd::Refused(status)) => CallError::Fault(Fault::of(status, effect)),
+            Some(StreamEnd::Broken(why)) => CallError::Fault(Fault::silent(effect, why.clone())),
             None => unreachable!("a call waits as long as its stream is open"),
         }
     }
 
-    fn answered(&self, answers: &mut Vec<CallResponse>) -> Result<(), End> {
+    fn deliver_answers(&self, answers: &mut Vec<CallResponse>) -> Result<(), StreamEnd> {
         let mut state = self.state.lock().unwrap();
         for CallResponse { tag, answer } in answers.drain(..) {
             let never_sent =
-                tag >= state.next_tag || state.queue.front().is_some_and(|first| first.tag <= tag);
-            let (false, Some(answer)) = (never_sent, answer) else {
-                return Err(End::Broken("the node answered a call that was never sent".into()));
+                tag >= state.next_tag || state.unsent.front().is_some_and(|first| first.tag <= tag);
+            let Some(answer) = answer.filter(|_| !never_sent) else {
+                return Err(StreamEnd::Broken("the node answered a call that was never sent".into()));
             };
             if let Some(waiting) = state.waiting.remove(&tag) {
                 // A caller that has given up needs no answer.
@@ -197,22 +200,24 @@ impl Shared {
 }
 
 /// Runs the stream until it ends, and then notifies the waiting calls.
-async fn run_stream(shared: Arc<Shared>, channel: Channel) {
+async fn run_stream(queue: Arc<CallQueue>, channel: Channel) {
     // If the runtime drops this future early, that also ends the stream.
-    let mut guard =
-        EndGuard { shared: shared.clone(), end: End::Broken("the runtime of the connection ended".into()) };
-    let requests = Requests { shared: shared.clone(), has_gathered: false };
+    let mut guard = EndGuard {
+        queue: queue.clone(),
+        end: StreamEnd::Broken("the runtime of the connection ended".into()),
+    };
+    let requests = RequestStream { queue: queue.clone(), has_gathered: false };
     guard.end = match KvClient::new(channel).calls(requests).await {
-        Ok(response) => listen(&shared, response.into_inner()).await,
-        Err(status) => End::Refused(status),
+        Ok(response) => receive_answers(&queue, response.into_inner()).await,
+        Err(status) => StreamEnd::Refused(status),
     };
 }
 
-async fn listen(shared: &Shared, mut responses: Streaming<CallResponse>) -> End {
+async fn receive_answers(queue: &CallQueue, mut responses: Streaming<CallResponse>) -> StreamEnd {
     let mut answers = Vec::new();
     loop {
         let ended = std::future::poll_fn(|cx| take_ready(&mut responses, &mut answers, cx)).await;
-        if let Err(end) = shared.answered(&mut answers) {
+        if let Err(end) = queue.deliver_answers(&mut answers) {
             return end;
         }
         if let Some(end) = ended {
@@ -226,14 +231,16 @@ fn take_ready(
     responses: &mut Streaming<CallResponse>,
     answers: &mut Vec<CallResponse>,
     cx: &mut Context<'_>,
-) -> Poll<Option<End>> {
+) -> Poll<Option<StreamEnd>> {
     while answers.len() < CALLS_MAX {
         match Pin::new(&mut *responses).poll_next(cx) {
             Poll::Ready(Some(Ok(answer))) => answers.push(answer),
             Poll::Ready(Some(Err(status))) => {
-                return Poll::Ready(Some(End::Broken(crate::fault::innermost(&status))));
+                return Poll::Ready(Some(StreamEnd::Broken(crate::fault::root_cause(&status))));
             }
-            Poll::Ready(None) => return Poll::Ready(Some(End::Broken("the node ended the stream".into()))),
+            Poll::Ready(None) => {
+                return Poll::Ready(Some(StreamEnd::Broken("the node ended the stream".into())));
+            }
             Poll::Pending if answers.is_empty() => return Poll::Pending,
             Poll::Pending => break,
         }
@@ -241,14 +248,15 @@ fn take_ready(
     Poll::Ready(None)
 }
 
+/// Records the end of the stream when it is dropped, which fails all waiting calls.
 struct EndGuard {
-    shared: Arc<Shared>,
-    end: End,
+    queue: Arc<CallQueue>,
+    end: StreamEnd,
 }
 
 impl Drop for EndGuard {
     fn drop(&mut self) {
-        let mut state = self.shared.state.lock().unwrap();
+        let mut state = self.queue.state.lock().unwrap();
         state.end = Some(self.end.clone());
         state.waiting.clear();
     }
@@ -258,33 +266,33 @@ impl Drop for EndGuard {
 ///
 /// Several callers often get their answers together, and each then makes its next call. The connection is
 /// woken by the first of these, and lets the others come before it takes any, so that all leave together.
-struct Requests {
-    shared: Arc<Shared>,
+struct RequestStream {
+    queue: Arc<CallQueue>,
     /// Whether other callers have had their turn since the connection was woken.
     has_gathered: bool,
 }
 
-impl Stream for Requests {
+impl Stream for RequestStream {
     type Item = CallRequest;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<CallRequest>> {
-        let Requests { shared, has_gathered } = self.get_mut();
-        let mut state = shared.state.lock().unwrap();
+        let RequestStream { queue, has_gathered } = self.get_mut();
+        let mut state = queue.state.lock().unwrap();
         // By now the waiting callers have been notified that the remaining requests were not sent.
         if state.end.is_some() {
             return Poll::Ready(None);
         }
-        if !*has_gathered && !state.queue.is_empty() && state.waiting.len() > 1 {
+        if !*has_gathered && !state.unsent.is_empty() && state.waiting.len() > 1 {
             *has_gathered = true;
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        match state.queue.pop_front() {
+        match state.unsent.pop_front() {
             Some(request) => Poll::Ready(Some(request)),
             None if state.closed => Poll::Ready(None),
             None => {
                 *has_gathered = false;
-                state.connection = Some(cx.waker().clone());
+                state.waker = Some(cx.waker().clone());
                 Poll::Pending
             }
         }
@@ -311,15 +319,15 @@ mod tests {
 
     #[test]
     fn calls_that_follow_answers_leave_together_and_a_single_one_at_once() {
-        let shared = Arc::new(Shared { state: Mutex::default(), permits: Semaphore::new(CALLS_MAX) });
-        let mut requests = Requests { shared: shared.clone(), has_gathered: false };
+        let queue = Arc::new(CallQueue { state: Mutex::default(), permits: Semaphore::new(CALLS_MAX) });
+        let mut requests = RequestStream { queue: queue.clone(), has_gathered: false };
         let woken = Arc::new(Woken::default());
         let waker = woken.clone().into();
         let mut take = || match Pin::new(&mut requests).poll_next(&mut Context::from_waker(&waker)) {
             Poll::Ready(request) => request.map(|request| request.tag),
             Poll::Pending => None,
         };
-        let call = || shared.enqueue(Call::Get(GetRequest::default())).expect("the stream is open");
+        let call = || queue.enqueue(Call::Get(GetRequest::default())).expect("the stream is open");
 
         assert_eq!(take(), None, "nobody calls");
         let first = call();

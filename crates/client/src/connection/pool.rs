@@ -8,7 +8,7 @@
 //! - Given addresses may belong to several clusters by mistake. These clusters are recorded, so that the user
 //!   can be asked before one of them is used.
 //! - Learned addresses are hints: they are tried after the given ones, and checked in the same way.
-//! - A dial ends within `CONNECT_TIMEOUT_MS + IDENTIFY_TIMEOUT_MS`, so a board without power costs about a
+//! - A dial ends within `CONNECT_TIMEOUT + IDENTIFY_TIMEOUT`, so a board without power costs about a
 //!   second.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,26 +46,26 @@ use tonic::transport::Endpoint;
 use crate::address_cache::{AddressCache, KnownCluster};
 use crate::cluster_id::{ClusterId, matches_cluster};
 use crate::connection::active_login::ActiveLogin;
-use crate::connection::calls::{Calls, Lost};
+use crate::connection::calls::{CallError, CallStream};
 use crate::connection::retry::attempt;
 use crate::connection::sessions::Sessions;
 use crate::fault::{Effect, Fault, NodeError, RECOVERED, REVOKED};
 use crate::login::file::Login;
 
-const CONNECT_TIMEOUT_MS: u64 = 1_000;
-const IDENTIFY_TIMEOUT_MS: u64 = 1_000;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node that stays silent this long on an open connection, even to pings, is given up. A node that loses
 /// power does not close its connections.
-const PING_INTERVAL_MS: u64 = 2_000;
-const PING_TIMEOUT_MS: u64 = 3_000;
+const PING_INTERVAL: Duration = Duration::from_secs(2);
+const PING_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest time to wait for the given addresses to identify themselves, and the time to wait after the first
 /// has answered.
-const IDENTIFY_ALL_MS: u64 = 1_000;
-const SETTLE_MS: u64 = 500;
+const IDENTIFY_ALL_TIMEOUT: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// Most clusters that are recorded.
 const CLUSTERS_SEEN_MAX: usize = 8;
 /// Most addresses kept besides the given ones; a cluster has at most 7 members.
-pub const LEARNED_PEERS: usize = 32;
+pub const LEARNED_PEERS_MAX: usize = 32;
 
 /// A node that is connected and has identified itself.
 pub struct Node {
@@ -74,34 +74,34 @@ pub struct Node {
     pub identity: StatusResponse,
     lane: usize,
     channel: Channel,
-    line: Mutex<Line>,
+    transport: Mutex<CallTransport>,
 }
 
 /// How small calls are sent to a node.
-enum Line {
+enum CallTransport {
     /// Not used yet.
-    Closed,
-    Stream(Arc<Calls>),
+    Unopened,
+    Stream(Arc<CallStream>),
     /// The node does not support the stream.
     Unary,
 }
 
 pub struct Pool {
     given: Vec<Peer>,
-    wanted: Option<String>,
+    wanted_cluster: Option<String>,
     cache: Option<AddressCache>,
     login: Option<ActiveLogin>,
     outages: Option<mpsc::Sender<()>>,
     /// Number of connections to each node.
     lanes: usize,
-    turn: AtomicUsize,
+    lane_counter: AtomicUsize,
     /// The sessions of the one cluster whose nodes are used.
     pub sessions: Sessions,
-    state: Mutex<State>,
+    state: Mutex<PoolState>,
 }
 
 #[derive(Default)]
-struct State {
+struct PoolState {
     learned: Vec<Peer>,
     /// The presumed leader: it executed the last write, or another node named it.
     preferred: Option<Peer>,
@@ -110,19 +110,19 @@ struct State {
     name: String,
     members: Vec<u64>,
     /// Matching clusters that answered at given addresses, each with the address that answered.
-    seen: BTreeMap<ClusterId, KnownCluster>,
+    clusters_seen: BTreeMap<ClusterId, KnownCluster>,
     /// One slot for each lane.
-    slots: BTreeMap<Peer, Vec<Arc<Slot>>>,
+    slots: BTreeMap<Peer, Vec<Arc<ConnectionSlot>>>,
 }
 
 /// Locked while dialling, so that many callers open only one connection.
-type Slot = tokio::sync::Mutex<Option<Arc<Node>>>;
+type ConnectionSlot = tokio::sync::Mutex<Option<Arc<Node>>>;
 
 impl Node {
     /// The node of this board, at its own socket.
     pub fn local(channel: Channel, identity: StatusResponse) -> Node {
         let peer = Peer { host: "localhost".into(), port: u16::try_from(identity.port).unwrap_or_default() };
-        Node { peer, identity, lane: 0, channel, line: Mutex::new(Line::Closed) }
+        Node { peer, identity, lane: 0, channel, transport: Mutex::new(CallTransport::Unopened) }
     }
 
     pub fn kv(&self) -> KvClient<Channel> {
@@ -194,39 +194,39 @@ impl Node {
     }
 
     /// Makes a small call over the stream, or as a unary call if the node does not support the stream.
-    pub async fn call(&self, call: Call, effect: Effect, bound: Instant) -> Result<Answer, Fault> {
+    pub async fn call(&self, call: Call, effect: Effect, deadline: Instant) -> Result<Answer, Fault> {
         if let Some(stream) = self.stream() {
-            match stream.call(call.clone(), effect, bound).await {
+            match stream.call(call.clone(), effect, deadline).await {
                 Ok(Answer::Error(detail)) => return Err(Fault::from_detail(detail, effect)),
                 Ok(answer) => return Ok(answer),
-                Err(Lost::Fault(fault)) => return Err(fault),
-                Err(Lost::NoSuchMethod) => *self.line.lock().unwrap() = Line::Unary,
+                Err(CallError::Fault(fault)) => return Err(fault),
+                Err(CallError::NoSuchMethod) => *self.transport.lock().unwrap() = CallTransport::Unary,
             }
         }
         let mut kv = self.kv();
         match call {
-            Call::Set(request) => attempt(bound, effect, kv.set(request)).await.map(Answer::Set),
-            Call::Get(request) => attempt(bound, effect, kv.get(request)).await.map(Answer::Get),
-            Call::Delete(request) => attempt(bound, effect, kv.delete(request)).await.map(Answer::Delete),
+            Call::Set(request) => attempt(deadline, effect, kv.set(request)).await.map(Answer::Set),
+            Call::Get(request) => attempt(deadline, effect, kv.get(request)).await.map(Answer::Get),
+            Call::Delete(request) => attempt(deadline, effect, kv.delete(request)).await.map(Answer::Delete),
         }
     }
 
-    fn stream(&self) -> Option<Arc<Calls>> {
-        let mut line = self.line.lock().unwrap();
-        match &*line {
-            Line::Unary => None,
-            Line::Stream(stream) if !stream.has_ended() => Some(stream.clone()),
-            Line::Stream(_) | Line::Closed => {
-                let stream = Arc::new(Calls::open(self.channel.clone()));
-                *line = Line::Stream(stream.clone());
+    fn stream(&self) -> Option<Arc<CallStream>> {
+        let mut transport = self.transport.lock().unwrap();
+        match &*transport {
+            CallTransport::Unary => None,
+            CallTransport::Stream(stream) if !stream.has_ended() => Some(stream.clone()),
+            CallTransport::Stream(_) | CallTransport::Unopened => {
+                let stream = Arc::new(CallStream::open(self.channel.clone()));
+                *transport = CallTransport::Stream(stream.clone());
                 Some(stream)
             }
         }
     }
 
     /// Asks for the node's current status.
-    pub async fn status(&self, bound: Duration) -> Result<StatusResponse, Fault> {
-        attempt(Instant::now() + bound, Effect::None, self.admin().status(StatusRequest {})).await
+    pub async fn status(&self, time: Duration) -> Result<StatusResponse, Fault> {
+        attempt(Instant::now() + time, Effect::None, self.admin().status(StatusRequest {})).await
     }
 }
 
@@ -235,21 +235,21 @@ impl Pool {
     /// the number of connections to each node.
     pub fn new(
         given: Vec<Peer>,
-        wanted: Option<String>,
+        wanted_cluster: Option<String>,
         cluster: Option<ClusterId>,
         cache: Option<AddressCache>,
         lanes: usize,
     ) -> Pool {
         Pool {
             given,
-            wanted,
+            wanted_cluster,
             cache,
             login: None,
             outages: None,
             lanes: lanes.max(1),
-            turn: AtomicUsize::new(0),
+            lane_counter: AtomicUsize::new(0),
             sessions: Sessions::default(),
-            state: Mutex::new(State { cluster, ..State::default() }),
+            state: Mutex::new(PoolState { cluster, ..PoolState::default() }),
         }
     }
 
@@ -298,7 +298,7 @@ impl Pool {
                 (peer, node)
             });
         }
-        let mut until = Instant::now() + time.min(Duration::from_millis(IDENTIFY_ALL_MS));
+        let mut until = Instant::now() + time.min(IDENTIFY_ALL_TIMEOUT);
         while !waiting.is_empty()
             && let Ok(Some(Ok((peer, node)))) = timeout_at(until, asking.join_next()).await
         {
@@ -309,7 +309,7 @@ impl Pool {
                 let members = node.identity.members.iter().flat_map(|member| &member.addresses);
                 let members: BTreeSet<Peer> = members.filter_map(|address| address.parse().ok()).collect();
                 waiting.retain(|peer| !members.contains(peer));
-                until = until.min(Instant::now() + Duration::from_millis(SETTLE_MS));
+                until = until.min(Instant::now() + SETTLE_TIME);
             }
         }
     }
@@ -321,7 +321,7 @@ impl Pool {
 
     /// The matching clusters that answered at given addresses.
     pub fn clusters_seen(&self) -> Vec<KnownCluster> {
-        self.state.lock().unwrap().seen.values().cloned().collect()
+        self.state.lock().unwrap().clusters_seen.values().cloned().collect()
     }
 
     /// Every address worth a try, the most promising first.
@@ -356,7 +356,7 @@ impl Pool {
         let mut state = self.state.lock().unwrap();
         state.learned.retain(|learned| *learned != peer);
         state.learned.insert(0, peer.clone());
-        state.learned.truncate(LEARNED_PEERS);
+        state.learned.truncate(LEARNED_PEERS_MAX);
         state.preferred = Some(peer);
     }
 
@@ -365,15 +365,15 @@ impl Pool {
         let mut state = self.state.lock().unwrap();
         for peer in addresses.into_iter().filter_map(|address| address.parse::<Peer>().ok()) {
             let known = self.given.contains(&peer) || state.learned.contains(&peer);
-            if !known && state.learned.len() < LEARNED_PEERS {
+            if !known && state.learned.len() < LEARNED_PEERS_MAX {
                 state.learned.push(peer);
             }
         }
     }
 
     /// The connection whose turn it is, out of those to a node.
-    pub fn lane(&self) -> usize {
-        self.turn.fetch_add(1, Ordering::Relaxed) % self.lanes
+    pub fn next_lane(&self) -> usize {
+        self.lane_counter.fetch_add(1, Ordering::Relaxed) % self.lanes
     }
 
     /// The open connection to a node, or a new one.
@@ -404,7 +404,7 @@ impl Pool {
     }
 
     /// Drops a connection that can no longer be used. A newer one to the same address is kept.
-    pub async fn forget(&self, node: &Arc<Node>) {
+    pub async fn disconnect(&self, node: &Arc<Node>) {
         let slot = self.state.lock().unwrap().slots.get(&node.peer).map(|lanes| lanes[node.lane].clone());
         if let Some(slot) = slot {
             let mut slot = slot.lock().await;
@@ -419,22 +419,28 @@ impl Pool {
 
     async fn open(&self, peer: &Peer, lane: usize) -> Result<Arc<Node>, NodeError> {
         let (channel, identity) = self.handshake(peer).await?;
-        self.remember(peer, &identity);
-        Ok(Arc::new(Node { peer: peer.clone(), identity, lane, channel, line: Mutex::new(Line::Closed) }))
+        self.cache_addresses(peer, &identity);
+        Ok(Arc::new(Node {
+            peer: peer.clone(),
+            identity,
+            lane,
+            channel,
+            transport: Mutex::new(CallTransport::Unopened),
+        }))
     }
 
     async fn handshake(&self, peer: &Peer) -> Result<(Channel, StatusResponse), NodeError> {
         let login = self.login.as_ref().map(ActiveLogin::current);
         // With a login, a node must prove its identity, even on this machine: while the node is down, any
         // program may use its port.
-        let mut connected = identified(peer, login.as_ref()).await;
+        let mut connected = connect_and_identify(peer, login.as_ref()).await;
         if let (Err(NodeError::LockedOut(_)), Some(login)) = (&connected, &self.login)
             && let Some(new) = Box::pin(login.replace_local()).await
         {
-            connected = identified(peer, Some(&new)).await;
+            connected = connect_and_identify(peer, Some(&new)).await;
         }
         let (channel, identity) = connected?;
-        self.admit(peer, &identity)?;
+        self.check_cluster(peer, &identity)?;
         if let Some(login) = &self.login {
             login.renew_if_due(&channel, &identity).await;
         }
@@ -442,17 +448,17 @@ impl Pool {
     }
 
     /// Refuses a node of another cluster, and learns addresses from one of the right cluster.
-    fn admit(&self, peer: &Peer, identity: &StatusResponse) -> Result<(), NodeError> {
+    fn check_cluster(&self, peer: &Peer, identity: &StatusResponse) -> Result<(), NodeError> {
         let id = ClusterId::from_wire(&identity.cluster_id);
-        let fixed = {
+        let own_cluster = {
             let mut state = self.state.lock().unwrap();
             if let Some(id) =
-                id.filter(|_| matches_cluster(self.wanted.as_deref(), &identity.cluster_name, id))
+                id.filter(|_| matches_cluster(self.wanted_cluster.as_deref(), &identity.cluster_name, id))
             {
                 state.cluster.get_or_insert(id);
-                if state.seen.len() < CLUSTERS_SEEN_MAX && self.given.contains(peer) {
+                if state.clusters_seen.len() < CLUSTERS_SEEN_MAX && self.given.contains(peer) {
                     let fresh = || KnownCluster::new(id, &identity.cluster_name, [peer.to_string()]);
-                    state.seen.entry(id).or_insert_with(fresh);
+                    state.clusters_seen.entry(id).or_insert_with(fresh);
                 }
             }
             if let Some(id) = id {
@@ -460,7 +466,7 @@ impl Pool {
             }
             state.cluster
         };
-        if let Some(id) = id.filter(|_| id != fixed) {
+        if let Some(id) = id.filter(|_| id != own_cluster) {
             let text = format!("belongs to cluster \"{}\" ({}…)", identity.cluster_name, id.short());
             return Err(NodeError::Foreign(Reason::OtherCluster, text));
         }
@@ -472,9 +478,9 @@ impl Pool {
     }
 
     /// Writes the addresses that a node has reported to the cache.
-    fn remember(&self, peer: &Peer, identity: &StatusResponse) {
+    fn cache_addresses(&self, peer: &Peer, identity: &StatusResponse) {
         if let (Some(cache), Some(id)) = (&self.cache, ClusterId::from_wire(&identity.cluster_id)) {
-            let own = (!crate::survey::is_shared(peer, identity)).then(|| peer.to_string());
+            let own = (!crate::survey::is_failover_address(peer, identity)).then(|| peer.to_string());
             let addresses = identity.members.iter().flat_map(|member| member.addresses.iter().cloned());
             let known = KnownCluster::new(id, &identity.cluster_name, addresses.chain(own));
             // A board that still fetches the state knows no members, and cannot serve yet.
@@ -483,7 +489,7 @@ impl Pool {
     }
 }
 
-impl State {
+impl PoolState {
     /// Fails if a member reports another cluster id. Only `cluster recover` causes that: a wiped node gets a new id.
     fn track_members(&mut self, id: ClusterId, identity: &StatusResponse) -> Result<(), NodeError> {
         let is_own = self.cluster == Some(id);
@@ -499,33 +505,35 @@ impl State {
 }
 
 /// Opens a connection and asks the node there for its status.
-async fn identified(peer: &Peer, login: Option<&Login>) -> Result<(Channel, StatusResponse), NodeError> {
-    let is_known = Arc::new(AtomicBool::new(false));
-    let connecting =
-        timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), connect(peer, login, is_known.clone())).await;
+async fn connect_and_identify(
+    peer: &Peer,
+    login: Option<&Login>,
+) -> Result<(Channel, StatusResponse), NodeError> {
+    let is_identified = Arc::new(AtomicBool::new(false));
+    let connecting = timeout(CONNECT_TIMEOUT, connect(peer, login, is_identified.clone())).await;
     let channel = connecting.map_err(|_| NodeError::Unreachable("no answer".into()))??;
     let mut admin = AdminClient::new(channel.clone());
-    let asking = timeout(Duration::from_millis(IDENTIFY_TIMEOUT_MS), admin.status(StatusRequest {}));
+    let asking = timeout(IDENTIFY_TIMEOUT, admin.status(StatusRequest {}));
     let answer = asking.await.map_err(|_| NodeError::Unreachable(Fault::timed_out(Effect::None).message))?;
-    let identity = answer.map_err(|status| failure(&status))?.into_inner();
-    is_known.store(true, Ordering::Relaxed);
+    let identity = answer.map_err(|status| identify_error(&status))?.into_inner();
+    is_identified.store(true, Ordering::Relaxed);
     Ok((channel, identity))
 }
 
 async fn connect(
     peer: &Peer,
     login: Option<&Login>,
-    is_known: Arc<AtomicBool>,
+    is_identified: Arc<AtomicBool>,
 ) -> Result<Channel, NodeError> {
     let endpoint = Endpoint::from_shared(format!("http://{peer}"))
         .map_err(|why| NodeError::Unreachable(why.to_string()))?;
     let endpoint = endpoint
-        .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
-        .http2_keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS))
-        .keep_alive_timeout(Duration::from_millis(PING_TIMEOUT_MS))
-        .tcp_keepalive(Some(Duration::from_millis(PING_INTERVAL_MS)));
+        .connect_timeout(CONNECT_TIMEOUT)
+        .http2_keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_TIMEOUT)
+        .tcp_keepalive(Some(PING_INTERVAL));
     let dialled = match login {
-        None => dial::plain_until(endpoint, is_known).await,
+        None => dial::plain_until(endpoint, is_identified).await,
         Some(login) => {
             let config = login.tls().map_err(|error| NodeError::Unreachable(error.to_string()))?;
             let name = trust::server_name(&login.cluster_id.0);
@@ -534,12 +542,12 @@ async fn connect(
     };
     dialled.map_err(|error| {
         let cause = dial::cause(&error);
-        unreachable(&cause, cause.to_string())
+        dial_error(&cause, cause.to_string())
     })
 }
 
 /// Why a node does not identify itself.
-fn failure(status: &Status) -> NodeError {
+fn identify_error(status: &Status) -> NodeError {
     let fault = Fault::of(status, Effect::None);
     match fault.reason {
         Reason::Removed => NodeError::Foreign(fault.reason, fault.message),
@@ -548,13 +556,13 @@ fn failure(status: &Status) -> NodeError {
             fault.reason,
             format!("is not a rusty-kv node this version can talk to ({})", fault.message),
         ),
-        _ => unreachable(&dial::cause(status), fault.message),
+        _ => dial_error(&dial::cause(status), fault.message),
     }
 }
 
 /// A server may well answer there, but it is not of our cluster or does not accept this client. Waiting does
 /// not change that.
-fn unreachable(cause: &Cause, why: String) -> NodeError {
+fn dial_error(cause: &Cause, why: String) -> NodeError {
     match cause {
         Cause::NotHttp2(_) => {
             NodeError::LockedOut("its cluster is closed, and there is no login for it here".into())

@@ -32,13 +32,13 @@ use crate::survey::Survey;
 
 /// A repeatable request that one node leaves unanswered this long is sent to another node. A leader that is
 /// cut off from the other nodes does not know it yet.
-const ATTEMPT_MS: u64 = 3_000;
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time reserved for the diagnosis; at most a quarter of the whole time.
-const DIAGNOSIS_MS: u64 = 1_000;
+const DIAGNOSIS_TIME: Duration = Duration::from_secs(1);
 /// How long to retry when a node refuses for lack of free space or because it is busy. A newly elected leader
 /// refuses writes until a quorum has reported its free space. A refusal that lasts longer is real: the
 /// cluster is full, or its membership is being changed.
-const REFUSED_TIMEOUT_MS: u64 = 2_000;
+const REFUSED_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Retry {
     pool: Arc<Pool>,
@@ -46,7 +46,7 @@ pub struct Retry {
     lane: usize,
     started: Instant,
     retry_until: Instant,
-    deadline: Instant,
+    diagnose_until: Instant,
     backoff: Backoff,
     /// Addresses not yet tried in this round. `None` as long as nothing has failed, because most calls need
     /// only the first node.
@@ -61,9 +61,9 @@ pub struct Retry {
     /// An attempt whose outcome is unknown.
     in_doubt: Option<(Peer, Fault)>,
     /// Whether the cluster has already forgotten a session of this request.
-    reopened: bool,
+    has_reopened_session: bool,
     /// A node that knows the call has said which others do not know it.
-    explained: Option<Error>,
+    upgrade_error: Option<Error>,
 }
 
 impl Retry {
@@ -71,10 +71,10 @@ impl Retry {
         let now = Instant::now();
         let mut retry = Retry {
             pool: pool.clone(),
-            lane: pool.lane(),
+            lane: pool.next_lane(),
             started: now,
             retry_until: now,
-            deadline: now,
+            diagnose_until: now,
             backoff: Backoff::new(),
             queue: None,
             tried: Vec::new(),
@@ -83,44 +83,44 @@ impl Retry {
             request_kind: RequestKind::Data,
             repeatable: false,
             in_doubt: None,
-            reopened: false,
-            explained: None,
+            has_reopened_session: false,
+            upgrade_error: None,
         };
         retry.extend(time);
         retry
     }
 
     /// For a write that carries a session.
-    pub fn of_write(pool: &Arc<Pool>, time: Duration) -> Retry {
+    pub fn for_write(pool: &Arc<Pool>, time: Duration) -> Retry {
         Retry { repeatable: true, ..Retry::new(pool, time) }
     }
 
     /// For an operator's request to the cluster itself.
-    pub fn of_operator(pool: &Arc<Pool>, time: Duration) -> Retry {
+    pub fn for_admin(pool: &Arc<Pool>, time: Duration) -> Retry {
         Retry { request_kind: RequestKind::Operation, ..Retry::new(pool, time) }
     }
 
     /// Progress was made, so the time starts again, and earlier failures explain nothing.
     pub fn extend(&mut self, time: Duration) {
         self.started = Instant::now();
-        self.deadline = self.started + time;
-        self.retry_until = self.deadline - Duration::from_millis(DIAGNOSIS_MS).min(time / 4);
+        self.diagnose_until = self.started + time;
+        self.retry_until = self.diagnose_until - DIAGNOSIS_TIME.min(time / 4);
         self.backoff = Backoff::new();
         self.failures.clear();
     }
 
     /// The deadline of all attempts.
-    pub fn bound(&self) -> Instant {
+    pub fn deadline(&self) -> Instant {
         self.retry_until
     }
 
     /// The deadline of an attempt that another node can take over.
-    pub fn attempt_bound(&self) -> Instant {
-        self.retry_until.min(Instant::now() + Duration::from_millis(ATTEMPT_MS))
+    pub fn attempt_deadline(&self) -> Instant {
+        self.retry_until.min(Instant::now() + ATTEMPT_TIMEOUT)
     }
 
     /// The next node of a formed cluster that answers; waits as needed.
-    pub async fn next(&mut self) -> Result<Arc<Node>, Error> {
+    pub async fn next_node(&mut self) -> Result<Arc<Node>, Error> {
         loop {
             if Instant::now() >= self.retry_until {
                 return Err(self.give_up().await);
@@ -138,7 +138,7 @@ impl Retry {
             self.tried.push(peer.clone());
             match timeout_at(self.retry_until, self.pool.dial(&peer, self.lane)).await {
                 Ok(Ok(node)) if node.cluster().is_some() => return Ok(node),
-                Ok(Ok(node)) => self.skip(peer, unformed(&node)),
+                Ok(Ok(node)) => self.skip(peer, unformed_error(&node)),
                 Ok(Err(failure)) => self.skip(peer, failure),
                 Err(_) => self.skip_silent(peer, NodeError::Unreachable("no answer".into())),
             }
@@ -147,8 +147,8 @@ impl Retry {
 
     /// The next node; the leader, if any node knows it. For streams, which are expensive to send twice.
     pub async fn next_leader(&mut self) -> Result<Arc<Node>, Error> {
-        let node = self.next().await?;
-        self.begin(&node.peer);
+        let node = self.next_node().await?;
+        self.queue_other_nodes(&node.peer);
         let identity = &node.identity;
         let leader = identity
             .members
@@ -174,28 +174,28 @@ impl Retry {
         }
     }
 
-    /// Sends a request until a node carries it out, or until `effect` forbids another attempt. `bound`
+    /// Sends a request until a node carries it out, or until `effect` forbids another attempt. `deadline`
     /// returns the deadline of each attempt.
     pub async fn send<Q: Clone, A>(
         mut self,
         effect: Effect,
-        bound: fn(&Retry) -> Instant,
+        deadline: fn(&Retry) -> Instant,
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
         loop {
-            let node = self.next().await?;
-            match attempt(bound(&self), effect, call(node.clone(), request.clone())).await {
+            let node = self.next_node().await?;
+            match attempt(deadline(&self), effect, call(node.clone(), request.clone())).await {
                 Ok(answer) => return Ok(answer),
-                Err(fault) => self.failed(&node, fault).await?,
+                Err(fault) => self.record_failure(&node, fault).await?,
             }
         }
     }
 
     /// Records a failed attempt. `Err` if the request must not be sent again.
-    pub async fn failed(&mut self, node: &Arc<Node>, fault: Fault) -> Result<(), Error> {
+    pub async fn record_failure(&mut self, node: &Arc<Node>, fault: Fault) -> Result<(), Error> {
         if fault.broken {
-            self.pool.forget(node).await;
+            self.pool.disconnect(node).await;
         }
         match fault.outcome {
             // This attempt was not executed. The earlier one may have been, and the session that recorded it
@@ -204,14 +204,15 @@ impl Retry {
                 return Err(self.final_error(explain::refusal(&node.peer, &fault)).await);
             }
             Outcome::NotExecuted if fault.reason == Reason::ProtocolVersion => {
-                self.explained = Some(explain::refusal(&node.peer, &fault));
+                self.upgrade_error = Some(explain::refusal(&node.peer, &fault));
             }
             Outcome::NotExecuted => {}
             // An old node does not know the call. A newer one can say which nodes are to be upgraded.
             Outcome::Rejected if fault.reason == Reason::ProtocolVersion && fault.broken => {
-                self.begin(&node.peer);
-                if self.explained.is_some() || self.queue.as_ref().is_none_or(VecDeque::is_empty) {
-                    let error = self.explained.take().unwrap_or_else(|| explain::refusal(&node.peer, &fault));
+                self.queue_other_nodes(&node.peer);
+                if self.upgrade_error.is_some() || self.queue.as_ref().is_none_or(VecDeque::is_empty) {
+                    let error =
+                        self.upgrade_error.take().unwrap_or_else(|| explain::refusal(&node.peer, &fault));
                     return Err(self.final_error(error).await);
                 }
             }
@@ -229,13 +230,13 @@ impl Retry {
         let may_last = matches!(fault.reason, Reason::NoRoom | Reason::Busy | Reason::ProtocolVersion);
         if may_last && self.in_doubt.is_none() {
             let since = *self.refused_since.get_or_insert_with(Instant::now);
-            if since.elapsed() >= Duration::from_millis(REFUSED_TIMEOUT_MS) {
+            if since.elapsed() >= REFUSED_TIMEOUT {
                 return Err(explain::refusal(&node.peer, &fault));
             }
         }
-        self.begin(&node.peer);
+        self.queue_other_nodes(&node.peer);
         // A new session can be used at this node at once. If even that one is unknown, there is no hurry.
-        if fault.expired.is_some() && !std::mem::replace(&mut self.reopened, true) {
+        if fault.expired.is_some() && !std::mem::replace(&mut self.has_reopened_session, true) {
             self.put_first(node.peer.clone());
         }
         let failure = NodeError::Refused(fault.reason, fault.message.clone());
@@ -258,13 +259,13 @@ impl Retry {
     /// The error of the request. If the outcome of an attempt is unknown, the error says only that.
     pub async fn final_error(&self, error: Error) -> Error {
         match &self.in_doubt {
-            Some((peer, fault)) => self.unknown(peer, fault, &self.diagnose().await),
+            Some((peer, fault)) => self.unknown_outcome(peer, fault, &self.diagnose().await),
             None => error,
         }
     }
 
     /// Queues the other candidates, because the first node was not enough.
-    fn begin(&mut self, first: &Peer) {
+    fn queue_other_nodes(&mut self, first: &Peer) {
         if self.queue.is_none() {
             self.queue = Some(self.pool.candidates().into_iter().filter(|peer| peer != first).collect());
             self.tried.push(first.clone());
@@ -297,7 +298,7 @@ impl Retry {
         }
     }
 
-    fn unknown(&self, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
+    fn unknown_outcome(&self, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
         let mut error = explain::unknown(self.request_kind, peer, fault, survey);
         if let Some(refusal) = explain::best_refusal(&self.failures)
             && refusal.is_specific()
@@ -325,24 +326,24 @@ impl Retry {
         self.pool.report_outage();
         let survey = self.diagnose().await;
         match &self.in_doubt {
-            Some((peer, fault)) => self.unknown(peer, fault, &survey),
+            Some((peer, fault)) => self.unknown_outcome(peer, fault, &survey),
             None => explain::gave_up(&self.failures, &survey, self.started.elapsed()),
         }
     }
 
     async fn diagnose(&self) -> Survey {
-        let left = self.deadline.saturating_duration_since(Instant::now());
-        Survey::take(&self.pool, left.min(Duration::from_millis(DIAGNOSIS_MS))).await
+        let left = self.diagnose_until.saturating_duration_since(Instant::now());
+        Survey::take(&self.pool, left.min(DIAGNOSIS_TIME)).await
     }
 }
 
 /// Makes one attempt and returns the answer or a fault.
 pub async fn attempt<T>(
-    bound: Instant,
+    deadline: Instant,
     effect: Effect,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Fault> {
-    match timeout_at(bound, call).await {
+    match timeout_at(deadline, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(Fault::of(&status, effect)),
         Err(_) => Err(Fault::timed_out(effect)),
@@ -350,15 +351,15 @@ pub async fn attempt<T>(
 }
 
 /// The next message of a stream without effect; `None` at its end.
-pub async fn next_message<T>(bound: Instant, stream: &mut Streaming<T>) -> Result<Option<T>, Fault> {
-    match timeout_at(bound, stream.message()).await {
+pub async fn next_message<T>(deadline: Instant, stream: &mut Streaming<T>) -> Result<Option<T>, Fault> {
+    match timeout_at(deadline, stream.message()).await {
         Ok(Ok(message)) => Ok(message),
         Ok(Err(status)) => Err(Fault::of(&status, Effect::None)),
         Err(_) => Err(Fault::timed_out(Effect::None)),
     }
 }
 
-fn unformed(node: &Node) -> NodeError {
+fn unformed_error(node: &Node) -> NodeError {
     let waits = &node.identity.waits_for;
     let text = if waits.is_empty() {
         "belongs to no cluster yet".into()

@@ -34,17 +34,17 @@ pub struct Session {
     /// The serial number of the write in flight, or of the last one.
     serial: u64,
     /// The newest index known when the result of its last write arrived.
-    used: u64,
+    last_used_index: u64,
 }
 
 /// The sessions of one cluster that carry no write.
 #[derive(Default)]
 pub struct Sessions {
-    state: Mutex<State>,
+    state: Mutex<SessionsState>,
 }
 
 #[derive(Default)]
-struct State {
+struct SessionsState {
     /// The largest index that a node is known to have applied.
     applied: u64,
     /// In the order of their last use.
@@ -81,16 +81,16 @@ impl Sessions {
                 "try again",
             )
         })?;
-        Ok(Session { id, opened, serial: 1, used: 0 })
+        Ok(Session { id, opened, serial: 1, last_used_index: 0 })
     }
 
     /// Takes back a session whose write has a known result. `applied` is an index applied by then, or 0 if
     /// none was reported.
-    pub fn give_back(&self, session: Session, applied: u64) {
+    pub fn release(&self, session: Session, applied: u64) {
         let mut state = self.state.lock().unwrap();
         state.applied = state.applied.max(applied);
-        let used = state.applied;
-        state.idle.push_back(Session { used, ..session });
+        let last_used_index = state.applied;
+        state.idle.push_back(Session { last_used_index, ..session });
         if state.idle.len() > IDLE_MAX {
             state.idle.pop_front();
         }
@@ -98,7 +98,7 @@ impl Sessions {
 
     /// The session for the next attempt at a write, after one that failed. `expired`: what
     /// [`replace`](Sessions::replace) needs, if the cluster has forgotten the session.
-    pub fn after(&self, session: Session, expired: Option<u64>) -> Result<Session, Error> {
+    pub fn for_retry(&self, session: Session, expired: Option<u64>) -> Result<Session, Error> {
         match expired {
             Some(index) => self.replace(&session, index),
             None => Ok(session),
@@ -111,7 +111,7 @@ impl Sessions {
         {
             let mut state = self.state.lock().unwrap();
             state.applied = state.applied.max(index);
-            state.idle.retain(|idle| idle.used > expired.used);
+            state.idle.retain(|idle| idle.last_used_index > expired.last_used_index);
         }
         self.take()
     }
@@ -125,12 +125,14 @@ mod tests {
     fn the_session_used_last_is_taken_first_with_the_next_number() {
         let sessions = Sessions::default();
         sessions.observe(7);
-        let (a, b) = (sessions.take().unwrap(), sessions.take().unwrap());
+        let a = sessions.take().unwrap();
+        let b = sessions.take().unwrap();
         assert_ne!(a.id, b.id);
         assert_eq!((a.opened, a.serial, b.opened, b.serial), (7, 1, 7, 1));
-        let (first, second) = (a.id, b.id);
-        sessions.give_back(a, 8);
-        sessions.give_back(b, 9);
+        let first = a.id;
+        let second = b.id;
+        sessions.release(a, 8);
+        sessions.release(b, 9);
         let again = sessions.take().unwrap();
         assert_eq!((again.id, again.opened, again.serial), (second, 7, 2));
         let other = sessions.take().unwrap();
@@ -152,7 +154,7 @@ mod tests {
         let taken: Vec<Session> = (0..=IDLE_MAX).map(|_| sessions.take().unwrap()).collect();
         let oldest = taken[0].id;
         for session in taken {
-            sessions.give_back(session, 0);
+            sessions.release(session, 0);
         }
         let idle: Vec<u64> =
             (0..IDLE_MAX).map(|_| sessions.take().unwrap()).map(|session| session.id).collect();
@@ -165,10 +167,10 @@ mod tests {
         let sessions = Sessions::default();
         let [before, expiring, after] = [(); 3].map(|()| sessions.take().unwrap());
         let survivor = after.id;
-        sessions.give_back(before, 10);
-        sessions.give_back(expiring, 11);
+        sessions.release(before, 10);
+        sessions.release(expiring, 11);
         let expiring = sessions.take().unwrap();
-        sessions.give_back(after, 12);
+        sessions.release(after, 12);
         let new = sessions.replace(&expiring, 50).unwrap();
         assert_eq!((new.id, new.serial), (survivor, 2));
         let new = sessions.replace(&new, 50).unwrap();

@@ -19,15 +19,16 @@ const FURTHER_ROUNDS: usize = 2;
 impl Survey {
     /// Asks all known addresses at once, then those that the answers name, and so on. A round takes at most
     /// half of `time`, and all of them end within it.
+    #[doc(hidden)]
     pub async fn take(pool: &Arc<Pool>, time: Duration) -> Survey {
         let deadline = Instant::now() + time;
         let mut survey = Survey::default();
         let mut asked = pool.candidates();
-        survey.ask(pool, &asked, time / 2).await;
+        survey.query_peers(pool, &asked, time / 2).await;
         for _ in 0..FURTHER_ROUNDS {
             let left = deadline.saturating_duration_since(Instant::now());
             let further = survey.further_addresses(&asked);
-            survey.ask(pool, &further, left.min(time / 2)).await;
+            survey.query_peers(pool, &further, left.min(time / 2)).await;
             asked.extend(further);
         }
         survey
@@ -46,16 +47,16 @@ impl Survey {
         Vec::from_iter(further)
     }
 
-    async fn ask(&mut self, pool: &Arc<Pool>, peers: &[Peer], time: Duration) {
-        let mut asking = JoinSet::new();
+    async fn query_peers(&mut self, pool: &Arc<Pool>, peers: &[Peer], time: Duration) {
+        let mut queries = JoinSet::new();
         for peer in peers.iter().cloned() {
             let pool = pool.clone();
-            asking.spawn(async move {
-                let answer = tokio::time::timeout(time, status(&pool, &peer, time)).await;
+            queries.spawn(async move {
+                let answer = tokio::time::timeout(time, fetch_status(&pool, &peer, time)).await;
                 (peer, answer.unwrap_or_else(|_| Err(NodeError::Unreachable("no answer".into()))))
             });
         }
-        while let Some(joined) = asking.join_next().await {
+        while let Some(joined) = queries.join_next().await {
             match joined.expect("asking a node does not panic") {
                 (peer, Ok(status))
                     if self.answers.iter().all(|(_, known)| known.node_id != status.node_id) =>
@@ -71,18 +72,18 @@ impl Survey {
     }
 }
 
-async fn status(pool: &Pool, peer: &Peer, bound: Duration) -> Result<StatusResponse, NodeError> {
+async fn fetch_status(pool: &Pool, peer: &Peer, time: Duration) -> Result<StatusResponse, NodeError> {
     let node = pool.dial(peer, 0).await?;
-    let answer = match node.status(bound).await {
+    let answer = match node.status(time).await {
         // The node has been restarted since it was last asked.
         Err(fault) if fault.message == dial::ENDED => {
-            pool.forget(&node).await;
-            pool.dial(peer, 0).await?.status(bound).await
+            pool.disconnect(&node).await;
+            pool.dial(peer, 0).await?.status(time).await
         }
         answer => answer,
     };
     if answer.is_err() {
-        pool.forget(&node).await;
+        pool.disconnect(&node).await;
     }
     answer.map_err(|fault| NodeError::Unreachable(fault.message))
 }

@@ -19,18 +19,18 @@ use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::login::file::Login;
 
-const CONNECT_TIMEOUT_MS: u64 = 2_000;
-const ANSWER_TIMEOUT_MS: u64 = 15_000;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const ADMIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// A node answers its own board at once or not at all.
-const LOCAL_TIMEOUT_MS: u64 = 5_000;
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Most nodes dialled in one round, all at once. Anybody can announce nodes that never answer, so the next
 /// round continues with the nodes after them.
 const DIALLED_MAX: usize = 32;
 /// Most leaders tried in one round because members named them.
-const NAMED_MAX: usize = 4;
+const REDIRECTS_MAX: usize = 4;
 /// There are several rounds, so that an election can end in between.
 const ROUNDS: usize = 4;
-const ROUND_PAUSE_MS: u64 = 700;
+const ROUND_PAUSE: Duration = Duration::from_millis(700);
 
 /// Logs in at one of these nodes, or at the leader that they name, within this time.
 pub async fn log_in(token: &Token, name: &str, peers: &[Peer], time: Duration) -> Result<Login, Error> {
@@ -38,17 +38,17 @@ pub async fn log_in(token: &Token, name: &str, peers: &[Peer], time: Duration) -
     let rounds = async {
         for round in 0..ROUNDS {
             if round > 0 {
-                sleep(Duration::from_millis(ROUND_PAUSE_MS)).await;
+                sleep(ROUND_PAUSE).await;
             }
             let in_turn = peers.iter().cycle().skip(round * DIALLED_MAX).take(peers.len().min(DIALLED_MAX));
-            if let Some(login) = applicant.ask_all(in_turn.cloned()).await? {
+            if let Some(login) = applicant.try_peers(in_turn.cloned()).await? {
                 return Ok(Some(login));
             }
         }
         Ok(None)
     };
     let done = timeout(time, rounds).await.unwrap_or(Ok(None))?;
-    done.ok_or(applicant.last)
+    done.ok_or(applicant.last_error)
 }
 
 struct Applicant<'a> {
@@ -58,39 +58,39 @@ struct Applicant<'a> {
     /// Every attempt sends the same request, so that the token is not used again if an answer was lost.
     csr: Vec<u8>,
     /// Why there is no login yet. A member's answer takes precedence over an address without a member.
-    last: Error,
+    last_error: Error,
     reached_member: bool,
 }
 
-type Refusal = (Error, Option<String>);
-type Connected = (Peer, Channel, Proof);
+type ErrorWithLeader = (Error, Option<String>);
+type PinnedConnection = (Peer, Channel, Proof);
 
 impl<'a> Applicant<'a> {
     fn new(token: &'a Token, name: &'a str) -> Result<Applicant<'a>, Error> {
         let key = KeyPair::make().map_err(key_error)?;
         let csr = key.csr().map_err(key_error)?;
-        let last = Error::new(Kind::NotExecuted, "no node answers", "name one with --addr HOST");
-        Ok(Applicant { token, name, key, csr, last, reached_member: false })
+        let last_error = Error::new(Kind::NotExecuted, "no node answers", "name one with --addr HOST");
+        Ok(Applicant { token, name, key, csr, last_error, reached_member: false })
     }
 
     /// `None` if another attempt may succeed.
-    async fn ask_all(&mut self, peers: impl Iterator<Item = Peer>) -> Result<Option<Login>, Error> {
+    async fn try_peers(&mut self, peers: impl Iterator<Item = Peer>) -> Result<Option<Login>, Error> {
         let ca_hash = self.token.ca_hash;
-        let mut dialling: JoinSet<Result<Connected, Error>> =
+        let mut dialling: JoinSet<Result<PinnedConnection, Error>> =
             peers.map(|peer| connect_pinned(peer, ca_hash)).collect();
-        let mut named = 0;
+        let mut redirects = 0;
         while let Some(connected) = dialling.join_next().await {
             let (peer, channel, proof) = match connected.expect("dialling does not panic") {
                 Ok(connected) => connected,
                 Err(error) => {
                     if !self.reached_member {
-                        self.last = error;
+                        self.last_error = error;
                     }
                     continue;
                 }
             };
             self.reached_member = true;
-            match self.ask(&peer, channel, &proof).await {
+            match self.request_login(&peer, channel, &proof).await {
                 Ok(mut login) => {
                     if !login.peers.contains(&peer) {
                         login.peers.push(peer);
@@ -102,19 +102,24 @@ impl<'a> Applicant<'a> {
                 }
                 Err((error, leader)) => {
                     if let Some(leader) =
-                        leader.and_then(|address| address.parse().ok()).filter(|_| named < NAMED_MAX)
+                        leader.and_then(|address| address.parse().ok()).filter(|_| redirects < REDIRECTS_MAX)
                     {
-                        named += 1;
+                        redirects += 1;
                         dialling.spawn(connect_pinned(leader, ca_hash));
                     }
-                    self.last = error;
+                    self.last_error = error;
                 }
             }
         }
         Ok(None)
     }
 
-    async fn ask(&self, peer: &Peer, channel: Channel, proof: &Proof) -> Result<Login, Refusal> {
+    async fn request_login(
+        &self,
+        peer: &Peer,
+        channel: Channel,
+        proof: &Proof,
+    ) -> Result<Login, ErrorWithLeader> {
         let request = v1::AdmitRequest {
             token_id: self.token.id.to_vec().into(),
             proof: trust::prove(&self.token.secret_hash(), &proof.exporter, &self.csr).to_vec().into(),
@@ -122,7 +127,7 @@ impl<'a> Applicant<'a> {
             who: Some(Who::Client(v1::ClientApplicant { name: self.name.into() })),
         };
         let mut client = TrustClient::new(channel);
-        let answer = timeout(Duration::from_millis(ANSWER_TIMEOUT_MS), client.admit(request)).await;
+        let answer = timeout(ADMIT_TIMEOUT, client.admit(request)).await;
         let answer = answer.map_err(|_| (unreachable(peer, "no answer"), None))?;
         let answer = answer.map_err(|status| {
             let fault = Fault::of(&status, Effect::None);
@@ -149,13 +154,13 @@ impl<'a> Applicant<'a> {
 }
 
 /// Connects to a node and makes it prove that it belongs to the token's cluster.
-async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<Connected, Error> {
+async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<PinnedConnection, Error> {
     let endpoint = Endpoint::from_shared(format!("http://{peer}"))
         .map_err(|why| unreachable(&peer, &why.to_string()))?;
-    let endpoint = endpoint.connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS));
+    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
     let connected = dial::one_session(endpoint, trust::pinned_config(ca_hash), trust::joining_name()).await;
     let (channel, proof) = connected.map_err(|error| match dial::cause(&error) {
-        Cause::Untrusted(_) => not_of(&peer),
+        Cause::Untrusted(_) => other_cluster_error(&peer),
         Cause::NotTls => {
             let message =
                 format!("{peer}: it belongs to an open cluster, where nobody needs a login, or to none yet");
@@ -170,7 +175,7 @@ fn unreachable(peer: &Peer, why: &str) -> Error {
     Error::new(Kind::NotExecuted, format!("{peer}: {why}"), "name another node with --addr HOST")
 }
 
-fn not_of(peer: &Peer) -> Error {
+fn other_cluster_error(peer: &Peer) -> Error {
     let message = format!(
         "{peer}: it is of another cluster than this token, or that cluster has rotated its authority since"
     );
@@ -181,16 +186,17 @@ fn not_of(peer: &Peer) -> Error {
 /// Logs in as an administrator through the node's socket. A user who may read a node's files is its
 /// administrator.
 pub async fn log_in_locally(socket: &Path, time: Duration) -> Result<Login, Error> {
-    in_time(socket, time, admitted_locally(socket)).await
+    with_local_timeout(socket, time, request_local_login(socket)).await
 }
 
-async fn admitted_locally(socket: &Path) -> Result<Login, Error> {
+async fn request_local_login(socket: &Path) -> Result<Login, Error> {
     let channel = local(socket).await?;
-    let (mut trust, mut admin) = (TrustClient::new(channel.clone()), AdminClient::new(channel));
+    let mut trust = TrustClient::new(channel.clone());
+    let mut admin = AdminClient::new(channel);
     let key = KeyPair::make().map_err(key_error)?;
     let csr = key.csr().map_err(key_error)?;
-    let answer = answered(trust.local_login(v1::RenewRequest { csr: csr.into() }).await)?;
-    let status = answered(admin.status(v1::StatusRequest {}).await)?;
+    let answer = response_body(trust.local_login(v1::RenewRequest { csr: csr.into() }).await)?;
+    let status = response_body(admin.status(v1::StatusRequest {}).await)?;
     let mut login = Login::of(answer, &key)?;
     let own = Peer { host: "127.0.0.1".into(), port: u16::try_from(status.port).unwrap_or_default() };
     login.peers.insert(0, own);
@@ -201,29 +207,32 @@ async fn admitted_locally(socket: &Path) -> Result<Login, Error> {
 /// The status of the node on this board, which it reports without needing other nodes.
 pub async fn local_status(socket: &Path, time: Duration) -> Result<v1::StatusResponse, Error> {
     let asking =
-        async { answered(AdminClient::new(local(socket).await?).status(v1::StatusRequest {}).await) };
-    in_time(socket, time, asking).await
+        async { response_body(AdminClient::new(local(socket).await?).status(v1::StatusRequest {}).await) };
+    with_local_timeout(socket, time, asking).await
 }
 
 /// The authorities of this board's cluster, with their private keys.
+#[doc(hidden)]
 pub async fn saved_authority(socket: &Path, time: Duration) -> Result<v1::SavedAuthority, Error> {
     let asking = async {
-        answered(TrustClient::new(local(socket).await?).save_authority(v1::SaveAuthorityRequest {}).await)
+        response_body(
+            TrustClient::new(local(socket).await?).save_authority(v1::SaveAuthorityRequest {}).await,
+        )
     };
-    in_time(socket, time, asking).await
+    with_local_timeout(socket, time, asking).await
 }
 
-fn answered<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<T, Error> {
+fn response_body<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<T, Error> {
     answer.map(tonic::Response::into_inner).map_err(|status| refused(&status))
 }
 
 /// The timeout is necessary because the kernel accepts connections even for a node that hangs.
-pub(crate) async fn in_time<T>(
+pub(crate) async fn with_local_timeout<T>(
     socket: &Path,
     time: Duration,
     answer: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    let time = time.min(Duration::from_millis(LOCAL_TIMEOUT_MS));
+    let time = time.min(LOCAL_TIMEOUT);
     timeout(time, answer).await.unwrap_or_else(|_| {
         let message = format!(
             "the node at {} does not answer (waited for {:.1} s)",
@@ -235,9 +244,9 @@ pub(crate) async fn in_time<T>(
 }
 
 /// Connects to the node through its own socket.
+#[doc(hidden)]
 pub async fn local(socket: &Path) -> Result<Channel, Error> {
-    let endpoint =
-        Endpoint::from_static("http://local").connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS));
+    let endpoint = Endpoint::from_static("http://local").connect_timeout(CONNECT_TIMEOUT);
     let connected = dial::local(endpoint, socket).await;
     connected.map_err(|error| {
         let message =
@@ -252,6 +261,7 @@ pub async fn local(socket: &Path) -> Result<Channel, Error> {
 }
 
 /// The error for a request that a node refused.
+#[doc(hidden)]
 pub fn refused(status: &tonic::Status) -> Error {
     let fault = Fault::of(status, Effect::None);
     let kind = if is_final(fault.reason) { Kind::Rejected } else { Kind::NotExecuted };

@@ -31,10 +31,10 @@ use crate::home;
 use crate::random::random;
 
 /// A larger file is not ours.
-const FILE_BYTES: u64 = 64 << 10;
+const FILE_MAX_BYTES: u64 = 64 << 10;
 /// The bits for the group and for everybody in a file's mode.
-const OTHERS: u32 = 0o077;
-const ADDRESSES: usize = 16;
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
+const ADDRESSES_MAX: usize = 16;
 const FORMAT: u32 = 1;
 
 /// A user's login to one cluster.
@@ -90,6 +90,7 @@ impl NodeCredentials {
 
 impl Login {
     /// Makes a login from a key and the answer to its certificate request.
+    #[doc(hidden)]
     pub fn of(answer: v1::AdmitResponse, key: &KeyPair) -> Result<Login, Error> {
         let wrong = |why: &str| Error::new(Kind::Verification, format!("the node answered with {why}"), "");
         let certificate = answer.certificate.ok_or_else(|| wrong("no certificate"))?;
@@ -101,7 +102,7 @@ impl Login {
                 .addresses
                 .iter()
                 .filter_map(|address| address.parse().ok())
-                .take(ADDRESSES)
+                .take(ADDRESSES_MAX)
                 .collect(),
             credentials: Credentials {
                 leaf: certificate.leaf.to_vec(),
@@ -120,6 +121,7 @@ impl Login {
 
     /// The login of a stopped node, made from `papers.toml` in its data directory. With it, other nodes
     /// report their status and allow nothing else.
+    #[doc(hidden)]
     pub fn of_node(credentials_file: &str, cluster_name: &str, peers: Vec<Peer>) -> Option<Login> {
         let stored: NodeCredentials = toml::from_str(credentials_file).ok()?;
         let credentials = stored.credentials().ok()?;
@@ -153,6 +155,7 @@ impl Login {
     }
 
     /// A key that this user may read, whether or not it exists.
+    #[doc(hidden)]
     pub fn readable_key(&self) -> Vec<u8> {
         match self.credentials.subject() {
             Ok(Subject { who: Who::Client { grant, .. }, .. }) if !grant.prefix.is_empty() => grant.prefix,
@@ -196,6 +199,7 @@ impl Login {
 
     /// The same user's login with a new key and the certificate that a node issued for it. It is stored where
     /// the old one is, unless the user has logged out or in again since that was read.
+    #[doc(hidden)]
     pub fn renewed(&self, certificate: v1::Certificate, key: &KeyPair) -> Result<Login, Error> {
         let answer = v1::AdmitResponse {
             certificate: Some(certificate),
@@ -250,7 +254,8 @@ impl Logins {
     /// The logins for the wanted cluster; several if `wanted` is ambiguous. The error names a file that
     /// may be the right one but cannot be used.
     pub fn matching(&self, wanted: Option<&str>) -> Result<Vec<Login>, Error> {
-        let (mut matching, mut unusable) = (Vec::new(), Vec::new());
+        let mut matching = Vec::new();
+        let mut unusable = Vec::new();
         for (cluster_id, login) in self.read_all() {
             match login {
                 Ok(login) if matches_cluster(wanted, &login.cluster_name, Some(cluster_id)) => {
@@ -335,7 +340,7 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     };
     let meta = fs::metadata(path).map_err(unreadable)?;
     let mode = meta.permissions().mode() & 0o777;
-    if mode & OTHERS != 0 {
+    if mode & GROUP_AND_OTHER_BITS != 0 {
         let next = format!(
             "if nobody has read it: chmod 600 {shown}. If somebody may have: do the same, then `rusty-kv \
              logout`, which revokes it, and log in again"
@@ -346,7 +351,7 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
             next,
         ));
     }
-    if meta.len() > FILE_BYTES {
+    if meta.len() > FILE_MAX_BYTES {
         return Err(damaged("it is far too large"));
     }
     let text = String::from_utf8(fs::read(path).map_err(unreadable)?)

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use proto::v1::{CopyRequest, Outcome, Reason};
 
-use crate::client::{Client, Written, check_key, written};
+use crate::client::{Client, Written, check_key, parse_write_result};
 use crate::connection::retry::{Retry, attempt};
 use crate::error::Error;
 use crate::fault::Effect;
@@ -75,19 +75,21 @@ impl Client {
             session: None,
             is_move,
         };
-        let mut retry = Retry::of_write(&self.pool, self.options.stall);
-        let mut opened = None;
+        let mut retry = Retry::for_write(&self.pool, self.options.stall);
+        let mut retry_session = None;
         loop {
             let node = retry.next_leader().await?;
-            let session = opened.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
+            let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let request = CopyRequest { session: Some(session.stamp()), ..request.clone() };
             let call = async { node.kv().copy(request).await };
             // The leader may have to ask the other nodes for the value first, so this gets all the time.
-            let answer = attempt(retry.bound(), Effect::Possible, call).await;
-            match answer.and_then(|answer| Ok((written(answer.result(), answer.meta)?, answer.moved))) {
+            let answer = attempt(retry.deadline(), Effect::Possible, call).await;
+            match answer
+                .and_then(|answer| Ok((parse_write_result(answer.result(), answer.meta)?, answer.moved)))
+            {
                 Ok((written, moved)) => {
-                    self.pool.sessions.give_back(session, written.revision());
-                    return Ok((Copied::Written(self.led(&node.peer, written)), moved));
+                    self.pool.sessions.release(session, written.revision());
+                    return Ok((Copied::Written(self.remember_leader(&node.peer, written)), moved));
                 }
                 // If an earlier attempt took effect, the caller copies the same key once more at worst.
                 Err(fault) if (fault.outcome, fault.reason) == (Outcome::NotExecuted, Reason::Changed) => {
@@ -95,8 +97,8 @@ impl Client {
                 }
                 Err(fault) => {
                     let expired = fault.expired;
-                    retry.failed(&node, fault).await?;
-                    opened = Some(self.pool.sessions.after(session, expired)?);
+                    retry.record_failure(&node, fault).await?;
+                    retry_session = Some(self.pool.sessions.for_retry(session, expired)?);
                 }
             }
         }

@@ -28,12 +28,12 @@ use crate::meta::{Meta, mtime_from_wire};
 use crate::transfer::sink::Sink;
 
 /// A node that is silent this long in the middle of a stream is given up for another one.
-const GAP_MS: u64 = 10_000;
+const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// How often a download starts again because the key was written meanwhile.
-const CHANGES: u32 = 8;
+const RESTARTS_MAX: u32 = 8;
 
 /// A value that is being downloaded.
-struct Fetch<'a, 'b> {
+struct Download<'a, 'b> {
     key: Bytes,
     meta: Meta,
     hash: [u8; 32],
@@ -43,7 +43,7 @@ struct Fetch<'a, 'b> {
 }
 
 /// Why a stream ended early.
-enum Ended {
+enum AttemptError {
     Fault(Fault),
     /// The key now has another revision.
     Changed,
@@ -59,7 +59,7 @@ impl Client {
         progress: Progress<'_>,
     ) -> Result<Option<Meta>, Error> {
         let mut damaged = false;
-        for _ in 0..=CHANGES {
+        for _ in 0..=RESTARTS_MAX {
             let Some((value, mtime_ns)) = self.get_within(key, self.options.stall).await? else {
                 return Ok(None);
             };
@@ -77,8 +77,8 @@ impl Client {
                 Ok(false) if sink.rewind().await? => {}
                 Ok(false) => break,
                 Err(error) => {
-                    let again = error.kind == Kind::Verification && !damaged && sink.rewind().await?;
-                    if !again {
+                    let may_retry = error.kind == Kind::Verification && !damaged && sink.rewind().await?;
+                    if !may_retry {
                         return Err(error);
                     }
                     damaged = true;
@@ -105,7 +105,7 @@ impl Client {
         progress: Progress<'_>,
     ) -> Result<bool, Error> {
         let hash = meta.hash.expect("a value is large if and only if it has a hash");
-        let mut fetch = Fetch {
+        let mut fetch = Download {
             key: Bytes::copy_from_slice(key),
             meta,
             hash,
@@ -115,18 +115,18 @@ impl Client {
         };
         let mut retry = Retry::new(&self.pool, self.options.stall);
         loop {
-            let node = retry.next().await?;
+            let node = retry.next_node().await?;
             match fetch.stream(&node, &mut retry, self.options.stall, progress).await {
                 Ok(()) => return fetch.finish().await.map(|()| true),
-                Err(Ended::Fault(fault)) => retry.failed(&node, fault).await?,
-                Err(Ended::Changed) => return Ok(false),
-                Err(Ended::Local(error)) => return Err(error),
+                Err(AttemptError::Fault(fault)) => retry.record_failure(&node, fault).await?,
+                Err(AttemptError::Changed) => return Ok(false),
+                Err(AttemptError::Local(error)) => return Err(error),
             }
         }
     }
 }
 
-impl Fetch<'_, '_> {
+impl Download<'_, '_> {
     /// Reads from one node, starting at `offset`. Returns `Ok` when all bytes are here.
     async fn stream(
         &mut self,
@@ -134,26 +134,26 @@ impl Fetch<'_, '_> {
         retry: &mut Retry,
         stall: Duration,
         progress: Progress<'_>,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), AttemptError> {
         let request = DownloadRequest {
             key: self.key.clone(),
             offset: self.offset,
             length: 0,
             revision: self.meta.modify_revision,
         };
-        let answer = attempt(bound(retry), Effect::None, node.kv().download(request)).await;
-        let mut stream = answer.map_err(ended)?;
-        let head = next(&mut stream, retry).await?;
+        let answer = attempt(message_deadline(retry), Effect::None, node.kv().download(request)).await;
+        let mut stream = answer.map_err(attempt_error)?;
+        let head = next_part(&mut stream, retry).await?;
         self.check_head(head)?;
         while self.offset < self.meta.size {
-            let Some(Part::Chunk(chunk)) = next(&mut stream, retry).await? else {
-                return Err(Ended::Fault(Fault::silent(Effect::None, "the stream ended early")));
+            let Some(Part::Chunk(chunk)) = next_part(&mut stream, retry).await? else {
+                return Err(AttemptError::Fault(Fault::silent(Effect::None, "the stream ended early")));
             };
             let rest = self.meta.size - self.offset;
             if chunk.len() as u64 > rest {
-                return Err(Ended::Fault(Fault::not_understood("more bytes than the value has")));
+                return Err(AttemptError::Fault(Fault::not_understood("more bytes than the value has")));
             }
-            self.sink.write(&chunk).await.map_err(Ended::Local)?;
+            self.sink.write(&chunk).await.map_err(AttemptError::Local)?;
             self.hasher.update(&chunk);
             self.offset += chunk.len() as u64;
             if !chunk.is_empty() {
@@ -164,13 +164,16 @@ impl Fetch<'_, '_> {
         Ok(())
     }
 
-    fn check_head(&self, part: Option<Part>) -> Result<(), Ended> {
+    fn check_head(&self, part: Option<Part>) -> Result<(), AttemptError> {
         let Some(Part::Head(head)) = part else {
-            return Err(Ended::Fault(Fault::silent(Effect::None, "the stream does not begin with a head")));
+            return Err(AttemptError::Fault(Fault::silent(
+                Effect::None,
+                "the stream does not begin with a head",
+            )));
         };
         match head.meta {
             Some(meta) if meta.modify_revision == self.meta.modify_revision => Ok(()),
-            _ => Err(Ended::Changed),
+            _ => Err(AttemptError::Changed),
         }
     }
 
@@ -186,15 +189,18 @@ impl Fetch<'_, '_> {
     }
 }
 
-async fn next(stream: &mut Streaming<DownloadResponse>, retry: &Retry) -> Result<Option<Part>, Ended> {
-    let message = next_message(bound(retry), stream).await.map_err(ended)?;
+async fn next_part(
+    stream: &mut Streaming<DownloadResponse>,
+    retry: &Retry,
+) -> Result<Option<Part>, AttemptError> {
+    let message = next_message(message_deadline(retry), stream).await.map_err(attempt_error)?;
     Ok(message.and_then(|message| message.part))
 }
 
-fn bound(retry: &Retry) -> Instant {
-    retry.bound().min(Instant::now() + Duration::from_millis(GAP_MS))
+fn message_deadline(retry: &Retry) -> Instant {
+    retry.deadline().min(Instant::now() + SILENCE_MAX)
 }
 
-fn ended(fault: Fault) -> Ended {
-    if fault.reason == Reason::Changed { Ended::Changed } else { Ended::Fault(fault) }
+fn attempt_error(fault: Fault) -> AttemptError {
+    if fault.reason == Reason::Changed { AttemptError::Changed } else { AttemptError::Fault(fault) }
 }

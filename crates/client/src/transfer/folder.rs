@@ -29,7 +29,7 @@ use crate::error::Error;
 use crate::meta::WallTime;
 use crate::random::random;
 use crate::transfer::file_name::explain;
-use crate::transfer::part::{Part, try_set_mtime};
+use crate::transfer::partial_file::{PartialFile, try_set_mtime};
 use crate::transfer::sink::Sink;
 
 /// The bits for reading, writing and executing.
@@ -60,7 +60,7 @@ pub enum Found {
 pub(crate) struct FolderFile {
     pub writer: tokio::fs::File,
     /// `None` once it has become the file. It is dropped before `directory`, through which its path leads.
-    part: Option<Part>,
+    partial: Option<PartialFile>,
     directory: OwnedFd,
     name: PathBuf,
     written: Option<WallTime>,
@@ -119,7 +119,8 @@ impl Folder {
         written: Option<WallTime>,
     ) -> Result<Sink<'static>, Error> {
         let name = self.path.join(path).display().to_string();
-        let (folder, path) = (self.clone(), path.to_path_buf());
+        let folder = self.clone();
+        let path = path.to_path_buf();
         let folder_file = spawn_blocking(move || folder.create_file(&path, written)).await;
         match folder_file.expect("opening a file does not panic") {
             Ok(folder_file) => Ok(Sink::folder_file(name, folder_file)),
@@ -139,13 +140,13 @@ impl Folder {
     }
 
     fn create_file(self: &Arc<Folder>, path: &Path, written: Option<WallTime>) -> io::Result<FolderFile> {
-        let directory = self.directory(path, true).inspect_err(|error| self.note(error))?;
+        let directory = self.directory(path, true).inspect_err(|error| self.record_if_full(error))?;
         // This path leads to the directory that was opened, whatever lies under its name by now.
         let name = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(name_of(path)?);
-        let is_there = statat(&directory, name_of(path)?, AtFlags::SYMLINK_NOFOLLOW).is_ok();
-        let part = Part::beside(&name, is_there).inspect_err(|error| self.note(error))?;
-        let writer = tokio::fs::File::from_std(part.file.try_clone()?);
-        Ok(FolderFile { writer, part: Some(part), directory, name, written, folder: self.clone() })
+        let exists = statat(&directory, name_of(path)?, AtFlags::SYMLINK_NOFOLLOW).is_ok();
+        let partial = PartialFile::beside(&name, exists).inspect_err(|error| self.record_if_full(error))?;
+        let writer = tokio::fs::File::from_std(partial.file.try_clone()?);
+        Ok(FolderFile { writer, partial: Some(partial), directory, name, written, folder: self.clone() })
     }
 
     fn stat(&self, path: &Path) -> io::Result<Stat> {
@@ -154,16 +155,18 @@ impl Folder {
     }
 
     /// Opens the directory that holds `path`, step by step, so that no link leads out of the folder.
-    fn directory(&self, path: &Path, is_made: bool) -> io::Result<OwnedFd> {
+    fn directory(&self, path: &Path, creates_missing: bool) -> io::Result<OwnedFd> {
         let mut directory = self.root.try_clone()?;
         for component in path.parent().unwrap_or(Path::new("")).components() {
             let Component::Normal(name) = component else { return Err(ErrorKind::InvalidInput.into()) };
             let open = || openat(&directory, name, DIRECTORY, Mode::empty());
             let opened = match open() {
-                Err(Errno::NOENT) if is_made => match mkdirat(&directory, name, Mode::from(PERMISSIONS)) {
-                    Ok(()) | Err(Errno::EXIST) => open(),
-                    Err(error) => return Err(explain(Path::new(name), error.into())),
-                },
+                Err(Errno::NOENT) if creates_missing => {
+                    match mkdirat(&directory, name, Mode::from(PERMISSIONS)) {
+                        Ok(()) | Err(Errno::EXIST) => open(),
+                        Err(error) => return Err(explain(Path::new(name), error.into())),
+                    }
+                }
                 opened => opened,
             };
             directory = opened.map_err(|error| match error {
@@ -177,7 +180,7 @@ impl Folder {
         Ok(directory)
     }
 
-    pub(crate) fn note(&self, error: &io::Error) {
+    pub(crate) fn record_if_full(&self, error: &io::Error) {
         if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) {
             self.is_full.store(true, Ordering::Relaxed);
         }
@@ -186,16 +189,16 @@ impl Folder {
 
 impl FolderFile {
     pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.writer.write_all(bytes).await.inspect_err(|error| self.folder.note(error))
+        self.writer.write_all(bytes).await.inspect_err(|error| self.folder.record_if_full(error))
     }
 
     pub async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
-        self.writer.flush().await.inspect_err(|error| self.folder.note(error))?;
-        let mut part = self.part.take().ok_or(ErrorKind::NotFound)?;
+        self.writer.flush().await.inspect_err(|error| self.folder.record_if_full(error))?;
+        let mut partial = self.partial.take().ok_or(ErrorKind::NotFound)?;
         match statat(&self.directory, name_of(&self.name)?, AtFlags::SYMLINK_NOFOLLOW) {
             Ok(old) => match FileType::from_raw_mode(old.st_mode) {
                 FileType::RegularFile => {
-                    part.file.set_permissions(Permissions::from_mode(old.st_mode & PERMISSIONS))?;
+                    partial.file.set_permissions(Permissions::from_mode(old.st_mode & PERMISSIONS))?;
                 }
                 FileType::Directory => return Err(ErrorKind::IsADirectory.into()),
                 _ => {
@@ -210,8 +213,8 @@ impl FolderFile {
         }
         let written_ms = self.written.and_then(|written| written.plausible_ms());
         let written = written_ms.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
-        try_set_mtime(&part.file, mtime.or(written));
-        part.rename(&self.name)
+        try_set_mtime(&partial.file, mtime.or(written));
+        partial.rename(&self.name)
     }
 }
 
@@ -312,9 +315,9 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let folder = Folder::open(dir).unwrap();
-        folder.note(&ErrorKind::PermissionDenied.into());
+        folder.record_if_full(&ErrorKind::PermissionDenied.into());
         assert!(!folder.is_full());
-        folder.note(&Errno::NOSPC.into());
+        folder.record_if_full(&Errno::NOSPC.into());
         assert!(folder.is_full());
     }
 }

@@ -1,13 +1,13 @@
 //! Transfers of large values between files and the cluster.
 
+pub mod change_detection;
 pub mod copy;
 pub mod download;
 mod file_name;
 pub mod folder;
-pub mod part;
+pub mod partial_file;
 pub mod sink;
 pub mod source;
-pub mod standard;
+pub mod stdio;
 pub mod target;
 pub mod upload;
-pub mod watched;

@@ -14,9 +14,9 @@ use tokio::io::{AsyncSeekExt, AsyncWrite, AsyncWriteExt};
 
 use crate::error::{Error, Kind};
 use crate::transfer::folder::FolderFile;
-use crate::transfer::part::{Part, try_set_mtime};
-use crate::transfer::standard;
-use crate::transfer::target::Target;
+use crate::transfer::partial_file::{PartialFile, try_set_mtime};
+use crate::transfer::stdio;
+use crate::transfer::target::TargetFile;
 
 /// An output that takes a value's bytes in order.
 pub struct Sink<'a> {
@@ -32,7 +32,7 @@ pub struct Sink<'a> {
 enum Output<'a> {
     File(Box<PendingOutput>),
     FolderFile(Box<FolderFile>),
-    Direct(Direct),
+    Direct(DirectOutput),
     Stream(Box<dyn AsyncWrite + Send + Unpin + 'a>),
 }
 
@@ -40,12 +40,12 @@ enum Output<'a> {
 struct PendingOutput {
     writer: File,
     /// `None` once it has become the file.
-    part: Option<Part>,
-    target: Target,
+    partial: Option<PartialFile>,
+    target: TargetFile,
 }
 
 /// A device or a pipe, or a file that must be written in place because no separate file can be made.
-struct Direct {
+struct DirectOutput {
     file: File,
     is_regular: bool,
 }
@@ -61,11 +61,11 @@ impl<'a> Sink<'a> {
         };
         let path = path.to_path_buf();
         // If stdout is redirected to a log, opening it by name would overwrite the log from its beginning.
-        match standard::descriptor(&path) {
-            Some(1) => stream(standard::stdout()),
-            Some(2) => stream(standard::stderr()),
+        match stdio::descriptor(&path) {
+            Some(1) => stream(stdio::stdout()),
+            Some(2) => stream(stdio::stderr()),
             descriptor => {
-                let output = tokio::task::spawn_blocking(move || output(&path, descriptor.is_some()));
+                let output = tokio::task::spawn_blocking(move || open_output(&path, descriptor.is_some()));
                 match output.await.expect("opening a file does not panic") {
                     Ok(output) => Ok(Sink::new(name, output)),
                     Err(error) if error.kind() == ErrorKind::IsADirectory => {
@@ -111,7 +111,7 @@ impl<'a> Sink<'a> {
         let is_first = !self.written;
         self.written |= !bytes.is_empty();
         let result = match &mut self.output {
-            Output::File(waiting) => waiting.writer.write_all(bytes).await,
+            Output::File(pending) => pending.writer.write_all(bytes).await,
             Output::FolderFile(folder_file) => folder_file.write(bytes).await,
             Output::Direct(direct) => direct.write(bytes, is_first).await,
             Output::Stream(stream) => stream.write_all(bytes).await,
@@ -122,7 +122,7 @@ impl<'a> Sink<'a> {
     /// Starts again at the first byte. Returns false if bytes cannot be taken back.
     pub(crate) async fn rewind(&mut self) -> Result<bool, Error> {
         let file = match &mut self.output {
-            Output::File(waiting) => &mut waiting.writer,
+            Output::File(pending) => &mut pending.writer,
             Output::FolderFile(folder_file) => &mut folder_file.writer,
             Output::Direct(direct) if direct.is_regular => &mut direct.file,
             Output::Direct(_) | Output::Stream(_) => return Ok(!self.written),
@@ -137,7 +137,7 @@ impl<'a> Sink<'a> {
     /// Called when all bytes are written and verified. Makes them durable, then visible.
     pub(crate) async fn commit(&mut self) -> Result<(), Error> {
         let result = match &mut self.output {
-            Output::File(waiting) => waiting.commit(self.mtime).await,
+            Output::File(pending) => pending.commit(self.mtime).await,
             Output::FolderFile(folder_file) => folder_file.commit(self.mtime).await,
             Output::Direct(direct) => direct.commit(!self.written).await,
             Output::Stream(stream) => stream.flush().await,
@@ -155,7 +155,7 @@ impl<'a> Sink<'a> {
 }
 
 /// Opens what `path` names. `is_open` means that the path stands for a descriptor that is already open.
-fn output(path: &Path, is_open: bool) -> io::Result<Output<'static>> {
+fn open_output(path: &Path, is_open: bool) -> io::Result<Output<'static>> {
     let existing = std::fs::metadata(path).ok();
     if existing.as_ref().is_some_and(|meta| meta.is_dir()) {
         return Err(ErrorKind::IsADirectory.into());
@@ -163,32 +163,32 @@ fn output(path: &Path, is_open: bool) -> io::Result<Output<'static>> {
     let is_regular = existing.is_none_or(|meta| meta.is_file());
     if is_open || !is_regular {
         let file = std::fs::File::options().write(true).open(path)?;
-        return Ok(Output::Direct(Direct { file: File::from_std(file), is_regular }));
+        return Ok(Output::Direct(DirectOutput { file: File::from_std(file), is_regular }));
     }
-    let target = Target::find(path)?;
-    Ok(match target.part()? {
-        Some(part) => {
-            let writer = File::from_std(part.file.try_clone()?);
-            Output::File(Box::new(PendingOutput { writer, part: Some(part), target }))
+    let target = TargetFile::find(path)?;
+    Ok(match target.create_partial()? {
+        Some(partial) => {
+            let writer = File::from_std(partial.file.try_clone()?);
+            Output::File(Box::new(PendingOutput { writer, partial: Some(partial), target }))
         }
-        None => Output::Direct(Direct { file: File::from_std(target.open()?), is_regular }),
+        None => Output::Direct(DirectOutput { file: File::from_std(target.open()?), is_regular }),
     })
 }
 
 impl PendingOutput {
     async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
         self.writer.flush().await?;
-        let part = self.part.take().ok_or(ErrorKind::NotFound)?;
-        try_set_mtime(&part.file, mtime);
-        let is_replaceable = self.target.is_replaceable_by(&part);
+        let partial = self.partial.take().ok_or(ErrorKind::NotFound)?;
+        try_set_mtime(&partial.file, mtime);
+        let is_replaceable = self.target.is_replaceable_by(&partial);
         if is_replaceable {
             self.writer.sync_all().await?;
         }
-        self.target.take(part, is_replaceable, mtime)
+        self.target.commit(partial, is_replaceable, mtime)
     }
 }
 
-impl Direct {
+impl DirectOutput {
     /// The old bytes of a file stay until the first new ones have arrived.
     async fn write(&mut self, bytes: &[u8], is_first: bool) -> io::Result<()> {
         if is_first && self.is_regular {
@@ -249,7 +249,8 @@ pub(crate) mod tests {
     async fn a_link_stays_a_link_and_a_name_of_full_length_works() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
-        let (long, link) = (dir.join("n".repeat(255)), dir.join("link"));
+        let long = dir.join("n".repeat(255));
+        let link = dir.join("link");
         std::fs::write(&long, "old").unwrap();
         std::os::unix::fs::symlink(&long, &link).unwrap();
         let mut sink = Sink::file(&link).await.unwrap();

@@ -14,8 +14,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt};
 use tokio::task::spawn_blocking;
 
 use crate::error::{Error, Kind};
-use crate::transfer::standard;
-use crate::transfer::watched::{Watched, read_stable};
+use crate::transfer::change_detection::{MonitoredFile, read_stable};
+use crate::transfer::stdio;
 use crate::{CHUNK_BYTES, INLINE_VALUE_BYTES};
 
 const REPLAY_BYTES: usize = 4 * 1024 * 1024;
@@ -31,13 +31,13 @@ pub enum Source {
 }
 
 /// A value about to be sent.
-pub(crate) enum Opened {
+pub(crate) enum OpenedSource {
     Inline(Bytes),
-    Large(Reader),
+    Large(ChunkReader),
 }
 
 /// Chunks of a value larger than 64 KiB, which can be read repeatedly where possible.
-pub(crate) struct Reader {
+pub(crate) struct ChunkReader {
     name: String,
     /// Total number of bytes, if known beforehand.
     pub size: Option<u64>,
@@ -50,13 +50,13 @@ pub(crate) struct Reader {
 
 enum Input {
     Bytes(Bytes),
-    File(Box<Watched>),
+    File(Box<MonitoredFile>),
     /// A file whose content the system generates as it is read.
-    Generated(Box<Watched>),
-    Pipe(Pipe),
+    Generated(Box<MonitoredFile>),
+    Pipe(ReplayablePipe),
 }
 
-struct Pipe {
+struct ReplayablePipe {
     pipe: Box<dyn AsyncRead + Send + Unpin>,
     /// The first chunks, for a retry.
     kept: Vec<Bytes>,
@@ -64,7 +64,7 @@ struct Pipe {
     /// Index in `kept` of the chunk to hand out next.
     next: usize,
     /// Whether some bytes passed by without being kept.
-    overflown: bool,
+    has_overflowed: bool,
     /// Bytes read that are not a whole chunk yet. They are kept here and not in the future that reads them,
     /// because an answer of the node may cancel that future at any time.
     partial: BytesMut,
@@ -72,21 +72,23 @@ struct Pipe {
 
 impl Source {
     /// Reads as much as is needed to decide whether the value is sent inline or as a stream.
-    pub(crate) async fn open(self) -> Result<Opened, Error> {
+    pub(crate) async fn open(self) -> Result<OpenedSource, Error> {
         match self {
-            Source::Bytes(bytes) if bytes.len() <= INLINE_VALUE_BYTES => Ok(Opened::Inline(bytes)),
-            Source::Bytes(bytes) => {
-                Ok(Opened::Large(Reader::new("the value", Some(bytes.len() as u64), Input::Bytes(bytes))))
-            }
+            Source::Bytes(bytes) if bytes.len() <= INLINE_VALUE_BYTES => Ok(OpenedSource::Inline(bytes)),
+            Source::Bytes(bytes) => Ok(OpenedSource::Large(ChunkReader::new(
+                "the value",
+                Some(bytes.len() as u64),
+                Input::Bytes(bytes),
+            ))),
             Source::File(path) => Ok(open_file(&path).await?.0),
             Source::Pipe(name, pipe) => open_pipe(name, pipe).await,
         }
     }
 }
 
-impl Reader {
-    fn new(name: impl Into<String>, size: Option<u64>, input: Input) -> Reader {
-        Reader { name: name.into(), size, hash: None, input, position: 0 }
+impl ChunkReader {
+    fn new(name: impl Into<String>, size: Option<u64>, input: Input) -> ChunkReader {
+        ChunkReader { name: name.into(), size, hash: None, input, position: 0 }
     }
 
     /// The next chunk, at most [`CHUNK_BYTES`]; None at the end.
@@ -96,8 +98,8 @@ impl Reader {
                 let rest = all.slice(self.position as usize..);
                 Ok(rest.slice(..rest.len().min(CHUNK_BYTES)))
             }
-            Input::File(watched) => fill(&mut watched.file, CHUNK_BYTES).await,
-            Input::Generated(watched) => fill(&mut watched.file, CHUNK_BYTES).await,
+            Input::File(monitored) => read_up_to(&mut monitored.file, CHUNK_BYTES).await,
+            Input::Generated(monitored) => read_up_to(&mut monitored.file, CHUNK_BYTES).await,
             Input::Pipe(pipe) => pipe.next().await,
         };
         let chunk = read.map_err(|error| Error::file(format!("cannot read {}", self.name), error))?;
@@ -111,28 +113,28 @@ impl Reader {
         self.position = 0;
         match &mut self.input {
             Input::Bytes(_) => Ok(true),
-            Input::File(watched) | Input::Generated(watched) => {
-                let sought = watched.file.rewind().await;
+            Input::File(monitored) | Input::Generated(monitored) => {
+                let sought = monitored.file.rewind().await;
                 sought
                     .map(|_| true)
                     .map_err(|error| Error::file(format!("cannot read {} again", self.name), error))
             }
             Input::Pipe(pipe) => {
                 pipe.next = 0;
-                Ok(!pipe.overflown)
+                Ok(!pipe.has_overflowed)
             }
         }
     }
 
     /// Fails if the bytes read, of which this is the hash, were never the file's content at any single time.
     pub async fn confirm(&mut self, hash: &blake3::Hash) -> Result<(), Error> {
-        let is_sound = match &mut self.input {
-            Input::File(watched) => watched.is_consistent(hash).await,
+        let is_consistent = match &mut self.input {
+            Input::File(monitored) => monitored.is_consistent(hash).await,
             // A file that was empty at first and now has a size is being written.
-            Input::Generated(watched) => watched.is_generated(self.position).await,
+            Input::Generated(monitored) => monitored.is_generated(self.position).await,
             Input::Bytes(_) | Input::Pipe(_) => Ok(true),
         };
-        match is_sound {
+        match is_consistent {
             Ok(true) => Ok(()),
             Ok(false) => Err(changed(&self.name)),
             Err(error) => Err(Error::file(format!("cannot read {} again", self.name), error)),
@@ -149,7 +151,7 @@ impl Reader {
     }
 }
 
-impl Pipe {
+impl ReplayablePipe {
     async fn next(&mut self) -> std::io::Result<Bytes> {
         if let Some(chunk) = self.kept.get(self.next) {
             self.next += 1;
@@ -162,8 +164,8 @@ impl Pipe {
             }
         }
         let chunk = std::mem::take(&mut self.partial).freeze();
-        if self.overflown || self.kept_bytes + chunk.len() > REPLAY_BYTES {
-            self.overflown |= !chunk.is_empty();
+        if self.has_overflowed || self.kept_bytes + chunk.len() > REPLAY_BYTES {
+            self.has_overflowed |= !chunk.is_empty();
         } else if !chunk.is_empty() {
             self.kept_bytes += chunk.len();
             self.kept.push(chunk.clone());
@@ -174,27 +176,27 @@ impl Pipe {
 }
 
 /// A file that was opened.
-enum Probed {
+enum ProbedFile {
     Buffered(Bytes, blake3::Hash),
     /// It is large, or no regular file, or it changes, or the system generates its content.
     Other(std::fs::File),
 }
 
 /// Does everything in one blocking task, because small files come by the thousands.
-fn probe(path: &Path) -> std::io::Result<(Probed, Metadata)> {
+fn probe(path: &Path) -> std::io::Result<(ProbedFile, Metadata)> {
     let mut file = std::fs::File::open(path)?;
     let meta = file.metadata()?;
     if meta.is_file() && (1..=BUFFERED_MAX_BYTES).contains(&meta.len()) {
         if let Some((bytes, hash)) = read_stable(&mut file)? {
-            return Ok((Probed::Buffered(bytes, hash), meta));
+            return Ok((ProbedFile::Buffered(bytes, hash), meta));
         }
         file.rewind()?;
     }
-    Ok((Probed::Other(file), meta))
+    Ok((ProbedFile::Other(file), meta))
 }
 
 /// Also returns the modification time of a regular file.
-pub(crate) async fn open_file(path: &Path) -> Result<(Opened, Option<SystemTime>), Error> {
+pub(crate) async fn open_file(path: &Path) -> Result<(OpenedSource, Option<SystemTime>), Error> {
     let own_path = path.to_path_buf();
     let probed = spawn_blocking(move || probe(&own_path)).await.expect("reading a file does not panic");
     let (probed, meta) =
@@ -203,41 +205,49 @@ pub(crate) async fn open_file(path: &Path) -> Result<(Opened, Option<SystemTime>
     Ok((open_probed(path, probed, meta).await?, mtime))
 }
 
-async fn open_probed(path: &Path, probed: Probed, meta: Metadata) -> Result<Opened, Error> {
+async fn open_probed(path: &Path, probed: ProbedFile, meta: Metadata) -> Result<OpenedSource, Error> {
     let name = path.display().to_string();
     let failed = |error| Error::file(format!("cannot read {name}"), error);
     let file = match probed {
-        Probed::Buffered(bytes, _) if bytes.len() <= INLINE_VALUE_BYTES => return Ok(Opened::Inline(bytes)),
-        Probed::Buffered(bytes, hash) => {
-            let reader = Reader::new(name, Some(bytes.len() as u64), Input::Bytes(bytes));
-            return Ok(Opened::Large(Reader { hash: Some(hash), ..reader }));
+        ProbedFile::Buffered(bytes, _) if bytes.len() <= INLINE_VALUE_BYTES => {
+            return Ok(OpenedSource::Inline(bytes));
         }
-        Probed::Other(file) => File::from_std(file),
+        ProbedFile::Buffered(bytes, hash) => {
+            let reader = ChunkReader::new(name, Some(bytes.len() as u64), Input::Bytes(bytes));
+            return Ok(OpenedSource::Large(ChunkReader { hash: Some(hash), ..reader }));
+        }
+        ProbedFile::Other(file) => File::from_std(file),
     };
     if meta.is_dir() {
         return Err(Error::new(Kind::File, format!("cannot read {name}: it is a directory"), "name a file"));
     }
     if !meta.is_file() {
-        if standard::descriptor(path) == Some(0) {
+        if stdio::descriptor(path) == Some(0) {
             // Fails if stdin is closed. What Rust has opened in its place would read as empty.
-            standard::stdin().map_err(failed)?;
+            stdio::stdin().map_err(failed)?;
         }
         return open_pipe(name, Box::new(file)).await;
     }
-    let mut watched = Watched::new(file).await.map_err(failed)?;
-    let start = fill(&mut watched.file, INLINE_VALUE_BYTES + 1).await.map_err(failed)?;
+    let mut monitored = MonitoredFile::new(file).await.map_err(failed)?;
+    let start = read_up_to(&mut monitored.file, INLINE_VALUE_BYTES + 1).await.map_err(failed)?;
     if start.len() <= INLINE_VALUE_BYTES {
-        let is_generated = watched.is_generated(start.len() as u64).await.map_err(failed)?;
-        let is_sound = is_generated || watched.is_consistent(&blake3::hash(&start)).await.map_err(failed)?;
-        return if is_sound { Ok(Opened::Inline(start)) } else { Err(changed(&name)) };
+        let is_generated = monitored.is_generated(start.len() as u64).await.map_err(failed)?;
+        let is_consistent =
+            is_generated || monitored.is_consistent(&blake3::hash(&start)).await.map_err(failed)?;
+        return if is_consistent { Ok(OpenedSource::Inline(start)) } else { Err(changed(&name)) };
     }
-    watched.file.rewind().await.map_err(failed)?;
-    if watched.size() == 0 {
-        return Ok(Opened::Large(Reader::new(name, None, Input::Generated(Box::new(watched)))));
+    monitored.file.rewind().await.map_err(failed)?;
+    if monitored.size() == 0 {
+        return Ok(OpenedSource::Large(ChunkReader::new(name, None, Input::Generated(Box::new(monitored)))));
     }
-    match watched.settle().await.map_err(failed)? {
-        true => Ok(Opened::Large(Reader::new(name, Some(watched.size()), Input::File(Box::new(watched))))),
-        false => Err(changed(&name)),
+    if monitored.settle().await.map_err(failed)? {
+        Ok(OpenedSource::Large(ChunkReader::new(
+            name,
+            Some(monitored.size()),
+            Input::File(Box::new(monitored)),
+        )))
+    } else {
+        Err(changed(&name))
     }
 }
 
@@ -245,21 +255,27 @@ fn changed(name: &str) -> Error {
     Error::new(Kind::File, format!("{name} changed while it was read"), "upload it when nobody writes to it")
 }
 
-async fn open_pipe(name: String, mut pipe: Box<dyn AsyncRead + Send + Unpin>) -> Result<Opened, Error> {
-    let start = fill(&mut pipe, INLINE_VALUE_BYTES + 1)
+async fn open_pipe(name: String, mut pipe: Box<dyn AsyncRead + Send + Unpin>) -> Result<OpenedSource, Error> {
+    let start = read_up_to(&mut pipe, INLINE_VALUE_BYTES + 1)
         .await
         .map_err(|error| Error::file(format!("cannot read {name}"), error))?;
     if start.len() <= INLINE_VALUE_BYTES {
-        return Ok(Opened::Inline(start));
+        return Ok(OpenedSource::Inline(start));
     }
     let kept_bytes = start.len();
-    let pipe =
-        Pipe { pipe, kept: vec![start], kept_bytes, next: 0, overflown: false, partial: BytesMut::new() };
-    Ok(Opened::Large(Reader::new(name, None, Input::Pipe(pipe))))
+    let pipe = ReplayablePipe {
+        pipe,
+        kept: vec![start],
+        kept_bytes,
+        next: 0,
+        has_overflowed: false,
+        partial: BytesMut::new(),
+    };
+    Ok(OpenedSource::Large(ChunkReader::new(name, None, Input::Pipe(pipe))))
 }
 
 /// Reads until `limit` bytes are there or the end is reached.
-pub async fn fill(input: &mut (impl AsyncRead + Unpin), limit: usize) -> std::io::Result<Bytes> {
+pub async fn read_up_to(input: &mut (impl AsyncRead + Unpin), limit: usize) -> std::io::Result<Bytes> {
     let mut buffer = BytesMut::with_capacity(limit);
     let mut input = input.take(limit as u64);
     // A full buffer would grow for the next read.
@@ -277,14 +293,14 @@ mod tests {
         Source::Pipe("stdin".into(), Box::new(std::io::Cursor::new(vec![7; len])))
     }
 
-    async fn large(source: Source) -> Reader {
+    async fn large(source: Source) -> ChunkReader {
         match source.open().await.unwrap() {
-            Opened::Large(reader) => reader,
-            Opened::Inline(bytes) => panic!("{} bytes are inline", bytes.len()),
+            OpenedSource::Large(reader) => reader,
+            OpenedSource::Inline(bytes) => panic!("{} bytes are inline", bytes.len()),
         }
     }
 
-    async fn drain(reader: &mut Reader) -> usize {
+    async fn drain(reader: &mut ChunkReader) -> usize {
         let mut total = 0;
         while let Some(chunk) = reader.next().await.unwrap() {
             assert!(chunk.len() <= CHUNK_BYTES);
@@ -296,7 +312,7 @@ mod tests {
     #[tokio::test]
     async fn sixty_four_kib_go_inline_one_byte_more_does_not() {
         for len in [0, 1, INLINE_VALUE_BYTES] {
-            let Opened::Inline(bytes) = pipe(len).open().await.unwrap() else {
+            let OpenedSource::Inline(bytes) = pipe(len).open().await.unwrap() else {
                 panic!("{len} bytes are large")
             };
             assert_eq!(bytes.len(), len);
@@ -435,7 +451,7 @@ mod tests {
                 continue;
             }
             let opened = Source::File(path.into()).open().await.unwrap();
-            let Opened::Inline(bytes) = opened else { panic!("{path} is large") };
+            let OpenedSource::Inline(bytes) = opened else { panic!("{path} is large") };
             assert!(!bytes.is_empty(), "{path}");
         }
     }
@@ -446,9 +462,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         std::fs::write(&path, "").unwrap();
-        let watched = Watched::new(File::open(&path).await.unwrap()).await.unwrap();
+        let monitored = MonitoredFile::new(File::open(&path).await.unwrap()).await.unwrap();
         std::fs::write(&path, vec![1; 200_000]).unwrap();
-        let mut reader = Reader::new("photo", None, Input::Generated(Box::new(watched)));
+        let mut reader = ChunkReader::new("photo", None, Input::Generated(Box::new(monitored)));
         assert_eq!(drain(&mut reader).await, 200_000);
         let hash = blake3::hash(&[1; 200_000]);
         assert_eq!(reader.confirm(&hash).await.unwrap_err().kind, Kind::File);

@@ -15,10 +15,10 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-use crate::transfer::part::{Part, try_set_mtime};
+use crate::transfer::partial_file::{PartialFile, try_set_mtime};
 
 /// Most symbolic links followed in a row; Linux follows no more, either.
-const LINKS: usize = 40;
+const LINKS_MAX: usize = 40;
 /// More than the names of a file's extended attributes take.
 const ATTRIBUTES_BYTES: usize = 64 * 1024;
 /// The unit in which the system counts a file's space.
@@ -27,15 +27,15 @@ const BLOCK_BYTES: u64 = 512;
 /// change a program must not be able to give it the rights of its owner.
 const PERMISSIONS: u32 = 0o777;
 
-pub struct Target {
+pub struct TargetFile {
     /// The path after all symbolic links were followed.
     path: PathBuf,
     existing: Option<Metadata>,
 }
 
-impl Target {
+impl TargetFile {
     /// Fails if the file exists and must not be written.
-    pub fn find(path: &Path) -> io::Result<Target> {
+    pub fn find(path: &Path) -> io::Result<TargetFile> {
         let path = resolve_links(path)?;
         let existing = match metadata(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
@@ -44,15 +44,15 @@ impl Target {
         if existing.is_some() {
             access(&path, Access::WRITE_OK)?;
         }
-        Ok(Target { path, existing })
+        Ok(TargetFile { path, existing })
     }
 
     /// The file in which the bytes wait until they are verified. `None` if no such file can be made, so that
     /// they must go directly into the target.
-    pub fn part(&self) -> io::Result<Option<Part>> {
-        match Part::beside(&self.path, self.existing.is_some()) {
-            Err(_) if self.existing.is_some() => Ok(Part::unnamed().ok()),
-            part => part.map(Some),
+    pub fn create_partial(&self) -> io::Result<Option<PartialFile>> {
+        match PartialFile::beside(&self.path, self.existing.is_some()) {
+            Err(_) if self.existing.is_some() => Ok(PartialFile::unnamed().ok()),
+            partial => partial.map(Some),
         }
     }
 
@@ -61,28 +61,32 @@ impl Target {
         OpenOptions::new().write(true).create(true).truncate(false).open(&self.path)
     }
 
-    /// Whether `part` can replace the target. If so, it has the same owner and mode from here on.
-    pub fn is_replaceable_by(&self, part: &Part) -> bool {
-        let Some(old) = self.existing.as_ref().filter(|_| part.has_name()) else { return part.has_name() };
-        let Ok(new) = part.file.metadata() else { return false };
+    /// Whether `partial` can replace the target. If so, it has the same owner and mode from here on.
+    pub fn is_replaceable_by(&self, partial: &PartialFile) -> bool {
+        let Some(old) = self.existing.as_ref().filter(|_| partial.has_name()) else {
+            return partial.has_name();
+        };
+        let Ok(new) = partial.file.metadata() else { return false };
         let has_owner = (new.uid(), new.gid()) == (old.uid(), old.gid());
         let has_mode = |new: &Metadata| new.mode() & PERMISSIONS == old.mode() & PERMISSIONS;
-        let give_mode = || part.file.set_permissions(Permissions::from_mode(old.mode() & PERMISSIONS));
+        let give_mode = || partial.file.set_permissions(Permissions::from_mode(old.mode() & PERMISSIONS));
         old.nlink() == 1
-            && self.has_attributes_of(&part.file)
-            && (has_owner || fchown(&part.file, Some(old.uid()), Some(old.gid())).is_ok())
+            && self.has_attributes_of(&partial.file)
+            && (has_owner || fchown(&partial.file, Some(old.uid()), Some(old.gid())).is_ok())
             && (has_mode(&new) || give_mode().is_ok())
     }
 
     /// Compares the extended attributes, which include access control lists.
-    fn has_attributes_of(&self, part: &File) -> bool {
-        let (mut old, mut new) = (vec![0; ATTRIBUTES_BYTES], vec![0; ATTRIBUTES_BYTES]);
+    fn has_attributes_of(&self, partial: &File) -> bool {
+        let mut old = vec![0; ATTRIBUTES_BYTES];
+        let mut new = vec![0; ATTRIBUTES_BYTES];
         let old = listxattr(&self.path, &mut old[..]).map(|len| old[..len].to_vec()).unwrap_or_default();
-        let new = flistxattr(part, &mut new[..]).map(|len| new[..len].to_vec()).unwrap_or_default();
-        let (mut old_value, mut new_value) = (vec![0; ATTRIBUTES_BYTES], vec![0; ATTRIBUTES_BYTES]);
+        let new = flistxattr(partial, &mut new[..]).map(|len| new[..len].to_vec()).unwrap_or_default();
+        let mut old_value = vec![0; ATTRIBUTES_BYTES];
+        let mut new_value = vec![0; ATTRIBUTES_BYTES];
         let mut has_value_of = |name: &[u8]| {
             let old = getxattr(&self.path, name, &mut old_value[..]);
-            let new = fgetxattr(part, name, &mut new_value[..]);
+            let new = fgetxattr(partial, name, &mut new_value[..]);
             old.is_ok()
                 && old == new
                 && old_value[..old.unwrap_or_default()] == new_value[..new.unwrap_or_default()]
@@ -92,21 +96,26 @@ impl Target {
 
     /// Moves the finished bytes into the target. This waits for the disk, and only the end of the process can
     /// interrupt it, so that a copy is not left half done.
-    pub fn take(&self, mut part: Part, is_replaceable: bool, mtime: Option<SystemTime>) -> io::Result<()> {
+    pub fn commit(
+        &self,
+        mut partial: PartialFile,
+        is_replaceable: bool,
+        mtime: Option<SystemTime>,
+    ) -> io::Result<()> {
         if !is_replaceable {
-            return self.copy(&mut part.file, mtime);
+            return self.copy(&mut partial.file, mtime);
         }
-        match part.rename(&self.path) {
+        match partial.rename(&self.path) {
             Ok(()) => sync_directory(&self.path),
             // Something is mounted there, or the directory does not allow replacing files of other owners.
-            Err(_) if self.existing.is_some() => self.copy(&mut part.file, mtime),
+            Err(_) if self.existing.is_some() => self.copy(&mut partial.file, mtime),
             Err(error) => Err(error),
         }
     }
 
-    fn copy(&self, part: &mut File, mtime: Option<SystemTime>) -> io::Result<()> {
+    fn copy(&self, partial: &mut File, mtime: Option<SystemTime>) -> io::Result<()> {
         let mut file = self.open()?;
-        let size = part.metadata()?.len();
+        let size = partial.metadata()?.len();
         // A disk that is too full is detected while the old bytes are still there.
         let old = file.metadata()?;
         let has_space = match fallocate(&file, FallocateFlags::KEEP_SIZE, 0, size) {
@@ -124,8 +133,8 @@ impl Target {
         if !has_space {
             return Err(Errno::NOSPC.into());
         }
-        part.rewind()?;
-        io::copy(part, &mut file)?;
+        partial.rewind()?;
+        io::copy(partial, &mut file)?;
         file.set_len(size)?;
         try_set_mtime(&file, mtime);
         file.sync_all()
@@ -135,7 +144,7 @@ impl Target {
 /// Follows symbolic links, even if the last one leads to a file that does not exist yet.
 fn resolve_links(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_path_buf();
-    for _ in 0..LINKS {
+    for _ in 0..LINKS_MAX {
         match canonicalize(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             found => return found,

@@ -7,7 +7,7 @@
 //!   in either case if its source can be read again.
 //! - Memory: a few chunks, and for a pipe the bytes kept for a retry.
 //! - An upload ends after [`Options::stall`](crate::Options) without progress, or when a transfer fails late
-//!   after `RESTARTS` restarts.
+//!   after `RESTARTS_MAX` restarts.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,24 +19,24 @@ use tokio::sync::mpsc;
 use tokio::time::sleep_until;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::client::{Client, Written, check_key, written};
+use crate::client::{Client, Written, check_key, parse_write_result};
 use crate::connection::pool::Node;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::meta::{Condition, mtime_to_wire};
-use crate::transfer::source::{Opened, Reader, Source, open_file};
+use crate::transfer::source::{ChunkReader, OpenedSource, Source, open_file};
 use crate::{CHUNK_BYTES, Progress};
 
 /// Chunks buffered between the reader and the connection.
 const CHUNKS_IN_FLIGHT: usize = 4;
 /// A failed transfer counts as a restart only from this size on. A node that does not lead is sent less
 /// before it says so.
-const TRANSFER_BYTES: u64 = 8 * 1024 * 1024;
-const RESTARTS: u32 = 3;
+const RESTART_MIN_BYTES: u64 = 8 * 1024 * 1024;
+const RESTARTS_MAX: u32 = 3;
 
 /// The progress of an upload over all attempts.
-struct TransferState<'a> {
+struct UploadProgress<'a> {
     /// Most bytes that any attempt since the last restart has sent. Only more than that is progress.
     high_water: u64,
     restarts: u32,
@@ -44,7 +44,7 @@ struct TransferState<'a> {
 }
 
 /// Why an attempt failed.
-enum Ended {
+enum AttemptError {
     /// The node or the connection to it failed.
     Fault(Fault),
     /// Something failed here, so there is nothing to retry.
@@ -53,7 +53,7 @@ enum Ended {
 
 /// A value that was read as far as is needed to know how it is sent.
 pub struct Ready {
-    opened: Opened,
+    opened: OpenedSource,
     mtime_ns: Option<i64>,
 }
 
@@ -70,7 +70,7 @@ impl Ready {
 
     /// Whether it is sent as a stream of its own, of which a node takes a few at a time.
     pub fn is_large(&self) -> bool {
-        matches!(self.opened, Opened::Large(_))
+        matches!(self.opened, OpenedSource::Large(_))
     }
 }
 
@@ -97,15 +97,17 @@ impl Client {
     ) -> Result<Written, Error> {
         check_key(key)?;
         match value.opened {
-            Opened::Inline(bytes) => self.set_file(key, bytes, condition, value.mtime_ns).await,
-            Opened::Large(reader) => self.upload(key, reader, condition, value.mtime_ns, progress).await,
+            OpenedSource::Inline(bytes) => self.set_file(key, bytes, condition, value.mtime_ns).await,
+            OpenedSource::Large(reader) => {
+                self.upload(key, reader, condition, value.mtime_ns, progress).await
+            }
         }
     }
 
     async fn upload(
         &self,
         key: &[u8],
-        mut reader: Reader,
+        mut reader: ChunkReader,
         condition: Option<Condition>,
         mtime_ns: Option<i64>,
         progress: Progress<'_>,
@@ -117,12 +119,12 @@ impl Client {
             session: None,
             mtime_ns,
         };
-        let mut state = TransferState { high_water: 0, restarts: 0, progress };
-        let mut retry = Retry::of_write(&self.pool, self.options.stall);
-        let mut opened = None;
+        let mut state = UploadProgress { high_water: 0, restarts: 0, progress };
+        let mut retry = Retry::for_write(&self.pool, self.options.stall);
+        let mut retry_session = None;
         loop {
             let node = retry.next_leader().await?;
-            let session = opened.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
+            let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             header.session = Some(session.stamp());
             let mut sent = 0;
             let ready = match self
@@ -130,15 +132,16 @@ impl Client {
                 .await
             {
                 Ok(written) => {
-                    self.pool.sessions.give_back(session, written.revision());
-                    return Ok(self.led(&node.peer, written));
+                    self.pool.sessions.release(session, written.revision());
+                    return Ok(self.remember_leader(&node.peer, written));
                 }
-                Err(Ended::Local(error)) => Err(error),
-                Err(Ended::Fault(fault)) => {
-                    let (last, expired) = (fault.message.clone(), fault.expired);
-                    retry.failed(&node, fault).await?;
-                    opened = Some(self.pool.sessions.after(session, expired)?);
-                    again(&mut state, &mut reader, sent, &last).await
+                Err(AttemptError::Local(error)) => Err(error),
+                Err(AttemptError::Fault(fault)) => {
+                    let last_error = fault.message.clone();
+                    let expired = fault.expired;
+                    retry.record_failure(&node, fault).await?;
+                    retry_session = Some(self.pool.sessions.for_retry(session, expired)?);
+                    prepare_retry(&mut state, &mut reader, sent, &last_error).await
                 }
             };
             if let Err(error) = ready {
@@ -152,45 +155,45 @@ impl Client {
         &self,
         node: &Arc<Node>,
         header: Header,
-        reader: &mut Reader,
+        reader: &mut ChunkReader,
         sent: &mut u64,
         retry: &mut Retry,
-        state: &mut TransferState<'_>,
-    ) -> Result<Written, Ended> {
+        state: &mut UploadProgress<'_>,
+    ) -> Result<Written, AttemptError> {
         let (parts, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
         let mut kv = node.kv();
         let mut call = std::pin::pin!(kv.upload(ReceiverStream::new(queue)));
         let mut parts = Some(parts);
         let mut effect = Effect::None;
         let mut next = Some(Part::Header(header));
-        let known = reader.hash;
+        let known_hash = reader.hash;
         let mut hasher = blake3::Hasher::new();
         loop {
-            let deadline = retry.bound();
-            let feed = feed(&mut parts, &mut next, reader);
+            let deadline = retry.deadline();
+            let stepping = next_step(&mut parts, &mut next, reader);
             tokio::select! {
                 biased;
                 answer = &mut call => {
-                    let response = answer.map_err(|status| Ended::Fault(Fault::of(&status, effect)))?.into_inner();
-                    return written(response.result(), response.meta).map_err(Ended::Fault);
+                    let response = answer.map_err(|status| AttemptError::Fault(Fault::of(&status, effect)))?.into_inner();
+                    return parse_write_result(response.result(), response.meta).map_err(AttemptError::Fault);
                 }
-                () = sleep_until(deadline) => return Err(Ended::Fault(Fault::timed_out(effect))),
-                fed = feed => match fed.map_err(Ended::Local)? {
-                    Fed::HandedOver => {}
-                    Fed::EndHandedOver => effect = Effect::Possible,
-                    Fed::Chunk(chunk) => {
-                        if known.is_none() {
+                () = sleep_until(deadline) => return Err(AttemptError::Fault(Fault::timed_out(effect))),
+                step = stepping => match step.map_err(AttemptError::Local)? {
+                    UploadStep::PartSent => {}
+                    UploadStep::EndSent => effect = Effect::Possible,
+                    UploadStep::Chunk(chunk) => {
+                        if known_hash.is_none() {
                             hasher.update(&chunk);
                         }
                         *sent += chunk.len() as u64;
                         next = Some(Part::Chunk(chunk));
-                        if state.moved(*sent, reader.size) {
+                        if state.record_sent(*sent, reader.size) {
                             retry.extend(self.options.stall);
                         }
                     }
-                    Fed::End => {
-                        let hash = known.unwrap_or_else(|| hasher.finalize());
-                        reader.confirm(&hash).await.map_err(Ended::Local)?;
+                    UploadStep::End => {
+                        let hash = known_hash.unwrap_or_else(|| hasher.finalize());
+                        reader.confirm(&hash).await.map_err(AttemptError::Local)?;
                         let hash = Bytes::copy_from_slice(hash.as_bytes());
                         next = Some(Part::End(End { hash }));
                     }
@@ -201,40 +204,40 @@ impl Client {
 }
 
 /// One step of an upload.
-enum Fed {
+enum UploadStep {
     /// A chunk was read.
     Chunk(Bytes),
     /// The source is at its end; the end marker follows.
     End,
-    HandedOver,
-    EndHandedOver,
+    PartSent,
+    EndSent,
 }
 
 /// Hands the waiting part to the connection, then reads the one after it. Stays pending forever once
 /// everything is handed over or the connection takes no more.
-async fn feed(
+async fn next_step(
     parts: &mut Option<mpsc::Sender<v1::UploadRequest>>,
     next: &mut Option<Part>,
-    reader: &mut Reader,
-) -> Result<Fed, Error> {
+    reader: &mut ChunkReader,
+) -> Result<UploadStep, Error> {
     let Some(sender) = parts else { return std::future::pending().await };
     if next.is_some() {
         let Ok(permit) = sender.reserve().await else { return std::future::pending().await };
         let part = next.take();
-        let last = matches!(part, Some(Part::End(_)));
+        let is_end = matches!(part, Some(Part::End(_)));
         permit.send(v1::UploadRequest { part });
-        if last {
+        if is_end {
             *parts = None;
-            return Ok(Fed::EndHandedOver);
+            return Ok(UploadStep::EndSent);
         }
-        return Ok(Fed::HandedOver);
+        return Ok(UploadStep::PartSent);
     }
-    Ok(reader.next().await?.map_or(Fed::End, Fed::Chunk))
+    Ok(reader.next().await?.map_or(UploadStep::End, UploadStep::Chunk))
 }
 
-impl TransferState<'_> {
+impl UploadProgress<'_> {
     /// Records that this attempt has sent `sent` bytes so far. Returns whether that is progress.
-    fn moved(&mut self, sent: u64, size: Option<u64>) -> bool {
+    fn record_sent(&mut self, sent: u64, size: Option<u64>) -> bool {
         let further = sent > self.high_water;
         if further {
             self.high_water = sent;
@@ -245,12 +248,13 @@ impl TransferState<'_> {
 
     /// Handles an attempt that failed after `sent` bytes. A long transfer gets its time again, a limited
     /// number of times.
-    fn restart(&mut self, sent: u64, last: &str) -> Result<(), Error> {
-        if sent < TRANSFER_BYTES {
+    fn restart(&mut self, sent: u64, last_error: &str) -> Result<(), Error> {
+        if sent < RESTART_MIN_BYTES {
             return Ok(());
         }
-        if self.restarts == RESTARTS {
-            let message = format!("gave up after {} transfers that failed late: {last}", RESTARTS + 1);
+        if self.restarts == RESTARTS_MAX {
+            let message =
+                format!("gave up after {} transfers that failed late: {last_error}", RESTARTS_MAX + 1);
             return Err(Error::new(
                 Kind::NotExecuted,
                 message,
@@ -264,19 +268,20 @@ impl TransferState<'_> {
 }
 
 /// Prepares the next attempt.
-async fn again(
-    state: &mut TransferState<'_>,
-    reader: &mut Reader,
+async fn prepare_retry(
+    state: &mut UploadProgress<'_>,
+    reader: &mut ChunkReader,
     sent: u64,
-    last: &str,
+    last_error: &str,
 ) -> Result<(), Error> {
-    state.restart(sent, last)?;
+    state.restart(sent, last_error)?;
     if reader.rewind().await? {
         return Ok(());
     }
-    let message = format!("the upload was not executed ({last}), and its input cannot be read a second time");
+    let message =
+        format!("the upload was not executed ({last_error}), and its input cannot be read a second time");
     let next = "run the command again, or upload from a file, which is retried by itself";
     Err(Error::new(Kind::NotExecuted, message, next))
 }
 
-const _: () = assert!(TRANSFER_BYTES > (CHUNKS_IN_FLIGHT * CHUNK_BYTES) as u64);
+const _: () = assert!(RESTART_MIN_BYTES > (CHUNKS_IN_FLIGHT * CHUNK_BYTES) as u64);

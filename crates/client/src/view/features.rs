@@ -12,7 +12,7 @@ pub fn active_level(members: &[MemberView]) -> u32 {
 
 /// The highest feature level that a member understands: as it says itself, or else as `listed`, which is what
 /// another node says of it.
-pub fn understood(listed: &Member, own: Option<&StatusResponse>) -> Option<u32> {
+pub fn supported_level(listed: &Member, own: Option<&StatusResponse>) -> Option<u32> {
     let itself = own.and_then(|status| status.members.iter().find(|member| member.node_id == listed.node_id));
     match itself {
         // A node of the first release reports no level.
@@ -23,7 +23,7 @@ pub fn understood(listed: &Member, own: Option<&StatusResponse>) -> Option<u32> 
 
 /// A warning that names the members for which new features wait; `None` if they wait for nobody, or only for
 /// the nodes to notice that all understand them.
-pub fn waiting(members: &[MemberView]) -> Option<String> {
+pub fn blocked_warning(members: &[MemberView]) -> Option<String> {
     let answering = members.iter().filter(|member| member.status.is_some());
     let newest = answering.filter_map(|member| member.feature_level).max()?;
     if newest <= active_level(members) {

@@ -102,6 +102,7 @@ impl MemberView {
     }
 
     /// What it has yet to fetch, for display: `1800 files (40 % done, about 9 min left)`.
+    #[doc(hidden)]
     pub fn files_to_fetch(&self) -> Option<String> {
         let status = self.status.as_ref()?;
         let files = match status.blobs_missing {

@@ -7,34 +7,33 @@ use super::features;
 use rules::health::thresholds::CONTACT_FRESH_MS;
 
 use super::member::{MemberView, Standing, short_id};
-use crate::survey::{Survey, is_shared};
+use crate::survey::{Survey, is_failover_address};
 
-pub(super) fn members(best: &StatusResponse, survey: &Survey) -> Vec<MemberView> {
+pub(super) fn members(best_informed: &StatusResponse, survey: &Survey) -> Vec<MemberView> {
     let own = Member {
-        node_id: best.node_id,
-        name: best.name.clone(),
+        node_id: best_informed.node_id,
+        name: best_informed.name.clone(),
         voter: true,
         last_contact_ms: Some(0),
         ..Member::default()
     };
     let alone = [own];
-    let listed = if best.members.is_empty() { &alone[..] } else { &best.members };
+    let listed = if best_informed.members.is_empty() { &alone[..] } else { &best_informed.members };
     let mut views: Vec<MemberView> = listed
         .iter()
         .map(|member| {
-            let answer = survey
-                .answers
-                .iter()
-                .find(|(_, status)| status.node_id == member.node_id && status.cluster_id == best.cluster_id);
-            view(member, answer, best, survey)
+            let answer = survey.answers.iter().find(|(_, status)| {
+                status.node_id == member.node_id && status.cluster_id == best_informed.cluster_id
+            });
+            member_view(member, answer, best_informed, survey)
         })
         .collect();
     views.sort_by_key(|member| member.node_id);
-    label(&mut views);
+    assign_labels(&mut views);
     views
 }
 
-fn label(views: &mut [MemberView]) {
+fn assign_labels(views: &mut [MemberView]) {
     let names: Vec<String> = views.iter().map(|member| member.name.clone()).collect();
     for member in views {
         let alone = names.iter().filter(|name| **name == member.name).count() == 1;
@@ -57,17 +56,17 @@ fn reported_name(node_id: u64, survey: &Survey) -> String {
     reported.map(|(_, name)| name.clone()).unwrap_or_default()
 }
 
-fn view(
+fn member_view(
     member: &Member,
     answer: Option<&(Peer, StatusResponse)>,
-    best: &StatusResponse,
+    best_informed: &StatusResponse,
     survey: &Survey,
 ) -> MemberView {
     let status = answer.map(|(_, status)| status.clone());
     let mut addresses = member.addresses.clone();
     match answer {
         // It may lead to another node by now. A node does not list its own addresses, but the others do.
-        Some((peer, status)) if is_shared(peer, status) => {
+        Some((peer, status)) if is_failover_address(peer, status) => {
             let listed = survey.answers.iter().flat_map(|(_, other)| &other.members);
             let own = listed.filter(|listed| listed.node_id == member.node_id);
             addresses.extend(own.flat_map(|own| own.addresses.clone()).chain([peer.to_string()]));
@@ -82,7 +81,7 @@ fn view(
             true
         }
     });
-    let own = status.as_ref().map(|status| best.commit_index.saturating_sub(status.durable_index));
+    let own = status.as_ref().map(|status| best_informed.commit_index.saturating_sub(status.durable_index));
     // The two answers were given at slightly different times, and a busy cluster writes much in between. The
     // smaller number is therefore closer to the truth.
     let behind = match (own, member.lag) {
@@ -95,7 +94,8 @@ fn view(
         .filter(|name| !name.is_empty())
         .unwrap_or(&member.name)
         .clone();
-    let applied = status.as_ref().map(|status| best.commit_index.saturating_sub(status.applied_index));
+    let applied =
+        status.as_ref().map(|status| best_informed.commit_index.saturating_sub(status.applied_index));
     MemberView {
         node_id: member.node_id,
         name: if name.is_empty() { reported_name(member.node_id, survey) } else { name },
@@ -113,9 +113,13 @@ fn view(
         addresses,
         lag: applied
             .max(member.lag)
-            .or(member.durable_index.map(|durable| best.last_index.saturating_sub(durable))),
-        last_contact_ms: if member.node_id == best.node_id { Some(0) } else { member.last_contact_ms },
-        feature_level: features::understood(member, status.as_ref()),
+            .or(member.durable_index.map(|durable| best_informed.last_index.saturating_sub(durable))),
+        last_contact_ms: if member.node_id == best_informed.node_id {
+            Some(0)
+        } else {
+            member.last_contact_ms
+        },
+        feature_level: features::supported_level(member, status.as_ref()),
         status,
     }
 }

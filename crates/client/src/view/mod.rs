@@ -34,6 +34,7 @@ pub use member::{Intent, MemberView, Standing, short_id};
 pub use pending::{PendingView, earlier_self, predecessor};
 pub use verdict::{Verdict, quorum};
 
+#[doc(hidden)]
 pub const DAY_S: u64 = 86_400;
 /// A board's certificate lasts 100 years and is renewed when about a third of that is left (`renew_at` in
 /// crates/trust), so it should never come this close to expiry.

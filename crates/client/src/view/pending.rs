@@ -45,8 +45,15 @@ pub(super) fn pending(survey: &Survey, members: &[MemberView]) -> Vec<PendingVie
             format!("waits: {}", status.waits_for)
         };
         let earlier = pending.get(&status.node_id).and_then(|known| known.earlier);
-        let (node_id, name, address) = (status.node_id, status.name.clone(), peer.to_string());
-        pending.insert(node_id, PendingView { node_id, name, address, why, removed: false, earlier });
+        let view = PendingView {
+            node_id: status.node_id,
+            name: status.name.clone(),
+            address: peer.to_string(),
+            why,
+            removed: false,
+            earlier,
+        };
+        pending.insert(status.node_id, view);
     }
     pending.retain(|node_id, _| members.iter().all(|member| member.node_id != *node_id));
     let mut pending: Vec<PendingView> = pending.into_values().collect();
@@ -61,6 +68,7 @@ pub(super) fn pending(survey: &Survey, members: &[MemberView]) -> Vec<PendingVie
 
 /// The silent voter that a board with this name was before it was wiped: the board keeps its name and gets a
 /// new id. The nodes recognise a board by more than its name, so their answer counts first if there is one.
+#[doc(hidden)]
 pub fn predecessor<'a>(name: &str, members: &'a [MemberView]) -> Option<&'a MemberView> {
     members.iter().find(|member| member.voter && member.name == name && member.is_silent())
 }
@@ -74,6 +82,7 @@ fn replaced_voter(name: &str, members: &[MemberView]) -> Option<u64> {
 }
 
 #[deprecated(note = "renamed to `predecessor`")]
+#[doc(hidden)]
 pub fn earlier_self<'a>(name: &str, members: &'a [MemberView]) -> Option<&'a MemberView> {
     predecessor(name, members)
 }

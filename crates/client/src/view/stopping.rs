@@ -28,9 +28,10 @@ impl ClusterView {
             return why;
         }
         let others = || self.voters().filter(|voter| voter.node_id != node_id);
-        why.extend(others().filter_map(|voter| unfit(voter, leader)));
+        why.extend(others().filter_map(|voter| why_unreliable(voter, leader)));
         why.extend(others().filter(|voter| !agrees(voter, leader)).map(|voter| {
-            let (voter, leader) = (&voter.label, &leader.label);
+            let voter = &voter.label;
+            let leader = &leader.label;
             format!("{voter} knows another membership than the leader {leader}")
         }));
         for half in halves(&self.members) {
@@ -65,7 +66,7 @@ fn pending_changes(view: &ClusterView) -> Vec<String> {
 }
 
 /// Why this voter cannot be relied on.
-fn unfit(voter: &MemberView, leader: &MemberView) -> Option<String> {
+fn why_unreliable(voter: &MemberView, leader: &MemberView) -> Option<String> {
     let label = &voter.label;
     let Some(status) = &voter.status else { return Some(format!("{label} does not answer")) };
     if let Some(why) = voter.suspect() {

@@ -117,7 +117,8 @@ fn the_leader_is_up_but_this_machine_does_not_reach_it() {
 
 #[test]
 fn the_leader_died_a_while_ago_and_the_rest_still_name_it() {
-    let (mut one, mut three) = (node(1, 3, 2), node(3, 3, 2));
+    let mut one = node(1, 3, 2);
+    let mut three = node(3, 3, 2);
     lost(&mut one, 2);
     lost(&mut three, 2);
     assert!(matches!(ClusterView::of(&survey(vec![one, three])).verdict, Verdict::Unavailable { .. }));

@@ -20,13 +20,13 @@ pub enum Verdict {
 }
 
 /// A reason why the cluster is not healthy.
-struct Fault {
+struct HealthFault {
     condition: Condition,
     node_ids: Vec<u64>,
     text: String,
 }
 
-impl Fault {
+impl HealthFault {
     fn disables(&self, voter: &MemberView) -> bool {
         self.condition.spec().effect == Effect::DisablesVoter && self.node_ids.contains(&voter.node_id)
     }
@@ -51,8 +51,8 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
         let why = "nothing can be written: fewer than a quorum of voters have a working disk";
         return unavailable(why.into(), faults);
     }
-    faults.extend(find(Condition::BoardDown, &voters, |voter| unheard(voter, leader)));
-    faults.extend(find(Condition::MemberBehind, &voters, |voter| lagging(voter, leader)));
+    faults.extend(faults_where(Condition::BoardDown, &voters, |voter| unheard(voter, leader)));
+    faults.extend(faults_where(Condition::MemberBehind, &voters, |voter| lagging(voter, leader)));
     faults.extend(low_space(&voters, leader));
     let spare = halves.iter().map(|half| {
         let reliable = half.iter().filter(|voter| !faults.iter().any(|fault| fault.disables(voter)));
@@ -63,33 +63,33 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
     if why.is_empty() { Verdict::Healthy { can_lose } } else { Verdict::Degraded { can_lose, why } }
 }
 
-fn unavailable(why: String, faults: Vec<Fault>) -> Verdict {
+fn unavailable(why: String, faults: Vec<HealthFault>) -> Verdict {
     let others = faults.into_iter().map(|fault| fault.text);
     Verdict::Unavailable { why: std::iter::once(why).chain(others).collect() }
 }
 
 /// The faults that show without a leader.
-fn own_faults(members: &[MemberView], voters: &[&MemberView]) -> Vec<Fault> {
+fn own_faults(members: &[MemberView], voters: &[&MemberView]) -> Vec<HealthFault> {
     let all: Vec<&MemberView> = members.iter().collect();
     let faults = [
-        find(Condition::BoardDown, voters, silence),
-        find(Condition::MemberSuspect, &all, suspicion),
-        find(Condition::DiskSlow, voters, hung_disk),
-        find(Condition::StatesDiffer, &all, alarm),
-        find(Condition::DiskDamaged, &all, damage),
+        faults_where(Condition::BoardDown, voters, silence),
+        faults_where(Condition::MemberSuspect, &all, suspicion),
+        faults_where(Condition::DiskSlow, voters, hung_disk),
+        faults_where(Condition::StatesDiffer, &all, alarm),
+        faults_where(Condition::DiskDamaged, &all, damage),
         differing_states(members),
     ];
     faults.into_iter().flatten().collect()
 }
 
 /// One fault for each member for which `check` returns a text.
-fn find(
+fn faults_where(
     condition: Condition,
     members: &[&MemberView],
     check: impl Fn(&MemberView) -> Option<String>,
-) -> Vec<Fault> {
+) -> Vec<HealthFault> {
     let fault = |member: &&MemberView| {
-        Some(Fault { condition, node_ids: vec![member.node_id], text: check(member)? })
+        Some(HealthFault { condition, node_ids: vec![member.node_id], text: check(member)? })
     };
     members.iter().filter_map(fault).collect()
 }
@@ -116,7 +116,8 @@ pub fn halves(members: &[MemberView]) -> Vec<Vec<&MemberView>> {
 /// `1 of 3 voters is up, a quorum needs 2`, for the first half that lacks a quorum.
 fn short_of_quorum(halves: &[Vec<&MemberView>], up: impl Fn(&MemberView) -> bool) -> Option<String> {
     let short = |(half, name): (&Vec<&MemberView>, &str)| {
-        let (all, up) = (half.len(), half.iter().filter(|voter| up(voter)).count());
+        let all = half.len();
+        let up = half.iter().filter(|voter| up(voter)).count();
         let is = if up == 1 { "is" } else { "are" };
         (up < quorum(all)).then(|| format!("{up} of {all} {name} {is} up, a quorum needs {}", quorum(all)))
     };
@@ -153,7 +154,8 @@ fn alarm(member: &MemberView) -> Option<String> {
 }
 
 fn damage(member: &MemberView) -> Option<String> {
-    let (status, label) = (member.status.as_ref()?, &member.label);
+    let status = member.status.as_ref()?;
+    let label = &member.label;
     match status.values_damaged {
         _ if status.database_damaged => Some(format!(
             "the database of {label} is damaged; it fetches a copy from the leader once the others can do without it"
@@ -164,7 +166,7 @@ fn damage(member: &MemberView) -> Option<String> {
     }
 }
 
-fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<Fault> {
+fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<HealthFault> {
     let (node_ids, low): (Vec<u64>, Vec<&str>) = voters
         .iter()
         .filter(|voter| voter.is_low_on_space())
@@ -178,7 +180,7 @@ fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<Fault> {
     let refused = leader.is_low_on_space() || with_space < quorum(voters.len());
     let names = low.join(", ");
     let effect = if refused { "; new values are refused until space is freed (deletes work)" } else { "" };
-    Some(Fault {
+    Some(HealthFault {
         condition: Condition::DiskFull,
         node_ids,
         text: format!("short of disk space: {names}{effect}"),
@@ -186,7 +188,7 @@ fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<Fault> {
 }
 
 /// Equal logs must lead to equal states. Two hashes at one index mean a fault of memory, disk or program.
-fn differing_states(members: &[MemberView]) -> Vec<Fault> {
+fn differing_states(members: &[MemberView]) -> Vec<HealthFault> {
     let answers = members
         .iter()
         .filter_map(|member| member.status.as_ref().map(|status| (member.label.as_str(), status)));
@@ -201,6 +203,6 @@ fn differing_states(members: &[MemberView]) -> Vec<Fault> {
     };
     differing
         .map(text)
-        .map(|text| Fault { condition: Condition::StatesDiffer, node_ids: Vec::new(), text })
+        .map(|text| HealthFault { condition: Condition::StatesDiffer, node_ids: Vec::new(), text })
         .collect()
 }

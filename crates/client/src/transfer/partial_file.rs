@@ -16,24 +16,24 @@ use rustix::io::Errno;
 use crate::random::random;
 use crate::transfer::file_name::explain;
 
-/// Most simultaneous downloads of one file whose leftover part files are found again.
+/// Most simultaneous downloads of one file whose leftover partial files are found again.
 const SLOTS: u32 = 8;
-/// How much of the file's name is used in the name of its part file. The whole name may be too long to
+/// How much of the file's name is used in the name of its partial file. The whole name may be too long to
 /// extend.
 const NAME_CHARS: usize = 32;
 const MODE: u32 = 0o666;
 const PRIVATE_MODE: u32 = 0o600;
 
 /// Removed when dropped, unless it was renamed.
-pub struct Part {
+pub struct PartialFile {
     pub file: File,
     /// `None` once the file has no name of its own.
     path: Option<PathBuf>,
 }
 
-impl Part {
-    /// Makes a part file in the directory of `destination`. Only its owner can read it if it is private.
-    pub fn beside(destination: &Path, is_private: bool) -> io::Result<Part> {
+impl PartialFile {
+    /// Makes a partial file in the directory of `destination`. Only its owner can read it if it is private.
+    pub fn beside(destination: &Path, is_private: bool) -> io::Result<PartialFile> {
         let mode = if is_private { PRIVATE_MODE } else { MODE };
         let mut made = None;
         for slot in 0..SLOTS {
@@ -50,14 +50,14 @@ impl Part {
     }
 
     /// Makes a file without a name. Its disk space is freed when the program ends, however it ends.
-    pub fn unnamed() -> io::Result<Part> {
+    pub fn unnamed() -> io::Result<PartialFile> {
         let named = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
         let dir = named.map_or("/var/tmp".into(), PathBuf::from);
         let path = dir.join(format!("rusty-kv-{:08x}.part", random()));
         let file =
             OpenOptions::new().read(true).write(true).create_new(true).mode(PRIVATE_MODE).open(&path)?;
         remove_file(&path)?;
-        Ok(Part { file, path: None })
+        Ok(PartialFile { file, path: None })
     }
 
     pub fn has_name(&self) -> bool {
@@ -72,7 +72,7 @@ impl Part {
     }
 }
 
-impl Drop for Part {
+impl Drop for PartialFile {
     fn drop(&mut self) {
         if let Some(path) = &self.path {
             let _best_effort = remove_file(path);
@@ -95,7 +95,7 @@ fn path_of(destination: &Path, slot: u32) -> io::Result<PathBuf> {
 }
 
 /// `None` if another download uses this path.
-fn create(path: PathBuf, mode: u32) -> io::Result<Option<Part>> {
+fn create(path: PathBuf, mode: u32) -> io::Result<Option<PartialFile>> {
     let file = match OpenOptions::new().read(true).write(true).create_new(true).mode(mode).open(&path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(None),
         file => file?,
@@ -103,7 +103,7 @@ fn create(path: PathBuf, mode: u32) -> io::Result<Option<Part>> {
     // Another download that looks for leftovers may have taken this file for one before it was locked. On a
     // file system without locks, a leftover looks like a running download, so nothing is removed there.
     let is_taken = flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK);
-    Ok((!is_taken && is_at(&file, &path)).then_some(Part { file, path: Some(path) }))
+    Ok((!is_taken && is_at(&file, &path)).then_some(PartialFile { file, path: Some(path) }))
 }
 
 /// Removes what a killed download has left at this path.
@@ -132,15 +132,15 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let photo = dir.join("photo");
-        let running = Part::beside(&photo, false).unwrap();
-        let killed = Part::beside(&photo, false).unwrap();
+        let running = PartialFile::beside(&photo, false).unwrap();
+        let killed = PartialFile::beside(&photo, false).unwrap();
         // The lock ends with the process, but nothing removes the file.
         let left = killed.path.clone().unwrap();
         drop(killed);
         std::fs::write(&left, "half").unwrap();
         assert_eq!(names(dir).len(), 2);
 
-        let next = Part::beside(&photo, false).unwrap();
+        let next = PartialFile::beside(&photo, false).unwrap();
         assert_eq!(next.file.metadata().unwrap().len(), 0);
         assert!(is_at(&running.file, running.path.as_ref().unwrap()), "it still runs");
         assert_eq!(names(dir).len(), 2);
@@ -153,9 +153,10 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let photo = dir.join("photo");
-        let parts: Vec<Part> = (0..SLOTS + 2).map(|_| Part::beside(&photo, true).unwrap()).collect();
+        let parts: Vec<PartialFile> =
+            (0..SLOTS + 2).map(|_| PartialFile::beside(&photo, true).unwrap()).collect();
         assert_eq!(names(dir).len(), parts.len());
-        assert!(parts.iter().all(|part| part.file.metadata().unwrap().mode() & 0o777 == PRIVATE_MODE));
+        assert!(parts.iter().all(|partial| partial.file.metadata().unwrap().mode() & 0o777 == PRIVATE_MODE));
         drop(parts);
     }
 
@@ -163,12 +164,13 @@ mod tests {
     fn symlink_at_part_path_is_not_followed() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
-        let (photo, other) = (dir.join("photo"), dir.join("other"));
+        let photo = dir.join("photo");
+        let other = dir.join("other");
         std::fs::write(&other, "precious").unwrap();
         std::os::unix::fs::symlink(&other, path_of(&photo, 0).unwrap()).unwrap();
-        let part = Part::beside(&photo, false).unwrap();
-        std::io::Write::write_all(&mut &part.file, b"new").unwrap();
+        let partial = PartialFile::beside(&photo, false).unwrap();
+        std::io::Write::write_all(&mut &partial.file, b"new").unwrap();
         assert_eq!(std::fs::read(&other).unwrap(), b"precious");
-        drop(part);
+        drop(partial);
     }
 }

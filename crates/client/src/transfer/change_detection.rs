@@ -21,13 +21,13 @@ use crate::CHUNK_BYTES;
 
 /// Linux writes changed pages to the disk after 30 s and looks for them every 5 s. If a file's last change is
 /// older than this, any further change updates its time at once.
-const SETTLED_MS: u64 = 60_000;
+const SETTLED_AGE: Duration = Duration::from_secs(60);
 /// File systems in memory, which never write pages to a disk.
 const IN_MEMORY: [u32; 2] = [0x0102_1994, 0x8584_58f6];
 
-pub struct Watched {
+pub struct MonitoredFile {
     pub file: File,
-    before: Stamp,
+    before: FileStamp,
     /// Whether the file's times will show every change.
     is_settled: bool,
     /// The hash of all its bytes, if they were already read once.
@@ -36,19 +36,19 @@ pub struct Watched {
 
 /// The attributes that change when the file does.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     size: u64,
     /// When the content changed, in seconds and nanoseconds.
-    written: (i64, i64),
+    mtime: (i64, i64),
     /// When the content, the name or the permissions changed.
-    touched: (i64, i64),
+    ctime: (i64, i64),
 }
 
-impl Watched {
-    pub async fn new(file: File) -> io::Result<Watched> {
+impl MonitoredFile {
+    pub async fn new(file: File) -> io::Result<MonitoredFile> {
         let meta = file.metadata().await?;
         let is_settled = is_settled(&file, &meta)?;
-        Ok(Watched { file, before: Stamp::of(&meta), is_settled, hash: None })
+        Ok(MonitoredFile { file, before: FileStamp::of(&meta), is_settled, hash: None })
     }
 
     /// The size that the file system reports.
@@ -71,7 +71,7 @@ impl Watched {
         if !self.before.has_content_of(&now) {
             return Ok(false);
         }
-        if self.hash.is_none() && (!self.is_settled || now.touched != self.before.touched) {
+        if self.hash.is_none() && (!self.is_settled || now.ctime != self.before.ctime) {
             self.hash = Some(self.read_all().await?);
         }
         Ok(self.hash.is_none_or(|known| known == *hash))
@@ -85,8 +85,8 @@ impl Watched {
         Ok(bytes != self.before.size && is_untouched)
     }
 
-    async fn stamp(&self) -> io::Result<Stamp> {
-        self.file.metadata().await.map(|meta| Stamp::of(&meta))
+    async fn stamp(&self) -> io::Result<FileStamp> {
+        self.file.metadata().await.map(|meta| FileStamp::of(&meta))
     }
 
     /// The hash of as many bytes as the file had at first. Afterwards the file is at its first byte again.
@@ -108,15 +108,16 @@ impl Watched {
 /// another size than it says.
 pub fn read_stable(file: &mut std::fs::File) -> io::Result<Option<(Bytes, blake3::Hash)>> {
     let meta = file.metadata()?;
-    let (before, is_settled) = (Stamp::of(&meta), is_settled(&*file, &meta)?);
+    let before = FileStamp::of(&meta);
+    let is_settled = is_settled(&*file, &meta)?;
     let bytes = read_at_most(file, before.size)?;
     let hash = blake3::hash(&bytes);
-    let now = Stamp::of(&file.metadata()?);
+    let now = FileStamp::of(&file.metadata()?);
     let mut is_consistent = bytes.len() as u64 == before.size && before.has_content_of(&now);
-    if is_consistent && (!is_settled || now.touched != before.touched) {
+    if is_consistent && (!is_settled || now.ctime != before.ctime) {
         file.rewind()?;
         let is_same = read_at_most(file, before.size)? == bytes;
-        is_consistent = is_same && before.has_content_of(&Stamp::of(&file.metadata()?));
+        is_consistent = is_same && before.has_content_of(&FileStamp::of(&file.metadata()?));
     }
     Ok(is_consistent.then(|| (bytes.into(), hash)))
 }
@@ -133,17 +134,20 @@ fn is_settled(file: impl AsFd, meta: &Metadata) -> io::Result<bool> {
     // A time in the future comes from another clock.
     let age = SystemTime::now().duration_since(meta.modified()?).unwrap_or_default();
     let is_in_memory = || fstatfs(file).is_ok_and(|system| IN_MEMORY.contains(&(system.f_type as u32)));
-    Ok(age > Duration::from_millis(SETTLED_MS) && !is_in_memory())
+    Ok(age > SETTLED_AGE && !is_in_memory())
 }
 
-impl Stamp {
-    fn of(meta: &Metadata) -> Stamp {
-        let (written, touched) = ((meta.mtime(), meta.mtime_nsec()), (meta.ctime(), meta.ctime_nsec()));
-        Stamp { size: meta.len(), written, touched }
+impl FileStamp {
+    fn of(meta: &Metadata) -> FileStamp {
+        FileStamp {
+            size: meta.len(),
+            mtime: (meta.mtime(), meta.mtime_nsec()),
+            ctime: (meta.ctime(), meta.ctime_nsec()),
+        }
     }
 
     /// A file that is renamed, or replaced by another, keeps its content.
-    fn has_content_of(&self, other: &Stamp) -> bool {
-        (self.size, self.written) == (other.size, other.written)
+    fn has_content_of(&self, other: &FileStamp) -> bool {
+        (self.size, self.mtime) == (other.size, other.mtime)
     }
 }

@@ -15,7 +15,7 @@ use rustix::io::{Errno, fcntl_getfd};
 use rustix::stdio;
 
 /// Most links followed from `/dev/stdout` to the descriptor; there are two.
-const LINKS: usize = 8;
+const LINKS_MAX: usize = 8;
 
 static STDIN_CLOSED: AtomicBool = AtomicBool::new(false);
 static STDOUT_CLOSED: AtomicBool = AtomicBool::new(false);
@@ -25,21 +25,21 @@ static STDOUT_CLOSED: AtomicBool = AtomicBool::new(false);
 #[allow(unsafe_code)]
 #[used]
 #[unsafe(link_section = ".init_array")]
-static BEFORE_MAIN: extern "C" fn() = note_closed;
+static BEFORE_MAIN: extern "C" fn() = record_closed_streams;
 
-extern "C" fn note_closed() {
+extern "C" fn record_closed_streams() {
     STDIN_CLOSED.store(fcntl_getfd(stdio::stdin()).is_err(), Ordering::Relaxed);
     STDOUT_CLOSED.store(fcntl_getfd(stdio::stdout()).is_err(), Ordering::Relaxed);
 }
 
 /// Stdin, without a buffer of its own.
 pub fn stdin() -> io::Result<File> {
-    given(&STDIN_CLOSED, stdio::stdin())
+    duplicate_if_open(&STDIN_CLOSED, stdio::stdin())
 }
 
 /// Stdout, without a buffer of its own.
 pub fn stdout() -> io::Result<File> {
-    given(&STDOUT_CLOSED, stdio::stdout())
+    duplicate_if_open(&STDOUT_CLOSED, stdio::stdout())
 }
 
 /// Whether the program was started without a stdout.
@@ -56,7 +56,7 @@ pub fn stderr() -> io::Result<File> {
 pub fn descriptor(path: &Path) -> Option<u32> {
     let own = canonicalize("/proc/self/fd").ok()?;
     let mut path = path.to_path_buf();
-    for _ in 0..LINKS {
+    for _ in 0..LINKS_MAX {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = parent.unwrap_or(Path::new("."));
         if canonicalize(directory).ok()? == own {
@@ -67,7 +67,7 @@ pub fn descriptor(path: &Path) -> Option<u32> {
     None
 }
 
-fn given(closed: &AtomicBool, stream: BorrowedFd<'_>) -> io::Result<File> {
+fn duplicate_if_open(closed: &AtomicBool, stream: BorrowedFd<'_>) -> io::Result<File> {
     if closed.load(Ordering::Relaxed) {
         return Err(Errno::BADF.into());
     }
