@@ -109,7 +109,7 @@ pub struct BenchArgs {
     pub options: bench_options::Options,
     /// Fetch another store, and compare with it
     #[arg(long, value_name = "STORE", group = bench_options::COMPARISON)]
-    pub beside: Option<Peer>,
+    pub beside: Option<ComparedStore>,
     /// Has no effect: benchmarks always use the profile of the packages
     #[arg(long, hide = true)]
     pub shipped: bool,
@@ -117,7 +117,7 @@ pub struct BenchArgs {
 
 /// A store to compare with in the benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
-pub enum Peer {
+pub enum ComparedStore {
     Etcd,
     Nats,
 }

@@ -7,20 +7,20 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::apt;
-use crate::args::{BenchArgs, Peer};
+use crate::args::{BenchArgs, ComparedStore};
 use crate::http_clients;
 use crate::packages;
 use crate::shell;
-use crate::unpacked::Unpacked;
+use crate::unpacked::UnpackedProgram;
 use crate::workspace::Profile;
 
 /// The most common alternative to this store. Debian 12 has 3.4, which earlier runs may have left in `etcd`.
-const ETCD: Unpacked =
-    Unpacked { dir: "etcd-3.5", packages: &["etcd-server/trixie"], program: "usr/bin/etcd" };
+const ETCD: UnpackedProgram =
+    UnpackedProgram { dir: "etcd-3.5", packages: &["etcd-server/trixie"], program: "usr/bin/etcd" };
 
 /// The fastest alternative found. The version in Debian 12 cannot sync each message.
-const NATS: Unpacked =
-    Unpacked { dir: "nats", packages: &["nats-server/trixie"], program: "usr/sbin/nats-server" };
+const NATS: UnpackedProgram =
+    UnpackedProgram { dir: "nats", packages: &["nats-server/trixie"], program: "usr/sbin/nats-server" };
 
 pub fn run(args: &BenchArgs) -> Result<(), String> {
     args.options.check()?;
@@ -34,8 +34,8 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
     Profile::Release.build(&["server", "client", "bench"])?;
     let mut bench = Command::new(Profile::Release.dir().join("bench"));
     match args.beside {
-        Some(Peer::Etcd) => drop(bench.arg("--beside-etcd").arg(fetch_from_debian_13(&ETCD)?)),
-        Some(Peer::Nats) => drop(bench.arg("--beside-nats").arg(fetch_from_debian_13(&NATS)?)),
+        Some(ComparedStore::Etcd) => drop(bench.arg("--beside-etcd").arg(fetch_from_debian_13(&ETCD)?)),
+        Some(ComparedStore::Nats) => drop(bench.arg("--beside-nats").arg(fetch_from_debian_13(&NATS)?)),
         None => {}
     }
     // The first two words are `xtask bench`.
@@ -55,7 +55,7 @@ fn forwarded(mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
     kept
 }
 
-fn fetch_from_debian_13(store: &Unpacked) -> Result<PathBuf, String> {
+fn fetch_from_debian_13(store: &UnpackedProgram) -> Result<PathBuf, String> {
     if store.program().is_file() {
         return Ok(store.program());
     }

@@ -6,19 +6,19 @@ use crate::jobs;
 use crate::shell;
 use crate::workspace;
 
-pub struct Tool {
+pub struct CargoTool {
     name: &'static str,
     version: &'static str,
 }
 
 /// Makes the Debian packages.
-pub const CARGO_DEB: Tool = Tool { name: "cargo-deb", version: "3.8.0" };
+pub const CARGO_DEB: CargoTool = CargoTool { name: "cargo-deb", version: "3.8.0" };
 /// The newest release. `packaging/cross/shim` is written for it.
-pub const CROSS: Tool = Tool { name: "cross", version: "0.2.5" };
+pub const CROSS: CargoTool = CargoTool { name: "cross", version: "0.2.5" };
 /// Runs the end-to-end tests.
-pub const NEXTEST: Tool = Tool { name: "cargo-nextest", version: "0.9.143" };
+pub const NEXTEST: CargoTool = CargoTool { name: "cargo-nextest", version: "0.9.143" };
 
-impl Tool {
+impl CargoTool {
     /// Returns the path of the program.
     pub fn install(&self) -> Result<PathBuf, String> {
         if !self.program().is_file() {

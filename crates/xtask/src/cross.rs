@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::cargo_tools::CROSS;
-use crate::engine::Engine;
+use crate::docker::DockerEngine;
 use crate::packages;
 use crate::shell;
 use crate::workspace;
@@ -21,14 +21,14 @@ use crate::workspace;
 const NO_BASE_IMAGE: i32 = 3;
 
 pub struct Cross {
-    engine: Engine,
+    engine: DockerEngine,
     container: String,
-    user: User,
+    user: ContainerUser,
     program: PathBuf,
 }
 
 /// The ids that this machine's user has inside a container.
-struct User {
+struct ContainerUser {
     uid: String,
     gid: String,
 }
@@ -37,7 +37,7 @@ impl Cross {
     /// Makes the image and installs `cross`, unless they exist. Fails if containers cannot use `target_dir`.
     pub fn prepare(target_dir: &Path) -> Result<Cross, String> {
         let container = format!("rusty-kv-cross-{}", std::process::id());
-        let engine = Engine::find_or_start(&container)?;
+        let engine = DockerEngine::find_or_start(&container)?;
         make_image(&engine)?;
         let user = find_user(&engine, &container, target_dir).map_err(|reason| {
             format!(
@@ -70,7 +70,7 @@ impl Cross {
     }
 }
 
-fn make_image(engine: &Engine) -> Result<(), String> {
+fn make_image(engine: &DockerEngine) -> Result<(), String> {
     let status = engine.attach(&mut Command::new(folder().join("make-image"))).status();
     match status.map_err(|error| format!("make-image did not start: {error}"))?.code() {
         Some(0) => Ok(()),
@@ -85,18 +85,18 @@ fn make_image(engine: &Engine) -> Result<(), String> {
 
 /// Asks a container who owns a new file of ours. Rootless Docker and Podman map the user to root, and would map the
 /// user's own ids to a stranger, who cannot write there. An engine on another machine does not find the file.
-fn find_user(engine: &Engine, container: &str, dir: &Path) -> Result<User, String> {
+fn find_user(engine: &DockerEngine, container: &str, dir: &Path) -> Result<ContainerUser, String> {
     let file = fs::create_dir_all(dir).and_then(|()| tempfile::NamedTempFile::new_in(dir));
     let file = file.map_err(|error| error.to_string())?;
     let mut stat = docker_run(engine, container, dir);
     stat.args([image(), "stat", "--format=%u:%g"]).args(file.path().file_name());
     let owner = shell::output(&mut stat)?;
     let (uid, gid) = owner.trim().split_once(':').ok_or_else(|| format!("stat printed {owner:?}"))?;
-    Ok(User { uid: uid.into(), gid: gid.into() })
+    Ok(ContainerUser { uid: uid.into(), gid: gid.into() })
 }
 
 /// Works in `dir`, with the user namespace that `cross` chooses too.
-fn docker_run(engine: &Engine, container: &str, dir: &Path) -> Command {
+fn docker_run(engine: &DockerEngine, container: &str, dir: &Path) -> Command {
     let mut docker = Command::new("docker");
     docker.args(["run", "--rm", "--network", "none", "--userns", "host", "--name", container]);
     docker.arg("--volume").arg(format!("{}:/mnt:z", dir.display())).args(["--workdir", "/mnt"]);

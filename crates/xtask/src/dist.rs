@@ -14,8 +14,8 @@ use crate::jobs;
 use crate::manuals;
 use crate::notices;
 use crate::packages::{self, Package};
+use crate::release_build::{self, Compilers, FIRST_BUILD_MINUTES, PROGRAMS, ReleaseBuild};
 use crate::shell;
-use crate::shipped::{self, Build, Compilers, FIRST_BUILD_MINUTES, PROGRAMS};
 use crate::workspace::{self, Profile};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -24,7 +24,7 @@ pub fn run(arch: Arch, out: Option<PathBuf>) -> Result<(), String> {
     if consts::OS != "linux" || !matches!(consts::ARCH, "x86_64" | "aarch64") {
         return Err("this needs 64-bit Linux; elsewhere, run `docker build --output dist .`".into());
     }
-    let build = Build::new(arch)?;
+    let build = ReleaseBuild::new(arch)?;
     announce(&build);
     let out = std::path::absolute(out.unwrap_or_else(dir)).map_err(|error| format!("--out: {error}"))?;
     build_into(&build, &out)?;
@@ -51,7 +51,7 @@ fn print_next_step(arch: Arch, dir: &Path) {
     println!("  sudo apt install ./{}", installed_packages(arch).join(" ./"));
 }
 
-fn announce(build: &Build) {
+fn announce(build: &ReleaseBuild) {
     println!("Building the {} packages, with --jobs {}.", build.arch.name(), jobs::for_compiling());
     if build.is_first() {
         println!(
@@ -76,7 +76,7 @@ fn announce(build: &Build) {
 }
 
 /// The packages replace those of the same architecture in `dist`.
-pub fn build_into(build: &Build, dist: &Path) -> Result<(), String> {
+pub fn build_into(build: &ReleaseBuild, dist: &Path) -> Result<(), String> {
     // A tool that cannot be installed is noticed before the long build.
     packages::install_missing(packaging_tools(build.arch))?;
     build.install_packages()?;
@@ -107,8 +107,8 @@ fn packaging_tools(arch: Arch) -> &'static [Package] {
 }
 
 /// The manifests name the libraries of Debian 12.
-fn links_other_libraries(build: &Build) -> bool {
-    build.compilers == Compilers::Native && !shipped::is_debian_12()
+fn links_other_libraries(build: &ReleaseBuild) -> bool {
+    build.compilers == Compilers::Native && !release_build::is_debian_12()
 }
 
 /// The files that a board needs. The other packages contain debug symbols.

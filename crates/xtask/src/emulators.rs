@@ -7,19 +7,19 @@ use std::fs;
 use std::path::Path;
 
 use crate::apt;
-use crate::unpacked::Unpacked;
+use crate::unpacked::UnpackedProgram;
 
 /// Supports all system calls that mDNS needs. Its page size is always that of this machine, whatever its
 /// options say.
-const QEMU_10: Unpacked =
-    Unpacked { dir: "qemu-10", packages: &["qemu-user/trixie"], program: "usr/bin/qemu-aarch64" };
+const QEMU_10: UnpackedProgram =
+    UnpackedProgram { dir: "qemu-10", packages: &["qemu-user/trixie"], program: "usr/bin/qemu-aarch64" };
 /// Can emulate larger pages, as the kernel of a Raspberry Pi 5 has them. mDNS does not work in it.
-const QEMU_7: Unpacked = Unpacked {
+const QEMU_7: UnpackedProgram = UnpackedProgram {
     dir: "qemu-7",
     packages: &["qemu-user-static/bookworm"],
     program: "usr/bin/qemu-aarch64-static",
 };
-const LIBRARIES: Unpacked = Unpacked {
+const LIBRARIES: UnpackedProgram = UnpackedProgram {
     dir: "arm64-libraries",
     packages: &[
         "libc6:arm64/bookworm",

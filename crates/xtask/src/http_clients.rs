@@ -6,17 +6,18 @@ use std::path::PathBuf;
 use crate::conda;
 use crate::python;
 use crate::shell;
-use crate::unpacked::Unpacked;
+use crate::unpacked::UnpackedProgram;
 use crate::workspace;
 
 /// Boards run the versions of Debian.
-const FROM_DEBIAN: [Unpacked; 3] = [
-    Unpacked { dir: "nginx", packages: &["nginx"], program: "usr/sbin/nginx" },
-    Unpacked { dir: "restic", packages: &["restic"], program: "usr/bin/restic" },
+const FROM_DEBIAN: [UnpackedProgram; 3] = [
+    UnpackedProgram { dir: "nginx", packages: &["nginx"], program: "usr/sbin/nginx" },
+    UnpackedProgram { dir: "restic", packages: &["restic"], program: "usr/bin/restic" },
     RCLONE,
 ];
-const RCLONE: Unpacked = Unpacked { dir: "rclone", packages: &["rclone"], program: "usr/bin/rclone" };
-const OPENSSH: Unpacked = Unpacked {
+const RCLONE: UnpackedProgram =
+    UnpackedProgram { dir: "rclone", packages: &["rclone"], program: "usr/bin/rclone" };
+const OPENSSH: UnpackedProgram = UnpackedProgram {
     dir: "openssh",
     packages: &["openssh-server", "openssh-client", "libwrap0"],
     program: "usr/sbin/sshd",

@@ -9,7 +9,7 @@ use crate::arch::Arch;
 use crate::cargo_tools::CARGO_DEB;
 use crate::dist;
 use crate::released;
-use crate::step::{Kind, Step};
+use crate::step::{Step, StepKind};
 use crate::workspace::{self, Profile};
 
 /// The commit of the previous release.
@@ -21,19 +21,20 @@ const PREVIOUS_VARIABLE: &str = "RUSTY_KV_TEST_PREVIOUS";
 pub fn archive(profile: Profile) -> Step {
     let mut command = Command::new(workspace::root().join("packaging/make-archive"));
     command.arg(dist::test_dir(profile)).args([env!("CARGO_PKG_VERSION"), Arch::host().name()]);
-    Step { name: "archive", command, kind: Kind::Packaging }
+    Step { name: "archive", command, kind: StepKind::Packaging }
 }
 
 /// Installs HEAD, without uncommitted changes, into `install/dest` in the target directory.
 pub fn with_cargo(profile: Profile) -> Step {
-    let (root, dir) = (workspace::root(), workspace::target_dir().join("install"));
+    let root = workspace::root();
+    let dir = workspace::target_dir().join("install");
     let mut command = workspace::cargo();
     command.current_dir("/").args(["install", "--locked", "--force", "--git"]);
     command.arg(format!("file://{}", root.display())).args(["rusty-kv", "rusty-kvd"]);
     command.arg("--root").arg(dir.join("dest")).arg("--target-dir").arg(dir.join("build"));
     command.args((profile == Profile::Dev).then_some("--debug"));
     workspace::share_rocksdb(&mut command);
-    Step { name: "install", command, kind: Kind::Preparation }
+    Step { name: "install", command, kind: StepKind::Preparation }
 }
 
 /// The steps that run `tests` with the previous release's packages: those that the user has named, or else ones that
@@ -52,7 +53,7 @@ pub fn with_packages_of(programs: PathBuf, mut tests: Step) -> Vec<Step> {
     if !programs.is_dir() || Arch::host() != Arch::Amd64 {
         let reason = "the upgrade needs the previous release: run `cargo xtask build-released previous` on amd64, \
                       or set RUSTY_KV_TEST_PREVIOUS to a directory with its packages";
-        return vec![Step { kind: Kind::Missing(reason), ..tests }];
+        return vec![Step { kind: StepKind::Missing(reason), ..tests }];
     }
     // If it cannot be installed, the step fails.
     let cargo_deb = CARGO_DEB.install().inspect_err(|message| println!("{message}")).unwrap_or_default();
@@ -60,5 +61,5 @@ pub fn with_packages_of(programs: PathBuf, mut tests: Step) -> Vec<Step> {
     tests.command.env(PREVIOUS_VARIABLE, &packages);
     let mut command = Command::new(workspace::root().join("tests/released/make-packages"));
     command.arg(PREVIOUS).args([programs, cargo_deb, packages]);
-    vec![Step { name: "previous", command, kind: Kind::Preparation }, tests]
+    vec![Step { name: "previous", command, kind: StepKind::Preparation }, tests]
 }

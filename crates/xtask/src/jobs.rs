@@ -10,28 +10,32 @@ const COMPILE_BYTES: u64 = 1536 << 20;
 /// A container's memory limit, in version 2 and version 1 of control groups.
 const LIMIT_FILES: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
 
-struct Machine {
+struct HostResources {
     cores: u64,
     memory_bytes: u64,
 }
 
 /// The value for cargo's `--jobs`. `CARGO_BUILD_JOBS` can lower it.
 pub fn for_compiling() -> String {
-    Machine::this().jobs().to_string()
+    HostResources::detect().jobs().to_string()
 }
 
-impl Machine {
-    fn this() -> Machine {
+impl HostResources {
+    fn detect() -> HostResources {
         let read = |path| fs::read_to_string(path).unwrap_or_default();
         let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         let chosen = env::var("CARGO_BUILD_JOBS").ok().and_then(|jobs| jobs.parse().ok());
-        Machine::parse(cores.min(chosen.unwrap_or(cores)), &read("/proc/meminfo"), &LIMIT_FILES.map(read))
+        HostResources::parse(
+            cores.min(chosen.unwrap_or(cores)),
+            &read("/proc/meminfo"),
+            &LIMIT_FILES.map(read),
+        )
     }
 
     /// An unknown amount of memory limits nothing.
-    fn parse(cores: u64, meminfo: &str, limits: &[String]) -> Machine {
+    fn parse(cores: u64, meminfo: &str, limits: &[String]) -> HostResources {
         let limits = limits.iter().filter_map(|limit| limit.trim().parse().ok());
-        Machine {
+        HostResources {
             cores,
             memory_bytes: limits.chain(bytes_of("MemTotal:", meminfo)).min().unwrap_or(u64::MAX),
         }
@@ -52,9 +56,9 @@ fn bytes_of(field: &str, meminfo: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn four_cores(memory: u64, limit: &str) -> Machine {
+    fn four_cores(memory: u64, limit: &str) -> HostResources {
         let meminfo = format!("MemTotal:  {} kB\nMemFree:  1 kB\n", memory >> 10);
-        Machine::parse(4, &meminfo, &[format!("{limit}\n"), String::new()])
+        HostResources::parse(4, &meminfo, &[format!("{limit}\n"), String::new()])
     }
 
     #[test]
@@ -63,7 +67,7 @@ mod tests {
         for (memory, jobs) in [(each / 2, 1), (2 * each - 1, 1), (2 * each, 2), (9 * each, 4)] {
             assert_eq!(four_cores(memory, "max").jobs(), jobs, "{memory}");
         }
-        assert_eq!(Machine::parse(4, "", &[]).jobs(), 4);
+        assert_eq!(HostResources::parse(4, "", &[]).jobs(), 4);
     }
 
     #[test]

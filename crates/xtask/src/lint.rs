@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::conda;
 use crate::npm;
 use crate::python;
-use crate::step::{Kind, Step};
+use crate::step::{Step, StepKind};
 use crate::workspace::{self, Profile};
 
 /// Pinned, because each version enables more rules.
@@ -37,14 +37,14 @@ pub fn steps(_: Profile) -> Vec<Step> {
         .current_dir(workspace::root());
     npm::fetch(NPM_DIR, &FROM_NPM);
     vec![
-        Step { name: "doc", command: doc, kind: Kind::Check },
-        Step { name: "shellcheck", command: shellcheck, kind: Kind::Check },
+        Step { name: "doc", command: doc, kind: StepKind::Check },
+        Step { name: "shellcheck", command: shellcheck, kind: StepKind::Check },
         actionlint(),
         page_check("eslint", &["--max-warnings", "0"]),
         page_check("tsc", &["--project", "jsconfig.json"]),
-        Step { name: "install", command: python::install(&venv, &[RUFF, MYPY]), kind: Kind::Preparation },
-        Step { name: "ruff", command: ruff, kind: Kind::Check },
-        Step { name: "mypy", command: mypy, kind: Kind::Check },
+        Step { name: "install", command: python::install(&venv, &[RUFF, MYPY]), kind: StepKind::Preparation },
+        Step { name: "ruff", command: ruff, kind: StepKind::Check },
+        Step { name: "mypy", command: mypy, kind: StepKind::Check },
     ]
 }
 
@@ -54,15 +54,17 @@ fn page_check(name: &'static str, args: &[&str]) -> Step {
     let mut command = Command::new(modules.join(".bin").join(name));
     // ESLint's configuration loads the recommended rules from there.
     command.args(args).env("NODE_PATH", modules).current_dir(workspace::root().join(PAGE_DIR));
-    Step { name, command, kind: Kind::Check }
+    Step { name, command, kind: StepKind::Check }
 }
 
 /// It also passes the workflows' scripts to ShellCheck.
 fn actionlint() -> Step {
     let program = conda::program("actionlint", Some(ACTIONLINT_VERSION));
     let kind = match program {
-        Some(_) => Kind::Check,
-        None => Kind::Missing("no actionlint: install it, or micromamba, with which the stage fetches it"),
+        Some(_) => StepKind::Check,
+        None => {
+            StepKind::Missing("no actionlint: install it, or micromamba, with which the stage fetches it")
+        }
     };
     let mut command = Command::new("sh");
     // Without names of files, it would need a git repository.

@@ -15,14 +15,12 @@ mod cross;
 mod demo;
 mod deny;
 mod dist;
+mod docker;
 mod emulators;
-mod engine;
 mod http_clients;
 mod image;
 mod install;
-mod janitor;
 mod jobs;
-mod key;
 mod lint;
 mod manuals;
 mod nextest;
@@ -33,12 +31,14 @@ mod packages;
 mod pictures;
 mod push_images;
 mod python;
+mod reaper;
 mod release;
+mod release_build;
 mod released;
 mod repo;
 mod selection;
 mod shell;
-mod shipped;
+mod signing_key;
 mod soak;
 mod stage;
 mod step;
@@ -64,7 +64,7 @@ fn main() -> ExitCode {
         Command::BuildReleased { versions } => released::build(&versions),
         Command::Deny => deny::run(),
         Command::PushImages(args) => push_images::run(&args),
-        Command::Cross => shipped::cross_build(),
+        Command::Cross => release_build::cross_build(),
         Command::Dist { arch, out, for_tests: None } => dist::run(arch, out),
         Command::Dist { for_tests: Some(profile), .. } => dist::for_tests(profile),
         Command::Image(args) => image::run(args),

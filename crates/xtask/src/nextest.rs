@@ -8,9 +8,9 @@ use std::thread;
 use crate::cargo_tools::NEXTEST;
 use crate::conda;
 use crate::dist;
-use crate::engine::Engine;
+use crate::docker::DockerEngine;
 use crate::packages;
-use crate::selection::{self, Machine, Selection};
+use crate::selection::{self, HostCapabilities, Selection};
 use crate::shell;
 use crate::workspace::{self, Profile};
 
@@ -49,7 +49,7 @@ pub fn add_tests(
     }
     let all = list(profile)?;
     let selected = selection.among(&all, only)?;
-    let machine = Machine { has_root: has_namespaces(), has_docker: Engine::is_available() };
+    let machine = HostCapabilities { has_root: has_namespaces(), has_docker: DockerEngine::is_available() };
     let runnable: Vec<_> = selected.iter().filter(|test| selection::can_run(test, machine)).collect();
     run.args(["--", "--exact"]).args(&runnable);
     Ok((runnable.len(), selected.len() - runnable.len()))

@@ -7,18 +7,18 @@ use std::process::{Child, Command, Output, Stdio};
 
 use serde_json::Value;
 
-use crate::janitor::Janitor;
+use crate::reaper::Reaper;
 use crate::workspace::Profile;
 
 pub const COUNT: usize = 3;
 
-pub struct Nodes {
-    /// Declared before the janitor, which removes the directory when it is dropped.
+pub struct DemoCluster {
+    /// Declared before the reaper, which removes the directory when it is dropped.
     nodes: Vec<Node>,
     dir: PathBuf,
     config: PathBuf,
     cluster: String,
-    janitor: Janitor,
+    reaper: Reaper,
 }
 
 struct Node {
@@ -30,20 +30,20 @@ struct Node {
 
 /// The nodes that answer, each with the status that it reports.
 #[derive(Debug, Clone, PartialEq)]
-pub struct View {
+pub struct ClusterStatus {
     /// Index of the leader.
     pub leader: Option<usize>,
-    pub roles: Vec<Role>,
+    pub roles: Vec<NodeRole>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Role {
+pub struct NodeRole {
     pub node: usize,
     pub role: String,
     pub term: u64,
 }
 
-impl View {
+impl ClusterStatus {
     /// The leader and its term, if every one of `nodes` answers and is in that term.
     pub fn settled(&self, nodes: &[usize]) -> Option<(usize, u64)> {
         let leader = self.leader?;
@@ -53,7 +53,7 @@ impl View {
     }
 }
 
-impl std::fmt::Display for View {
+impl std::fmt::Display for ClusterStatus {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let roles: Vec<String> = self
             .roles
@@ -64,17 +64,18 @@ impl std::fmt::Display for View {
     }
 }
 
-impl Nodes {
+impl DemoCluster {
     /// Starts the nodes. They have not formed a cluster yet when this returns.
-    pub fn start() -> Result<Nodes, String> {
+    pub fn start() -> Result<DemoCluster, String> {
         let process = std::process::id();
         let dir = tempfile::TempDir::with_prefix("rusty-kv-demo-");
-        // The janitor removes it, also after Ctrl+C.
+        // The reaper removes it, also after Ctrl+C.
         let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?.keep();
-        let janitor = Janitor::start(Some(&dir)).map_err(|error| format!("cannot start a shell: {error}"))?;
+        let reaper = Reaper::start(Some(&dir)).map_err(|error| format!("cannot start a shell: {error}"))?;
         let config = dir.join("empty.toml");
         fs::write(&config, "").map_err(|error| format!("{}: {error}", config.display()))?;
-        let mut nodes = Nodes { nodes: Vec::new(), dir, config, cluster: format!("demo-{process}"), janitor };
+        let mut nodes =
+            DemoCluster { nodes: Vec::new(), dir, config, cluster: format!("demo-{process}"), reaper };
         let ports = free_ports().map_err(|error| format!("no free port on loopback: {error}"))?;
         for (index, pair) in ports.chunks(2).enumerate() {
             nodes.nodes.push(Node { port: pair[0], http_port: pair[1], process: None });
@@ -102,7 +103,7 @@ impl Nodes {
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(|error| error.to_string())?)
             .stderr(log);
-        let process = self.janitor.spawn(&mut command);
+        let process = self.reaper.spawn(&mut command);
         self.nodes[index].process =
             Some(process.map_err(|error| format!("the server did not start: {error}"))?);
         Ok(())
@@ -112,7 +113,7 @@ impl Nodes {
     pub fn kill(&mut self, index: usize) -> Result<(), String> {
         let mut process = self.nodes[index].process.take().expect("killed once");
         process.kill().and_then(|()| process.wait()).map_err(|error| format!("kill: {error}"))?;
-        self.janitor.forget(&process);
+        self.reaper.forget(&process);
         Ok(())
     }
 
@@ -153,7 +154,7 @@ impl Nodes {
     }
 
     /// The status that the nodes report, or `None` if none answers.
-    pub fn view(&self) -> Option<View> {
+    pub fn view(&self) -> Option<ClusterStatus> {
         let output = self
             .client(&self.running())
             .args(["--timeout", "2s", "-o", "json", "status"])
@@ -161,19 +162,20 @@ impl Nodes {
             .output()
             .ok()?;
         let status: Value = serde_json::from_slice(&output.stdout).ok()?;
-        let (members, leader_id) = (status["members"].as_array()?, &status["leader_id"]);
+        let members = status["members"].as_array()?;
+        let leader_id = &status["leader_id"];
         let index = |member: &Value| self.by_name(member["name"].as_str()?);
         let leader = members.iter().find(|member| !leader_id.is_null() && member["node_id"] == *leader_id);
         let role = |member: &Value| {
-            Some(Role {
+            Some(NodeRole {
                 node: index(member)?,
                 role: member["role"].as_str()?.into(),
                 term: member["term"].as_u64()?,
             })
         };
-        let mut roles: Vec<Role> = members.iter().filter_map(role).collect();
+        let mut roles: Vec<NodeRole> = members.iter().filter_map(role).collect();
         roles.sort_by_key(|role| role.node);
-        Some(View { leader: leader.and_then(index), roles })
+        Some(ClusterStatus { leader: leader.and_then(index), roles })
     }
 
     fn by_name(&self, wanted: &str) -> Option<usize> {
@@ -214,10 +216,10 @@ impl Nodes {
     }
 }
 
-impl Drop for Nodes {
+impl Drop for DemoCluster {
     fn drop(&mut self) {
         for index in self.running() {
-            // If this fails, the janitor kills the process.
+            // If this fails, the reaper kills the process.
             let _ = self.kill(index);
         }
     }

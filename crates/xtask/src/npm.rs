@@ -29,7 +29,8 @@ fn install(dir: &str, packages: &[&str]) -> Result<(), String> {
     let dir = prefix(dir);
     let failed = |error: std::io::Error| format!("{}: {error}", dir.display());
     // Written last, because the user may interrupt the download.
-    let (stamp, wanted) = (dir.join("fetched"), packages.join("\n"));
+    let stamp = dir.join("fetched");
+    let wanted = packages.join("\n");
     if fs::read_to_string(&stamp).is_ok_and(|fetched| fetched == wanted) {
         return Ok(());
     }

@@ -5,17 +5,17 @@ use std::process::Command;
 
 use crate::http_clients;
 use crate::shell;
-use crate::unpacked::Unpacked;
+use crate::unpacked::UnpackedProgram;
 use crate::workspace;
 
 /// Photographs of 3 to 16 megapixels, and a small picture for each orientation.
-const FROM_DEBIAN: [Unpacked; 2] = [
-    Unpacked {
+const FROM_DEBIAN: [UnpackedProgram; 2] = [
+    UnpackedProgram {
         dir: "pictures/lomiri",
         packages: &["lomiri-wallpapers-16.04"],
         program: "usr/share/backgrounds/Dragonfly_by_Bolly.jpg",
     },
-    Unpacked {
+    UnpackedProgram {
         dir: "pictures/goexif",
         packages: &["golang-github-rwcarlsen-goexif-dev"],
         program: "usr/share/gocode/src/github.com/rwcarlsen/goexif/exif/sample1.jpg",

@@ -12,9 +12,9 @@ use std::process::Command;
 
 use crate::args::RepoArgs;
 use crate::dist;
-use crate::key::Key;
 use crate::packages;
 use crate::shell;
+use crate::signing_key::SigningKey;
 use crate::workspace;
 
 const SUITE: &str = "stable";
@@ -41,7 +41,7 @@ pub fn run(args: &RepoArgs) -> Result<(), String> {
     packages::install_missing(packages::REPOSITORY)?;
     let repo = args.out.clone().unwrap_or_else(|| workspace::target_dir().join("repo"));
     let url = args.url.clone().unwrap_or_else(|| format!("file://{}", repo.display()));
-    let sources = build(&packages, &Key::open_or_create(args.keys.as_deref())?, &url, &repo)?;
+    let sources = build(&packages, &SigningKey::open_or_create(args.keys.as_deref())?, &url, &repo)?;
     let repo = repo.display();
     println!(
         "\n{sources}\n\
@@ -55,7 +55,7 @@ pub fn run(args: &RepoArgs) -> Result<(), String> {
 
 /// Makes the repository in `repo`, and removes an earlier one only when it is complete. Returns the text of
 /// `rusty-kv.sources`.
-pub fn build(packages: &[PathBuf], key: &Key, url: &str, repo: &Path) -> Result<String, String> {
+pub fn build(packages: &[PathBuf], key: &SigningKey, url: &str, repo: &Path) -> Result<String, String> {
     check_replaceable(repo)?;
     let new = repo.with_added_extension("unfinished");
     remove(&new)?;

@@ -16,7 +16,7 @@ pub enum Selection {
 }
 
 #[derive(Clone, Copy)]
-pub struct Machine {
+pub struct HostCapabilities {
     pub has_root: bool,
     pub has_docker: bool,
 }
@@ -45,7 +45,7 @@ impl Selection {
     }
 }
 
-pub fn can_run(test: &str, machine: Machine) -> bool {
+pub fn can_run(test: &str, machine: HostCapabilities) -> bool {
     (machine.has_root || !is_listed(NEEDS_ROOT, test))
         && (machine.has_docker || !test.starts_with(NEEDS_DOCKER))
 }
@@ -90,7 +90,7 @@ mod tests {
     fn a_machine_runs_what_it_can() {
         let runs = |has_root| {
             ["new::test", "lan::new", "system::new"]
-                .map(|test| can_run(test, Machine { has_root, has_docker: false }))
+                .map(|test| can_run(test, HostCapabilities { has_root, has_docker: false }))
         };
         assert_eq!([runs(false), runs(true)], [[true, false, false], [true, true, false]]);
     }

@@ -11,8 +11,8 @@ use crate::arch::Arch;
 use crate::collection;
 use crate::conda;
 use crate::dist;
+use crate::docker::DockerEngine;
 use crate::emulators;
-use crate::engine::Engine;
 use crate::http_clients;
 use crate::install;
 use crate::lint;
@@ -22,8 +22,8 @@ use crate::packages::{self, Package};
 use crate::pictures;
 use crate::released;
 use crate::selection::Selection;
-use crate::step::{Kind, RELEASE_VARIABLE, Step};
-use crate::unpacked::Unpacked;
+use crate::step::{RELEASE_VARIABLE, Step, StepKind};
+use crate::unpacked::UnpackedProgram;
 use crate::workspace::{self, Profile};
 
 #[derive(Debug)]
@@ -198,7 +198,7 @@ pub const ALL: &[Stage] = &[
 ];
 
 /// The mDNS daemon that most boards run, with its libraries.
-const AVAHI: Unpacked = Unpacked {
+const AVAHI: UnpackedProgram = UnpackedProgram {
     dir: "avahi",
     packages: &[
         "avahi-daemon",
@@ -213,8 +213,8 @@ const AVAHI: Unpacked = Unpacked {
 };
 
 /// Checks the metrics and the alerts that are based on them.
-const PROMTOOL: Unpacked =
-    Unpacked { dir: "prometheus", packages: &["prometheus"], program: "usr/bin/promtool" };
+const PROMTOOL: UnpackedProgram =
+    UnpackedProgram { dir: "prometheus", packages: &["prometheus"], program: "usr/bin/promtool" };
 
 impl Stage {
     /// Whether the name of one of its end-to-end tests could begin like this.
@@ -238,9 +238,9 @@ fn unit(profile: Profile) -> Vec<Step> {
     let mut tests = profile.cargo("test");
     tests.args(["--no-fail-fast", "--", "--show-output"]);
     vec![
-        if_installed("cargo-fmt", Step { name: "fmt", command: fmt, kind: Kind::Check }),
-        if_installed("cargo-clippy", Step { name: "clippy", command: clippy, kind: Kind::Check }),
-        Step { name: "test", command: tests, kind: Kind::Tests },
+        if_installed("cargo-fmt", Step { name: "fmt", command: fmt, kind: StepKind::Check }),
+        if_installed("cargo-clippy", Step { name: "clippy", command: clippy, kind: StepKind::Check }),
+        Step { name: "test", command: tests, kind: StepKind::Tests },
     ]
 }
 
@@ -256,8 +256,8 @@ fn simulation(_: Profile) -> Vec<Step> {
     let mut run = simulator("run");
     run.args(["--quiet", "--", "stage"]);
     vec![
-        Step { name: "build", command: simulator("build"), kind: Kind::Preparation },
-        Step { name: "simulate", command: run, kind: Kind::Tests },
+        Step { name: "build", command: simulator("build"), kind: StepKind::Preparation },
+        Step { name: "simulate", command: run, kind: StepKind::Tests },
     ]
 }
 
@@ -283,7 +283,7 @@ fn robustness(profile: Profile) -> Vec<Step> {
 fn released(profile: Profile) -> Vec<Step> {
     let mut command = released::script("compare.py");
     command.args(["server", "client"].map(|program| profile.dir().join(program)));
-    vec![build(profile), Step { name: "compare", command, kind: Kind::Tests }]
+    vec![build(profile), Step { name: "compare", command, kind: StepKind::Tests }]
 }
 
 /// The tests that need what could not be fetched fail, and the others still run.
@@ -362,7 +362,7 @@ fn lintian(dir: &Path, arch: Arch) -> Step {
     let except = "--suppress-tags debug-file-with-no-debug-symbols";
     let script =
         format!("lintian --allow-root --info --fail-on error,warning {except} *_{}.deb", arch.name());
-    Step { name: "lintian", command: among_packages(dir, &script), kind: Kind::Check }
+    Step { name: "lintian", command: among_packages(dir, &script), kind: StepKind::Check }
 }
 
 /// Runs the script in the release directory under test, or else in `dir`.
@@ -385,7 +385,7 @@ fn container(profile: Profile) -> Vec<Step> {
     vec![
         build(profile),
         pack(profile),
-        Step { name: "image", command: image, kind: Kind::Packaging },
+        Step { name: "image", command: image, kind: StepKind::Packaging },
         tests_of("container", profile),
     ]
 }
@@ -418,9 +418,9 @@ fn ansible(profile: Profile) -> Vec<Step> {
         Step { name, command, kind }
     };
     let mut steps = vec![
-        step("install", &install, Kind::Preparation),
-        step("yamllint", "yamllint --strict .", Kind::Check),
-        step("ansible-lint", "ansible-lint --strict --offline", Kind::Check),
+        step("install", &install, StepKind::Preparation),
+        step("yamllint", "yamllint --strict .", StepKind::Check),
+        step("ansible-lint", "ansible-lint --strict --offline", StepKind::Check),
         build(profile),
         pack(profile),
         e2e_tests(
@@ -458,39 +458,40 @@ fn pack(profile: Profile) -> Step {
 fn dist_step(profile: Profile, args: [&str; 2]) -> Step {
     let mut command = Command::new(profile.dir().join("xtask"));
     command.arg("dist").args(args);
-    Step { name: "dist", command, kind: Kind::Packaging }
+    Step { name: "dist", command, kind: StepKind::Packaging }
 }
 
 /// Makes the packages for the boards.
 fn arm64_packages(profile: Profile) -> Step {
     let dist = dist_step(profile, ["--arch", Arch::Arm64.name()]);
     // Without docker, this would install two compilers on the machine, which a test must not do unasked.
-    if ARCH == "x86_64" && Engine::is_available() {
+    if ARCH == "x86_64" && DockerEngine::is_available() {
         return dist;
     }
     Step {
-        kind: Kind::Missing("it needs an amd64 machine with docker, running or to be started as root"),
+        kind: StepKind::Missing("it needs an amd64 machine with docker, running or to be started as root"),
         ..dist
     }
 }
 
 fn emulated(profile: Profile) -> Vec<Step> {
     let dist = arm64_packages(profile);
-    if dist.kind != Kind::Packaging {
+    if dist.kind != StepKind::Packaging {
         return vec![dist];
     }
     if !packages::is_root() {
-        return vec![Step { kind: Kind::Missing("the boards' card and network need root"), ..dist }];
+        return vec![Step { kind: StepKind::Missing("the boards' card and network need root"), ..dist }];
     }
     let (tests, images) =
         (workspace::root().join("tests/emulated"), workspace::target_dir().join("emulated"));
     let mut card = Command::new(tests.join("make-card"));
     card.arg(&images);
-    let mut steps = vec![build(profile), dist, Step { name: "card", command: card, kind: Kind::Preparation }];
+    let mut steps =
+        vec![build(profile), dist, Step { name: "card", command: card, kind: StepKind::Preparation }];
     for name in emulated_parts(&std::env::var(EMULATED_PARTS_VARIABLE).unwrap_or_default()) {
         let mut command = among_packages(&dist::dir(), r#"exec python3 -B "$@""#);
         command.arg(tests.join("run.py")).arg(name).arg(&images).arg(".").arg(profile.dir().join("client"));
-        steps.push(Step { name, command, kind: Kind::Tests });
+        steps.push(Step { name, command, kind: StepKind::Tests });
     }
     steps
 }
@@ -505,7 +506,7 @@ pub fn emulated_parts(list: &str) -> Vec<&'static str> {
 
 fn arm64(profile: Profile) -> Vec<Step> {
     let dist = arm64_packages(profile);
-    if dist.kind != Kind::Packaging {
+    if dist.kind != StepKind::Packaging {
         return vec![dist];
     }
     print_error(emulators::fetch());
@@ -517,7 +518,7 @@ fn arm64(profile: Profile) -> Vec<Step> {
     vec![
         build(profile),
         dist,
-        Step { name: "unpack", command: unpack, kind: Kind::Preparation },
+        Step { name: "unpack", command: unpack, kind: StepKind::Preparation },
         lintian(&dist::dir(), Arch::Arm64),
         tests_of("arm64", profile),
     ]
@@ -526,7 +527,7 @@ fn arm64(profile: Profile) -> Vec<Step> {
 fn build(profile: Profile) -> Step {
     let mut command = profile.cargo("build");
     command.arg("--bins");
-    Step { name: "build", command, kind: Kind::Preparation }
+    Step { name: "build", command, kind: StepKind::Preparation }
 }
 
 /// Builds a server in which faults can be switched on, for tests that must detect them. It is a separate
@@ -539,8 +540,8 @@ fn control_build(profile: Profile) -> [Step; 2] {
         .arg(profile.dir().join("control-server"))
         .arg(workspace::target_dir().join("controls/server"));
     [
-        Step { name: "control", command: build, kind: Kind::Preparation },
-        Step { name: "copy", command: copy, kind: Kind::Preparation },
+        Step { name: "control", command: build, kind: StepKind::Preparation },
+        Step { name: "copy", command: copy, kind: StepKind::Preparation },
     ]
 }
 
@@ -551,7 +552,7 @@ fn tests_of(name: &str, profile: Profile) -> Step {
 }
 
 fn e2e_tests(profile: Profile, selection: Selection) -> Step {
-    Step { name: "test", command: nextest::command(profile), kind: Kind::EndToEnd(selection) }
+    Step { name: "test", command: nextest::command(profile), kind: StepKind::EndToEnd(selection) }
 }
 
 /// Marks the step as missing if the toolchain lacks this cargo subcommand, as a minimal one does. The tool
@@ -561,7 +562,7 @@ fn if_installed(tool: &'static str, step: Step) -> Step {
     if packages::has_tool(tool) && answers() {
         return step;
     }
-    Step { kind: Kind::Missing("this toolchain lacks it: rustup component add rustfmt clippy"), ..step }
+    Step { kind: StepKind::Missing("this toolchain lacks it: rustup component add rustfmt clippy"), ..step }
 }
 
 #[cfg(test)]

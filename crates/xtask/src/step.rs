@@ -10,11 +10,11 @@ pub const RELEASE_VARIABLE: &str = "RUSTY_KV_TEST_RELEASE";
 pub struct Step {
     pub name: &'static str,
     pub command: Command,
-    pub kind: Kind,
+    pub kind: StepKind,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub enum Kind {
+pub enum StepKind {
     /// Prints the result lines of test binaries, which are counted.
     Tests,
     /// nextest, to be given these tests.

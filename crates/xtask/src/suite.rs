@@ -11,20 +11,20 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::args::{PROFILE_VARIABLE, TestArgs};
-use crate::janitor::Janitor;
 use crate::nextest;
 use crate::packages;
+use crate::reaper::Reaper;
 use crate::shell;
 use crate::stage::Stage;
-use crate::step::{Kind, RELEASE_VARIABLE, Step};
-use crate::totals::Totals;
+use crate::step::{RELEASE_VARIABLE, Step, StepKind};
+use crate::totals::TestTotals;
 
 const POLL: Duration = Duration::from_millis(50);
 
 pub fn run(args: &TestArgs) -> ExitCode {
     let deadline = args.deadline.map(|allowed| Instant::now() + allowed);
     let start = Instant::now();
-    let mut totals = Totals::default();
+    let mut totals = TestTotals::default();
     let mut report = Vec::new();
     if let Err(message) = packages::install_missing(packages::BUILD) {
         totals.failed += 1;
@@ -46,7 +46,7 @@ pub fn run(args: &TestArgs) -> ExitCode {
     if has_forbidden_skips {
         println!("FAILED: --no-skips allows no skipped test");
     }
-    let is_empty = totals == Totals::default();
+    let is_empty = totals == TestTotals::default();
     if is_empty {
         println!("FAILED: no test was selected; a name begins with its folder in tests/e2e/tests");
     }
@@ -56,7 +56,7 @@ pub fn run(args: &TestArgs) -> ExitCode {
 
 #[derive(Default)]
 struct StageResult {
-    totals: Totals,
+    totals: TestTotals,
     notes: Vec<String>,
 }
 
@@ -86,7 +86,7 @@ fn run_stage(stage: &Stage, args: &TestArgs, deadline: Option<Instant>) -> Stage
     }
     for mut step in stage.steps(args.profile()) {
         match &args.from {
-            Some(_) if step.kind == Kind::Packaging => continue,
+            Some(_) if step.kind == StepKind::Packaging => continue,
             Some(release) => step.command.env(RELEASE_VARIABLE, release),
             None => step.command.env_remove(RELEASE_VARIABLE),
         };
@@ -107,12 +107,12 @@ fn run_step(
     result: &mut StageResult,
 ) -> Result<(), String> {
     let Step { name, mut command, kind } = step;
-    if let Kind::Missing(reason) = kind {
+    if let StepKind::Missing(reason) = kind {
         result.skip(name, 1, reason);
         return Ok(());
     }
     println!("-- {name}: {}", shell::command_line(&command));
-    if let Kind::EndToEnd(selection) = kind {
+    if let StepKind::EndToEnd(selection) = kind {
         let only = args.only.as_deref().unwrap_or("");
         let (runnable, impossible) = nextest::add_tests(&mut command, args.profile(), selection, only)?;
         if impossible > 0 {
@@ -124,10 +124,10 @@ fn run_step(
     }
     let (is_success, output) = watch(command, deadline).map_err(|error| error.to_string())?;
     let totals = match kind {
-        Kind::EndToEnd(_) => Totals::of_nextest(&output),
-        Kind::Tests => Totals::of_cargo(&output),
-        Kind::Check => Totals { passed: is_success.into(), ..Totals::default() },
-        Kind::Preparation | Kind::Packaging | Kind::Missing(_) => {
+        StepKind::EndToEnd(_) => TestTotals::of_nextest(&output),
+        StepKind::Tests => TestTotals::of_cargo(&output),
+        StepKind::Check => TestTotals { passed: is_success.into(), ..TestTotals::default() },
+        StepKind::Preparation | StepKind::Packaging | StepKind::Missing(_) => {
             return if is_success { Ok(()) } else { Err("see its output".into()) };
         }
     };
@@ -136,7 +136,7 @@ fn run_step(
         result.notes.push(format!("{name}: FAILED: its output ends with the names of the tests"));
     } else if !is_success {
         result.fail(name, "see its output");
-    } else if totals == Totals::default() {
+    } else if totals == TestTotals::default() {
         result.fail(name, "no test was run");
     }
     Ok(())
@@ -144,25 +144,25 @@ fn run_step(
 
 /// Runs the command, and prints its output as it arrives. Returns whether it succeeded, and that output.
 fn watch(mut command: Command, deadline: Option<Instant>) -> io::Result<(bool, String)> {
-    let mut janitor = Janitor::start(None)?;
+    let mut reaper = Reaper::start(None)?;
     let (output, writer) = io::pipe()?;
     // The programs under test would read it as one of their own settings.
     command.env_remove(PROFILE_VARIABLE);
     // Colours would hide the summary lines.
     command.env("CARGO_TERM_COLOR", "never");
-    let mut child = janitor.spawn(command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer))?;
+    let mut child = reaper.spawn(command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer))?;
     // It holds the pipe open.
     drop(command);
     let reader = thread::spawn(move || echo(output));
     while !has_passed(deadline) {
         if let Some(status) = child.try_wait()? {
-            janitor.forget(&child);
+            reaper.forget(&child);
             return Ok((status.success(), reader.join().expect("the reader does not panic")));
         }
         thread::sleep(POLL);
     }
-    // The janitor ends the command.
-    drop(janitor);
+    // The reaper ends the command.
+    drop(reaper);
     child.wait()?;
     Err(io::Error::other("ended by the deadline"))
 }
@@ -197,7 +197,7 @@ mod tests {
         let mut command = Command::new("sh");
         command.args(["-c", script]);
         let mut result = StageResult::default();
-        run_step(Step { name: "test", command, kind: Kind::Tests }, &args, deadline, &mut result)?;
+        run_step(Step { name: "test", command, kind: StepKind::Tests }, &args, deadline, &mut result)?;
         Ok(result.totals.failed)
     }
 

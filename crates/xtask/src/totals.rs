@@ -3,18 +3,18 @@
 use std::fmt;
 
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
-pub struct Totals {
+pub struct TestTotals {
     pub passed: u64,
     pub failed: u64,
     /// What this machine cannot run.
     pub skipped: u64,
 }
 
-impl Totals {
+impl TestTotals {
     /// From nextest's output, which repeats the result line of each test that failed.
-    pub fn of_nextest(output: &str) -> Totals {
+    pub fn of_nextest(output: &str) -> TestTotals {
         let summary = output.lines().rfind(|line| line.trim_start().starts_with("Summary [")).unwrap_or("");
-        Totals {
+        TestTotals {
             passed: count(summary, "passed"),
             failed: count(summary, "failed") + count(summary, "timed"),
             skipped: 0,
@@ -23,21 +23,21 @@ impl Totals {
 
     /// From the output of `cargo test`, or of a script that imitates it. These must work without root, so a few of
     /// their tests print that they skip themselves, and are then among those that passed.
-    pub fn of_cargo(output: &str) -> Totals {
+    pub fn of_cargo(output: &str) -> TestTotals {
         let results = || output.lines().filter(|line| line.starts_with("test result: "));
         let sum = |what| results().map(|line| count(line, what)).sum::<u64>();
         let skipped = output.lines().filter(|line| line.starts_with("SKIPPED: ")).count() as u64;
-        Totals { passed: sum("passed").saturating_sub(skipped), failed: sum("failed"), skipped }
+        TestTotals { passed: sum("passed").saturating_sub(skipped), failed: sum("failed"), skipped }
     }
 
-    pub fn add(&mut self, other: Totals) {
+    pub fn add(&mut self, other: TestTotals) {
         self.passed += other.passed;
         self.failed += other.failed;
         self.skipped += other.skipped;
     }
 }
 
-impl fmt::Display for Totals {
+impl fmt::Display for TestTotals {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{} passed, {} failed, {} skipped", self.passed, self.failed, self.skipped)
     }
@@ -57,13 +57,13 @@ mod tests {
     fn binaries_add_up_and_a_test_that_skips_itself_did_not_pass() {
         let output = "SKIPPED: needs root\ntest result: ok. 5 passed; 0 failed; 1 ignored\n\
                       test result: FAILED. 2 passed; 3 failed; 0 ignored";
-        assert_eq!(Totals::of_cargo(output), Totals { passed: 6, failed: 3, skipped: 1 });
+        assert_eq!(TestTotals::of_cargo(output), TestTotals { passed: 6, failed: 3, skipped: 1 });
     }
 
     #[test]
     fn a_timeout_is_a_failure_and_other_stages_are_not_skipped() {
         let output = "test result: FAILED. 0 passed; 1 failed\n     \
                       Summary [  61.2s] 7 tests run: 4 passed (1 slow), 2 failed, 1 timed out, 400 skipped";
-        assert_eq!(Totals::of_nextest(output), Totals { passed: 4, failed: 3, skipped: 0 });
+        assert_eq!(TestTotals::of_nextest(output), TestTotals { passed: 4, failed: 3, skipped: 0 });
     }
 }

@@ -9,7 +9,7 @@ use crate::packages;
 use crate::workspace;
 
 /// Debian packages, and the one file in them that is needed.
-pub struct Unpacked {
+pub struct UnpackedProgram {
     /// Relative to the target directory.
     pub dir: &'static str,
     pub packages: &'static [&'static str],
@@ -17,7 +17,7 @@ pub struct Unpacked {
     pub program: &'static str,
 }
 
-impl Unpacked {
+impl UnpackedProgram {
     /// Downloads and unpacks the packages unless that was done before. Returns the path of the program.
     pub fn fetch(&self) -> Result<PathBuf, String> {
         // A newly installed machine has no package lists yet.
@@ -34,7 +34,8 @@ impl Unpacked {
     /// Like [`fetch`](Self::fetch), but with another apt configuration than the machine's, and without
     /// updating the package lists.
     pub fn fetch_with(&self, apt_config: Option<&Path>) -> Result<PathBuf, String> {
-        let (dir, program) = (self.dir(), self.program());
+        let dir = self.dir();
+        let program = self.program();
         if program.is_file() {
             return Ok(program);
         }

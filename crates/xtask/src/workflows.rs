@@ -7,7 +7,7 @@ use clap::Parser;
 use crate::args::Command;
 use crate::install;
 use crate::stage;
-use crate::step::{Kind, Step};
+use crate::step::{Step, StepKind};
 use crate::workspace;
 
 /// Needs a build of every released version, which takes too long for each push.
@@ -109,9 +109,9 @@ fn publishing_waits_for_the_mixed_clusters_and_the_upgrade() {
 #[test]
 fn upgrade_without_the_previous_release_is_missing() {
     let empty = tempfile::tempdir().unwrap();
-    let tests = Step { name: "upgrade", command: std::process::Command::new("true"), kind: Kind::Check };
+    let tests = Step { name: "upgrade", command: std::process::Command::new("true"), kind: StepKind::Check };
     let steps = install::with_packages_of(empty.path().join(install::PREVIOUS), tests);
-    assert!(matches!(steps[..], [Step { kind: Kind::Missing(_), .. }]));
+    assert!(matches!(steps[..], [Step { kind: StepKind::Missing(_), .. }]));
 }
 
 /// `build-released previous` builds the last one in the comparison's list.

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::camera;
-use crate::nodes::{self, COUNT, Nodes, name};
+use crate::nodes::{self, COUNT, DemoCluster, name};
 
 const PICTURE_INTERVAL: Duration = Duration::from_secs(2);
 /// The oldest pictures are deleted, so a demo that is forgotten does not fill the disk.
@@ -20,7 +20,7 @@ const HELP: &str =
    quit        or Ctrl+C: stops the nodes and deletes their data";
 
 #[derive(Debug, PartialEq)]
-enum Typed<'a> {
+enum DemoCommand<'a> {
     Kill(usize),
     Start(usize),
     Client(Vec<&'a str>),
@@ -28,18 +28,18 @@ enum Typed<'a> {
     Quit,
 }
 
-fn parse(line: &str) -> Typed<'_> {
+fn parse(line: &str) -> DemoCommand<'_> {
     let node = |word: &str| (0..COUNT).find(|index| word == name(*index) || word == (index + 1).to_string());
     match line.split_whitespace().collect::<Vec<_>>()[..] {
-        ["kill", word] => node(word).map_or(Typed::Help, Typed::Kill),
-        ["start", word] => node(word).map_or(Typed::Help, Typed::Start),
-        [] | ["help" | "?"] | ["kill" | "start", ..] => Typed::Help,
-        ["quit" | "exit" | "q"] => Typed::Quit,
-        ["rusty-kv", ref words @ ..] | ref words => Typed::Client(words.to_vec()),
+        ["kill", word] => node(word).map_or(DemoCommand::Help, DemoCommand::Kill),
+        ["start", word] => node(word).map_or(DemoCommand::Help, DemoCommand::Start),
+        [] | ["help" | "?"] | ["kill" | "start", ..] => DemoCommand::Help,
+        ["quit" | "exit" | "q"] => DemoCommand::Quit,
+        ["rusty-kv", ref words @ ..] | ref words => DemoCommand::Client(words.to_vec()),
     }
 }
 
-pub fn run(nodes: &mut Nodes) -> Result<(), String> {
+pub fn run(nodes: &mut DemoCluster) -> Result<(), String> {
     let all: Vec<usize> = (0..COUNT).collect();
     for index in 0..COUNT {
         if !nodes.running().contains(&index) {
@@ -47,7 +47,7 @@ pub fn run(nodes: &mut Nodes) -> Result<(), String> {
             nodes.spawn(index)?;
         }
     }
-    super::form(nodes)?;
+    super::wait_until_formed(nodes)?;
     let client = |args: &[&str]| nodes::succeeded(args[0], nodes.client(&all).args(args).output());
     client(&["camera", "add", "garden"])?;
     client(&["bucket", "set", "cams", "--max", BUCKET_MAX, "--when-full", "delete-oldest"])?;
@@ -65,25 +65,27 @@ pub fn run(nodes: &mut Nodes) -> Result<(), String> {
     read_commands(nodes, &all)
 }
 
-fn read_commands(nodes: &mut Nodes, all: &[usize]) -> Result<(), String> {
+fn read_commands(nodes: &mut DemoCluster, all: &[usize]) -> Result<(), String> {
     for line in io::stdin().lines().map_while(Result::ok) {
         match parse(&line) {
-            Typed::Kill(index) if nodes.running().contains(&index) => {
+            DemoCommand::Kill(index) if nodes.running().contains(&index) => {
                 nodes.kill(index)?;
                 println!("{} is killed; `start {}` brings it back", name(index), index + 1);
             }
-            Typed::Kill(index) => println!("{} is not running", name(index)),
-            Typed::Start(index) if nodes.running().contains(&index) => println!("{} is running", name(index)),
-            Typed::Start(index) => {
+            DemoCommand::Kill(index) => println!("{} is not running", name(index)),
+            DemoCommand::Start(index) if nodes.running().contains(&index) => {
+                println!("{} is running", name(index))
+            }
+            DemoCommand::Start(index) => {
                 nodes.spawn(index)?;
                 println!("{} is started, and catches up", name(index));
             }
             // The client prints its own errors.
-            Typed::Client(words) => {
+            DemoCommand::Client(words) => {
                 nodes.client(all).args(words).status().map_err(|error| format!("client: {error}"))?;
             }
-            Typed::Help => println!("{HELP}"),
-            Typed::Quit => return Ok(()),
+            DemoCommand::Help => println!("{HELP}"),
+            DemoCommand::Quit => return Ok(()),
         }
     }
     loop {
@@ -120,11 +122,11 @@ mod tests {
 
     #[test]
     fn only_existing_nodes_are_killed_or_started() {
-        assert_eq!(parse(" kill 1 "), Typed::Kill(0));
-        assert_eq!(parse("start node3"), Typed::Start(2));
+        assert_eq!(parse(" kill 1 "), DemoCommand::Kill(0));
+        assert_eq!(parse("start node3"), DemoCommand::Start(2));
         for line in ["kill 0", "start 4", "kill", "kill 1 2", ""] {
-            assert_eq!(parse(line), Typed::Help, "{line}");
+            assert_eq!(parse(line), DemoCommand::Help, "{line}");
         }
-        assert_eq!(parse("rusty-kv camera list"), Typed::Client(vec!["camera", "list"]));
+        assert_eq!(parse("rusty-kv camera list"), DemoCommand::Client(vec!["camera", "list"]));
     }
 }

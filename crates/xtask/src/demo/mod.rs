@@ -13,26 +13,26 @@ use std::process::{Child, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::nodes::{self, Nodes, name};
+use crate::nodes::{self, DemoCluster, name};
 use crate::packages;
 use crate::workspace::{self, Profile};
 
 const PHOTO: &str = "tests/photo/astronaut.png";
 const KEY: &str = "photos/astronaut";
-const POLL_MS: u64 = 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Generous enough for a small board. A desktop needs a hundredth of it.
-const FAILOVER_LIMIT_S: u64 = 30;
+const FAILOVER_LIMIT: Duration = Duration::from_secs(30);
 const LOG_TAIL_LINES: usize = 15;
 
 pub fn run(keep: bool) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
     Profile::Dev.build(&["server", "client"])?;
-    let mut nodes = Nodes::start()?;
+    let mut nodes = DemoCluster::start()?;
     let result = scenario(&mut nodes).and_then(|()| if keep { keep::run(&mut nodes) } else { Ok(()) });
     result.inspect_err(|_| eprintln!("{}", nodes.log_tails(LOG_TAIL_LINES)))
 }
 
-fn scenario(nodes: &mut Nodes) -> Result<(), String> {
+fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
     let photo_path = workspace::root().join(PHOTO);
     let photo = fs::read(&photo_path).map_err(|error| format!("{}: {error}", photo_path.display()))?;
 
@@ -40,7 +40,7 @@ fn scenario(nodes: &mut Nodes) -> Result<(), String> {
     for index in nodes.running() {
         println!("   {} on port {}", name(index), nodes.port(index));
     }
-    let formation = form(nodes)?;
+    let formation = wait_until_formed(nodes)?;
     let (leader, term) = settled(nodes)?;
     println!("   one cluster after {:.1} s; {} leads in term {term}", formation.as_secs_f64(), name(leader));
 
@@ -55,7 +55,13 @@ fn scenario(nodes: &mut Nodes) -> Result<(), String> {
     nodes.kill(leader)?;
     let survivors = nodes.running();
     let mut write = nodes.client(&survivors);
-    write.args(["--timeout", &format!("{FAILOVER_LIMIT_S}s"), "set", "written-after-the-kill", "yes"]);
+    write.args([
+        "--timeout",
+        &format!("{}s", FAILOVER_LIMIT.as_secs()),
+        "set",
+        "written-after-the-kill",
+        "yes",
+    ]);
     write.stdout(Stdio::null()).stderr(Stdio::piped());
     let write = write.spawn().map_err(|error| format!("client: {error}"))?;
     let failover = watch_election(nodes, killed, write)?;
@@ -88,7 +94,7 @@ fn scenario(nodes: &mut Nodes) -> Result<(), String> {
     Ok(())
 }
 
-fn form(nodes: &mut Nodes) -> Result<Duration, String> {
+fn wait_until_formed(nodes: &mut DemoCluster) -> Result<Duration, String> {
     let start = Instant::now();
     let mut wait = nodes.client(&nodes.running());
     let output = wait.args(["wait", "--healthy", "--timeout", "30s"]).output();
@@ -98,8 +104,8 @@ fn form(nodes: &mut Nodes) -> Result<Duration, String> {
 }
 
 /// Waits until all running nodes follow the same leader.
-fn settled(nodes: &mut Nodes) -> Result<(usize, u64), String> {
-    let limit = Instant::now() + Duration::from_secs(FAILOVER_LIMIT_S);
+fn settled(nodes: &mut DemoCluster) -> Result<(usize, u64), String> {
+    let limit = Instant::now() + FAILOVER_LIMIT;
     loop {
         let view = nodes.view();
         if let Some(settled) = view.as_ref().and_then(|view| view.settled(&nodes.running())) {
@@ -109,13 +115,13 @@ fn settled(nodes: &mut Nodes) -> Result<(usize, u64), String> {
         if Instant::now() > limit {
             return Err(format!("the nodes do not agree on a leader: {view:?}"));
         }
-        thread::sleep(Duration::from_millis(POLL_MS));
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// Prints what the surviving nodes report until the write is acknowledged. Returns the time from the kill to
 /// the acknowledgement.
-fn watch_election(nodes: &mut Nodes, killed: Instant, mut write: Child) -> Result<Duration, String> {
+fn watch_election(nodes: &mut DemoCluster, killed: Instant, mut write: Child) -> Result<Duration, String> {
     let acknowledged = thread::spawn(move || {
         let mut message = String::new();
         if let Some(mut stderr) = write.stderr.take() {

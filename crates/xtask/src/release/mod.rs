@@ -16,11 +16,11 @@ use crate::args::ReleaseArgs;
 use crate::collection;
 use crate::dist;
 use crate::image;
-use crate::key::Key;
 use crate::packages;
+use crate::release_build::{self, ReleaseBuild};
 use crate::repo;
 use crate::shell;
-use crate::shipped::{self, Build};
+use crate::signing_key::SigningKey;
 use crate::workspace;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -37,7 +37,7 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     let _lock = lock(&workspace::target_dir())?;
     packages::install_missing(packages::REPOSITORY)?;
     packages::install_missing(packages::RELEASE)?;
-    let open = if args.new_key { Key::open_or_create } else { Key::open };
+    let open = if args.new_key { SigningKey::open_or_create } else { SigningKey::open };
     let key = open(args.keys.as_deref())?;
     // An expired or locked key is noticed now, not an hour later.
     key.sign(&root.join("Cargo.toml"))?;
@@ -45,12 +45,12 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     let dir = out.with_added_extension("unfinished");
     let removed = if dir.exists() { fs::remove_dir_all(&dir) } else { Ok(()) };
     removed.and_then(|()| fs::create_dir_all(&dir)).map_err(|error| format!("{}: {error}", dir.display()))?;
-    if shipped::first_build_minutes() > 0 {
+    if release_build::first_build_minutes() > 0 {
         println!("The first release takes over an hour on two cores.");
     }
     collection::build(&dir)?;
     for arch in [Arch::Arm64, Arch::Amd64] {
-        dist::build_into(&Build::for_debian_12(arch)?, &dir)?;
+        dist::build_into(&ReleaseBuild::for_debian_12(arch)?, &dir)?;
         let mut archive = Command::new(root.join("packaging/make-archive"));
         shell::run(archive.arg(&dir).args([VERSION, arch.name()]))?;
         image::build(arch, &dir, &image::path_in(&dir, arch))?;
@@ -82,7 +82,7 @@ fn lock(target_dir: &Path) -> Result<File, String> {
 }
 
 /// Writes the checksums of all files, and their signature.
-fn sign(dir: &Path, key: &Key) -> Result<(), String> {
+fn sign(dir: &Path, key: &SigningKey) -> Result<(), String> {
     let script = "find . -type f -printf '%P\\0' | LC_ALL=C sort -z | xargs -0 sha256sum";
     let checksums = shell::output(Command::new("sh").args(["-c", script]).current_dir(dir))?;
     let file = dir.join(CHECKSUMS);

@@ -10,7 +10,7 @@ use std::process::Command;
 use crate::arch::Arch;
 use crate::cargo_tools::CROSS;
 use crate::cross::{self, Cross};
-use crate::engine::Engine;
+use crate::docker::DockerEngine;
 use crate::jobs;
 use crate::manuals;
 use crate::packages::{self, Package};
@@ -32,14 +32,14 @@ pub enum Compilers {
     Native,
 }
 
-pub struct Build {
+pub struct ReleaseBuild {
     pub arch: Arch,
     pub compilers: Compilers,
 }
 
 /// `cargo xtask cross`.
 pub fn cross_build() -> Result<(), String> {
-    let build = Build::new(Arch::Arm64)?;
+    let build = ReleaseBuild::new(Arch::Arm64)?;
     build.run()?;
     println!("the programs for the boards are in {}", build.programs_dir().display());
     Ok(())
@@ -47,31 +47,31 @@ pub fn cross_build() -> Result<(), String> {
 
 /// How many minutes longer the first cross-build takes than later ones.
 pub fn first_build_minutes() -> u64 {
-    let build = Build { arch: Arch::Arm64, compilers: Compilers::Container };
+    let build = ReleaseBuild { arch: Arch::Arm64, compilers: Compilers::Container };
     if build.is_first() { FIRST_BUILD_MINUTES } else { 0 }
 }
 
-impl Build {
+impl ReleaseBuild {
     /// Uses the machine's own compilers if it has that architecture.
-    pub fn new(arch: Arch) -> Result<Build, String> {
+    pub fn new(arch: Arch) -> Result<ReleaseBuild, String> {
         if arch.is_foreign() {
-            return Build::for_debian_12(arch);
+            return ReleaseBuild::for_debian_12(arch);
         }
-        Ok(Build { arch, compilers: Compilers::Native })
+        Ok(ReleaseBuild { arch, compilers: Compilers::Native })
     }
 
     /// The programs run on Debian 12, whatever this machine runs.
-    pub fn for_debian_12(arch: Arch) -> Result<Build, String> {
+    pub fn for_debian_12(arch: Arch) -> Result<ReleaseBuild, String> {
         if Arch::host() != Arch::Amd64 {
             return Err(
                 "this needs an amd64 machine; `cargo xtask dist` builds the arm64 packages here".into()
             );
         }
-        if Engine::is_available() {
-            return Ok(Build { arch, compilers: Compilers::Container });
+        if DockerEngine::is_available() {
+            return Ok(ReleaseBuild { arch, compilers: Compilers::Container });
         }
         if is_debian_12() {
-            return Ok(Build { arch, compilers: Compilers::Debian12 });
+            return Ok(ReleaseBuild { arch, compilers: Compilers::Debian12 });
         }
         Err("this needs Debian 12, or a `docker version` that works without sudo; for Podman, install podman-docker. \
              Nothing was built.\nThis works without either: sudo docker build --output dist ."

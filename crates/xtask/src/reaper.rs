@@ -25,23 +25,23 @@ for group in $groups; do kill -s KILL -- "-$group" 2>/dev/null; done
 if [ -n "$1" ]; then rm -rf -- "$1"; fi
 "#;
 
-pub struct Janitor {
+pub struct Reaper {
     shell: Child,
     pipe: Option<ChildStdin>,
 }
 
-impl Janitor {
+impl Reaper {
     /// `remove`: a directory to remove when this program ends.
-    pub fn start(remove: Option<&Path>) -> io::Result<Janitor> {
+    pub fn start(remove: Option<&Path>) -> io::Result<Reaper> {
         let mut command = Command::new("sh");
         command.arg("-c").arg(SCRIPT).arg("janitor").args(remove).stdin(Stdio::piped()).process_group(0);
         let mut shell = command.spawn()?;
         let pipe = shell.stdin.take();
-        Ok(Janitor { shell, pipe })
+        Ok(Reaper { shell, pipe })
     }
 
     /// Starts `command` in its own process group, so that Ctrl+C in the terminal does not reach it directly.
-    /// The janitor kills it together with every process that it started.
+    /// The reaper kills it together with every process that it started.
     pub fn spawn(&mut self, command: &mut Command) -> io::Result<Child> {
         let child = command.process_group(0).spawn()?;
         self.send("watch", &child)?;
@@ -51,7 +51,7 @@ impl Janitor {
     /// To be called once the child has ended and has been waited for, because another process may soon get
     /// its process id.
     pub fn forget(&mut self, child: &Child) {
-        // If the janitor has ended, it has nothing left to kill.
+        // If the reaper has ended, it has nothing left to kill.
         let _ = self.send("forget", child);
     }
 
@@ -61,7 +61,7 @@ impl Janitor {
     }
 }
 
-impl Drop for Janitor {
+impl Drop for Reaper {
     fn drop(&mut self) {
         self.pipe = None;
         let _ = self.shell.wait();
@@ -81,11 +81,11 @@ mod tests {
     #[test]
     fn kills_all_children_except_forgotten_ones() {
         let dir = tempfile::tempdir().unwrap().keep();
-        let mut janitor = Janitor::start(Some(&dir)).unwrap();
-        let mut children: Vec<Child> = (0..4).map(|_| janitor.spawn(&mut sleeper()).unwrap()).collect();
-        janitor.forget(&children[1]);
-        janitor.forget(&children[2]);
-        drop(janitor);
+        let mut reaper = Reaper::start(Some(&dir)).unwrap();
+        let mut children: Vec<Child> = (0..4).map(|_| reaper.spawn(&mut sleeper()).unwrap()).collect();
+        reaper.forget(&children[1]);
+        reaper.forget(&children[2]);
+        drop(reaper);
 
         assert!(!dir.exists());
         for index in [0, 3] {

@@ -8,14 +8,14 @@ use std::process::Command;
 
 use crate::shell;
 
-pub struct Key {
+pub struct SigningKey {
     dir: PathBuf,
 }
 
-impl Key {
+impl SigningKey {
     /// Opens the key in this directory, or in the user's default one.
-    pub fn open(dir: Option<&Path>) -> Result<Key, String> {
-        let key = Key::at(dir)?;
+    pub fn open(dir: Option<&Path>) -> Result<SigningKey, String> {
+        let key = SigningKey::at(dir)?;
         if !key.dir.is_dir() || key.fingerprints()?.is_empty() {
             return Err(format!(
                 "there is no signing key in {}; name its directory with --keys, or create one with --new-key",
@@ -27,8 +27,8 @@ impl Key {
 
     /// Like [`open`](Self::open), but creates a missing key. It has no passphrase, so anybody who can read its
     /// directory can sign.
-    pub fn open_or_create(dir: Option<&Path>) -> Result<Key, String> {
-        let key = Key::at(dir)?;
+    pub fn open_or_create(dir: Option<&Path>) -> Result<SigningKey, String> {
+        let key = SigningKey::at(dir)?;
         let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&key.dir);
         created.map_err(|error| format!("{}: {error}", key.dir.display()))?;
         if key.fingerprints()?.is_empty() {
@@ -39,8 +39,8 @@ impl Key {
         Ok(key)
     }
 
-    fn at(dir: Option<&Path>) -> Result<Key, String> {
-        Ok(Key { dir: dir.map_or_else(default_dir, |dir| Ok(dir.to_owned()))? })
+    fn at(dir: Option<&Path>) -> Result<SigningKey, String> {
+        Ok(SigningKey { dir: dir.map_or_else(default_dir, |dir| Ok(dir.to_owned()))? })
     }
 
     pub fn dir(&self) -> &Path {
@@ -76,7 +76,7 @@ impl Key {
     }
 }
 
-impl Drop for Key {
+impl Drop for SigningKey {
     /// Stops the agent that gpg leaves running.
     fn drop(&mut self) {
         let _ = Command::new("gpgconf").arg("--homedir").arg(&self.dir).args(["--kill", "all"]).status();

@@ -17,14 +17,14 @@ use crate::packages;
 use crate::workspace;
 
 /// Long, because another engine that uses the images may be in the middle of its work.
-const START_TIMEOUT_S: u64 = 120;
-const POLL_MS: u64 = 100;
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Text in the last line of the log of an engine that cannot run.
 const FATAL_ERROR: &str = "failed to start daemon";
 
 /// The arguments are the name of the container and, if an engine is to be started, its runtime directory with
 /// the socket and its data directory.
-const KEEPER: &str = r#"
+const SUPERVISOR_SCRIPT: &str = r#"
 if [ -n "$2" ]; then
     export DOCKER_HOST="unix://$2/socket"
     (flock 9 && exec dockerd --host "$DOCKER_HOST" --data-root "$3/data" --exec-root "$2" --pidfile "$2/pid" \
@@ -35,23 +35,23 @@ docker rm --force --volumes "$1" >/dev/null 2>&1
 if [ -n "$2" ]; then kill $!; wait; rm -rf "$2"; fi
 "#;
 
-pub struct Engine {
+pub struct DockerEngine {
     /// The address of the engine, if it is not the default one.
     host: Option<String>,
-    keeper: Child,
+    supervisor: Child,
 }
 
-impl Engine {
+impl DockerEngine {
     /// Whether an engine is running or could be started.
     pub fn is_available() -> bool {
-        answers(None)
+        is_running(None)
             || (packages::is_root() && packages::has_tool("docker") && packages::has_tool("dockerd"))
     }
 
     /// Removes `container` when this program ends.
-    pub fn find_or_start(container: &str) -> Result<Engine, String> {
-        if answers(None) {
-            return Ok(Engine { host: None, keeper: keep(&[container])? });
+    pub fn find_or_start(container: &str) -> Result<DockerEngine, String> {
+        if is_running(None) {
+            return Ok(DockerEngine { host: None, supervisor: spawn_supervisor(&[container])? });
         }
         let data = workspace::target_dir().join("engine");
         // runc rejects a path with a symbolic link.
@@ -59,19 +59,20 @@ impl Engine {
             .and_then(|()| data.canonicalize())
             .map_err(|error| format!("{}: {error}", data.display()))?;
         // In the temporary directory, because the path of a socket must be short. The shell removes it.
-        let run = tempfile::TempDir::with_prefix("rusty-kv-engine-");
-        let run = run.map_err(|error| format!("no temporary directory: {error}"))?.keep();
-        let host = format!("unix://{}/socket", run.display());
+        let runtime_dir = tempfile::TempDir::with_prefix("rusty-kv-engine-");
+        let runtime_dir = runtime_dir.map_err(|error| format!("no temporary directory: {error}"))?.keep();
+        let host = format!("unix://{}/socket", runtime_dir.display());
         println!("starting dockerd, which writes to {}/log", data.display());
-        let keeper = keep(&[container, &run.to_string_lossy(), &data.to_string_lossy()])?;
-        let engine = Engine { host: Some(host), keeper };
-        let end = Instant::now() + Duration::from_secs(START_TIMEOUT_S);
-        while !answers(engine.host.as_deref()) {
+        let supervisor =
+            spawn_supervisor(&[container, &runtime_dir.to_string_lossy(), &data.to_string_lossy()])?;
+        let engine = DockerEngine { host: Some(host), supervisor };
+        let deadline = Instant::now() + START_TIMEOUT;
+        while !is_running(engine.host.as_deref()) {
             let line = last_line(&data.join("log"));
-            if line.contains(FATAL_ERROR) || Instant::now() > end {
+            if line.contains(FATAL_ERROR) || Instant::now() > deadline {
                 return Err(format!("dockerd does not run here: {line}"));
             }
-            thread::sleep(Duration::from_millis(POLL_MS));
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(engine)
     }
@@ -82,21 +83,21 @@ impl Engine {
     }
 }
 
-impl Drop for Engine {
+impl Drop for DockerEngine {
     fn drop(&mut self) {
-        drop(self.keeper.stdin.take());
-        let _ = self.keeper.wait();
+        drop(self.supervisor.stdin.take());
+        let _ = self.supervisor.wait();
     }
 }
 
 /// Runs in its own process group, so that a signal that ends ours does not end it.
-fn keep(args: &[&str]) -> Result<Child, String> {
+fn spawn_supervisor(args: &[&str]) -> Result<Child, String> {
     let mut shell = Command::new("sh");
-    shell.args(["-c", KEEPER, "keeper"]).args(args).stdin(Stdio::piped()).process_group(0);
+    shell.args(["-c", SUPERVISOR_SCRIPT, "keeper"]).args(args).stdin(Stdio::piped()).process_group(0);
     shell.spawn().map_err(|error| format!("sh does not start: {error}"))
 }
 
-fn answers(host: Option<&str>) -> bool {
+fn is_running(host: Option<&str>) -> bool {
     let mut version = Command::new("docker");
     version.arg("version").envs(host.map(|host| ("DOCKER_HOST", host)));
     version.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
