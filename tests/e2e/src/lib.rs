@@ -14,14 +14,14 @@
 //! binaries and run the tests. A test fails if it lacks a tool ([`required`], [`fetched`]) or a privilege
 //! ([`require_root`]).
 
+pub mod ansible;
 pub mod attack;
-pub mod boards;
 pub mod browser;
 pub mod calls;
 pub mod cameras;
-pub mod controller;
+pub mod containers;
 pub mod disk;
-pub mod frames;
+pub mod http2;
 pub mod long_running;
 pub mod photos;
 pub mod power;

@@ -5,7 +5,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use super::wire::{self, Wire};
-use crate::frames::{CONTINUATION, DATA, END_HEADERS, HEADERS, PING, RST_STREAM, SETTINGS, encode, headers};
+use crate::http2::{CONTINUATION, DATA, END_HEADERS, HEADERS, PING, RST_STREAM, SETTINGS, encode, headers};
 use crate::tls::TlsClient;
 
 /// Frames sent in one write.

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
-use crate::frames::{PREFACE, SETTINGS, encode, string};
+use crate::http2::{PREFACE, SETTINGS, encode, string};
 use crate::tls::TlsClient;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

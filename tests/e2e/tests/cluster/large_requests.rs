@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::Source;
-use e2e::frames::{DATA, END_HEADERS, Frames, HEADERS, PING, frame, headers};
+use e2e::http2::{DATA, END_HEADERS, HEADERS, Http2Connection, PING, frame, headers};
 use e2e::{Cluster, Discovery, Noise, SlowSync, is_overloaded, large_transactions, within};
 use tokio::time::timeout;
 
@@ -68,8 +68,8 @@ async fn many_refusals_do_not_end_the_connection() {
 }
 
 /// A client that begins many transactions, and sends only their lengths.
-async fn stall(address: &str) -> Frames {
-    let mut frames = Frames::open(address).await.unwrap();
+async fn stall(address: &str) -> Http2Connection {
+    let mut frames = Http2Connection::open(address).await.unwrap();
     let head = headers("/rustykv.v1.Keys/Transact", None);
     let prefix = [&[0][..], &STALLED_BYTES.to_be_bytes()].concat();
     for stream in (1..).step_by(2).take(TRANSACTIONS) {

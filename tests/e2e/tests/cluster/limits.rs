@@ -9,10 +9,10 @@ use bytes::Bytes;
 use client::Source;
 use e2e::attack::{Forger, Wire};
 use e2e::calls::{Calls, set};
-use e2e::frames::{
+use e2e::http2::{
     ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, ENHANCE_YOUR_CALM, FLOW_CONTROL_ERROR,
-    FRAME_SIZE_ERROR, Frame, Frames, GOAWAY, HEADERS, PING, PROTOCOL_ERROR, REFUSED_STREAM, RST_STREAM,
-    SETTINGS, WINDOW_UPDATE, deaf, frame, headers,
+    FRAME_SIZE_ERROR, Frame, GOAWAY, HEADERS, Http2Connection, PING, PROTOCOL_ERROR, REFUSED_STREAM,
+    RST_STREAM, SETTINGS, WINDOW_UPDATE, deaf, frame, headers,
 };
 use e2e::{Cluster, Discovery, Failure, Kv, Noise, SlowSync, TlsClient, call_raw, eventually, within};
 use prost::Message;
@@ -69,7 +69,7 @@ fn call(stream: u32, path: &str) -> Frame {
 
 /// Fills the stream's window. Data that the node reads before it answers makes space in the window again.
 /// Returns the number of bytes sent.
-async fn fill(frames: &mut Frames, stream: u32) -> usize {
+async fn fill(frames: &mut Http2Connection, stream: u32) -> usize {
     let (mut window, mut sent) = (STREAM_WINDOW_BYTES, 0);
     while window > 0 {
         for bytes in (0..window).step_by(FRAME_BYTES).map(|start| FRAME_BYTES.min(window - start)) {
@@ -95,7 +95,7 @@ async fn fill(frames: &mut Frames, stream: u32) -> usize {
 }
 
 /// The first frame of the answer on a stream.
-async fn answer(frames: &mut Frames, stream: u32) -> Frame {
+async fn answer(frames: &mut Http2Connection, stream: u32) -> Frame {
     loop {
         let frame = frames.next_of(&[HEADERS, RST_STREAM, GOAWAY]).await.expect("the connection lasts");
         if frame.stream == stream || frame.kind == GOAWAY {
@@ -112,7 +112,7 @@ async fn http2_limits() {
 
     // Total size of the headers: a request below the limit is processed. At the limit only that request is
     // refused, and the connection continues.
-    let mut frames = Frames::open(&address).await.unwrap();
+    let mut frames = Http2Connection::open(&address).await.unwrap();
     for (stream, bytes, accepted) in
         [(1, HEADER_LIST_BYTES - 1, true), (3, HEADER_LIST_BYTES, false), (5, HEADER_LIST_BYTES - 1, true)]
     {
@@ -127,7 +127,7 @@ async fn http2_limits() {
     }
 
     // Headers that never end.
-    let mut frames = Frames::open(&address).await.unwrap();
+    let mut frames = Http2Connection::open(&address).await.unwrap();
     let endless: Vec<Frame> =
         (0..64).map(|number| frame(if number == 0 { HEADERS } else { CONTINUATION }, 0, 1, &[])).collect();
     frames.send(&endless).await.unwrap();
@@ -136,7 +136,7 @@ async fn http2_limits() {
     assert_eq!(frames.next_of(&[HEADERS]).await, None);
 
     // Streams of one connection: an additional one is refused until another has ended.
-    let mut frames = Frames::open(&address).await.unwrap();
+    let mut frames = Http2Connection::open(&address).await.unwrap();
     let settings = frames.next_of(&[SETTINGS]).await.unwrap();
     assert!(
         settings.payload.chunks(6).any(|setting| setting == [0, 3, 0, 0, 0, STREAMS as u8]),
@@ -166,7 +166,7 @@ async fn http2_limits() {
 
     // Streams that are opened and cancelled at once.
     for (count, calm) in [(RESETS, true), (RESETS + 1, false)] {
-        let mut frames = Frames::open(&address).await.unwrap();
+        let mut frames = Http2Connection::open(&address).await.unwrap();
         let burst: Vec<Frame> = (0..count)
             .flat_map(|number| {
                 [call(2 * number + 1, NO_SUCH_METHOD), frame(RST_STREAM, 0, 2 * number + 1, &[0, 0, 0, 8])]
@@ -180,7 +180,7 @@ async fn http2_limits() {
     }
 
     // Streams that violate the protocol, here by a second header block that does not end the stream.
-    let mut frames = Frames::open(&address).await.unwrap();
+    let mut frames = Http2Connection::open(&address).await.unwrap();
     for number in 0..=ERROR_RESETS {
         let stream = 2 * number + 1;
         frames.send(&[call(stream, CALLS), call(stream, CALLS)]).await.unwrap();
@@ -192,7 +192,7 @@ async fn http2_limits() {
 
     // Incoming data: the node stops reading from a client that accepts no answers, so that the stream's
     // window fills up.
-    let mut frames = Frames::open(&address).await.unwrap();
+    let mut frames = Http2Connection::open(&address).await.unwrap();
     frames.next_of(&[WINDOW_UPDATE]).await.expect("the connection's window is larger than the first one");
     // The stream's window has the announced size once the settings are acknowledged.
     frames.send(&[frame(SETTINGS, ACK, 0, &[]), deaf(), call(1, CALLS)]).await.unwrap();
@@ -245,7 +245,7 @@ async fn message_and_connection_limits() {
     // channel above uses one of them.
     let mut held = Vec::new();
     for _ in 1..CONNECTIONS {
-        let mut frames = Frames::open(&node.address()).await.unwrap();
+        let mut frames = Http2Connection::open(&node.address()).await.unwrap();
         assert!(frames.next_of(&[SETTINGS]).await.is_some());
         held.push(frames);
     }
@@ -254,7 +254,7 @@ async fn message_and_connection_limits() {
     assert!(!matches!(closed, Ok(1..)), "{closed:?}");
     kv.set(b"key", "value").await.expect("established connections are still served");
     held.pop();
-    let again = async || match Frames::open(&node.address()).await {
+    let again = async || match Http2Connection::open(&node.address()).await {
         Ok(mut frames) => frames.next_of(&[SETTINGS]).await.is_some(),
         Err(_) => false,
     };
@@ -378,7 +378,7 @@ async fn stalled_clients_time_out() {
     };
     // The incomplete header is not a complete frame, so the client cannot answer a ping either.
     let endless_header = async {
-        let mut frames = Frames::open(&address).await.unwrap();
+        let mut frames = Http2Connection::open(&address).await.unwrap();
         frames.next_of(&[SETTINGS]).await.unwrap();
         frames
             .send(&[frame(SETTINGS, ACK, 0, &[]), frame(HEADERS, 0, 1, &headers(NO_SUCH_METHOD, None))])
@@ -387,11 +387,11 @@ async fn stalled_clients_time_out() {
         ends_within(last_frame(&mut frames), 10..29, "a header without an end").await;
     };
     let dead = async {
-        let mut frames = Frames::open(&address).await.unwrap();
+        let mut frames = Http2Connection::open(&address).await.unwrap();
         ends_within(last_frame(&mut frames), 10..29, "a caller who answers no ping").await;
     };
     let quiet = async {
-        let mut frames = Frames::open(&address).await.unwrap();
+        let mut frames = Http2Connection::open(&address).await.unwrap();
         let begun = Instant::now();
         while begun.elapsed() < Duration::from_secs(31) {
             let next = tokio::time::timeout(Duration::from_secs(1), frames.next_of(&[PING])).await;
@@ -473,11 +473,11 @@ async fn stalled_clients_time_out() {
 /// This many answers that the client does not read may be in progress. Another one is accepted when one of
 /// them ends.
 async fn long_answers(address: &str, path: &str, request: &impl Message, limit: u32) {
-    let mut frames = Frames::open(address).await.unwrap();
+    let mut frames = Http2Connection::open(address).await.unwrap();
     frames.send(&[deaf()]).await.unwrap();
     let message =
         [&[0][..], &(request.encoded_len() as u32).to_be_bytes(), &request.encode_to_vec()].concat();
-    let is_taken = async |frames: &mut Frames, number: u32| {
+    let is_taken = async |frames: &mut Http2Connection, number: u32| {
         let stream = 2 * number + 1;
         frames.send(&[call(stream, path), frame(DATA, END_STREAM, stream, &message)]).await.unwrap();
         // A refusal consists only of the first headers.
@@ -498,7 +498,7 @@ async fn long_answers(address: &str, path: &str, request: &impl Message, limit: 
 }
 
 /// Reads all frames until the connection ends.
-async fn last_frame(frames: &mut Frames) {
+async fn last_frame(frames: &mut Http2Connection) {
     while frames.next().await.is_some() {}
 }
 

@@ -7,7 +7,7 @@ use e2e::browser::keys;
 use e2e::{fetched, required};
 use serde_json::{Value, json};
 
-use super::door::{Door, WATCH, picture};
+use super::camera_fixture::{CameraFixture, WATCH, picture};
 use super::lists::OVERRIDE;
 use super::session::{ALL_SHOWN, COUNTS, screenshots};
 
@@ -25,8 +25,8 @@ async fn four_taps_play_every_picture_of_an_hour() {
             return Math.min(width, height) >= 24 && document.elementFromPoint(left + width / 2, top + height / 2) === link;
         }).length === 12;
     ";
-    let door = Door::with("pictures-four-taps", 0..1_440).await;
-    let browser = &door.browser;
+    let fixture = CameraFixture::with("pictures-four-taps", 0..1_440).await;
+    let browser = &fixture.browser;
     browser.run(WATCH, &[]).await;
     browser.wait_until("the tile has its size", ALL_SHOWN, &[json!(".newest img"), json!(1)]).await;
     browser.tap("h2 a", "door").await;
@@ -38,9 +38,9 @@ async fn four_taps_play_every_picture_of_an_hour() {
     assert!(browser.run(TOP, &[json!("[data-key]")]).await.as_f64().unwrap() < 0.25);
     browser.screenshot(&screenshots().join("phone-hours.png")).await;
     browser.tap("a", "Play from 15:00").await;
-    assert_eq!(door.seen_until(960).await[..60], Vec::from_iter(900..960));
+    assert_eq!(fixture.seen_until(960).await[..60], Vec::from_iter(900..960));
     browser.tap(".stage", "").await;
-    door.rests_at("Yesterday").await;
+    fixture.rests_at("Yesterday").await;
 
     // The day follows a finger in tiles, and only letting go asks for a sharp picture.
     browser.asked().await;
@@ -52,19 +52,19 @@ async fn four_taps_play_every_picture_of_an_hour() {
     let reads_names = |url: &str| url.contains("/-/day") && !url.contains("T23%3A59");
     assert!(!asked.iter().any(|url| url.contains("size=") || reads_names(url)), "{asked:?}");
     browser.lift().await;
-    door.rests_at("Yesterday, 09:").await;
+    fixture.rests_at("Yesterday, 09:").await;
 
     browser.tap(".hours [href]", "12:00").await;
-    door.rests_at("12:00:00").await;
+    fixture.rests_at("12:00:00").await;
     for (element, path, time) in
         [(".strip", [0.5, 0.4, 0.36], "12:03:00"), (".stage", [0.8, 0.6, 0.4], "12:04:00")]
     {
         browser.drag(element, &path).await;
         browser.lift().await;
-        door.rests_at(time).await;
+        fixture.rests_at(time).await;
     }
     browser.reload().await;
-    door.rests_at("12:04:00").await;
+    fixture.rests_at("12:04:00").await;
     browser.tap("button", "Enlarge").await;
     browser.has(".zoomed img[src*='size=1920']", "").await;
     let can_pan = "return document.querySelector('.stage').scrollLeft > 0";
@@ -73,12 +73,12 @@ async fn four_taps_play_every_picture_of_an_hour() {
     browser.has(".day [data-key] a:focus", "12:04:00").await;
 
     // A link of an earlier version. The hours stay in view, and follow the list.
-    door.open_day("&until=09:30").await;
+    fixture.open_day("&until=09:30").await;
     browser.has("[data-key]:first-child", "09:30:00").await;
     let scroll = "document.querySelector('[data-key*=_08-45]').scrollIntoView(); return !!document.querySelector('.play[href$=\"hour=8\"]');";
     browser.wait_until("the hour before is chosen", scroll, &[]).await;
     assert_eq!(browser.run(TOP, &[json!(".hours")]).await, 0);
-    door.ends().await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -95,22 +95,22 @@ async fn the_time_lapse_says_what_it_leaves_out() {
         };
     ";
     let minutes = Vec::from_iter((590..610).chain(840..855));
-    let door = Door::with("pictures-left-out", minutes.clone()).await;
-    let browser = &door.browser;
+    let fixture = CameraFixture::with("pictures-left-out", minutes.clone()).await;
+    let browser = &fixture.browser;
     for name in ["09-55-30.png", "10-05-30.mp4"] {
-        let key = format!("cams/door/{}_{name}", door.day);
-        door.endpoint.put(&key, picture(0)[..20].to_vec()).await.unwrap().expect("200");
+        let key = format!("cams/door/{}_{name}", fixture.day);
+        fixture.endpoint.put(&key, picture(0)[..20].to_vec()).await.unwrap().expect("200");
     }
     for is_overfull in [true, false] {
-        door.open_day("").await;
+        fixture.open_day("").await;
         browser.wait_until("the hours with pictures are links", HAS_HOURS, &[json!("9 10 14")]).await;
         browser.run(WATCH, &[]).await;
         if is_overfull {
             browser.run(OVERFILL, &[]).await;
         }
         browser.tap("a", "Play the day").await;
-        assert_eq!(door.seen_until(854).await, minutes);
-        door.rests_at("14:14:00").await;
+        assert_eq!(fixture.seen_until(854).await, minutes);
+        fixture.rests_at("14:14:00").await;
         browser.has(".omissions", "Left out: 1 video and 1 picture that cannot be shown.").await;
         if is_overfull {
             browser.has(".omissions", "the slider covers one hour").await;
@@ -120,7 +120,7 @@ async fn the_time_lapse_says_what_it_leaves_out() {
     browser.run("document.querySelector('.player select').focus()", &[]).await;
     browser.press("12").await;
     browser.has(".omissions", "This speed shows 1 picture in 4.").await;
-    door.ends().await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,15 +133,15 @@ async fn the_buttons_act_on_the_picture_that_is_shown() {
             return this.src.includes('_10-02') ? new Promise(() => {}) : decode.call(this);
         };
     ";
-    let door = Door::with("pictures-shown", [600, 602]).await;
-    let browser = &door.browser;
+    let fixture = CameraFixture::with("pictures-shown", [600, 602]).await;
+    let browser = &fixture.browser;
     let older = "cams/door/20200401090000.png";
-    let video = format!("cams/door/{}_10-01-00.mp4", door.day);
-    door.endpoint.put(older, picture(1)).await.unwrap().expect("200");
-    door.endpoint.put(&video, picture(0)[..20].to_vec()).await.unwrap().expect("200");
+    let video = format!("cams/door/{}_10-01-00.mp4", fixture.day);
+    fixture.endpoint.put(older, picture(1)).await.unwrap().expect("200");
+    fixture.endpoint.put(&video, picture(0)[..20].to_vec()).await.unwrap().expect("200");
 
     // An old link may name a time after the last picture.
-    door.open_day("&until=22:30").await;
+    fixture.open_day("&until=22:30").await;
     browser.run(STALL, &[]).await;
     browser.tap("a", "Play from 22:00").await;
     browser.has(".omissions", "Left out: 1 video.").await;
@@ -150,18 +150,18 @@ async fn the_buttons_act_on_the_picture_that_is_shown() {
     // It stops when a finger comes down, not when it is lifted.
     for element in [".stage", ".tools"] {
         browser.drag(element, &[0.4, 0.5]).await;
-        door.rests_at("10:00:00").await;
+        fixture.rests_at("10:00:00").await;
         browser.lift().await;
         browser.click(".player button", "Play").await;
         browser.has("[data-mode=playing] .omissions", "Left out: 1 video.").await;
     }
 
     browser.click(".player a", "Earlier").await;
-    door.rests_at("09:00:00").await;
+    fixture.rests_at("09:00:00").await;
     let omissions = browser.run("return document.querySelector('.omissions').textContent", &[]).await;
     assert_eq!(omissions, "", "the video belongs to another day");
 
-    door.cluster.cli(&["delete", older], 0);
+    fixture.cluster.cli(&["delete", older], 0);
     browser.click(".tools button", "Keep").await;
     browser.has(".tools .problem", "Not done").await;
 
@@ -171,7 +171,7 @@ async fn the_buttons_act_on_the_picture_that_is_shown() {
     browser
         .wait_until("the question has gone with its picture", COUNTS, &[json!("dialog[open]"), json!(0)])
         .await;
-    door.ends().await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -194,28 +194,28 @@ async fn requests_and_memory_are_bounded() {
         }
         return [most, urls.filter((url) => frames.get(url)).length];
     ";
-    let door = Door::with("pictures-frames", [600]).await;
-    door.browser.has(".newest img", "").await;
-    assert_eq!(door.browser.run(LOAD, &[]).await, json!([4, 200]));
+    let fixture = CameraFixture::with("pictures-frames", [600]).await;
+    fixture.browser.has(".newest img", "").await;
+    assert_eq!(fixture.browser.run(LOAD, &[]).await, json!([4, 200]));
 
     let hours = async |count: usize, key| {
-        let request = door.endpoint.request("GET", "-/hours").query("in", "cams/door/");
+        let request = fixture.endpoint.request("GET", "-/hours").query("in", "cams/door/");
         let request = (0..count).fold(request, |request, _| request.query("at", "2020-01-01T00:00:00+00:00"));
         request.with_password(key).send().await.unwrap().status
     };
-    let outsider = door.cluster.access_key("outsider", &["--prefix", "cams/yard/"]).await;
-    assert_eq!(hours(25, &door.endpoint.key).await, 200);
-    assert_eq!(hours(26, &door.endpoint.key).await, 400);
+    let outsider = fixture.cluster.access_key("outsider", &["--prefix", "cams/yard/"]).await;
+    assert_eq!(hours(25, &fixture.endpoint.key).await, 200);
+    assert_eq!(hours(26, &fixture.endpoint.key).await, 400);
     assert_eq!(hours(1, &outsider).await, 403);
-    door.ends().await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn a_wrong_clock_leads_to_its_pictures() {
-    let door = Door::with("pictures-page-clock", [600]).await;
-    let browser = &door.browser;
-    door.endpoint.put("cams/door/20200401100103.png", picture(1)).await.unwrap().expect("200");
+    let fixture = CameraFixture::with("pictures-page-clock", [600]).await;
+    let browser = &fixture.browser;
+    fixture.endpoint.put("cams/door/20200401100103.png", picture(1)).await.unwrap().expect("200");
     // The node needs a minute of uploads to be sure.
     let clock = json!({ "time": "2020-04-01T10:01:03" });
     let mut start: Value = browser.run("return (await fetch('/-/cameras')).json()", &[]).await;
@@ -233,7 +233,7 @@ async fn a_wrong_clock_leads_to_its_pictures() {
         browser.has(".day [data-key]", "10:01:03").await;
         browser.wait_until("the notice has done its job", COUNTS, &[json!(".notice"), json!(0)]).await;
     }
-    door.ends().await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -247,43 +247,43 @@ async fn play_does_not_wait_for_the_names_of_the_whole_day() {
             return real(url, options);
         };
     ";
-    let door = Door::with("pictures-early-play", 600..720).await;
-    door.open_day("").await;
-    door.browser.run(WATCH, &[]).await;
-    door.browser.run(HOLD_THE_DAY, &[]).await;
-    door.browser.tap("a", "Play the day").await;
-    door.seen_until(635).await;
-    door.browser.run("release()", &[]).await;
-    assert_eq!(door.seen_until(719).await, Vec::from_iter(600..720));
-    door.browser.has(".track input[max='119']", "").await;
+    let fixture = CameraFixture::with("pictures-early-play", 600..720).await;
+    fixture.open_day("").await;
+    fixture.browser.run(WATCH, &[]).await;
+    fixture.browser.run(HOLD_THE_DAY, &[]).await;
+    fixture.browser.tap("a", "Play the day").await;
+    fixture.seen_until(635).await;
+    fixture.browser.run("release()", &[]).await;
+    assert_eq!(fixture.seen_until(719).await, Vec::from_iter(600..720));
+    fixture.browser.has(".track input[max='119']", "").await;
 
     // The list that it came from has this picture, far down.
-    door.browser.tap(".hours [href]", "11:00").await;
-    door.rests_at("11:00:00").await;
-    door.browser.tap("a", "Back to the list").await;
-    door.browser.has("[data-key] a:focus", "11:00:00").await;
-    let top = door.browser.run(TOP, &[json!(":focus")]).await.as_f64().unwrap();
+    fixture.browser.tap(".hours [href]", "11:00").await;
+    fixture.rests_at("11:00:00").await;
+    fixture.browser.tap("a", "Back to the list").await;
+    fixture.browser.has("[data-key] a:focus", "11:00:00").await;
+    let top = fixture.browser.run(TOP, &[json!(":focus")]).await.as_f64().unwrap();
     assert!((0.0..1.0).contains(&top), "{top}");
-    door.ends().await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn play_below_a_video_plays_that_video() {
     let ffmpeg = required("ffmpeg");
-    let door = Door::with("pictures-play-video", [600, 602]).await;
-    let clip = door.cluster.path().join("clip.webm");
+    let fixture = CameraFixture::with("pictures-play-video", [600, 602]).await;
+    let clip = fixture.cluster.path().join("clip.webm");
     let arguments = "-v error -nostdin -f lavfi -i testsrc=d=120:s=64x48:r=1 -c:v libvpx";
     assert!(Command::new(ffmpeg).args(arguments.split(' ')).arg(&clip).status().unwrap().success());
-    let key = door.key(601).replace(".png", ".webm");
-    door.put(&key, fs::read(clip).unwrap()).await;
-    door.open(&format!("file={key}")).await;
+    let key = fixture.key(601).replace(".png", ".webm");
+    fixture.put(&key, fs::read(clip).unwrap()).await;
+    fixture.open(&format!("file={key}")).await;
     for (button, is_paused) in [("Play", false), ("Pause", true)] {
-        door.browser.click(".player button", button).await;
+        fixture.browser.click(".player button", button).await;
         let follows = "return document.querySelector('video')?.paused === arguments[0]";
-        door.browser.wait_until("the video follows the button", follows, &[json!(is_paused)]).await;
+        fixture.browser.wait_until("the video follows the button", follows, &[json!(is_paused)]).await;
     }
-    door.ends().await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -294,10 +294,10 @@ async fn the_hours_pass_axe_and_keep_the_focus() {
         return violations.map(({ nodes }) => nodes[0].failureSummary);
     ";
     let axe = fs::read_to_string(fetched("npm/axe/node_modules/axe-core/axe.min.js", "pictures")).unwrap();
-    let door = Door::with("pictures-axe", 580..620).await;
-    let browser = &door.browser;
+    let fixture = CameraFixture::with("pictures-axe", 580..620).await;
+    let browser = &fixture.browser;
     for view in ["", "&lapse=paused"] {
-        door.open_day(view).await;
+        fixture.open_day(view).await;
         browser.has(".hours [href]", "9:00").await;
         browser.run("document.querySelector('.hours [href]').focus()", &[]).await;
         browser.press(&[keys::TAB, keys::ENTER].concat()).await;
@@ -308,5 +308,5 @@ async fn the_hours_pass_axe_and_keep_the_focus() {
             assert_eq!(browser.run(VIOLATIONS, &[]).await, json!([]), "{view} {is_dark}");
         }
     }
-    door.ends().await;
+    fixture.ends().await;
 }

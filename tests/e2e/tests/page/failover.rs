@@ -7,7 +7,7 @@ use e2e::browser::{Browser, PHONE, keys};
 use e2e::eventually;
 use rustix::process::Signal;
 
-use super::door::{WATCH, picture};
+use super::camera_fixture::{WATCH, picture};
 use crate::lan::failover::{SHARED, with_site};
 
 const PICTURES: u64 = 240;

@@ -3,8 +3,8 @@
 
 mod albums;
 mod boards;
+mod camera_fixture;
 mod day;
-mod door;
 mod failover;
 mod formats;
 mod https;

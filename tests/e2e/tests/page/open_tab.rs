@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::camera_fixture::{CameraFixture, picture};
 use super::day::{HAS_HOURS, TOP};
-use super::door::{Door, picture};
 use super::session::COUNTS;
 use crate::pictures::png::view;
 
@@ -23,7 +23,7 @@ const PASS_A_DAY: &str = "
     };
 ";
 
-impl Door {
+impl CameraFixture {
     async fn set_visibility(&self, state: &str) {
         self.browser.run(SET_VISIBILITY, &[json!(state)]).await;
     }
@@ -36,21 +36,21 @@ impl Door {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
-    let door = Door::with("pictures-open-day", 600..700).await;
-    let browser = &door.browser;
-    door.open_day("").await;
+    let fixture = CameraFixture::with("pictures-open-day", 600..700).await;
+    let browser = &fixture.browser;
+    fixture.open_day("").await;
     browser.click(".list-tools button", "Select").await;
     browser.run("scrollTo(0, document.body.scrollHeight)", &[]).await;
-    browser.click(&door.tile(640), "").await;
-    browser.has(&door.tile(600), "").await;
-    let top = async || browser.run(TOP, &[json!(door.tile(640))]).await.as_f64().unwrap();
+    browser.click(&fixture.tile(640), "").await;
+    browser.has(&fixture.tile(600), "").await;
+    let top = async || browser.run(TOP, &[json!(fixture.tile(640))]).await.as_f64().unwrap();
 
-    door.set_visibility("hidden").await;
+    fixture.set_visibility("hidden").await;
     for minute in 1_320..1_400 {
-        door.put(&door.key(minute), picture(minute)).await;
+        fixture.put(&fixture.key(minute), picture(minute)).await;
     }
-    door.put(&door.key(640), view(12, 0)).await;
-    door.cluster.cli(&["delete", &door.key(601)], 0);
+    fixture.put(&fixture.key(640), view(12, 0)).await;
+    fixture.cluster.cli(&["delete", &fixture.key(601)], 0);
     browser.asked().await;
     tokio::time::sleep(A_POLL).await;
     let asked = browser.asked().await;
@@ -58,7 +58,7 @@ async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
 
     let before = top().await;
     browser.run(PASS_A_DAY, &[]).await;
-    door.set_visibility("visible").await;
+    fixture.set_visibility("visible").await;
     browser.wait_until("the evening is there", HAS_HOURS, &[json!("10 11 22 23")]).await;
     browser.wait_until("the list is current", COUNTS, &[json!("[data-key]"), json!(179)]).await;
     assert!(!browser.shown().await.contains("Yesterday"));
@@ -72,18 +72,18 @@ async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
 
     // A file that somebody else has deleted does not stop the rest.
     for minute in [645, 644] {
-        browser.click(&door.tile(minute), "").await;
+        browser.click(&fixture.tile(minute), "").await;
     }
-    door.cluster.cli(&["delete", &door.key(645)], 0);
+    fixture.cluster.cli(&["delete", &fixture.key(645)], 0);
     browser.click(".selection button", "Delete").await;
     browser.click("dialog button", "Delete").await;
     browser.has(".selection", "Deleted 1 of 3 files").await;
 
     // The camera's last day is the present.
-    door.put(&door.key(1_439), picture(1_439)).await;
+    fixture.put(&fixture.key(1_439), picture(1_439)).await;
     tokio::time::sleep(A_POLL).await;
-    browser.has(&door.tile(1_439), "").await;
-    door.ends().await;
+    browser.has(&fixture.tile(1_439), "").await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -93,54 +93,54 @@ async fn time_goes_on_without_a_connection() {
     const NAMES_AN_EARLIER_DAY: &str =
         r"return /No connection since \w{3} \d\d:\d\d/.test(document.querySelector('#trouble').innerText)";
     const LACKS: &str = "return !document.querySelector('#content').innerText.includes(arguments[0])";
-    let door = Door::with("pictures-open-offline", 600..640).await;
-    let browser = &door.browser;
+    let fixture = CameraFixture::with("pictures-open-offline", 600..640).await;
+    let browser = &fixture.browser;
     // A folder with few pictures lists them below headings, and a replaced picture is in the trash.
-    door.put(&door.key(600).replace("/door/", "/yard/"), picture(1)).await;
-    door.put(&door.key(600), picture(1)).await;
+    fixture.put(&fixture.key(600).replace("/door/", "/yard/"), picture(1)).await;
+    fixture.put(&fixture.key(600), picture(1)).await;
     for (query, selector, words) in [
         ("", ".cameras time", "ago"),
         ("folder=cams/door/", ".days .label", "Yesterday"),
         ("folder=cams/yard/", "#content h2", "Yesterday"),
         ("trash", "[data-trashed] time", ""),
     ] {
-        door.open(query).await;
+        fixture.open(query).await;
         browser.has(selector, words).await;
         let before =
             browser.run("return document.querySelector(arguments[0]).innerText", &[json!(selector)]).await;
         browser.run(DISCONNECT, &[]).await;
         browser.has("#trouble", "No connection since").await;
         browser.run(PASS_A_DAY, &[]).await;
-        door.set_visibility("visible").await;
+        fixture.set_visibility("visible").await;
         browser.wait_until("the label has aged", LACKS, &[before]).await;
         browser.wait_until("the banner keeps its time", NAMES_AN_EARLIER_DAY, &[]).await;
     }
-    door.ends().await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn every_list_catches_up() {
-    let door = Door::with("pictures-open-lists", 600..640).await;
+    let fixture = CameraFixture::with("pictures-open-lists", 600..640).await;
     for (query, before, key, selector, after) in [
         ("folder=cams/door/", "Yesterday", "cams/door/20250302_090000.png", ".days a", "2 Mar"),
         ("folder=cams/door/&order=down", "10-39", "cams/door/z.png", "[data-key]", "z.png"),
         ("folder=cams/yard/", "nothing in here", "cams/yard/20250302_090000.png", "h2", "2 March"),
-        ("trash", "The trash is empty", &door.key(600), "[data-trashed]", "10-00"),
+        ("trash", "The trash is empty", &fixture.key(600), "[data-trashed]", "10-00"),
     ] {
-        door.open(query).await;
-        door.browser.shows(before).await;
-        door.put(key, picture(1)).await;
-        door.set_visibility("visible").await;
-        door.browser.has(selector, after).await;
+        fixture.open(query).await;
+        fixture.browser.shows(before).await;
+        fixture.put(key, picture(1)).await;
+        fixture.set_visibility("visible").await;
+        fixture.browser.has(selector, after).await;
     }
-    door.open_day("").await;
-    door.browser.has("[data-key]", "").await;
-    door.cluster.cli(&["rm", "-r", "cams/", "--yes"], 0);
-    door.cluster.cli(&["bucket", "delete", "cams"], 0);
-    door.set_visibility("visible").await;
-    door.browser.wait_until("no old tile stays", COUNTS, &[json!("[data-key]"), json!(0)]).await;
-    door.ends().await;
+    fixture.open_day("").await;
+    fixture.browser.has("[data-key]", "").await;
+    fixture.cluster.cli(&["rm", "-r", "cams/", "--yes"], 0);
+    fixture.cluster.cli(&["bucket", "delete", "cams"], 0);
+    fixture.set_visibility("visible").await;
+    fixture.browser.wait_until("no old tile stays", COUNTS, &[json!("[data-key]"), json!(0)]).await;
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -189,27 +189,27 @@ async fn a_list_equals_its_source_after_random_changes_and_reads_a_bounded_part(
         source = [...Array.from({ length: 7_000 }, (_, at) => 900_000 - at), ...source];
         return [polled, await refresh(true)];
     ";
-    let door = Door::with("pictures-list-model", [600]).await;
-    assert_eq!(door.browser.run(EXERCISE, &[]).await, json!([9, 300]));
-    door.ends().await;
+    let fixture = CameraFixture::with("pictures-list-model", [600]).await;
+    assert_eq!(fixture.browser.run(EXERCISE, &[]).await, json!([9, 300]));
+    fixture.ends().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn the_viewer_keeps_its_picture_and_says_that_it_was_replaced() {
-    let door = Door::with("pictures-open-viewer", 600..640).await;
-    let browser = &door.browser;
-    door.open(&format!("file={}", door.key(610))).await;
-    door.rests_at("Yesterday, 10:10:00").await;
+    let fixture = CameraFixture::with("pictures-open-viewer", 600..640).await;
+    let browser = &fixture.browser;
+    fixture.open(&format!("file={}", fixture.key(610))).await;
+    fixture.rests_at("Yesterday, 10:10:00").await;
     browser.has(".track input[max='39']", "").await;
-    door.put(&door.key(610), view(12, 0)).await;
-    door.put(&door.key(1_320), picture(1_320)).await;
+    fixture.put(&fixture.key(610), view(12, 0)).await;
+    fixture.put(&fixture.key(1_320), picture(1_320)).await;
     browser.run(PASS_A_DAY, &[]).await;
-    door.set_visibility("visible").await;
+    fixture.set_visibility("visible").await;
     browser.wait_until("the evening is there", HAS_HOURS, &[json!("10 22")]).await;
     browser.has(".track input[max='40']", "").await;
     browser.has(".outdated", "has been replaced").await;
-    door.rests_at("10:10:00").await;
+    fixture.rests_at("10:10:00").await;
     assert_eq!(browser.run("return document.title.includes('Yesterday')", &[]).await, false);
     for (button, outcome) in [
         ("Keep", "Not done: this file was replaced"),
@@ -226,15 +226,15 @@ async fn the_viewer_keeps_its_picture_and_says_that_it_was_replaced() {
     browser.has("button", "Original").await;
     browser.click(".tools button", "Keep").await;
     browser.has(".tools a", "Kept").await;
-    assert!(door.endpoint.get(&format!("kept/{}", door.key(610))).await.unwrap().body == view(12, 0));
+    assert!(fixture.endpoint.get(&format!("kept/{}", fixture.key(610))).await.unwrap().body == view(12, 0));
 
-    door.put(&door.key(1_321), picture(1_321)).await;
+    fixture.put(&fixture.key(1_321), picture(1_321)).await;
     tokio::time::sleep(A_POLL).await;
     browser.has(".track input[max='41']", "").await;
 
-    door.cluster.cli(&["mv", &door.key(610), "cams/yard/"], 0);
+    fixture.cluster.cli(&["mv", &fixture.key(610), "cams/yard/"], 0);
     browser.click(".tools button", "Delete").await;
     browser.click("dialog button", "Delete").await;
     browser.has(".outdated", "deleted or moved").await;
-    door.ends().await;
+    fixture.ends().await;
 }

@@ -9,8 +9,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Instant;
 
-use e2e::boards::{Debian, GIVEN, Testbed, repack};
-use e2e::controller::{Controller, Recorder};
+use e2e::ansible::{Controller, Recorder};
+use e2e::containers::{Debian, GIVEN, Testbed, repack};
 use e2e::{Scratch, eventually, packages};
 
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");

@@ -10,8 +10,8 @@ use std::process::Command;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::controller::{Controller, Recorder, Run};
+use e2e::ansible::{Controller, PlaybookRun, Recorder};
+use e2e::containers::{Board, Debian, GIVEN, Testbed};
 use e2e::{eventually, http_client, target_dir, token_in};
 use serde_json::{Map, Value as Json};
 
@@ -223,7 +223,7 @@ fn settings(board: &Board<'_>) -> String {
 }
 
 /// The tuning steps that changed something, each one once.
-fn of_tuning(run: &Run) -> Vec<String> {
+fn of_tuning(run: &PlaybookRun) -> Vec<String> {
     let mut steps = run.steps_that_changed();
     let role = "rusty_kv.cluster.board : ";
     steps.retain(|step| step.starts_with(role));

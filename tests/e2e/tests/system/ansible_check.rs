@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use e2e::boards::{Board, Debian, Testbed};
-use e2e::controller::Controller;
+use e2e::ansible::Controller;
+use e2e::containers::{Board, Debian, Testbed};
 use e2e::token_in;
 
 const KEYS: &str = "rusty-kv list --json";

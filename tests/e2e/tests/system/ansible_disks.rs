@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::controller::{Controller, Recorder};
+use e2e::ansible::{Controller, Recorder};
+use e2e::containers::{Board, Debian, GIVEN, Testbed};
 use e2e::{eventually, token_in};
 
 const BOARDS: [&str; 3] = ["pi1", "pi2", "pi3"];

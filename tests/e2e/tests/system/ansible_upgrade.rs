@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::{env, fs, thread};
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
-use e2e::controller::{Controller, Recorder};
+use e2e::ansible::{Controller, Recorder};
+use e2e::containers::{Board, Debian, GIVEN, Testbed};
 use e2e::{copy_dir, eventually, token_in};
 use serde_json::Value;
 

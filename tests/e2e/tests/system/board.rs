@@ -15,7 +15,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::time::Instant;
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::containers::{Board, Debian, GIVEN, Testbed};
 use e2e::{eventually, token_in};
 
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");

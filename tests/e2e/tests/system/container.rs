@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use e2e::boards::Containers;
+use e2e::containers::ProductContainers;
 use e2e::web::{Request, Response};
 use e2e::{eventually, expect_exit, free_ports, output_text, release_dir, token_in};
 
@@ -27,7 +27,7 @@ HTTPServer(("", 8000), Receiver).serve_forever()'"#;
 #[tokio::test]
 #[ignore = "end-to-end"]
 async fn data_outlives_the_container() {
-    let containers = Containers::set_up("container");
+    let containers = ProductContainers::set_up("container");
     start_cluster_of_one(&containers).await;
     let process = run(&mut containers.exec("pi1", &["cat", "/proc/1/status"]));
     assert!(process.contains("rusty-kvd") && process.contains("Uid:\t50051\t50051"), "{process}");
@@ -51,7 +51,7 @@ async fn data_outlives_the_container() {
 #[tokio::test]
 #[ignore = "end-to-end"]
 async fn one_node_grows_to_three() {
-    let containers = Containers::set_up("container-grow");
+    let containers = ProductContainers::set_up("container-grow");
     start_cluster_of_one(&containers).await;
     let token = token_in(&run(&mut containers.exec("pi1", &["rusty-kv", "token", "new"])));
     for node in ["pi2", "pi3"] {
@@ -76,7 +76,7 @@ async fn one_node_grows_to_three() {
 #[tokio::test]
 #[ignore = "end-to-end"]
 async fn notifications_reach_a_local_name() {
-    let containers = Containers::set_up("container-mdns");
+    let containers = ProductContainers::set_up("container-mdns");
     let avahi = containers.start_avahi_host("receiver", RECEIVER);
     // No DNS query leaves the container, so none is answered. libnss-mdns first asks whether DNS has `.local`.
     containers
@@ -93,7 +93,7 @@ async fn notifications_reach_a_local_name() {
 #[tokio::test]
 #[ignore = "end-to-end"]
 async fn compose_shows_a_picture_across_down_and_up() {
-    let containers = Containers::set_up("container-compose");
+    let containers = ProductContainers::set_up("container-compose");
     let has_compose = containers.compose(&["version"]).output().is_ok_and(|output| output.status.success());
     assert!(has_compose, "Docker Compose is missing; run `cargo xtask test container`");
     let dir = release_dir().unwrap_or_else(|| PathBuf::from(TOP));
@@ -133,7 +133,7 @@ async fn compose_shows_a_picture_across_down_and_up() {
 }
 
 /// Starts `pi1`, and stores the photo there.
-async fn start_cluster_of_one(containers: &Containers) {
+async fn start_cluster_of_one(containers: &ProductContainers) {
     containers.start("pi1");
     // It is healthy before it belongs to a cluster.
     health_becomes(containers, "pi1", "healthy").await;
@@ -143,29 +143,29 @@ async fn start_cluster_of_one(containers: &Containers) {
 
 /// A node that ignores SIGTERM is killed after the stop timeout, and has another exit code.
 #[track_caller]
-fn stop(containers: &Containers, node: &str) {
+fn stop(containers: &ProductContainers, node: &str) {
     containers.docker(&["stop"], node);
     assert_eq!(containers.docker(&["inspect", "--format={{.State.ExitCode}}"], node), "0");
 }
 
-async fn health_becomes(containers: &Containers, node: &str, wanted: &str) {
+async fn health_becomes(containers: &ProductContainers, node: &str, wanted: &str) {
     let health = async || containers.docker(&["inspect", "--format={{.State.Health.Status}}"], node);
     eventually(LIMIT_S, &format!("{node} is {wanted}"), health, |health| health == wanted).await;
 }
 
-async fn succeeds_soon(containers: &Containers, node: &str, words: &[&str]) {
+async fn succeeds_soon(containers: &ProductContainers, node: &str, words: &[&str]) {
     let output = async || containers.exec(node, words).output().unwrap();
     eventually(LIMIT_S, &format!("{node}: {words:?}"), output, |output| output.status.success()).await;
 }
 
 #[track_caller]
-fn assert_has_photo(containers: &Containers, node: &str) {
+fn assert_has_photo(containers: &ProductContainers, node: &str) {
     let output = containers.exec(node, &["rusty-kv", "get", KEY]).output().unwrap();
     assert!(output.stdout == fs::read(PHOTO).unwrap(), "{node}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
 /// Follows the link of the service `page` as a browser does, and returns the cookie.
-async fn log_in(containers: &Containers, address: &str) -> String {
+async fn log_in(containers: &ProductContainers, address: &str) -> String {
     let output = containers.compose(&["run", "--rm", "-T", "page"]).stdin(Stdio::null()).output().unwrap();
     let link = String::from_utf8_lossy(&output.stdout);
     let pass = link.trim().strip_prefix(&format!("http://{address}/#pass="));

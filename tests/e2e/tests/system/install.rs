@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use e2e::boards::{Debian, GIVEN, Testbed};
+use e2e::containers::{Debian, GIVEN, Testbed};
 use e2e::{copy_dir, dist_dir, eventually, expect_exit, release_dir, target_dir, token_in};
 use serde_json::Value;
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::containers::{Board, Debian, GIVEN, Testbed};
 use e2e::{Scratch, eventually, packages, token_in};
 
 const UNIT: &str = "rusty-kv";

@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::Command;
 
-use e2e::boards::{Board, Debian, Testbed, repack};
-use e2e::controller::{Controller, Run};
+use e2e::ansible::{Controller, PlaybookRun};
+use e2e::containers::{Board, Debian, Testbed, repack};
 use e2e::{Scratch, eventually, packages};
 use serde_json::Value;
 
@@ -94,7 +94,7 @@ async fn readme_forms_a_cluster_and_replaces_a_card() {
 }
 
 /// The rollout and another board's `doctor` name pi3's closed port, and the printed command opens it.
-fn open_the_firewall(controller: &Controller<'_>, run: &Run) {
+fn open_the_firewall(controller: &Controller<'_>, run: &PlaybookRun) {
     let doctor = |board: usize| controller.boards[board].shell("sudo rusty-kv --timeout 1m doctor || true");
     let timeout = "pi3 answers, but connections from here to its port 50080 time out";
     assert!(doctor(0).contains(timeout), "{}", doctor(0));
@@ -238,7 +238,7 @@ impl Checkout {
         });
     }
 
-    fn run(&self, controller: &Controller<'_>, command: &str) -> Run {
+    fn run(&self, controller: &Controller<'_>, command: &str) -> PlaybookRun {
         println!("$ {command}");
         controller.shell(self.0.path(), command)
     }
@@ -262,7 +262,7 @@ fn free_address(board: &Board<'_>) -> String {
 }
 
 /// Runs the command with these words that the rollout has printed for pi1.
-fn run_printed(run: &Run, words: &str, pi1: &Board<'_>) -> String {
+fn run_printed(run: &PlaybookRun, words: &str, pi1: &Board<'_>) -> String {
     let mut commands = run.text.split('"').filter_map(|text| text.strip_prefix("ssh -t pi@pi1.local "));
     let command = commands.find(|command| command.contains(words));
     pi1.shell(command.unwrap_or_else(|| panic!("no {words} in: {}", run.text)))

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use e2e::boards::{Board, Debian, Testbed};
+use e2e::containers::{Board, Debian, Testbed};
 use e2e::eventually;
 
 use super::{LIMIT_S, UNIT, install};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::containers::{Board, Debian, GIVEN, Testbed};
 use e2e::{eventually, token_in};
 
 use super::{LIMIT_S, install};

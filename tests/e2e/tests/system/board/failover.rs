@@ -4,8 +4,8 @@
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
-use e2e::boards::{Board, Debian, Testbed};
 use e2e::cameras::{Cameras, FTP_PORT};
+use e2e::containers::{Board, Debian, Testbed};
 use e2e::{Scratch, eventually};
 
 use super::{LIMIT_S, UNIT, form, install};

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::containers::{Board, Debian, GIVEN, Testbed};
 use e2e::{eventually, http_client};
 
 use super::{LIMIT_S, form, install};

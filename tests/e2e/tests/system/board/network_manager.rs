@@ -1,7 +1,7 @@
 //! The shared address on boards whose interface belongs to NetworkManager, as on Raspberry Pi OS. Their addresses come
 //! from a DHCP server on the testbed's network.
 
-use e2e::boards::{Board, Debian, Testbed};
+use e2e::containers::{Board, Debian, Testbed};
 use e2e::eventually;
 
 use super::{LIMIT_S, UNIT, form, install};

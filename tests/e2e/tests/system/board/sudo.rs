@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::containers::{Board, Debian, GIVEN, Testbed};
 use e2e::token_in;
 
 use super::install;

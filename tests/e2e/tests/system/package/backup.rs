@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use e2e::boards::{Board, Debian, Testbed};
+use e2e::containers::{Board, Debian, Testbed};
 use e2e::eventually;
 
 use super::{INSTALL, LIMIT_S, form, install, upgrade};

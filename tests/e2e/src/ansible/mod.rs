@@ -17,11 +17,11 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Map, Value as Json, json};
 
 use crate::binaries::target_dir;
-use crate::boards::{Board, GIVEN, Testbed};
+use crate::containers::{Board, GIVEN, Testbed};
 use crate::scratch::Scratch;
 
 pub use recorder::Recorder;
-pub use run::Run;
+pub use run::PlaybookRun;
 
 /// The boards are in the group `rusty_kv`, the laptop is in `rusty_kv_clients`. After changing either, call
 /// [`write_inventory`](Controller::write_inventory).
@@ -109,8 +109,8 @@ impl<'a> Controller<'a> {
     }
 
     /// Runs a playbook of the collection until it ends.
-    pub fn play(&self, name: &str, more: &[&str]) -> Run {
-        Run::of(self.playbook(name, more))
+    pub fn play(&self, name: &str, more: &[&str]) -> PlaybookRun {
+        PlaybookRun::of(self.playbook(name, more))
     }
 
     /// Runs a playbook until it is about to begin this step for the `nth` time, then kills it, as if the
@@ -134,7 +134,7 @@ impl<'a> Controller<'a> {
     }
 
     /// Runs a command line in `dir`, with Ansible but without the collection. SSH knows the boards as `NAME.local`.
-    pub fn shell(&self, dir: &Path, line: &str) -> Run {
+    pub fn shell(&self, dir: &Path, line: &str) -> PlaybookRun {
         let mut hosts = String::new();
         for board in &self.boards {
             // Not the shared address, which has no subnet. A connection to that hangs when it moves.
@@ -148,7 +148,7 @@ impl<'a> Controller<'a> {
         let mut command = self.command(Path::new("sh"), &ssh_config);
         command.arg("-c").arg(format!("PATH=$0:$PATH; {line}")).arg(target_dir().join("ansible/venv/bin"));
         command.current_dir(dir).env("ANSIBLE_COLLECTIONS_PATH", self.home().join("no-collections"));
-        Run::of(command)
+        PlaybookRun::of(command)
     }
 
     /// Returns the command without running it.

@@ -15,9 +15,9 @@
 
 mod board;
 mod cleanup;
-mod containers;
 mod engine;
 mod image;
+mod product;
 mod release;
 
 use std::collections::BTreeMap;
@@ -31,8 +31,8 @@ use crate::prerequisites::{require_root, required};
 use crate::scratch::Scratch;
 
 pub use board::Board;
-pub use containers::Containers;
 pub use image::Debian;
+pub use product::ProductContainers;
 pub use release::repack;
 
 use engine::Engine;

@@ -42,7 +42,7 @@ pub struct Frame {
 
 /// One connection.
 #[derive(Debug)]
-pub struct Frames {
+pub struct Http2Connection {
     socket: TcpStream,
 }
 
@@ -65,13 +65,13 @@ pub fn deaf() -> Frame {
     frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0])
 }
 
-impl Frames {
+impl Http2Connection {
     /// Connects, and sends the preface and empty settings.
-    pub async fn open(address: &str) -> io::Result<Frames> {
+    pub async fn open(address: &str) -> io::Result<Http2Connection> {
         let mut socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         socket.write_all(&[PREFACE, &encode(SETTINGS, 0, 0, &[])].concat()).await?;
-        Ok(Frames { socket })
+        Ok(Http2Connection { socket })
     }
 
     /// Sends all frames in one write.

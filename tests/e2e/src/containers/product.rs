@@ -20,16 +20,16 @@ const OPTIONS: &[&str] =
     &["--stop-timeout=20", "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"];
 
 #[derive(Debug)]
-pub struct Containers {
+pub struct ProductContainers {
     engine: Engine,
     scratch: Scratch,
     /// The name of the network and of the Compose project. The names of containers and volumes begin with it.
     name: String,
 }
 
-impl Containers {
+impl ProductContainers {
     /// Loads the image, and creates a network with multicast.
-    pub fn set_up(test: &str) -> Containers {
+    pub fn set_up(test: &str) -> ProductContainers {
         require_root();
         let mut engine = Engine::find_or_start();
         let scratch = Scratch::new(test);
@@ -55,7 +55,7 @@ impl Containers {
             "docker ps --all {all} rm --force --volumes; docker volume ls {all} volume rm; \
              docker network rm {name}_default"
         ));
-        Containers { engine, scratch, name }
+        ProductContainers { engine, scratch, name }
     }
 
     /// Starts a node in a new container, with the volume of the earlier ones of that name.
@@ -138,7 +138,7 @@ impl Containers {
     }
 }
 
-impl Drop for Containers {
+impl Drop for ProductContainers {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let filter = format!("--filter=name={}", self.name);

@@ -34,15 +34,15 @@ pub fn picture(minute: u64) -> Vec<u8> {
 }
 
 /// The camera "door" with pictures of yesterday, and a phone at the start page.
-pub struct Door {
+pub struct CameraFixture {
     pub browser: Browser,
     pub cluster: Cluster,
     pub endpoint: Endpoint,
     pub day: String,
 }
 
-impl Door {
-    pub async fn with(test: &str, minutes: impl IntoIterator<Item = u64>) -> Door {
+impl CameraFixture {
+    pub async fn with(test: &str, minutes: impl IntoIterator<Item = u64>) -> CameraFixture {
         let cluster = Cluster::new(test, 1, Discovery::Alone).serving_http().formed().await;
         let browser = Browser::open(cluster.path(), PHONE).await;
         let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
@@ -60,7 +60,7 @@ impl Door {
         }
         cluster.cli(&["sync", folder.to_str().unwrap(), "cams/door/"], 0);
         logged_in(&browser, &endpoint).await;
-        Door { browser, cluster, endpoint, day }
+        CameraFixture { browser, cluster, endpoint, day }
     }
 
     pub fn key(&self, minute: u64) -> String {

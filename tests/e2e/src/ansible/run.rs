@@ -4,16 +4,16 @@ use std::process::Command;
 
 use crate::output::output_text;
 
-pub struct Run {
+pub struct PlaybookRun {
     pub text: String,
     succeeded: bool,
 }
 
-impl Run {
-    pub(super) fn of(mut playbook: Command) -> Run {
+impl PlaybookRun {
+    pub(super) fn of(mut playbook: Command) -> PlaybookRun {
         let output = playbook.output().expect("Ansible starts");
         let text = output_text(&output);
-        Run { text, succeeded: output.status.success() }
+        PlaybookRun { text, succeeded: output.status.success() }
     }
 
     /// The steps that changed something, each as `STEP: BOARD`.
@@ -45,14 +45,14 @@ impl Run {
     }
 
     #[track_caller]
-    pub fn assert_success(self) -> Run {
+    pub fn assert_success(self) -> PlaybookRun {
         assert!(self.succeeded, "{}", self.text);
         self
     }
 
     /// The playbook must have failed, and its message must contain the reason and the remedy.
     #[track_caller]
-    pub fn assert_failure(self, words: &[&str]) -> Run {
+    pub fn assert_failure(self, words: &[&str]) -> PlaybookRun {
         assert!(
             !self.succeeded && words.iter().all(|word| self.text.contains(word)),
             "{words:?}: {}",
