@@ -1,8 +1,8 @@
 // The buckets in the cluster view. Only those with rules have a stored size; the others are counted here, in parts.
 
 import { call } from './calls.js';
-import { address, el, name, size, toFolder } from './dom.js';
-import { span } from './times.js';
+import { bdi, buildUrl, el, folderUrl, formatSize } from './dom.js';
+import { formatDuration } from './times.js';
 
 // Each counts up to 5,000 keys.
 const CALLS_MAX = 40;
@@ -58,25 +58,25 @@ export function bucketList(isShown, changed) {
     }
     const head = ['Bucket', 'Size', 'Rules'].map((title) => el('th', { scope: 'col' }, title));
     const trashOf = new Map(trashes.map((trash) => [trash.name, trash]));
-    const rows = buckets.map((bucket) => row(bucket, bucket.size ?? counts.get(bucket.name), trashOf.get(bucket.name)));
+    const rows = buckets.map((bucket) => bucketRow(bucket, bucket.size ?? counts.get(bucket.name), trashOf.get(bucket.name)));
     return el('table', {}, el('thead', {}, el('tr', {}, head)), el('tbody', {}, rows, orphans.map(orphanRow)));
   }
   return { load, content };
 }
 
 /** @param {Bucket} bucket @param {BucketSize} [counted] @param {Trash} [trash] */
-function row(bucket, counted, trash) {
+function bucketRow(bucket, counted, trash) {
   const { files = 0, bytes = 0, next } = counted ?? {};
   const amount = counted && [
-    `${next ? 'over ' : ''}${size(bytes)}`,
+    `${next ? 'over ' : ''}${formatSize(bytes)}`,
     el('small', {}, `${files.toLocaleString('en-GB')}${next ? '+' : ''} file${files === 1 ? '' : 's'}`),
   ];
   return el(
     'tr',
     { 'data-bucket': bucket.name },
-    el('th', { scope: 'row' }, el('a', { href: toFolder(`${bucket.name}/`) }, name(bucket.name))),
+    el('th', { scope: 'row' }, el('a', { href: folderUrl(`${bucket.name}/`) }, bdi(bucket.name))),
     el('td', {}, amount ?? el('span', { class: 'waiting' }, 'Counting'), trash && trashSize(trash)),
-    el('td', {}, rules(bucket, trash?.keep_s)),
+    el('td', {}, describeRules(bucket, trash?.keep_s)),
   );
 }
 
@@ -85,22 +85,22 @@ const orphanRow = (trash) =>
   el(
     'tr',
     { 'data-bucket': trash.name },
-    el('th', { scope: 'row' }, name(trash.name)),
+    el('th', { scope: 'row' }, bdi(trash.name)),
     el('td', {}, trashSize(trash)),
     el('td', { class: 'note' }, 'The bucket is deleted.'),
   );
 
 /** @param {Trash} trash */
 const trashSize = (trash) =>
-  el('small', {}, el('a', { href: address('/', { trash: trash.name }) }, `Trash: ${size(trash.bytes)}`));
+  el('small', {}, el('a', { href: buildUrl('/', { trash: trash.name }) }, `Trash: ${formatSize(trash.bytes)}`));
 
 /** @param {Bucket} bucket */
-function rules({ keep_s: keep, max_bytes: max, deletes_oldest: deletesOldest }, trashSeconds = 0) {
+function describeRules({ keep_s: keep, max_bytes: max, deletes_oldest: deletesOldest }, trashSeconds = 0) {
   const all = [
-    keep !== null && `Keeps files for ${span(keep, { isExact: true })}.`,
-    max !== null && `At most ${size(max)}.`,
+    keep !== null && `Keeps files for ${formatDuration(keep, { isExact: true })}.`,
+    max !== null && `At most ${formatSize(max)}.`,
     deletesOldest ? 'Deletes the oldest when full.' : max !== null && 'Refuses new files when full.',
-    trashSeconds && `Trash for ${span(trashSeconds, { isExact: true })}.`,
+    trashSeconds && `Trash for ${formatDuration(trashSeconds, { isExact: true })}.`,
   ];
   return all.filter(Boolean).join(' ') || el('span', { class: 'note' }, 'None');
 }

@@ -1,7 +1,7 @@
 // Calls of the node. A call that only reads is repeated until the node answers, so the page goes on by itself
 // after an outage.
 
-import { address } from './dom.js';
+import { buildUrl } from './dom.js';
 
 const TIMEOUT_MS = 15_000;
 const PAUSES_MS = [500, 1_000, 2_000, 4_000];
@@ -10,9 +10,9 @@ const PAUSES_MS = [500, 1_000, 2_000, 4_000];
 const LOGGED_OUT = ['login', 'ended', 'https'];
 // The node has done nothing, and may do it later.
 /** @type {(Why | undefined)[]} */
-const LATER = ['silent', 'away', 'busy'];
+const RETRYABLE = ['silent', 'away', 'busy'];
 
-export class Refused extends Error {
+export class ApiError extends Error {
   /** @param {Failure} failure */
   constructor({ why, line }) {
     super(line);
@@ -20,10 +20,10 @@ export class Refused extends Error {
   }
 }
 
-// What was caught, as a refusal. Other errors have no `why`.
+// What was caught, as an `ApiError`. Other errors have no `why`.
 /** @param {unknown} error */
-export const refusal = (error) =>
-  error instanceof Refused ? error : new Refused({ line: error instanceof Error ? error.message : String(error) });
+export const toApiError = (error) =>
+  error instanceof ApiError ? error : new ApiError({ line: error instanceof Error ? error.message : String(error) });
 
 // `refused` for a refusal, `answered` for everything else.
 export const events = /** @type {PageEvents} */ (new EventTarget());
@@ -35,59 +35,59 @@ export const emit = (type, detail) => events.dispatchEvent(new CustomEvent(type,
 export async function call(method, path, query, { headers = {}, timeout = TIMEOUT_MS } = {}) {
   const stop = new AbortController();
   const timer = setTimeout(() => stop.abort(), timeout);
-  let answer = null;
-  let text;
+  let response = null;
+  let body;
   try {
-    answer = await fetch(address(path, query), { method, headers, signal: stop.signal });
-    text = await answer.json();
+    response = await fetch(buildUrl(path, query), { method, headers, signal: stop.signal });
+    body = await response.json();
   } catch {
-    answer = null;
-    text = { why: 'silent', line: 'there is no connection' };
+    response = null;
+    body = { why: 'silent', line: 'there is no connection' };
   } finally {
     clearTimeout(timer);
   }
-  if (answer?.ok) {
+  if (response?.ok) {
     emit('answered');
-    return text;
+    return body;
   }
-  const refused = new Refused(text);
+  const refused = new ApiError(body);
   emit('refused', refused);
   throw refused;
 }
 
 // Why an image has not come, which it does not report by itself. Nothing if it would come now.
 /** @type {(source: string, method?: 'GET' | 'HEAD') => Promise<Failure>} */
-export async function whyNot(source, method = 'GET') {
-  const answer = await fetch(source, { method, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => null);
-  if (!answer) return { why: 'silent' };
-  return answer.ok ? {} : answer.json().catch(() => ({ why: answer.status < 500 ? 'gone' : 'away' }));
+export async function diagnoseUrl(source, method = 'GET') {
+  const response = await fetch(source, { method, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => null);
+  if (!response) return { why: 'silent' };
+  return response.ok ? {} : response.json().catch(() => ({ why: response.status < 500 ? 'gone' : 'away' }));
 }
 
 // Fails if the file's key has other contents now, or none.
 /** @param {StoredFile} shown */
 export async function checkUnchanged({ key, revision }) {
   const { file } = await call('GET', '/-/file', { key });
-  if (file.revision !== revision) throw new Refused({ why: 'changed', line: 'this file was replaced meanwhile' });
+  if (file.revision !== revision) throw new ApiError({ why: 'changed', line: 'this file was replaced meanwhile' });
 }
 
-// Once there is an answer to whatever is asked next.
-export const answered = () =>
+// Resolves when any call next succeeds.
+export const nextSuccess = () =>
   new Promise((resolve) => {
     events.addEventListener('answered', resolve, { once: true });
   });
 
 // Resolves once the node answers, or when the browser must log in.
 /** @type {<P extends keyof Responses>(path: P, query: Query) => Promise<Responses[P]>} */
-export async function read(path, query) {
+export async function readWithRetry(path, query) {
   for (let tries = 0; ; tries++) {
     try {
       return await call('GET', path, query);
     } catch (error) {
-      const refused = refusal(error);
-      if (LOGGED_OUT.includes(refused.why)) await loggedIn();
-      else if (!LATER.includes(refused.why)) throw refused;
+      const refused = toApiError(error);
+      if (LOGGED_OUT.includes(refused.why)) await untilLoggedIn();
+      else if (!RETRYABLE.includes(refused.why)) throw refused;
       else await pause(PAUSES_MS[Math.min(tries, PAUSES_MS.length - 1)]);
-      await inSight();
+      await untilVisible();
     }
   }
 }
@@ -98,14 +98,14 @@ export const pause = (ms) =>
     setTimeout(resolve, ms);
   });
 // A hidden tab does not poll.
-export async function inSight() {
+export async function untilVisible() {
   while (document.visibilityState !== 'visible') {
     await new Promise((resolve) => {
       document.addEventListener('visibilitychange', resolve, { once: true });
     });
   }
 }
-const loggedIn = () =>
+const untilLoggedIn = () =>
   new Promise((resolve) => {
     events.addEventListener('login', resolve, { once: true });
   });
@@ -119,7 +119,7 @@ export async function logIn(authorization) {
 
 // A password may have any characters.
 /** @param {string} id @param {string} secret */
-export function password(id, secret) {
+export function basicAuthorization(id, secret) {
   const bytes = new TextEncoder().encode(`${id}:${secret}`);
   return `Basic ${btoa(String.fromCharCode(...bytes))}`;
 }

@@ -4,7 +4,7 @@
 import { el } from './dom.js';
 
 /** @param {string} where @returns {Child[]} */
-const compare = (where) => [
+const fingerprintStep = (where) => [
   `${where} Compare its SHA-256 fingerprint with the one that `,
   el('code', {}, 'sudo rusty-kv page'),
   ' prints on a board. If they differ, remove it: somebody else has sent it.',
@@ -17,7 +17,7 @@ function steps() {
   if (/iPhone|iPad/.test(agent) || (/Macintosh/.test(agent) && navigator.maxTouchPoints > 1)) {
     return [
       'Allow the download of the profile. Only Safari offers that.',
-      compare('In Settings, tap Profile Downloaded, More Details, and the certificate.'),
+      fingerprintStep('In Settings, tap Profile Downloaded, More Details, and the certificate.'),
       'Go back, and tap Install.',
       'Switch it on under Settings, General, About, Certificate Trust Settings.',
     ];
@@ -25,11 +25,11 @@ function steps() {
   if (/Android/.test(agent)) {
     return [
       'In Settings, search for "CA certificate", and install rusty-kv-ca.crt from Downloads.',
-      compare('In Settings, search for "Trusted credentials", and tap it under User.'),
+      fingerprintStep('In Settings, search for "Trusted credentials", and tap it under User.'),
     ];
   }
   return [
-    compare('Open rusty-kv-ca.crt in the certificate viewer of this device.'),
+    fingerprintStep('Open rusty-kv-ca.crt in the certificate viewer of this device.'),
     'Import it as a trusted authority for websites, in the settings of the system or the browser.',
   ];
 }

@@ -1,81 +1,82 @@
-// The line about the cluster, and its alerts with their advice. The node judges; this only shows.
+// The line about the cluster, and its alerts with their advice. The node evaluates them; this only shows them.
 
 import { call, emit, events } from './calls.js';
-import { diskSize, el, find, name, sentence } from './dom.js';
+import { bdi, el, find, formatDiskSize, sentence } from './dom.js';
 import { shortTime } from './times.js';
 
 const PERIOD_MS = 5_000;
-const CLOSE_PERIOD_MS = 1_000;
+const CLUSTER_VIEW_PERIOD_MS = 1_000;
 // A board that reaches too few others needs five seconds to be sure.
 const TIMEOUT_MS = 8_000;
 // A static file needs no other board, so it shows sooner whether this one is gone.
 const PROBE_AFTER_MS = 1_500;
 const PROBE_TIMEOUT_MS = 3_000;
 // The key in the browser's storage for the problems that were folded away, one id a line.
-const FOLDED = 'folded';
+const FOLDED_KEY = 'folded';
 
 const banner = find(HTMLElement, '#trouble');
-const [list, toggle] = [find(HTMLElement, 'div', banner), find(HTMLElement, 'button', banner)];
+const list = find(HTMLElement, 'div', banner);
+const toggle = find(HTMLElement, 'button', banner);
 
 // What the node reported last, and when.
 /** @type {ClusterState | null} */
 export let cluster = null;
-export let received = new Date(0);
+export let receivedAt = new Date(0);
 // When the node last responded to any call. At first, it has just served the page.
 let lastContact = new Date();
 // Why the last call failed, if that was the fault of the board or the network.
 /** @type {{ why?: Why, message: string } | null} */
-export let trouble = null;
-let shown = '';
+export let lastFailure = null;
+let shownText = '';
 let wake = () => {};
 
 // In other views, a probe could wait behind thumbnails.
-const isWatchedClosely = () => new URLSearchParams(location.search).has('cluster');
+const isClusterViewOpen = () => new URLSearchParams(location.search).has('cluster');
 
-export const lookNow = () => wake();
+export const pollNow = () => wake();
 export const lacksQuorum = () => !!cluster?.alerts.some(({ alert }) => alert === 'no-quorum');
 // It names no board: the browser cannot tell a dead board from a power cut, or from being away from home.
-export const noConnection = () => `No connection since ${shortTime(lastContact)}`;
+export const noConnectionText = () => `No connection since ${shortTime(lastContact)}`;
 
 // Emits `state` whenever what is exported above may have changed.
-export async function watch() {
+export async function startPolling() {
   events.addEventListener('answered', () => {
     lastContact = new Date();
-    if (trouble) {
-      trouble = null;
-      show();
+    if (lastFailure) {
+      lastFailure = null;
+      render();
     }
   });
   events.addEventListener('refused', ({ detail }) => {
     if (detail.why !== 'silent') lastContact = new Date();
-    if (detail.why === 'silent' || detail.why === 'away') trouble = detail;
-    else if (detail.why === 'login' || detail.why === 'ended') [cluster, trouble] = [null, null];
+    if (detail.why === 'silent' || detail.why === 'away') lastFailure = detail;
+    else if (detail.why === 'login' || detail.why === 'ended') [cluster, lastFailure] = [null, null];
     else return;
-    show();
+    render();
   });
-  document.addEventListener('visibilitychange', lookNow);
-  events.addEventListener('login', lookNow);
+  document.addEventListener('visibilitychange', pollNow);
+  events.addEventListener('login', pollNow);
   for (;;) {
     /** @type {Promise<void>} */
     const next = new Promise((resolve) => {
       wake = resolve;
     });
-    if (document.visibilityState === 'visible') await look();
-    setTimeout(wake, isWatchedClosely() && cluster ? CLOSE_PERIOD_MS : PERIOD_MS);
+    if (document.visibilityState === 'visible') await poll();
+    setTimeout(wake, isClusterViewOpen() && cluster ? CLUSTER_VIEW_PERIOD_MS : PERIOD_MS);
     await next;
   }
 }
 
-async function look() {
+async function poll() {
   let isPending = true;
   const probe = async () => {
-    while (isPending && isWatchedClosely()) {
+    while (isPending && isClusterViewOpen()) {
       /** @type {RequestInit} */
       const options = { method: 'HEAD', cache: 'no-store', signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
       const response = await fetch('/-/page/icon.svg', options).catch(() => null);
       if (!response && isPending) {
-        trouble = { why: 'silent', message: '' };
-        return show();
+        lastFailure = { why: 'silent', message: '' };
+        return render();
       }
       await new Promise((resolve) => {
         setTimeout(resolve, PROBE_AFTER_MS);
@@ -86,24 +87,25 @@ async function look() {
   const state = await call('GET', '/-/state', {}, { timeout: TIMEOUT_MS }).catch(() => null);
   isPending = false;
   if (!state) return;
-  [cluster, received] = [state, new Date()];
-  show();
+  cluster = state;
+  receivedAt = new Date();
+  render();
 }
 
-function show() {
+function render() {
   const line = find(HTMLElement, '#cluster');
   const text = summary();
   if (line.textContent !== text) line.textContent = text;
-  const problems = found();
+  const problems = currentProblems();
   const now = problems.map((problem) => problem.textContent).join('\n');
   // Screen readers read everything again that is replaced.
-  if (now !== shown) list.replaceChildren(...problems);
+  if (now !== shownText) list.replaceChildren(...problems);
   banner.hidden = !problems.length;
-  shown = now;
+  shownText = now;
   // A new problem unfolds the banner, and so does one that comes back.
-  if (cluster && !trouble) remember(folded().filter((id) => ids().includes(id)));
-  fold(ids().every((id) => folded().includes(id)));
-  const reason = obstacle();
+  if (cluster && !lastFailure) saveFolded(loadFolded().filter((id) => problemIds().includes(id)));
+  fold(problemIds().every((id) => loadFolded().includes(id)));
+  const reason = outageText();
   for (const note of document.querySelectorAll('[data-waiting]')) {
     note.textContent = reason || note.getAttribute('data-waiting');
     note.className = reason ? 'notice' : 'waiting';
@@ -112,28 +114,28 @@ function show() {
 }
 
 // Why nothing can be read now, if that is so.
-function obstacle() {
+function outageText() {
   const then = 'This page goes on by itself';
-  if (trouble?.why === 'silent') return `Nothing can be shown without a connection. ${then} once it is back.`;
+  if (lastFailure?.why === 'silent') return `Nothing can be shown without a connection. ${then} once it is back.`;
   if (lacksQuorum()) return `Nothing can be shown without a quorum: most boards must be up. ${then} once they are.`;
-  return trouble && `Nothing can be shown now. ${sentence(trouble.message)} ${then}.`;
+  return lastFailure && `Nothing can be shown now. ${sentence(lastFailure.message)} ${then}.`;
 }
 
 // Without the figures in their messages, which change all the time.
-const ids = () => [...list.querySelectorAll('p')].map(({ dataset }) => dataset.id ?? 'board');
+const problemIds = () => [...list.querySelectorAll('p')].map(({ dataset }) => dataset.id ?? 'board');
 
-function folded() {
+function loadFolded() {
   try {
-    return localStorage.getItem(FOLDED)?.split('\n') ?? [];
+    return localStorage.getItem(FOLDED_KEY)?.split('\n') ?? [];
   } catch {
     return [];
   }
 }
 
 /** @param {string[]} all */
-function remember(all) {
+function saveFolded(all) {
   try {
-    localStorage.setItem(FOLDED, all.join('\n'));
+    localStorage.setItem(FOLDED_KEY, all.join('\n'));
   } catch {
     // A browser that stores nothing refuses the login cookie too.
   }
@@ -148,7 +150,7 @@ function fold(isFolded) {
 }
 toggle.addEventListener('click', () => {
   const isFolded = toggle.getAttribute('aria-expanded') === 'true';
-  remember(isFolded ? [...new Set([...folded(), ...ids()])] : []);
+  saveFolded(isFolded ? [...new Set([...loadFolded(), ...problemIds()])] : []);
   fold(isFolded);
 });
 
@@ -156,9 +158,9 @@ function summary() {
   if (!cluster) return '';
   const { boards, room: space } = cluster;
   const up = boards.filter((board) => board.is_up).length;
-  if (trouble?.why === 'silent') return 'No connection';
+  if (lastFailure?.why === 'silent') return 'No connection';
   const count = up === boards.length ? `All ${up} boards up` : `${up} of ${boards.length} boards up`;
-  const available = `${diskSize(space.spare_bytes)} available`;
+  const available = `${formatDiskSize(space.spare_bytes)} available`;
   if (boards.length === 1) return `The board is up · ${available}`;
   // Each picture is on all boards.
   const least = space.is_certain ? `${available} on the fullest, ${space.board}` : `${available} on ${space.board}`;
@@ -167,25 +169,25 @@ function summary() {
 }
 
 // One element for each thing that is wrong.
-function found() {
+function currentProblems() {
   const here = cluster?.boards.find((board) => board.is_here)?.name ?? 'The board';
-  if (trouble?.why === 'silent') {
+  if (lastFailure?.why === 'silent') {
     const advice = 'Check this device’s network, and the power of the boards. This page goes on by itself.';
-    return [problem([`${noConnection()}.`], advice, others())];
+    return [problem([`${noConnectionText()}.`], advice, otherBoardLinks())];
   }
-  const alerts = (cluster?.alerts ?? []).map(alertOf);
-  if (trouble?.why === 'away' && !lacksQuorum()) {
-    return [problem([name(here), ' cannot answer now.'], sentence(trouble.message), others()), ...alerts];
+  const alerts = (cluster?.alerts ?? []).map(alertParagraph);
+  if (lastFailure?.why === 'away' && !lacksQuorum()) {
+    return [problem([bdi(here), ' cannot answer now.'], sentence(lastFailure.message), otherBoardLinks()), ...alerts];
   }
   return alerts;
 }
 
 /** @param {Alert} alert */
-export function alertOf({ alert: condition, subject, severity, message, advice, since_ms: since }) {
+export function alertParagraph({ alert: condition, subject, severity, message, advice, since_ms: since }) {
   const when = since !== null && `Since ${shortTime(new Date(since))}.`;
   // A board's name keeps its spelling.
   const text = message.startsWith(subject) ? `${message}.` : sentence(message);
-  const paragraph = problem([name(text)], when, withCommands(advice));
+  const paragraph = problem([bdi(text)], when, withCommands(advice));
   Object.assign(paragraph.dataset, { alert: condition, severity, id: `${condition} ${severity} ${subject}` });
   return paragraph;
 }
@@ -199,19 +201,19 @@ const problem = (what, ...hints) =>
   el('p', {}, el('strong', {}, ...what), ...hints.flatMap((hint) => (hint ? [' ', hint] : [])));
 
 // Links to the same view at the other boards, which log the browser in there.
-export function others() {
+export function otherBoardLinks() {
   const known = (cluster?.boards ?? []).filter((board) => !board.is_here && board.address);
   // To a board that is cut off, all others seem down.
   const up = known.filter((board) => board.is_up);
   const links = (up.length ? up : known).map((board) =>
-    el('a', { href: elsewhere(board), class: 'elsewhere' }, 'Open ', name(board.name)),
+    el('a', { href: urlAtBoard(board), class: 'elsewhere' }, 'Open ', bdi(board.name)),
   );
   return links.length ? links : 'You can open another board instead.';
 }
 
 // The same view at another board; `null` if its address is unknown.
 /** @param {Board} board */
-export function elsewhere({ name: board, address }) {
+export function urlAtBoard({ name: board, address }) {
   if (!address || !cluster) return null;
   const here = cluster.boards.find((other) => other.is_here)?.name;
   const [, domain] = location.hostname.match(/^[^.]+(\.(?:local|lan|home\.arpa))$/) ?? [];

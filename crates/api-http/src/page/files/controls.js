@@ -1,7 +1,7 @@
 // The viewer's controls for moving: a strip of the neighbours, a slider for the day, steps, Play, and the speed.
 
-import { counted, el, isPlainClick, setText, toFile } from './dom.js';
-import { drags } from './gestures.js';
+import { counted, el, fileUrl, isPlainClick, setText } from './dom.js';
+import { onDrag } from './gestures.js';
 import { icon } from './items.js';
 import { NEIGHBOURS, strideAt } from './player.js';
 import { clock, clockWithSeconds } from './times.js';
@@ -32,7 +32,7 @@ export function controls(player, { step, toggle }) {
 
 // What the viewer has to say about pictures that it does not show.
 /** @param {Player} player */
-export function omissions({ speed, leftOut: { videos, pictures }, reel }) {
+export function omissionsText({ speed, leftOut: { videos, pictures }, reel }) {
   const leftOut = [videos && counted(videos, 'video'), pictures && `${counted(pictures, 'picture')} that cannot be shown`];
   const sentences = [
     strideAt(speed) > 1 && `This speed shows 1 picture in ${strideAt(speed)}.`,
@@ -48,7 +48,7 @@ function strip(player) {
   const cells = Array.from({ length: 2 * NEIGHBOURS + 1 }, () => el('span', {}, icon('video')));
   const root = el('div', { class: 'strip', 'aria-hidden': 'true' }, cells);
   let from = 0;
-  drags(root, {
+  onDrag(root, {
     begin() {
       from = player.at;
       player.drag(from, true);
@@ -83,7 +83,7 @@ function slider(player) {
     const fraction = (x - THUMB_PX / 2) / (track.clientWidth - THUMB_PX);
     player.drag(Math.round(fraction * (player.reel.files.length - 1)), false);
   }
-  drags(track, { begin: follow, move: follow, end: () => player.rest() });
+  onDrag(track, { begin: follow, move: follow, end: () => player.rest() });
   /** @param {StoredFile} file */
   const timeOf = ({ time }, write = clock) => (time ? write(new Date(time)) : '');
   function update() {
@@ -108,7 +108,7 @@ function stepLink(player, direction, step) {
   });
   function update() {
     const other = player.beside(direction);
-    if (other) root.href = toFile(other.key);
+    if (other) root.href = fileUrl(other.key);
     else root.removeAttribute('href');
   }
   return { root, update };

@@ -1,10 +1,10 @@
 // The pictures of one day, the last one first, below a row of hours that stays in view.
 
-import { read } from './calls.js';
+import { readWithRetry } from './calls.js';
 import { clockNotice } from './camera.js';
-import { el, lastPart, name, setContent, setText, toFolder } from './dom.js';
+import { baseName, bdi, el, folderUrl, setContent, setText } from './dom.js';
 import { hourRow, readHours } from './hours.js';
-import { entryRow, icon, taken } from './items.js';
+import { captureLabel, entryRow, icon } from './items.js';
 import { descending, grid, PagedList } from './list.js';
 import { listTools } from './select.js';
 import { dayOf, dayOfFile, dayTitle, endOfHour, hourName, hourOfFile, timeOn, UNKNOWN_DAY, withOffset } from './times.js';
@@ -13,18 +13,18 @@ import { dayOf, dayOfFile, dayTitle, endOfHour, hourName, hourOfFile, timeOn, UN
 /** @type {{ folder: string, day: string, found: Hours } | undefined} */
 let lastHours;
 
-/** @param {View} view @param {string} folder @param {URLSearchParams} asked @param {Go} go */
-export function day(view, folder, asked, go) {
-  const day = asked.get('day') ?? '';
+/** @param {View} view @param {string} folder @param {URLSearchParams} params @param {Go} go */
+export function dayView(view, folder, params, go) {
+  const day = params.get('day') ?? '';
   const hasTimes = day !== UNKNOWN_DAY;
   const whole = { since: withOffset(timeOn(day, 0)), until: withOffset(timeOn(day, 24)) };
-  const time = asked.get('until')?.match(/^([01]\d|2[0-3]):([0-5]\d)/);
+  const time = params.get('until')?.match(/^([01]\d|2[0-3]):([0-5]\d)/);
   const chosen = time ? Number(time[1]) : undefined;
   const until = time ? withOffset(timeOn(day, Number(time[1]), Number(time[2]) + 1)) : whole.until;
 
   const before = el('a', { rel: 'prev', class: 'beside', title: 'Day before' }, icon('left'));
   const after = el('a', { rel: 'next', class: 'beside', title: 'Day after' }, icon('right'));
-  const toHour = (/** @type {number} */ hour) => toFolder(folder, { day, until: endOfHour(hour) });
+  const toHour = (/** @type {number} */ hour) => folderUrl(folder, { day, until: endOfHour(hour) });
   const hours = hourRow(toHour, (hour) => {
     go(toHour(hour), { isBeside: true });
     const link = document.querySelector('.hours [aria-current=true]');
@@ -44,8 +44,8 @@ export function day(view, folder, asked, go) {
   const bar = el(
     'div',
     { class: 'bar' },
-    el('a', { href: toFolder(folder), class: 'beside', title: 'All days' }, icon('back')),
-    el('h1', { tabindex: '-1' }, el('small', {}, name(lastPart(folder))), ' ', title),
+    el('a', { href: folderUrl(folder), class: 'beside', title: 'All days' }, icon('back')),
+    el('h1', { tabindex: '-1' }, el('small', {}, bdi(baseName(folder))), ' ', title),
     el('nav', { 'aria-label': 'Other days' }, before, after),
     listTools(view, folder, whole),
   );
@@ -54,14 +54,14 @@ export function day(view, folder, asked, go) {
 
   function showTitle() {
     setText(title, dayTitle(day));
-    view.entitle(`${dayTitle(day)}, ${lastPart(folder)}`);
+    view.setTitle(`${dayTitle(day)}, ${baseName(folder)}`);
   }
   showTitle();
 
   /** @param {number | undefined} hour */
   function mark(hour) {
     hours.mark(hour);
-    play.href = toFolder(folder, { day, lapse: 'play', hour });
+    play.href = folderUrl(folder, { day, lapse: 'play', hour });
     playLabel.textContent = hour === undefined ? 'Play the day' : `Play from ${hourName(hour)}`;
   }
   mark(chosen);
@@ -81,7 +81,7 @@ export function day(view, folder, asked, go) {
   }
   /** @param {HTMLAnchorElement} link @param {StoredFile | null | undefined} file */
   function linkToDay(link, file) {
-    if (file) link.href = toFolder(folder, { day: dayOfFile(file) });
+    if (file) link.href = folderUrl(folder, { day: dayOfFile(file) });
     else link.removeAttribute('href');
   }
   if (lastHours?.folder === folder && lastHours.day === day) showHours(lastHours.found);
@@ -98,7 +98,7 @@ export function day(view, folder, asked, go) {
   async function readPage(from) {
     // The list works without the hours, which a board with an older version does not know.
     if (from === undefined) readHours(folder, day).then(showHours, () => showHours({ firsts: [], after: null }));
-    const found = await read('/-/day', { in: folder, since: whole.since, until, from });
+    const found = await readWithRetry('/-/day', { in: folder, since: whole.since, until, from });
     if (from === undefined) {
       linkToDay(before, found.before);
       const isCutOff = found.after && dayOfFile(found.after) === day && hourOfFile(found.after) === chosen;
@@ -111,7 +111,7 @@ export function day(view, folder, asked, go) {
       hasHeadings ||= hasTimes && found.next !== null;
     }
     const files = found.entries.filter((entry) => 'key' in entry);
-    const rows = files.map((file) => entryRow(file, grid(hasHeadings ? hourName(hourOfFile(file)) : ''), taken));
+    const rows = files.map((file) => entryRow(file, grid(hasHeadings ? hourName(hourOfFile(file)) : ''), captureLabel));
     return { rows, next: found.next };
   }
 }

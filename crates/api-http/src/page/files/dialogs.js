@@ -18,5 +18,5 @@ export function showDialog(title, body, buttons) {
 }
 
 /** @param {string} label */
-export const dismiss = (label, autofocus = false) =>
+export const dismissButton = (label, autofocus = false) =>
   el('button', { value: 'no', formnovalidate: true, autofocus }, label);

@@ -61,11 +61,11 @@ export const counted = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's
 
 // A name as somebody has typed it. Its direction of writing does not spread to what stands around it.
 /** @param {string} text */
-export const name = (text) => el('bdi', {}, text);
+export const bdi = (text) => el('bdi', {}, text);
 
 // The URL of a call or of a view on this page. Slashes stay readable.
 /** @param {string} path @param {Query} query */
-export function address(path, query = {}) {
+export function buildUrl(path, query = {}) {
   const pairs = Object.entries(query).flatMap(([key, values]) =>
     [values ?? []].flat().map((value) => `${key}=${encodeURIComponent(value).replaceAll('%2F', '/')}`),
   );
@@ -73,13 +73,13 @@ export function address(path, query = {}) {
 }
 
 /** @param {string} key */
-export const toFile = (key) => address('/', { file: key });
+export const fileUrl = (key) => buildUrl('/', { file: key });
 /** @param {string} folder @param {Query} more */
-export const toFolder = (folder, more = {}) => address('/', { folder, ...more });
+export const folderUrl = (folder, more = {}) => buildUrl('/', { folder, ...more });
 
 // Where the bytes of a file are. Browsers would change a URL with `..` in it.
 /** @param {string} key */
-export function raw(key) {
+export function rawUrl(key) {
   const isPlain = key.split('/').every((part) => part !== '.' && part !== '..');
   return '/' + (isPlain ? key.split('/').map(encodeURIComponent).join('/') : encodeURIComponent(key));
 }
@@ -89,22 +89,22 @@ export function raw(key) {
 export const sentence = (line) => `${line.slice(0, 1).toUpperCase()}${line.slice(1)}.`;
 
 /** @param {Error} error */
-export const problem = ({ message }) => el('p', { class: 'problem' }, sentence(message));
+export const errorParagraph = ({ message }) => el('p', { class: 'problem' }, sentence(message));
 
 // Other clicks on a link open a tab or a window.
 export const isPlainClick = (/** @type {Event} */ click) =>
   click instanceof MouseEvent && !(click.button || click.ctrlKey || click.metaKey || click.shiftKey || click.altKey);
 
 // Stands in for what is being read. During an outage, cluster.js puts the reason in place of the text.
-export const waiting = (text = '') => el('p', { class: 'waiting', 'data-waiting': text }, text);
+export const loadingNote = (text = '') => el('p', { class: 'waiting', 'data-waiting': text }, text);
 
 /** @param {string} key */
-export const parent = (key) => key.slice(0, key.lastIndexOf('/', key.length - 2) + 1);
+export const parentFolder = (key) => key.slice(0, key.lastIndexOf('/', key.length - 2) + 1);
 /** @param {string} key */
-export const lastPart = (key) => key.replace(/\/$/, '').split('/').pop() ?? '';
+export const baseName = (key) => key.replace(/\/$/, '').split('/').pop() ?? '';
 
 /** @param {number} bytes */
-export function size(bytes) {
+export function formatSize(bytes) {
   const units = ['bytes', 'kB', 'MB', 'GB', 'TB'];
   const step = bytes < 1000 ? 0 : Math.min(Math.floor(Math.log10(bytes) / 3), 4);
   const number = bytes / 1000 ** step;
@@ -113,7 +113,7 @@ export function size(bytes) {
 
 // The space of a disk, in the units of `rusty-kv status` and `df`, so that the figures can be compared.
 /** @param {number} bytes */
-export function diskSize(bytes) {
+export function formatDiskSize(bytes) {
   const step = Math.min(Math.max(Math.floor(Math.log2(bytes) / 10), 0), 4);
   return `${(bytes / 1024 ** step).toFixed(step && 1)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][step]}`;
 }

@@ -1,14 +1,14 @@
 // Loads the pictures that the viewer shows while it moves. However fast a finger is, only a few requests are open,
 // and memory is bounded. No request is cancelled for a newer one, because that would cost the board a TLS handshake.
 
-import { answered, inSight, pause, whyNot } from './calls.js';
+import { diagnoseUrl, nextSuccess, pause, untilVisible } from './calls.js';
 import { el } from './dom.js';
 import { isOutage } from './items.js';
 
 // Browsers open six connections, and the page's calls need some.
 const REQUESTS_MAX = 4;
 // 48 MB when decoded. Pictures that are wanted now stay even beyond this.
-const HELD_PIXELS_MAX = 12_000_000;
+const CACHE_PIXELS_MAX = 12_000_000;
 // Failures and tiny pictures count as this much, so that their number is bounded too.
 const FRAME_PIXELS_MIN = 60_000;
 // A board that loses power closes no connection, so a request would wait for ever. Each further attempt gets twice the
@@ -25,7 +25,7 @@ const pixels = ({ image }) => Math.max(image ? image.naturalWidth * image.natura
 
 export class Frames {
   /** @type {Map<string, Frame>} */
-  #held = new Map();
+  #cache = new Map();
   /** @type {Set<string>} */
   #loading = new Set();
   /** @type {string[]} */
@@ -39,21 +39,21 @@ export class Frames {
 
   /** @param {string} url */
   get(url) {
-    return this.#held.get(url);
+    return this.#cache.get(url);
   }
 
-  // Replaces all earlier wishes. The most urgent URL comes first.
+  // Replaces the list of URLs to load. The most urgent URL comes first.
   /** @param {string[]} urls */
   want(urls) {
     this.#wanted = urls;
     for (const url of urls) {
-      if (this.#loading.size < REQUESTS_MAX && !this.#held.has(url) && !this.#loading.has(url)) this.#load(url);
+      if (this.#loading.size < REQUESTS_MAX && !this.#cache.has(url) && !this.#loading.has(url)) this.#load(url);
     }
   }
 
   clear() {
     this.#wanted = [];
-    this.#held.clear();
+    this.#cache.clear();
   }
 
   /** @param {string} url */
@@ -62,8 +62,8 @@ export class Frames {
     let frame = await this.#request(url);
     // The node serves it now, so the connection may have broken.
     if (frame.failure && !frame.failure.why) frame = await this.#request(url);
-    if (frame.failure && isOutage(frame.failure)) await answered();
-    else if (this.#wanted.length) this.#held.set(url, frame);
+    if (frame.failure && isOutage(frame.failure)) await nextSuccess();
+    else if (this.#wanted.length) this.#cache.set(url, frame);
     this.#loading.delete(url);
     this.#evict();
     this.#onArrival();
@@ -73,19 +73,19 @@ export class Frames {
   /** @param {string} url @returns {Promise<Frame>} */
   async #request(url) {
     for (let timeoutMs = TIMEOUT_MS; ; timeoutMs = Math.min(2 * timeoutMs, TIMEOUT_MAX_MS)) {
-      const frame = await attempt(url, timeoutMs);
+      const frame = await loadImage(url, timeoutMs);
       if (frame) return frame;
-      await inSight();
+      await untilVisible();
       if (!this.#wanted.includes(url)) return { failure: { why: 'silent' } };
     }
   }
 
   #evict() {
-    let total = [...this.#held.values()].reduce((sum, frame) => sum + pixels(frame), 0);
-    for (const [url, frame] of this.#held) {
-      if (total <= HELD_PIXELS_MAX) break;
+    let total = [...this.#cache.values()].reduce((sum, frame) => sum + pixels(frame), 0);
+    for (const [url, frame] of this.#cache) {
+      if (total <= CACHE_PIXELS_MAX) break;
       if (this.#wanted.includes(url)) continue;
-      this.#held.delete(url);
+      this.#cache.delete(url);
       total -= pixels(frame);
     }
   }
@@ -93,7 +93,7 @@ export class Frames {
 
 // Resolves to null after the timeout.
 /** @type {(url: string, timeoutMs: number) => Promise<Frame | null>} */
-async function attempt(url, timeoutMs) {
+async function loadImage(url, timeoutMs) {
   const image = el('img', { src: url, alt: '' });
   const isDecoded = await new Promise((resolve) => {
     const timer = setTimeout(resolve, timeoutMs, null);
@@ -104,5 +104,5 @@ async function attempt(url, timeoutMs) {
     await pause(CANCEL_PAUSE_MS);
     return null;
   }
-  return isDecoded ? { image } : { failure: await whyNot(url, url.startsWith('/-/') ? 'GET' : 'HEAD') };
+  return isDecoded ? { image } : { failure: await diagnoseUrl(url, url.startsWith('/-/') ? 'GET' : 'HEAD') };
 }

@@ -8,29 +8,29 @@ const ZOOM_FACTOR = 2.5;
 // Follows one pointer from where it is pressed, also beyond the element. Positions are from the element's left edge.
 /** @type {(element: HTMLElement, on: { begin(x: number): void, move(x: number, distance: number): void,
  *   end(tapped: number | null): void }) => void} */
-export function drags(element, { begin, move, end }) {
+export function onDrag(element, { begin, move, end }) {
   /** @type {{ id: number, x: number, isTap: boolean } | null} */
-  let held = null;
+  let pointer = null;
   /** @param {PointerEvent} event */
   const position = ({ clientX }) => clientX - element.getBoundingClientRect().left;
   element.addEventListener('pointerdown', (event) => {
     if (!event.isPrimary || event.button) return;
     event.preventDefault();
     element.setPointerCapture(event.pointerId);
-    held = { id: event.pointerId, x: position(event), isTap: true };
-    begin(held.x);
+    pointer = { id: event.pointerId, x: position(event), isTap: true };
+    begin(pointer.x);
   });
   element.addEventListener('pointermove', (event) => {
-    if (held?.id !== event.pointerId) return;
+    if (pointer?.id !== event.pointerId) return;
     const x = position(event);
-    held.isTap &&= Math.abs(x - held.x) < TAP_MAX_PX;
-    move(x, x - held.x);
+    pointer.isTap &&= Math.abs(x - pointer.x) < TAP_MAX_PX;
+    move(x, x - pointer.x);
   });
   /** @param {PointerEvent} event */
   function release({ pointerId, type }) {
-    if (held?.id !== pointerId) return;
-    end(held.isTap && type === 'pointerup' ? held.x : null);
-    held = null;
+    if (pointer?.id !== pointerId) return;
+    end(pointer.isTap && type === 'pointerup' ? pointer.x : null);
+    pointer = null;
   }
   element.addEventListener('pointerup', release);
   element.addEventListener('pointercancel', release);
@@ -38,7 +38,7 @@ export function drags(element, { begin, move, end }) {
 
 // `step` gets 1 for a swipe to the left. In an enlarged picture, a finger pans instead.
 /** @param {HTMLElement} stage @param {(direction: number) => void} step */
-export function swipes(stage, step) {
+export function onSwipe(stage, step) {
   /** @type {Touch | null} */
   let begin = null;
   stage.addEventListener(

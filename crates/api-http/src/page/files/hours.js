@@ -1,6 +1,6 @@
 // The row of a day's hours, which a day's list and the viewer share.
 
-import { read } from './calls.js';
+import { readWithRetry } from './calls.js';
 import { el, isPlainClick } from './dom.js';
 import { dayOfFile, hourOfFile, timeOn, withOffset } from './times.js';
 
@@ -9,7 +9,7 @@ const HOURS = Array.from({ length: 24 }, (_, hour) => hour);
 /** @type {(folder: string, day: string) => Promise<Hours>} */
 export async function readHours(folder, day) {
   const at = [...HOURS, HOURS.length].map((hour) => withOffset(timeOn(day, hour)));
-  const found = await read('/-/hours', { in: folder, at });
+  const found = await readWithRetry('/-/hours', { in: folder, at });
   const files = found.filter((file) => file !== null).filter((file) => dayOfFile(file) === day);
   const firsts = HOURS.map((hour) => files.find((file) => hourOfFile(file) === hour));
   return { firsts, after: found.at(-1) ?? null };

@@ -1,10 +1,10 @@
 // Files in lists: small pictures, and what stands in for them.
 
-import { answered, inSight, pause, whyNot } from './calls.js';
-import { address, el, lastPart, name, raw, size, toFile, toFolder } from './dom.js';
-import { ahead, clock, clockWithSeconds } from './times.js';
+import { diagnoseUrl, nextSuccess, pause, untilVisible } from './calls.js';
+import { baseName, bdi, buildUrl, el, fileUrl, folderUrl, formatSize, rawUrl } from './dom.js';
+import { clock, clockWithSeconds, utcOffsetMinutes } from './times.js';
 
-const AGAIN_MS = 3_000;
+const RETRY_MS = 3_000;
 // A picture without a thumbnail is its own tile up to this size, which is enough for the HEIC files of phones.
 const ORIGINAL_MAX_BYTES = 5_000_000;
 // The node's sizes above that of a tile. With these in the URL, the browser's cache survives a resized window.
@@ -28,12 +28,12 @@ export const formatOf = (/** @type {{ key: string }} */ { key }) => key.match(/\
 /** @param {StoredFile | TrashEntry} file */
 export const thumbnailUrl = (file) =>
   'id' in file
-    ? address('/-/trash-thumbnail', { bucket: file.bucket, id: file.id })
-    : address('/-/thumbnail', { key: file.key, revision: file.revision });
+    ? buildUrl('/-/trash-thumbnail', { bucket: file.bucket, id: file.id })
+    : buildUrl('/-/thumbnail', { key: file.key, revision: file.revision });
 // The picture with a longer side of about this many device pixels. The node rounds that up to one of its sizes.
 /** @param {StoredFile} file @param {number} pixels */
 export function scaledUrl({ key, revision }, pixels) {
-  return address('/-/thumbnail', { key, revision, size: SIDES_PX.find((side) => side >= pixels) ?? Math.max(...SIDES_PX) });
+  return buildUrl('/-/thumbnail', { key, revision, size: SIDES_PX.find((side) => side >= pixels) ?? Math.max(...SIDES_PX) });
 }
 // The longer side of a picture of 4:3 that fills the window, in device pixels.
 export const windowSide = () => Math.min(innerWidth, (innerHeight * 4) / 3) * devicePixelRatio;
@@ -50,10 +50,10 @@ const decodable = new Map();
 function canDecode(file) {
   const format = formatOf(file);
   const failed = async () => {
-    if ((await whyNot(raw(file.key), 'HEAD')).why) decodable.delete(format);
+    if ((await diagnoseUrl(rawUrl(file.key), 'HEAD')).why) decodable.delete(format);
     return false;
   };
-  const result = decodable.get(format) ?? el('img', { src: raw(file.key) }).decode().then(() => true, failed);
+  const result = decodable.get(format) ?? el('img', { src: rawUrl(file.key) }).decode().then(() => true, failed);
   decodable.set(format, result);
   return result;
 }
@@ -67,35 +67,35 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
     return box;
   }
   /** @param {string} which @param {string} reason */
-  const sign = (which, reason) => box.replaceChildren(icon(which), el('span', { class: 'reason' }, reason));
+  const showPlaceholder = (which, reason) => box.replaceChildren(icon(which), el('span', { class: 'reason' }, reason));
   const image = el('img', { alt, loading: 'lazy', decoding: 'async', src: thumbnailUrl(file) });
   image.addEventListener('error', async () => {
     const { src } = image;
     image.removeAttribute('src');
-    const failure = await whyNot(src);
+    const failure = await diagnoseUrl(src);
     const { why } = failure;
     if (why === 'gone' && 'id' in file) {
-      sign('picture', 'No preview');
+      showPlaceholder('picture', 'No preview');
     } else if (why === 'gone' || why === 'changed') {
-      sign('broken', why === 'gone' ? 'Deleted' : 'Replaced');
+      showPlaceholder('broken', why === 'gone' ? 'Deleted' : 'Replaced');
     } else if (isDamaged(failure)) {
-      sign('broken', 'Damaged');
+      showPlaceholder('broken', 'Damaged');
       onBroken();
     } else if (why === 'picture') {
-      sign('picture', formatOf(file) || 'No preview');
+      showPlaceholder('picture', formatOf(file) || 'No preview');
       // The key of an entry of the trash has other contents now, or none.
       if ('id' in file || file.size > ORIGINAL_MAX_BYTES || !(await canDecode(file))) return onBroken();
-      const original = el('img', { alt, loading: 'lazy', decoding: 'async', src: raw(file.key) });
-      original.addEventListener('error', () => sign('picture', 'No preview'));
+      const original = el('img', { alt, loading: 'lazy', decoding: 'async', src: rawUrl(file.key) });
+      original.addEventListener('error', () => showPlaceholder('picture', 'No preview'));
       box.replaceChildren(original);
     } else {
-      if (why === 'silent') await answered();
-      await pause(AGAIN_MS);
-      await inSight();
+      if (why === 'silent') await nextSuccess();
+      await pause(RETRY_MS);
+      await untilVisible();
       image.src = src;
     }
   });
-  image.addEventListener('load', () => fit(box.closest('ul:not(.albums)'), image));
+  image.addEventListener('load', () => setTileRatio(box.closest('ul:not(.albums)'), image));
   box.append(image);
   return box;
 }
@@ -103,24 +103,26 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
 // No picture is cropped, because cameras print the date in a corner. So that there are no bars either, the tiles of a
 // list take the shape of the first picture that arrives, if that is a wide one.
 /** @param {HTMLElement | null} list @param {HTMLImageElement} image */
-function fit(list, { naturalWidth, naturalHeight }) {
+function setTileRatio(list, { naturalWidth, naturalHeight }) {
   const ratio = Math.min(Math.max(naturalWidth / naturalHeight, 4 / 3), 16 / 9);
   if (list && !list.style.getPropertyValue('--ratio')) list.style.setProperty('--ratio', String(ratio));
 }
 
 // What stands below a picture of a day. People have chosen the names that have no timestamp.
 /** @param {StoredFile} file */
-export function taken(file) {
-  if (!file.time) return name(lastPart(file.key));
+export function captureLabel(file) {
+  if (!file.time) return bdi(baseName(file.key));
   const date = new Date(file.time);
-  return file.is_dated ? clockWithSeconds(date) : [name(lastPart(file.key)), el('small', {}, clock(date))];
+  return file.is_dated ? clockWithSeconds(date) : [bdi(baseName(file.key)), el('small', {}, clock(date))];
 }
 
 // An entry of a list. `label`: what stands below a file; otherwise its name and size.
 /** @param {Entry} entry @param {Group} group @param {(file: StoredFile) => Child} [label] @returns {Row} */
 export function entryRow(entry, group, label) {
   const render = () => item(entry, label);
-  return 'key' in entry ? { id: entry.key, version: `${entry.revision} ${ahead()}`, group, render } : { id: entry.folder, version: 0, group, render };
+  return 'key' in entry
+    ? { id: entry.key, version: `${entry.revision} ${utcOffsetMinutes()}`, group, render }
+    : { id: entry.folder, version: 0, group, render };
 }
 
 /** @param {Entry} entry @param {(file: StoredFile) => Child} [label] */
@@ -131,16 +133,16 @@ function item(entry, label) {
       {},
       el(
         'a',
-        { href: toFolder(entry.folder) },
+        { href: folderUrl(entry.folder) },
         el('span', { class: 'thumbnail' }, icon('folder')),
-        el('span', { class: 'label' }, name(lastPart(entry.folder))),
+        el('span', { class: 'label' }, bdi(baseName(entry.folder))),
       ),
     );
   }
-  const below = label?.(entry) ?? [name(lastPart(entry.key)), el('small', {}, size(entry.size))];
+  const below = label?.(entry) ?? [bdi(baseName(entry.key)), el('small', {}, formatSize(entry.size))];
   return el(
     'li',
     { 'data-key': entry.key, 'data-revision': entry.revision },
-    el('a', { href: toFile(entry.key) }, thumbnail(entry), el('span', { class: 'label' }, below)),
+    el('a', { href: fileUrl(entry.key) }, thumbnail(entry), el('span', { class: 'label' }, below)),
   );
 }

@@ -1,8 +1,8 @@
 // A list that is read page by page, and catches up with the node in place. What the user is looking at stays where it
 // is on the screen, and a selected row stays as it was selected, also if its file has been replaced or deleted.
 
-import { refusal } from './calls.js';
-import { el, itemOf, problem, setChildren, setContent, waiting } from './dom.js';
+import { toApiError } from './calls.js';
+import { el, errorParagraph, itemOf, loadingNote, setChildren, setContent } from './dom.js';
 
 // A poll checks this many of the rows. The others are checked when the view comes back into sight.
 const POLLED_ROWS_MAX = 180;
@@ -65,7 +65,7 @@ export class PagedList {
 
   #loadMore() {
     if (this.#isReading || this.#next === null) return;
-    this.#note.replaceChildren(waiting());
+    this.#note.replaceChildren(loadingNote());
     this.#exclusively(async () => {
       const page = await this.#source.read(this.#next);
       this.#show([...this.#presentRows(), ...page.rows], page.next);
@@ -82,9 +82,9 @@ export class PagedList {
       // The observer says at once whether the button is still near.
       this.#observer.observe(this.#button);
     } catch (error) {
-      const refused = refusal(error);
+      const refused = toApiError(error);
       if (refused.why === 'gone' || refused.why === 'forbidden') this.#show([], null);
-      this.#note.replaceChildren(problem(refused));
+      this.#note.replaceChildren(errorParagraph(refused));
     }
     this.#isReading = false;
     if (this.#isCatchUpDue) this.refresh();

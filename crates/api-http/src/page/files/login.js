@@ -1,35 +1,35 @@
 // Logging in, by an access key or by a link.
 
-import { call, logIn, password, refusal } from './calls.js';
+import { basicAuthorization, call, logIn, toApiError } from './calls.js';
 import { trustSteps } from './certificate.js';
 import { el, find, sentence } from './dom.js';
 
-const BEGIN = '#pass=';
+const PASS_PREFIX = '#pass=';
 /** @param {string} text */
 const code = (text) => el('code', {}, text);
-const isOpen = () =>
+const isUnencrypted = () =>
   location.protocol === 'http:' && !/^(localhost|127\..*|\[::1\])$/.test(location.hostname);
-const encrypted = () => `https://${location.host}${location.pathname}${location.search}${location.hash}`;
+const httpsUrl = () => `https://${location.host}${location.pathname}${location.search}${location.hash}`;
 
 // Logs in if the URL has a pass. It stays in the URL until it was used.
-export async function byLink() {
-  if (!location.hash.startsWith(BEGIN)) return;
+export async function logInByLink() {
+  if (!location.hash.startsWith(PASS_PREFIX)) return;
   // What others could read is sent only where that is allowed.
-  const refused = isOpen() ? await call('GET', '/-/state').then(() => null, refusal) : null;
+  const refused = isUnencrypted() ? await call('GET', '/-/state').then(() => null, toApiError) : null;
   if (refused?.why === 'https') return;
-  await logIn(`Bearer ${location.hash.slice(BEGIN.length)}`).catch(() => {});
-  forget();
+  await logIn(`Bearer ${location.hash.slice(PASS_PREFIX.length)}`).catch(() => {});
+  removePassFromUrl();
 }
 
-const forget = () => history.replaceState(history.state, '', location.pathname + location.search);
+const removePassFromUrl = () => history.replaceState(history.state, '', location.pathname + location.search);
 
 // What is shown instead of pictures. It goes away by itself once somebody is logged in.
-/** @param {import('./calls.js').Refused} refused */
-export function login({ why, message }) {
-  return why === 'https' ? toHttps() : form(why === 'ended' ? sentence(message) : '');
+/** @param {import('./calls.js').ApiError} refused */
+export function loginView({ why, message }) {
+  return why === 'https' ? httpsPrompt() : form(why === 'ended' ? sentence(message) : '');
 }
 
-function toHttps() {
+function httpsPrompt() {
   return el(
     'section',
     { class: 'login', 'aria-labelledby': 'title' },
@@ -40,7 +40,7 @@ function toHttps() {
       'This connection is not encrypted, so others in your network could read what you log in with.',
     ),
     trustSteps(),
-    el('p', {}, el('a', { href: encrypted(), class: 'button main' }, 'Open the encrypted page')),
+    el('p', {}, el('a', { href: httpsUrl(), class: 'button main' }, 'Open the encrypted page')),
   );
 }
 
@@ -62,8 +62,8 @@ function form(line) {
     const [id, secret] = ['id', 'secret'].map((name) => find(HTMLInputElement, `.login [name=${name}]`));
     problem.textContent = '';
     button.setAttribute('aria-busy', 'true');
-    await logIn(password(id.value.trim(), secret.value.trim())).catch((error) => {
-      const { why, message } = refusal(error);
+    await logIn(basicAuthorization(id.value.trim(), secret.value.trim())).catch((error) => {
+      const { why, message } = toApiError(error);
       const reason = why === 'login' ? 'the id or the secret is wrong' : message;
       problem.textContent = `Not logged in: ${reason}.`;
       secret.select();
@@ -75,16 +75,16 @@ function form(line) {
     { class: 'login', 'aria-labelledby': 'title' },
     el('h1', { id: 'title', tabindex: '-1' }, 'Log in'),
     el('p', {}, 'On a board, ', code('sudo rusty-kv page'), ' prints a link that logs you in.'),
-    isOpen() && trustSteps(),
+    isUnencrypted() && trustSteps(),
     el('h2', {}, 'Or use an access key'),
-    isOpen() &&
+    isUnencrypted() &&
       el(
         'p',
         {},
         'This connection is not encrypted. Use only an access key that was made for it with ',
         code('--allow-http'),
         ', or ',
-        el('a', { href: encrypted() }, 'continue with HTTPS'),
+        el('a', { href: httpsUrl() }, 'continue with HTTPS'),
         '.',
       ),
     el(

@@ -11,20 +11,20 @@
 // Every view catches up when it comes back into sight, and polls while it shows the present.
 
 import { call, events } from './calls.js';
-import { days } from './camera.js';
+import { daysView } from './camera.js';
 import * as cluster from './cluster.js';
-import { day } from './day.js';
+import { dayView } from './day.js';
 import { el, find, isPlainClick, itemOf, updateLiveTexts } from './dom.js';
-import { folder } from './folder.js';
-import { byLink, login } from './login.js';
-import { overview } from './overview.js';
-import { kept, start } from './start.js';
+import { folderView } from './folder.js';
+import { logInByLink, loginView } from './login.js';
+import { clusterView } from './overview.js';
+import { keptView, startView } from './start.js';
 import { midnight } from './times.js';
-import { trash } from './trash.js';
+import { trashView } from './trash.js';
 import './upload.js';
-import { viewer } from './viewer.js';
+import { openViewer } from './viewer.js';
 
-const KEPT_VIEWS = 10;
+const CACHED_VIEWS_MAX = 10;
 const REFRESH_MS = 15_000;
 const content = find(HTMLElement, '#content');
 /** @type {Map<number, View>} */
@@ -38,11 +38,11 @@ function show({ isBack = false, isFirst = false } = {}) {
   if (current) leave(current);
   const id = history.state?.id ?? 0;
   const before = isBack ? views.get(id) : null;
-  current = before?.address === location.search ? before : open();
+  current = before?.address === location.search ? before : createView();
   current.reached = reached;
   views.delete(id);
   views.set(id, current);
-  if (views.size > KEPT_VIEWS) views.delete([...views.keys()][0]);
+  if (views.size > CACHED_VIEWS_MAX) views.delete([...views.keys()][0]);
   const form = content.querySelector('.login');
   content.replaceChildren(form ?? '', current.root);
   for (const [image, source] of current.stopped) image.src = source;
@@ -80,34 +80,34 @@ function leave(view) {
   for (const image of loading) image.removeAttribute('src');
 }
 
-function open() {
-  const asked = new URLSearchParams(location.search);
+function createView() {
+  const params = new URLSearchParams(location.search);
   const root = el('div', { class: 'view' });
   /** @param {string} title */
-  const entitle = (title) => {
+  const setTitle = (title) => {
     view.title = `${title} – rusty-kv`;
     if (view === current) document.title = view.title;
   };
   /** @param {string} address */
-  const readdress = (address) => {
+  const setUrl = (address) => {
     if (view !== current || view.address !== location.search) return;
     history.replaceState(history.state, '', address);
     view.address = location.search;
   };
   /** @type {View} */
-  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [], entitle, readdress };
-  const key = asked.get('file');
-  const name = asked.get('folder');
-  const isDay = !Number.isNaN(midnight(asked.get('day') ?? '').getTime());
-  if (key !== null) viewer(view, asked, { go, forget, originWith });
-  else if (asked.has('cluster')) overview(view);
-  else if (asked.has('trash')) trash(view, asked.get('trash') ?? '');
-  else if (name === null) start(view);
-  else if (name === 'kept/' && !asked.has('order')) kept(view);
-  else if (asked.has('lapse') && isDay) viewer(view, asked, { go, forget, originWith });
-  else if (isDay) day(view, name, asked, go);
-  else if (asked.has('order') || !name) folder(view, name, asked.get('order'));
-  else days(view, name);
+  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [], setTitle, setUrl };
+  const key = params.get('file');
+  const name = params.get('folder');
+  const isDay = !Number.isNaN(midnight(params.get('day') ?? '').getTime());
+  if (key !== null) openViewer(view, params, { go, forget, originWith });
+  else if (params.has('cluster')) clusterView(view);
+  else if (params.has('trash')) trashView(view, params.get('trash') ?? '');
+  else if (name === null) startView(view);
+  else if (name === 'kept/' && !params.has('order')) keptView(view);
+  else if (params.has('lapse') && isDay) openViewer(view, params, { go, forget, originWith });
+  else if (isDay) dayView(view, name, params, go);
+  else if (params.has('order') || !name) folderView(view, name, params.get('order'));
+  else daysView(view, name);
   return view;
 }
 
@@ -164,14 +164,14 @@ addEventListener('scroll', () => current?.scrolled?.(), { passive: true });
 
 addEventListener('popstate', async () => {
   // Somebody has opened a link that logs in where the page was open already.
-  await byLink();
+  await logInByLink();
   show({ isBack: true });
 });
 
 events.addEventListener('refused', ({ detail }) => {
   if (!['login', 'ended', 'https'].includes(detail.why ?? '') || content.querySelector('.login')) return;
   document.body.classList.add('logged-out');
-  content.prepend(login(detail));
+  content.prepend(loginView(detail));
   find(HTMLElement, '.login input, .login a', content).focus();
 });
 events.addEventListener('login', () => {
@@ -190,6 +190,6 @@ find(HTMLElement, '#leave').addEventListener('click', async () => {
 document.addEventListener('visibilitychange', () => refresh(true));
 setInterval(() => refresh(false), REFRESH_MS);
 history.scrollRestoration = 'manual';
-await byLink();
-cluster.watch();
+await logInByLink();
+cluster.startPolling();
 show({ isFirst: true });

@@ -4,24 +4,25 @@
 import { boardCard } from './boards.js';
 import { bucketList } from './buckets.js';
 import { events } from './calls.js';
-import { alertOf, cluster, lacksQuorum, lookNow, noConnection, others, received, trouble } from './cluster.js';
-import { el, name, sentence } from './dom.js';
-import { age, full, span } from './times.js';
+import { alertParagraph, cluster, lacksQuorum, lastFailure, noConnectionText, otherBoardLinks, pollNow, receivedAt } from './cluster.js';
+import { bdi, el, sentence } from './dom.js';
+import { formatDuration, fullDateTime, timeAgo } from './times.js';
 
 let update = () => {};
 events.addEventListener('state', () => update());
 
 /** @param {View} view */
-export function overview(view) {
-  const [verdict, facts] = [el('div', { role: 'status' }), el('div', { class: 'facts' })];
+export function clusterView(view) {
+  const verdict = el('div', { role: 'status' });
+  const facts = el('div', { class: 'facts' });
   view.root.classList.add('overview');
   view.root.append(el('h1', { tabindex: '-1' }, 'Cluster'), verdict, facts);
-  view.entitle('Cluster');
+  view.setTitle('Cluster');
   const buckets = bucketList(() => view.root.isConnected, render);
   let couldRead = false;
 
   function render() {
-    const canRead = !!cluster?.details && !trouble && !lacksQuorum();
+    const canRead = !!cluster?.details && !lastFailure && !lacksQuorum();
     if (canRead && !couldRead) buckets.load();
     couldRead = canRead;
     patch(verdict, [verdictOf()]);
@@ -31,7 +32,7 @@ export function overview(view) {
   const resume = () => {
     update = () => view.root.isConnected && render();
     render();
-    lookNow();
+    pollNow();
   };
   view.refresh = (isReturn) => {
     if (couldRead) buckets.load(isReturn);
@@ -40,10 +41,10 @@ export function overview(view) {
   resume();
 }
 
-const isSilent = () => trouble?.why === 'silent';
+const isSilent = () => lastFailure?.why === 'silent';
 /** @param {Board[]} boards */
 const names = (boards) =>
-  boards.flatMap((board, at) => [at ? (at + 1 < boards.length ? ', ' : ' and ') : '', name(board.name)]);
+  boards.flatMap((board, at) => [at ? (at + 1 < boards.length ? ', ' : ' and ') : '', bdi(board.name)]);
 
 /** @type {(cluster: ClusterState) => BoardDetails[]} */
 const boards = (cluster) =>
@@ -58,12 +59,12 @@ function verdictOf() {
   /** @param {'ok' | 'warning' | 'critical'} level @param {Child} title @param {...Child} more */
   const box = (level, title, ...more) =>
     el('div', { class: 'verdict', 'data-level': level }, el('strong', {}, title), el('p', {}, ...more));
-  const here = name(cluster?.boards.find((board) => board.is_here)?.name ?? 'The board');
+  const here = bdi(cluster?.boards.find((board) => board.is_here)?.name ?? 'The board');
   if (isSilent()) {
     const asOf = cluster && 'Below is the last known state. ';
-    return box('critical', noConnection(), asOf, el('span', { class: 'links' }, others()));
+    return box('critical', noConnectionText(), asOf, el('span', { class: 'links' }, otherBoardLinks()));
   }
-  if (!cluster && trouble) return box('critical', [here, ' cannot answer now'], sentence(trouble.message));
+  if (!cluster && lastFailure) return box('critical', [here, ' cannot answer now'], sentence(lastFailure.message));
   if (!cluster) return el('p', { class: 'waiting' }, 'Asking the boards');
   const all = boards(cluster);
   const missing = all.filter((board) => board.state !== 'up');
@@ -85,7 +86,7 @@ function verdictOf() {
   const title = all.length === 1 ? 'The board is up' : `All ${all.length} boards are up`;
   if (count) return box(level, title, count === 1 ? 'There is an alert.' : `There are ${count} alerts.`);
   const unchecked = cluster.details?.unchecked ?? [];
-  return box(level, title, unchecked.length ? name(`Not checked: ${unchecked.join('; ')}.`) : 'No alerts.');
+  return box(level, title, unchecked.length ? bdi(`Not checked: ${unchecked.join('; ')}.`) : 'No alerts.');
 }
 
 /** @param {ClusterState} cluster @param {ReturnType<typeof bucketList>} buckets */
@@ -98,7 +99,7 @@ function sections(cluster, buckets) {
   // A board's card has the alert that it is down.
   const alerts = cluster.alerts.filter((alert) => !all.some((board) => outageOf(board) === alert));
   const shown = [
-    Object.assign(section('alerts', 'Alerts', alerts.map(alertOf)), { hidden: !alerts.length }),
+    Object.assign(section('alerts', 'Alerts', alerts.map(alertParagraph)), { hidden: !alerts.length }),
     section('boards', 'Boards', el('ul', { role: 'list' }, cards)),
   ];
   if (!details) return shown;
@@ -114,7 +115,7 @@ function sections(cluster, buckets) {
 function mirror({ name: title, is_running: isRunning, behind_s: seconds, missed }) {
   const facts = [
     isRunning ? '' : 'not running',
-    seconds ? `at most ${span(seconds)} behind` : 'up to date',
+    seconds ? `at most ${formatDuration(seconds)} behind` : 'up to date',
     missed ? `files deleted before they were sent: ${missed}` : '',
   ];
   return el('p', isRunning ? {} : { class: 'problem' }, `${title}: ${facts.filter(Boolean).join(', ')}`);
@@ -123,8 +124,8 @@ function mirror({ name: title, is_running: isRunning, behind_s: seconds, missed 
 /** @param {Details} details */
 function backup({ backup_age_s: seconds }) {
   if (seconds !== null) {
-    const date = new Date(received.getTime() - seconds * 1000);
-    return el('p', {}, el('time', { title: full(date) }, age(date)));
+    const date = new Date(receivedAt.getTime() - seconds * 1000);
+    return el('p', {}, el('time', { title: fullDateTime(date) }, timeAgo(date)));
   }
   if (lacksQuorum()) return el('p', { class: 'note' }, 'Unknown without a quorum.');
   return el('p', {}, 'No backup yet. Make one with ', el('code', {}, 'rusty-kv backup DIR'), '.');

@@ -159,9 +159,9 @@ interface View {
   focus: HTMLElement | null;
   /** Images that were still loading when the view was left, with their URLs. */
   stopped: [HTMLImageElement, string][];
-  entitle(title: string): void;
+  setTitle(title: string): void;
   /** Changes the URL of the view, without a step in the history. */
-  readdress(address: string): void;
+  setUrl(address: string): void;
   scrolled?(): void;
   keys?: Record<string, (() => void) | undefined>;
   /** Catches up with the node. `isReturn`: it has been out of sight, so anything may have changed. */
@@ -200,11 +200,11 @@ interface PlayerOwner {
   ranOut(): void;
 }
 /** Restores an entry of the trash, and resolves to why not. */
-type Restorer = () => Promise<import('./calls.js').Refused | null>;
+type Restorer = () => Promise<import('./calls.js').ApiError | null>;
 
 /** A camera or an album on the start page. */
 type Tile = { folder: string; title: string; newest?: StoredFile; camera?: string; wrong_clock?: Timed };
-type Survey = { cameras: Tile[]; albums: Tile[]; deleting: string[]; isIndexing: boolean };
+type AlbumIndex = { cameras: Tile[]; albums: Tile[]; deleting: string[]; isIndexing: boolean };
 
 interface UploadJob {
   file: File;
@@ -219,7 +219,7 @@ interface UploadJob {
 /** The `detail` of each event between the page's modules. */
 interface EventDetails {
   answered: null;
-  refused: import('./calls.js').Refused;
+  refused: import('./calls.js').ApiError;
   login: null;
   /** The key of a file that was deleted or moved. */
   removed: string;

@@ -5,7 +5,7 @@
 //   dragging   tiles follow a finger, and the nearest one stands in for one that has not arrived
 //   playing    each picture is painted in turn, however long it takes to arrive; what is left out is counted
 
-import { raw } from './dom.js';
+import { rawUrl } from './dom.js';
 import { Frames } from './frames.js';
 import { isDamaged, scaledUrl, thumbnail, thumbnailUrl, windowSide } from './items.js';
 import { dayOfFile } from './times.js';
@@ -44,7 +44,7 @@ export class Player {
   // The position of the file that the time lapse is waiting for, or showing.
   #due = 0;
   // Grows with each change of the mode, which ends a running time lapse.
-  #turn = 0;
+  #generation = 0;
   #wake = () => {};
 
   /** @param {HTMLElement} stage @param {PlayerOwner} owner */
@@ -120,19 +120,19 @@ export class Player {
 
   async play(from = this.at) {
     if (this.mode !== 'playing') this.leftOut = { videos: 0, pictures: 0 };
-    const turn = this.#enter('playing');
+    const generation = this.#enter('playing');
     this.#owner.changed();
     for (this.#due = from; ; ) {
       const begun = performance.now();
-      const image = await this.#arrival(turn);
-      if (turn !== this.#turn) return;
+      const image = await this.#waitForDueImage(generation);
+      if (generation !== this.#generation) return;
       // The title and the buttons stay with the picture that is shown, while files after it are left out.
       if (image || this.#due === this.reel.files.length - 1) this.at = this.#due;
       if (image) this.#stage.replaceChildren(image);
       else this.leftOut[isPicture(this.reel.files[this.#due]) ? 'pictures' : 'videos']++;
       this.#owner.changed();
-      if (image) await painted(begun + (1_000 * strideAt(this.speed)) / this.speed);
-      if (turn !== this.#turn) return;
+      if (image) await afterPaint(begun + (1_000 * strideAt(this.speed)) / this.speed);
+      if (generation !== this.#generation) return;
       const last = this.reel.files.length - 1;
       if (this.#due === last) return this.isAtEndOfDay ? this.rest() : this.#owner.ranOut();
       this.#due = Math.min(this.#due + strideAt(this.speed), last);
@@ -154,7 +154,7 @@ export class Player {
     this.mode = mode;
     clearTimeout(this.#timer);
     this.#wake();
-    return ++this.#turn;
+    return ++this.#generation;
   }
 
   /** @param {Player['mode']} mode @param {number} index */
@@ -206,13 +206,13 @@ export class Player {
     const side = this.isZoomed ? SIDE_MAX_PX : Math.min(windowSide(), SIDE_MAX_PX);
     const scaled = isSharp ? scaledUrl(file, side) : thumbnailUrl(file);
     const failure = this.frames.get(scaled)?.failure;
-    return failure?.why === 'picture' && !isDamaged(failure) ? [raw(file.key), scaled] : [scaled];
+    return failure?.why === 'picture' && !isDamaged(failure) ? [rawUrl(file.key), scaled] : [scaled];
   }
 
   // Resolves to the picture that is due, or to nothing if it cannot be played.
-  /** @param {number} turn */
-  async #arrival(turn) {
-    while (turn === this.#turn && isPicture(this.reel.files[this.#due])) {
+  /** @param {number} generation */
+  async #waitForDueImage(generation) {
+    while (generation === this.#generation && isPicture(this.reel.files[this.#due])) {
       const { files } = this.reel;
       const index = this.#due;
       const coming = Array.from({ length: AHEAD_FILES }, (_, ahead) => files[index + ahead * strideAt(this.speed)]);
@@ -229,7 +229,7 @@ export class Player {
 
 // Resolves at this time, but only after the browser has painted. A hidden tab paints nothing, and so plays nothing.
 /** @param {number} timeMs */
-const painted = (timeMs) =>
+const afterPaint = (timeMs) =>
   new Promise((resolve) => {
     requestAnimationFrame(() => setTimeout(resolve, timeMs - performance.now()));
   });

@@ -1,6 +1,6 @@
 // A reel is the list through which the viewer moves without asking the node: a day, or an hour of a very full day.
 
-import { read } from './calls.js';
+import { readWithRetry } from './calls.js';
 import { dayOfFile, hourOfFile, timeOn, withOffset } from './times.js';
 
 const PAGE_FILES = 500;
@@ -17,7 +17,7 @@ async function readReel(folder, span, isWanted) {
   /** @type {Next | undefined} */
   let from;
   while (files.length < REEL_FILES_MAX && isWanted()) {
-    const found = await read('/-/day', { in: folder, since, until, from, most: PAGE_FILES });
+    const found = await readWithRetry('/-/day', { in: folder, since, until, from, most: PAGE_FILES });
     files.push(...found.entries.filter((entry) => 'key' in entry));
     from = found.next;
     if (from === null) return { files: files.reverse(), before: found.before ?? null, after: found.after ?? null, until: span[1] };
@@ -38,7 +38,7 @@ export async function openingReel(folder, file) {
 
 // The reel with the files that have arrived after its last one. If they are too many, they only become its neighbours.
 /** @param {string} folder @param {Reel} reel */
-export async function extended(folder, reel) {
+export async function withNewFiles(folder, reel) {
   const rest = reel.until && (await readReel(folder, [dateOf(reel.files[reel.files.length - 1]), reel.until], () => true));
   if (!rest) return null;
   const known = new Set(reel.files.map(({ key }) => key));
@@ -48,7 +48,7 @@ export async function extended(folder, reel) {
 
 // The reel with this version of a file, which stays in the viewer although it may be replaced or deleted.
 /** @param {Reel} reel @param {StoredFile} shown @returns {Reel} */
-export function including(reel, shown) {
+export function withFile(reel, shown) {
   if (reel.files.some(({ key, revision }) => key === shown.key && revision === shown.revision)) return reel;
   const files = reel.files.filter(({ key }) => key !== shown.key);
   files.splice(files.filter((file) => dateOf(file) <= dateOf(shown)).length, 0, shown);

@@ -1,8 +1,8 @@
 // Restores several entries of the trash: those that are selected, or a folder.
 
-import { call, refusal } from './calls.js';
-import { dismiss, showDialog } from './dialogs.js';
-import { counted, el, parent } from './dom.js';
+import { call, toApiError } from './calls.js';
+import { dismissButton, showDialog } from './dialogs.js';
+import { counted, el, parentFolder } from './dom.js';
 
 // One call restores up to 64 files.
 const FOLDER_CALL_TIMEOUT_MS = 60_000;
@@ -63,13 +63,13 @@ export function selectionBar(list, restorers) {
 /** @param {string} folder @param {string} warning */
 export async function restoreFolder(folder, warning) {
   const choice = el('select');
-  for (let above = folder; above.length > 1; above = parent(above)) choice.append(el('option', { value: above }, above));
+  for (let above = folder; above.length > 1; above = parentFolder(above)) choice.append(el('option', { value: above }, above));
   const note = 'Each file in it and in its folders gets back what it lost last, also if the list does not show it yet. Nothing is replaced.';
-  const buttons = [el('button', { value: 'yes', class: 'main' }, 'Restore'), dismiss('Cancel')];
+  const buttons = [el('button', { value: 'yes', class: 'main' }, 'Restore'), dismissButton('Cancel')];
   if (!(await showDialog('Restore a folder', [el('label', {}, 'Folder ', choice), el('p', {}, note)], buttons))) return false;
 
   const status = el('p', { role: 'status' }, 'Restoring…');
-  const close = dismiss('Stop');
+  const close = dismissButton('Stop');
   const closed = showDialog('Restore a folder', [status, el('p', { class: 'warning' }, warning)], [close]);
   status.textContent = await restoreAll(choice.value, status);
   close.textContent = 'Close';
@@ -83,7 +83,7 @@ async function restoreAll(folder, status) {
   let restored = 0;
   let renamed = 0;
   let failed = 0;
-  let trouble = '';
+  let failureText = '';
   /** @type {Next | undefined} */
   let from;
   try {
@@ -92,12 +92,12 @@ async function restoreAll(folder, status) {
       restored += step.restored;
       renamed += step.renamed;
       failed += step.failures.length;
-      if (step.failures.length) trouble = ` ${counted(failed, 'file')} not restored: ${step.failures[0]}.`;
+      if (step.failures.length) failureText = ` ${counted(failed, 'file')} not restored: ${step.failures[0]}.`;
       from = step.next;
       status.textContent = `Restored ${counted(restored, 'file')}…`;
     }
   } catch (error) {
-    trouble += ` Stopped: ${refusal(error).message}. You can repeat this for the rest.`;
+    failureText += ` Stopped: ${toApiError(error).message}. You can repeat this for the rest.`;
   }
-  return `Restored ${counted(restored, 'file')}${renamed ? `, ${renamed} of them under a free name` : ''}.${trouble}`;
+  return `Restored ${counted(restored, 'file')}${renamed ? `, ${renamed} of them under a free name` : ''}.${failureText}`;
 }

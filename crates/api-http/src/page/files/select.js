@@ -1,13 +1,13 @@
 // Downloads a day or an album, and acts on several files of a list.
 
-import { call, emit, refusal } from './calls.js';
+import { call, emit, toApiError } from './calls.js';
 import { cluster } from './cluster.js';
-import { dismiss, showDialog } from './dialogs.js';
-import { address, announce, counted, el, find, size } from './dom.js';
+import { dismissButton, showDialog } from './dialogs.js';
+import { announce, buildUrl, counted, el, find, formatSize } from './dom.js';
 import { icon } from './items.js';
-import { known, survey } from './survey.js';
-import { ahead, span } from './times.js';
-import { base } from './upload.js';
+import { lastAlbumIndex, loadAlbums } from './survey.js';
+import { formatDuration, utcOffsetMinutes } from './times.js';
+import { albumRoot } from './upload.js';
 
 // The names of selected files travel in the URL, and a request's head has at most 32 KiB.
 const URL_MAX_BYTES = 24_000;
@@ -15,23 +15,23 @@ const URL_MAX_BYTES = 24_000;
 /** @typedef {{ key: string, revision: string }} Selected */
 
 /** @param {number} count */
-const files = (count) => counted(count, 'file');
+const fileCount = (count) => counted(count, 'file');
 
 // Starts the download of an archive, and returns what to say about it.
 /** @param {string} folder @param {Query} query @param {Selected[]} chosen */
 async function download(folder, query, chosen = []) {
   const name = chosen.map(({ key }) => key.slice(folder.length));
   const revisions = chosen.map(({ revision }) => revision).join('.') || undefined;
-  const all = { in: folder, ahead: ahead(), ...query, name, revisions };
-  const href = address('/-/download', all);
+  const all = { in: folder, ahead: utcOffsetMinutes(), ...query, name, revisions };
+  const href = buildUrl('/-/download', all);
   if (href.length > URL_MAX_BYTES) return 'Not downloaded: select fewer files, or download the whole day or album.';
   try {
     // Browsers do not show why a download was refused.
     const found = await call('GET', '/-/download-size', all);
     el('a', { href, download: true }).click();
-    return `Downloading ${files(found.files)}, ${size(found.bytes)}.`;
+    return `Downloading ${fileCount(found.files)}, ${formatSize(found.bytes)}.`;
   } catch (error) {
-    return `Not downloaded: ${refusal(error).message}.`;
+    return `Not downloaded: ${toApiError(error).message}.`;
   }
 }
 
@@ -43,7 +43,7 @@ export function listTools(view, folder, whole) {
   const downloadAll = async (query) => {
     status.textContent = await download(folder, query);
   };
-  const select = el('button', { type: 'button', class: 'select', onclick: () => selecting(view, folder, select) }, 'Select');
+  const select = el('button', { type: 'button', class: 'select', onclick: () => startSelection(view, folder, select) }, 'Select');
   return el(
     'div',
     { class: 'list-tools' },
@@ -61,7 +61,7 @@ export function listTools(view, folder, whole) {
 
 // Turns the files of a view into checkboxes, until "Done" is pressed.
 /** @param {View} view @param {string} folder @param {HTMLButtonElement} opener */
-function selecting(view, folder, opener) {
+function startSelection(view, folder, opener) {
   const { root, keys } = view;
   const links = (state = '') => [...root.querySelectorAll(`[data-key] > a${state}`)];
   const checked = () => links('[aria-checked=true]');
@@ -86,7 +86,7 @@ function selecting(view, folder, opener) {
       isBusy = true;
       bar.setAttribute('aria-busy', 'true');
       const result = chosen.length
-        ? await act(chosen).catch((error) => `Not done: ${refusal(error).message}.`)
+        ? await act(chosen).catch((error) => `Not done: ${toApiError(error).message}.`)
         : 'Select some files first.';
       if (result) status.textContent = result;
       bar.removeAttribute('aria-busy');
@@ -97,30 +97,30 @@ function selecting(view, folder, opener) {
 
   // Stops at the first failure that is not about one file, and when "Done" is pressed.
   /** @type {(chosen: Selected[], verb: string, change: (file: Selected) => Promise<unknown>) => Promise<string>} */
-  async function each(chosen, verb, change) {
+  async function applyToEach(chosen, verb, change) {
     let done = 0;
     let reason = '';
     for (const file of chosen) {
       if (isOver) break;
-      status.textContent = `${verb} ${done} of ${files(chosen.length)}…`;
+      status.textContent = `${verb} ${done} of ${fileCount(chosen.length)}…`;
       try {
         await change(file);
         done++;
       } catch (error) {
-        const { why, message } = refusal(error);
+        const { why, message } = toApiError(error);
         reason = message;
         if (why === 'gone') drop(file.key);
         if (why !== 'gone' && why !== 'changed') break;
       }
     }
-    return `${verb} ${done < chosen.length ? `${done} of ` : ''}${files(chosen.length)}${reason && `: ${reason}`}.`;
+    return `${verb} ${done < chosen.length ? `${done} of ` : ''}${fileCount(chosen.length)}${reason && `: ${reason}`}.`;
   }
 
   /** @param {Selected[]} chosen */
   async function move(chosen) {
     const to = await chooseAlbum(chosen.length, folder);
     if (!to) return undefined;
-    return each(chosen, 'Moved', async (file) => {
+    return applyToEach(chosen, 'Moved', async (file) => {
       const { key } = await call('POST', '/-/move', { ...file, to });
       if (key !== file.key) drop(file.key);
     });
@@ -131,13 +131,13 @@ function selecting(view, folder, opener) {
     const trashes = await call('GET', '/-/trashes');
     const trash_s = trashes.find(({ name }) => folder.startsWith(`${name}/`))?.keep_s;
     const consequence = trash_s
-      ? `Deleted files stay in the trash for up to ${span(trash_s, { isExact: true })}.`
+      ? `Deleted files stay in the trash for up to ${formatDuration(trash_s, { isExact: true })}.`
       : 'Deleted files cannot be brought back.';
-    const buttons = [el('button', { value: 'yes', class: 'danger' }, 'Delete'), dismiss('Cancel', true)];
-    if (!(await showDialog(`Delete ${files(chosen.length)}?`, [el('p', {}, consequence)], buttons))) return undefined;
+    const buttons = [el('button', { value: 'yes', class: 'danger' }, 'Delete'), dismissButton('Cancel', true)];
+    if (!(await showDialog(`Delete ${fileCount(chosen.length)}?`, [el('p', {}, consequence)], buttons))) return undefined;
     /** @type {string[]} */
     const ids = [];
-    const result = await each(chosen, 'Deleted', async (file) => {
+    const result = await applyToEach(chosen, 'Deleted', async (file) => {
       const deleted = await call('POST', trash_s ? '/-/move-to-trash' : '/-/delete', file);
       if (deleted?.id) ids.push(deleted.id);
       drop(file.key);
@@ -154,14 +154,14 @@ function selecting(view, folder, opener) {
     isBusy = true;
     try {
       for (; ids.length; ids.shift()) {
-        status.textContent = `Restoring ${files(ids.length)}…`;
+        status.textContent = `Restoring ${fileCount(ids.length)}…`;
         await call('POST', '/-/restore', { bucket: folder.split('/')[0], id: ids[0] });
       }
       announce('Restored.');
       end();
       view.refresh?.(true);
     } catch (error) {
-      status.textContent = `${files(ids.length)} not restored: ${refusal(error).message}. See Trash.`;
+      status.textContent = `${fileCount(ids.length)} not restored: ${toApiError(error).message}. See Trash.`;
     }
     isBusy = false;
   }
@@ -176,7 +176,7 @@ function selecting(view, folder, opener) {
   function check(some, isChecked) {
     if (isBusy) return;
     for (const link of some) link.setAttribute('aria-checked', String(isChecked));
-    status.textContent = `${files(checked().length)} selected`;
+    status.textContent = `${fileCount(checked().length)} selected`;
   }
   /** @param {Event} event */
   function toggle(event) {
@@ -217,7 +217,7 @@ function selecting(view, folder, opener) {
       action('Download', (chosen) => download(folder, {}, chosen)),
       viewer?.may_keep &&
         !folder.startsWith('kept/') &&
-        action('Keep', (chosen) => each(chosen, 'Kept', (file) => call('POST', '/-/keep', file))),
+        action('Keep', (chosen) => applyToEach(chosen, 'Kept', (file) => call('POST', '/-/keep', file))),
       viewer?.may_delete && [action('Move', move), action('Delete', remove)],
     ),
   );
@@ -237,22 +237,23 @@ function selecting(view, folder, opener) {
 // Resolves to the folder of an album, or to nothing.
 /** @param {number} count @param {string} from */
 async function chooseAlbum(count, from) {
-  await survey();
-  const albums = known.albums.map(({ folder }) => folder).filter((folder) => folder !== from).sort();
+  await loadAlbums();
+  const albums = lastAlbumIndex.albums.map(({ folder }) => folder).filter((folder) => folder !== from).sort();
   const options = albums.map((folder) => el('option', { value: folder }, folder.slice(0, -1)));
-  const choice = el('select', { onchange: explain }, el('option', { value: '' }, 'New album'), options);
-  const typed = el('input', { required: true, pattern: '.*[^\\s.\\/].*', maxlength: 200, autocomplete: 'off' });
-  const [named, note] = [el('label', {}, 'Name ', typed), el('p', { class: 'note' })];
-  const album = () => choice.value || `${base()}${typed.value.trim().replace(/^\/+|\/+$/g, '')}/`;
-  function explain() {
-    typed.disabled = named.hidden = choice.value !== '';
-    const bucket = known.deleting.find((folder) => album().startsWith(folder));
+  const choice = el('select', { onchange: updateNote }, el('option', { value: '' }, 'New album'), options);
+  const nameInput = el('input', { required: true, pattern: '.*[^\\s.\\/].*', maxlength: 200, autocomplete: 'off' });
+  const named = el('label', {}, 'Name ', nameInput);
+  const note = el('p', { class: 'note' });
+  const album = () => choice.value || `${albumRoot()}${nameInput.value.trim().replace(/^\/+|\/+$/g, '')}/`;
+  function updateNote() {
+    nameInput.disabled = named.hidden = choice.value !== '';
+    const bucket = lastAlbumIndex.deleting.find((folder) => album().startsWith(folder));
     note.textContent =
-      (choice.value ? '' : `It becomes a folder in ${base()}. `) +
+      (choice.value ? '' : `It becomes a folder in ${albumRoot()}. `) +
       (bucket ? `A rule of ${bucket} deletes old files. It will delete these too.` : '');
   }
-  explain();
-  const buttons = [el('button', { value: 'yes', class: 'main' }, 'Move'), dismiss('Cancel')];
-  const isAgreed = await showDialog(`Move ${files(count)}`, [el('label', {}, 'Album ', choice), named, note], buttons);
+  updateNote();
+  const buttons = [el('button', { value: 'yes', class: 'main' }, 'Move'), dismissButton('Cancel')];
+  const isAgreed = await showDialog(`Move ${fileCount(count)}`, [el('label', {}, 'Album ', choice), named, note], buttons);
   return isAgreed ? album() : undefined;
 }

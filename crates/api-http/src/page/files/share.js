@@ -1,9 +1,9 @@
 // A link to one file that works without logging in, until it expires.
 
-import { call, refusal } from './calls.js';
-import { dismiss, showDialog } from './dialogs.js';
-import { el, raw } from './dom.js';
-import { full } from './times.js';
+import { call, toApiError } from './calls.js';
+import { dismissButton, showDialog } from './dialogs.js';
+import { el, rawUrl } from './dom.js';
+import { fullDateTime } from './times.js';
 
 const DURATIONS = { '1 hour': 3_600, '1 day': 86_400, '7 days': 604_800 };
 
@@ -23,11 +23,11 @@ export function share({ key, revision }) {
     try {
       const { token, until_s } = await call('POST', '/-/share', { key, revision, seconds });
       if (seconds !== duration.value) return;
-      link.value = `${location.origin}/-/shared/${token}${raw(key)}`;
+      link.value = `${location.origin}/-/shared/${token}${rawUrl(key)}`;
       copy.disabled = false;
-      status.textContent = `It works until ${full(new Date(until_s * 1_000))}.`;
+      status.textContent = `It works until ${fullDateTime(new Date(until_s * 1_000))}.`;
     } catch (error) {
-      status.textContent = `No link: ${refusal(error).message}.`;
+      status.textContent = `No link: ${toApiError(error).message}.`;
     }
   }
 
@@ -44,5 +44,5 @@ export function share({ key, revision }) {
   const note = 'Anybody who has the link and can reach this address gets this file, without logging in.';
   const caution = 'The file is sent unchanged, so it may contain the location where it was taken.';
   const fields = [el('label', {}, 'Valid for ', duration), el('label', {}, 'Link ', link)];
-  showDialog('Share a link', [el('p', {}, note), el('p', {}, caution), fields, status], [copy, dismiss('Close')]);
+  showDialog('Share a link', [el('p', {}, note), el('p', {}, caution), fields, status], [copy, dismissButton('Close')]);
 }

@@ -1,22 +1,23 @@
 // The cameras, and below them the other folders as albums, each with its newest picture. Kept pictures are shown in
 // the same way.
 
-import { events, read } from './calls.js';
+import { events, readWithRetry } from './calls.js';
 import { clockNotice, toWrongTime } from './camera.js';
 import { cluster } from './cluster.js';
-import { el, find, name, problem, setChildren, toFile, toFolder, waiting, withLiveText } from './dom.js';
+import { bdi, el, errorParagraph, fileUrl, find, folderUrl, loadingNote, setChildren, withLiveText } from './dom.js';
 import { icon, thumbnail } from './items.js';
-import { survey } from './survey.js';
-import { age, ahead, full, UNKNOWN_DATE } from './times.js';
+import { loadAlbums } from './survey.js';
+import { fullDateTime, timeAgo, UNKNOWN_DATE, utcOffsetMinutes } from './times.js';
 
 // How many earlier files are tried if the newest picture cannot be shown.
 const EARLIER_MAX = 8;
 
 /** @param {View} view */
-export function start(view) {
+export function startView(view) {
   const title = el('h1', { tabindex: '-1' }, 'Cameras');
-  const second = el('h2', { hidden: true }, 'Albums');
-  const [cameraList, albumList] = [tiles('Cameras'), tiles('Albums', true)];
+  const albumsHeading = el('h2', { hidden: true }, 'Albums');
+  const cameraList = tileList('Cameras');
+  const albumList = tileList('Albums', true);
   const missing = el('details', { class: 'note' }, el('summary', {}, 'Is a folder missing?'), needsBucket());
   const nothingYet = el(
     'div',
@@ -26,56 +27,56 @@ export function start(view) {
     el('p', {}, 'To set up a camera, type on a board:'),
     command('sudo rusty-kv camera add NAME'),
   );
-  view.root.append(title, cameraList.root, second, albumList.root);
-  view.entitle('Cameras');
-  refreshed(view, undefined, ({ cameras, albums, isIndexing }) => {
+  view.root.append(title, cameraList.root, albumsHeading, albumList.root);
+  view.setTitle('Cameras');
+  loadOnRefresh(view, undefined, ({ cameras, albums, isIndexing }) => {
     // "No picture yet" might not be true.
     cameraList.update(cameras.filter(({ newest }) => newest || !isIndexing));
     albumList.update(albums);
     markSilent();
     title.textContent = albums.length && !cameras.length ? 'Albums' : 'Cameras';
-    view.entitle(title.textContent);
-    second.hidden = !albums.length || !cameras.length;
+    view.setTitle(title.textContent);
+    albumsHeading.hidden = !albums.length || !cameras.length;
     return cameras.length || albums.length ? missing : nothingYet;
   });
 }
 
 /** @param {View} view */
-export function kept(view) {
-  const list = tiles('Kept');
+export function keptView(view) {
+  const list = tileList('Kept');
   view.root.append(el('h1', { tabindex: '-1' }, 'Kept'), list.root);
-  view.entitle('Kept');
-  refreshed(view, 'kept/', ({ albums }) => {
+  view.setTitle('Kept');
+  loadOnRefresh(view, 'kept/', ({ albums }) => {
     list.update(albums);
     return albums.length ? '' : nothingKept();
   });
 }
 
-// `show` gets each survey, and returns what stands below the tiles.
-/** @param {View} view @param {string | undefined} within @param {(found: Survey) => Node | string} show */
-function refreshed(view, within, show) {
-  const note = el('div', {}, waiting('Looking for pictures'));
+// `show` gets each index that is loaded, and returns what stands below the tiles.
+/** @param {View} view @param {string | undefined} within @param {(found: AlbumIndex) => Node | string} show */
+function loadOnRefresh(view, within, show) {
+  const note = el('div', {}, loadingNote('Looking for pictures'));
   const indexing = el(
     'p',
     { class: 'notice', hidden: true },
     'The pictures are being indexed after an upgrade, so some are missing here for now. All of them are in the ',
-    el('a', { href: toFolder(within ?? '', { order: within && 'up' }) }, 'folders'),
+    el('a', { href: folderUrl(within ?? '', { order: within && 'up' }) }, 'folders'),
     '.',
   );
   find(HTMLElement, 'h1', view.root).after(indexing);
   view.root.append(note);
-  /** @param {Survey} found */
+  /** @param {AlbumIndex} found */
   const showAll = (found) => {
     const below = show(found);
     indexing.hidden = !found.isIndexing;
     return found.isIndexing ? '' : below;
   };
-  // A survey lasts as long as an outage does.
+  // Loading lasts as long as an outage does.
   let isLoading = false;
   view.refresh = async () => {
     if (isLoading) return;
     isLoading = true;
-    const below = await survey(within).then(showAll, problem);
+    const below = await loadAlbums(within).then(showAll, errorParagraph);
     isLoading = false;
     if (note.firstChild !== below) note.replaceChildren(below);
   };
@@ -84,7 +85,7 @@ function refreshed(view, within, show) {
 
 // A list that keeps its tiles, so that nothing flickers.
 /** @param {string} label */
-function tiles(label, isAlbum = false) {
+function tileList(label, isAlbum = false) {
   const kind = isAlbum ? 'cameras albums' : 'cameras';
   const root = el('ul', { class: kind, role: 'list', 'aria-label': label, hidden: true });
   /** @type {Map<string, ReturnType<typeof tileOf>>} */
@@ -102,7 +103,7 @@ function tiles(label, isAlbum = false) {
   return { root, update };
 }
 
-// The node judges which cameras are silent.
+// The node decides which cameras are silent.
 function markSilent() {
   const alerts = (cluster?.alerts ?? []).filter(({ alert }) => alert === 'camera-silent');
   for (const tile of document.querySelectorAll('[data-camera]')) {
@@ -117,7 +118,7 @@ events.addEventListener('state', markSilent);
 function tileOf({ title, camera }, isAlbum) {
   const when = el('time');
   const picture = el('a', { class: 'newest' });
-  const link = el('a', {}, name(title));
+  const link = el('a', {}, bdi(title));
   const mark = el('strong', { class: 'mark', hidden: true }, 'Silent');
   const notice = el('div');
   const root = el('li', { 'data-camera': camera }, picture, mark, el('h2', {}, link), el('p', {}, when), notice);
@@ -129,7 +130,7 @@ function tileOf({ title, camera }, isAlbum) {
     const tryEarlier = async () => {
       let earlier = file;
       for (let left = tries; left > 0; left--) {
-        const found = await read('/-/file', { key: earlier.key, ahead: ahead() }).catch(() => null);
+        const found = await readWithRetry('/-/file', { key: earlier.key, ahead: utcOffsetMinutes() }).catch(() => null);
         if (!found?.earlier || shown !== newest) return;
         earlier = found.earlier;
         if (earlier.kind === 'picture') return show(earlier, left - 1);
@@ -138,7 +139,7 @@ function tileOf({ title, camera }, isAlbum) {
     const next = thumbnail(file, `Newest picture of ${title}`, tryEarlier);
     const image = next.querySelector('img');
     const change = () => {
-      picture.href = isAlbum ? link.href : toFile(file.key);
+      picture.href = isAlbum ? link.href : fileUrl(file.key);
       picture.replaceChildren(next);
     };
     // The old picture stays until the new one is there.
@@ -151,13 +152,13 @@ function tileOf({ title, camera }, isAlbum) {
     root,
     /** @param {Tile} tile */
     update({ folder, newest: file, wrong_clock }) {
-      link.href = wrong_clock ? toWrongTime(folder, wrong_clock) : toFolder(folder);
+      link.href = wrong_clock ? toWrongTime(folder, wrong_clock) : folderUrl(folder);
       notice.replaceChildren(clockNotice(folder, wrong_clock));
       const date = file?.time && new Date(file.time);
-      withLiveText(when, () => (date ? age(date) : file ? UNKNOWN_DATE : 'No picture yet'));
+      withLiveText(when, () => (date ? timeAgo(date) : file ? UNKNOWN_DATE : 'No picture yet'));
       if (date) {
         when.dateTime = date.toISOString();
-        when.title = full(date);
+        when.title = fullDateTime(date);
       }
       if (shown === file?.revision) return;
       shown = file?.revision;

@@ -1,23 +1,23 @@
 // Finds the cameras and the albums.
 
-import { read } from './calls.js';
-import { lastPart } from './dom.js';
-import { ahead } from './times.js';
+import { readWithRetry } from './calls.js';
+import { baseName } from './dom.js';
+import { utcOffsetMinutes } from './times.js';
 
-// The result of the last survey of all buckets.
-/** @type {Survey} */
-export let known = { cameras: [], albums: [], deleting: [], isIndexing: false };
+// What `loadAlbums` last found in all buckets.
+/** @type {AlbumIndex} */
+export let lastAlbumIndex = { cameras: [], albums: [], deleting: [], isIndexing: false };
 
 // Finds the folders with pictures. `within`: only those in this folder, which are all albums.
-/** @type {(within?: string) => Promise<Survey>} */
-export async function survey(within) {
+/** @type {(within?: string) => Promise<AlbumIndex>} */
+export async function loadAlbums(within) {
   /** @type {Map<string, Tile>} */
   const folders = new Map();
   /** @type {Partial<Responses['/-/cameras']>} */
   let found = {};
   let isIndexing = false;
   while (found.next !== null) {
-    found = await read('/-/cameras', { in: within, from: found.next, ahead: ahead() });
+    found = await readWithRetry('/-/cameras', { in: within, from: found.next, ahead: utcOffsetMinutes() });
     isIndexing ||= Boolean(found.is_indexing);
     for (const { folder, newest, wrong_clock } of found.cameras ?? [])
       folders.set(folder, { folder, newest, wrong_clock, title: folder.slice(within?.length).slice(0, -1) || folder });
@@ -29,8 +29,8 @@ export async function survey(within) {
   // Cameras that were set up with an access key alone are known by their bucket.
   const cameras = registered.length
     ? registered.map(({ name: camera, folder }) => ({ ...folders.get(folder), folder, title: camera, camera }))
-    : all.filter(({ folder }) => folder.startsWith('cams/')).map((tile) => ({ ...tile, title: lastPart(tile.folder) }));
+    : all.filter(({ folder }) => folder.startsWith('cams/')).map((tile) => ({ ...tile, title: baseName(tile.folder) }));
   const albums = all.filter(({ folder }) => !cameras.some((camera) => camera.folder === folder));
-  known = { cameras, albums, deleting, isIndexing };
-  return known;
+  lastAlbumIndex = { cameras, albums, deleting, isIndexing };
+  return lastAlbumIndex;
 }

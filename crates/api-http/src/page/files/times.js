@@ -1,7 +1,7 @@
 // Times as people read them. A time with a `Z` is in UTC; others are by the clock on the wall, as cameras
 // write them.
 
-import { lastPart } from './dom.js';
+import { baseName } from './dom.js';
 
 const LANGUAGE = 'en-GB';
 /** @type {Record<string, Intl.DateTimeFormat>} */
@@ -16,23 +16,23 @@ function format(date, options) {
 }
 
 /** @param {number} number */
-const two = (number) => String(number).padStart(2, '0');
+const twoDigits = (number) => String(number).padStart(2, '0');
 
 // `2026-12-20`, by the clock on the wall.
 /** @param {Date} date */
-export const dayOf = (date) => `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
+export const dayOf = (date) => `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())}`;
 export const midnight = (/** @type {string} */ day) => new Date(`${day}T00:00:00`);
 // Hour 24 is the next midnight.
 /** @param {string} day @param {number} hour */
 export const timeOn = (day, hour, minute = 0) => new Date(midnight(day).setHours(hour, minute));
-export const hourName = (/** @type {number} */ hour) => `${two(hour)}:00`;
-export const endOfHour = (/** @type {number} */ hour) => `${two(hour)}:59`;
+export const hourName = (/** @type {number} */ hour) => `${twoDigits(hour)}:00`;
+export const endOfHour = (/** @type {number} */ hour) => `${twoDigits(hour)}:59`;
 export const clock = (/** @type {Date} */ date) => format(date, { hour: '2-digit', minute: '2-digit' });
 export const clockWithSeconds = (/** @type {Date} */ date) => format(date, { timeStyle: 'medium' });
 export const weekday = (/** @type {Date} */ date) => format(date, { weekday: 'short', day: 'numeric', month: 'short' });
 export const month = (/** @type {Date} */ date) => format(date, { month: 'long', year: 'numeric' });
 export const fullDay = (/** @type {Date} */ date) => format(date, { dateStyle: 'full' });
-export const full = (/** @type {Date} */ date) => `${fullDay(date)}, ${clockWithSeconds(date)}`;
+export const fullDateTime = (/** @type {Date} */ date) => `${fullDay(date)}, ${clockWithSeconds(date)}`;
 
 // The node lists pictures whose time nobody knows on this day.
 export const UNKNOWN_DAY = '1970-01-01';
@@ -56,10 +56,10 @@ export function dayTitle(day, write = shortDay) {
 
 // `Yesterday, 15:04:00`.
 /** @param {Timed} file */
-export const moment = (file) =>
+export const dayAndTime = (file) =>
   file.time ? `${dayTitle(dayOfFile(file))}, ${clockWithSeconds(new Date(file.time))}` : UNKNOWN_DATE;
 // People have chosen the names that have no timestamp.
-export const titleOf = (/** @type {StoredFile} */ file) => (file.is_dated && file.time ? moment(file) : lastPart(file.key));
+export const titleOf = (/** @type {StoredFile} */ file) => (file.is_dated && file.time ? dayAndTime(file) : baseName(file.key));
 
 // The time of day, with as much of the date as is needed.
 /** @param {Date} date */
@@ -72,19 +72,19 @@ export function shortTime(date) {
 }
 
 // By how many minutes the clock on the wall is ahead of UTC.
-export const ahead = () => -new Date().getTimezoneOffset();
+export const utcOffsetMinutes = () => -new Date().getTimezoneOffset();
 
 // `2026-12-20T00:00:00+01:00`, which gives both local time and UTC.
 /** @param {Date} date */
 export function withOffset(date) {
   const ahead = -date.getTimezoneOffset();
-  const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(':');
-  const offset = [Math.floor(Math.abs(ahead) / 60), Math.abs(ahead) % 60].map(two).join(':');
+  const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(':');
+  const offset = [Math.floor(Math.abs(ahead) / 60), Math.abs(ahead) % 60].map(twoDigits).join(':');
   return `${dayOf(date)}T${time}${ahead < 0 ? '-' : '+'}${offset}`;
 }
 
 /** @param {Date} date */
-export function age(date, now = new Date()) {
+export function timeAgo(date, now = new Date()) {
   const seconds = (now.getTime() - date.getTime()) / 1000;
   /** @param {number} number @param {string} unit */
   const ago = (number, unit) => `${number} ${unit}${number === 1 ? '' : 's'} ago`;
@@ -98,7 +98,7 @@ export function age(date, now = new Date()) {
 
 // A duration in the largest unit of which it has at least two. `isExact`: and to which it need not be rounded.
 /** @param {number} seconds */
-export function span(seconds, { isExact = false } = {}) {
+export function formatDuration(seconds, { isExact = false } = {}) {
   const units = { days: 86400, hours: 3600, minutes: 60 };
   /** @param {[string, number]} unit */
   const fits = ([, length]) => seconds >= 2 * length && !(isExact && seconds % length);

@@ -1,27 +1,27 @@
 // The viewer's buttons for the file that it shows: Download, Share, Keep and Delete.
 
-import { call, checkUnchanged, refusal } from './calls.js';
+import { call, checkUnchanged, toApiError } from './calls.js';
 import { cluster } from './cluster.js';
-import { announce, el, find, isPlainClick, lastPart, raw, toFile } from './dom.js';
+import { announce, baseName, el, fileUrl, find, isPlainClick, rawUrl } from './dom.js';
 import { icon } from './items.js';
 import { share } from './share.js';
-import { span, titleOf } from './times.js';
+import { formatDuration, titleOf } from './times.js';
 
 /** @param {string} which @param {string} label */
-const face = (which, label) => [icon(which), el('span', {}, label)];
+const iconAndLabel = (which, label) => [icon(which), el('span', {}, label)];
 
 // The buttons stay while the file changes, so that a press during the time lapse is not lost.
 /** @param {(key: string, trashId?: string | null) => void} onDeleted @param {() => void} onFailure */
-export function fileTools(onDeleted, onFailure) {
+export function viewerActions(onDeleted, onFailure) {
   /** @type {StoredFile} */
   let file;
   let trashSeconds = 0;
   const failure = el('p', { role: 'alert', class: 'problem' });
-  const download = el('a', { class: 'button', onclick: save }, face('download', 'Download'));
-  const link = el('button', { type: 'button', onclick: () => share(file) }, face('share', 'Share'));
-  const star = el('button', { type: 'button', onclick: keep }, face('keep', 'Keep'));
-  const kept = el('a', { class: 'button kept' }, face('keep', 'Kept'));
-  const bin = el('button', { type: 'button', class: 'danger', onclick: remove }, face('delete', 'Delete'));
+  const download = el('a', { class: 'button', onclick: save }, iconAndLabel('download', 'Download'));
+  const link = el('button', { type: 'button', onclick: () => share(file) }, iconAndLabel('share', 'Share'));
+  const keepButton = el('button', { type: 'button', onclick: keep }, iconAndLabel('keep', 'Keep'));
+  const keptLink = el('a', { class: 'button kept' }, iconAndLabel('keep', 'Kept'));
+  const deleteButton = el('button', { type: 'button', class: 'danger', onclick: remove }, iconAndLabel('delete', 'Delete'));
 
   // `null` if it failed.
   /** @type {(path: '/-/keep' | '/-/delete' | '/-/move-to-trash', query: Query, button: Element) =>
@@ -31,7 +31,7 @@ export function fileTools(onDeleted, onFailure) {
     try {
       return (await call('POST', path, query)) ?? {};
     } catch (error) {
-      const { why, message } = refusal(error);
+      const { why, message } = toApiError(error);
       failure.textContent = `${why === 'silent' || why === 'unknown' ? 'It may or may not be done' : 'Not done'}: ${message}.`;
       onFailure();
       return null;
@@ -49,56 +49,56 @@ export function fileTools(onDeleted, onFailure) {
       await checkUnchanged(file);
       link.click();
     } catch (error) {
-      failure.textContent = `Not downloaded: ${refusal(error).message}.`;
+      failure.textContent = `Not downloaded: ${toApiError(error).message}.`;
       onFailure();
     }
   }
 
   async function keep() {
     const { key, revision } = file;
-    const copy = await change('/-/keep', { key, revision }, star);
+    const copy = await change('/-/keep', { key, revision }, keepButton);
     if (!copy?.key || file.key !== key) return;
-    kept.href = toFile(copy.key);
-    kept.hidden = false;
-    star.hidden = true;
-    kept.focus();
+    keptLink.href = fileUrl(copy.key);
+    keptLink.hidden = false;
+    keepButton.hidden = true;
+    keptLink.focus();
     announce('Kept. No rule deletes this copy.');
   }
 
   async function remove() {
     const { key, revision, kind } = file;
     const path = trashSeconds ? '/-/move-to-trash' : '/-/delete';
-    if (bin.hidden || !(await ask(kind, titleOf(file), trashSeconds))) return;
-    const deleted = await change(path, { key, revision }, bin);
+    if (deleteButton.hidden || !(await confirmDelete(kind, titleOf(file), trashSeconds))) return;
+    const deleted = await change(path, { key, revision }, deleteButton);
     if (deleted) onDeleted(key, deleted.id);
   }
 
   /** @param {StoredFile} shown */
   function update(shown, seconds = 0) {
     if (shown.key !== file?.key || shown.revision !== file.revision) {
-      kept.hidden = true;
+      keptLink.hidden = true;
       failure.textContent = '';
     }
     file = shown;
     trashSeconds = seconds;
-    download.href = raw(file.key);
-    download.download = lastPart(file.key);
-    star.hidden = !kept.hidden || file.key.startsWith('kept/') || cluster?.viewer.may_keep === false;
-    bin.hidden = cluster?.viewer.may_delete === false;
+    download.href = rawUrl(file.key);
+    download.download = baseName(file.key);
+    keepButton.hidden = !keptLink.hidden || file.key.startsWith('kept/') || cluster?.viewer.may_keep === false;
+    deleteButton.hidden = cluster?.viewer.may_delete === false;
   }
 
-  const buttons = [download, link, star, kept, bin];
+  const buttons = [download, link, keepButton, keptLink, deleteButton];
   return { root: el('div', { class: 'tools', role: 'group', 'aria-label': 'This file' }, buttons, failure), update, remove, save };
 }
 
 // Resolves to whether somebody has agreed to delete this.
 /** @type {(kind: Kind, words: string, trashSeconds?: number) => Promise<boolean>} */
-function ask(kind, words, trashSeconds) {
+function confirmDelete(kind, words, trashSeconds) {
   const dialog = find(HTMLDialogElement, '#ask');
   find(HTMLElement, 'h2', dialog).textContent = `Delete this ${kind === 'other' ? 'file' : kind}?`;
   find(HTMLElement, 'bdi', dialog).textContent = words;
   find(HTMLElement, '#consequence').textContent = trashSeconds
-    ? `It stays in the trash for up to ${span(trashSeconds, { isExact: true })}.`
+    ? `It stays in the trash for up to ${formatDuration(trashSeconds, { isExact: true })}.`
     : 'It cannot be brought back.';
   dialog.returnValue = '';
   dialog.showModal();

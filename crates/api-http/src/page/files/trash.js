@@ -1,11 +1,11 @@
 // The view of the trash, and Undo after a deletion.
 
-import { call, read, refusal } from './calls.js';
-import { announce, el, find, lastPart, name, parent, size, toFile, withLiveText } from './dom.js';
+import { call, readWithRetry, toApiError } from './calls.js';
+import { announce, baseName, bdi, el, fileUrl, find, formatSize, parentFolder, withLiveText } from './dom.js';
 import { thumbnail } from './items.js';
 import { PagedList } from './list.js';
 import { restoreFolder, selectionBar } from './restore.js';
-import { age, full } from './times.js';
+import { fullDateTime, timeAgo } from './times.js';
 
 const bar = find(HTMLElement, '#undo');
 /** @type {WeakMap<Element, Restorer>} */
@@ -13,7 +13,7 @@ const restorers = new WeakMap();
 
 // `bucket`: empty for all.
 /** @param {View} view @param {string} bucket */
-export function trash(view, bucket) {
+export function trashView(view, bucket) {
   const list = new PagedList(view, {
     moreLabel: 'More',
     read: readPage,
@@ -22,28 +22,28 @@ export function trash(view, bucket) {
   });
   bar.hidden = true;
   view.root.classList.add('trash');
-  const title = el('h1', { tabindex: '-1' }, 'Trash', bucket && [' of ', name(bucket)]);
+  const title = el('h1', { tabindex: '-1' }, 'Trash', bucket && [' of ', bdi(bucket)]);
   view.root.replaceChildren(title, selectionBar(list.root, restorers), list.root);
-  view.entitle('Trash');
+  view.setTitle('Trash');
   view.refresh = (isReturn) => list.refresh(isReturn);
   let isOff = false;
 
   /** @param {string} folder @param {string} warning */
   async function offerFolder(folder, warning) {
     if (!(await restoreFolder(folder, warning))) return;
-    trash(view, bucket);
+    trashView(view, bucket);
     find(HTMLElement, 'h1', view.root).focus();
   }
 
   // The entries stay in the order of deletion, with a heading wherever the folder changes.
   /** @param {TrashEntry} entry @returns {Group} */
   function groupOf(entry) {
-    const folder = parent(entry.key);
+    const folder = parentFolder(entry.key);
     const warning = (entry.may_restore && entry.rules_warning) || '';
     function render() {
       const button = el('button', { type: 'button', onclick: () => offerFolder(folder, warning) }, 'Restore folder');
       return [
-        el('div', { class: 'folder' }, el('h2', {}, name(folder.slice(0, -1))), entry.may_restore && button),
+        el('div', { class: 'folder' }, el('h2', {}, bdi(folder.slice(0, -1))), entry.may_restore && button),
         el('p', { class: 'warning' }, warning),
         el('ul', { role: 'list', 'aria-label': folder }),
       ];
@@ -53,9 +53,9 @@ export function trash(view, bucket) {
 
   /** @param {Next} [before] */
   async function readPage(before) {
-    const { entries, next } = await read('/-/trash', { bucket, before });
+    const { entries, next } = await readWithRetry('/-/trash', { bucket, before });
     if (next === null) {
-      const trashes = await read('/-/trashes', {});
+      const trashes = await readWithRetry('/-/trashes', {});
       isOff = !trashes.some((other) => other.keep_s && (!bucket || other.name === bucket));
     }
     return { rows: entries.map((entry) => ({ id: entry.id, version: 0, group: groupOf(entry), render: () => row(entry) })), next };
@@ -72,10 +72,10 @@ export function trash(view, bucket) {
 function row(entry) {
   const date = entry.deleted_ms === null ? null : new Date(entry.deleted_ms);
   const when = date
-    ? withLiveText(el('time', { datetime: date.toISOString(), title: full(date) }), () => age(date))
+    ? withLiveText(el('time', { datetime: date.toISOString(), title: fullDateTime(date) }), () => timeAgo(date))
     : 'time unknown';
   const result = el('p', { tabindex: '-1' });
-  const box = el('input', { type: 'checkbox', 'aria-label': `Select ${lastPart(entry.key)}` });
+  const box = el('input', { type: 'checkbox', 'aria-label': `Select ${baseName(entry.key)}` });
   const { button, restore } = restoreButton('Restore', entry, result, () => {
     if (document.activeElement === button) result.focus();
     box.remove();
@@ -85,8 +85,8 @@ function row(entry) {
     'li',
     { 'data-trashed': entry.key },
     el('label', {}, thumbnail(entry), entry.may_restore && box),
-    el('strong', {}, name(lastPart(entry.key))),
-    el('small', {}, size(entry.size), ' · ', when, ' · by ', name(entry.by)),
+    el('strong', {}, bdi(baseName(entry.key))),
+    el('small', {}, formatSize(entry.size), ' · ', when, ' · by ', bdi(entry.by)),
     result,
     entry.may_restore && button,
   );
@@ -98,9 +98,9 @@ export function offerUndo(key, id, go) {
   bar.hidden = !id;
   announce(id ? 'Moved to the trash. Undo is above the heading.' : 'Deleted.');
   if (!id) return;
-  const result = el('p', {}, name(lastPart(key)), ' is in the trash.');
+  const result = el('p', {}, bdi(baseName(key)), ' is in the trash.');
   /** @param {string} restored */
-  const show = (restored) => go(toFile(restored), { isBeside: location.search.startsWith('?file') });
+  const show = (restored) => go(fileUrl(restored), { isBeside: location.search.startsWith('?file') });
   const close = () => {
     bar.hidden = true;
   };
@@ -121,14 +121,14 @@ function restoreButton(label, { bucket, id, key: own }, result, done) {
     result.dataset.pinned = '';
     try {
       const { key } = await call('POST', '/-/restore', { bucket, id });
-      const link = el('a', { href: toFile(key) }, name(lastPart(key)));
+      const link = el('a', { href: fileUrl(key) }, bdi(baseName(key)));
       result.replaceChildren('Restored as ', link, key === own ? '.' : ', because its name is taken.');
       done(key);
       button.remove();
       return null;
     } catch (error) {
-      result.replaceChildren(el('span', { class: 'problem' }, `Not restored: ${refusal(error).message}.`));
-      return refusal(error);
+      result.replaceChildren(el('span', { class: 'problem' }, `Not restored: ${toApiError(error).message}.`));
+      return toApiError(error);
     } finally {
       button.removeAttribute('aria-busy');
     }

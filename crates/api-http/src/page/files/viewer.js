@@ -1,40 +1,40 @@
 // The one view for a large file, for dragging through its day, and for the time lapse. It reads the files and puts
 // the parts together; player.js moves. Whenever the player rests, the URL names the file that is shown.
 
-import { read, refusal } from './calls.js';
-import { controls, omissions } from './controls.js';
-import { el, lastPart, name, parent, problem, setContent, setText, size, toFile, toFolder, waiting } from './dom.js';
-import { swipes, toggleZoom } from './gestures.js';
+import { readWithRetry, toApiError } from './calls.js';
+import { controls, omissionsText } from './controls.js';
+import { baseName, bdi, el, errorParagraph, fileUrl, folderUrl, formatSize, loadingNote, parentFolder, setContent, setText } from './dom.js';
+import { onSwipe, toggleZoom } from './gestures.js';
 import { hourRow, readHours } from './hours.js';
 import { icon } from './items.js';
-import { large } from './picture.js';
+import { largePreview } from './picture.js';
 import { Player } from './player.js';
-import { extended, including, openingReel, Reels } from './reel.js';
-import { ahead, clock, dayOf, dayOfFile, hourOfFile, moment, titleOf, UNKNOWN_DAY } from './times.js';
-import { fileTools } from './tools.js';
+import { openingReel, Reels, withFile, withNewFiles } from './reel.js';
+import { clock, dayAndTime, dayOf, dayOfFile, hourOfFile, titleOf, UNKNOWN_DAY, utcOffsetMinutes } from './times.js';
+import { viewerActions } from './tools.js';
 import { offerUndo } from './trash.js';
 
 // The first page of a day's list has this many files.
 const LIST_PAGE_FILES = 60;
 
-const lookUp = (/** @type {string} */ key) => read('/-/file', { key, ahead: ahead() });
+const readFileInfo = (/** @type {string} */ key) => readWithRetry('/-/file', { key, ahead: utcOffsetMinutes() });
 
-/** @param {View} view @param {URLSearchParams} asked @param {Routes} routes */
-export async function viewer(view, asked, routes) {
-  const key = asked.get('file');
-  const folder = key === null ? (asked.get('folder') ?? '') : parent(key);
+/** @param {View} view @param {URLSearchParams} params @param {Routes} routes */
+export async function openViewer(view, params, routes) {
+  const key = params.get('file');
+  const folder = key === null ? (params.get('folder') ?? '') : parentFolder(key);
   const shown = new Viewer(view, folder, routes);
   if (key !== null) await shown.open(key, false);
-  else await shown.openDay(asked.get('day') ?? '', Number(asked.get('hour')), asked.get('lapse') !== 'paused');
+  else await shown.openDay(params.get('day') ?? '', Number(params.get('hour')), params.get('lapse') !== 'paused');
 }
 
 class Viewer {
   #back = el('a', { class: 'beside', title: 'Back to the list' }, icon('back'));
-  #album = name('');
-  #title = name('');
-  #stage = el('div', { class: 'stage' }, waiting());
+  #album = bdi('');
+  #title = bdi('');
+  #stage = el('div', { class: 'stage' }, loadingNote());
   #caption = el('figcaption');
-  #details = name('');
+  #details = bdi('');
   #outdated = el('div', { class: 'problem outdated', role: 'status' });
   #omissions = el('div', { class: 'omissions' });
   #zoom = el('button', { type: 'button', class: 'zoom', title: 'Enlarge', 'aria-pressed': 'false' }, icon('zoom'));
@@ -42,24 +42,24 @@ class Viewer {
   #reels = new Reels();
   #player = new Player(this.#stage, {
     changed: () => this.#update(),
-    rested: (placeholder) => this.#sharpen(placeholder),
+    rested: (placeholder) => this.#showLarge(placeholder),
     ranOut: () => this.#goTo(this.#player.beside(1), true),
   });
   #controls = controls(this.#player, { step: (direction) => this.#step(direction), toggle: () => this.#toggle() });
   #hours = hourRow(
-    (hour) => toFolder(this.#folder, { day: this.#day, lapse: 'paused', hour }),
+    (hour) => folderUrl(this.#folder, { day: this.#day, lapse: 'paused', hour }),
     (_, first) => this.#goTo(first, this.#player.mode === 'playing'),
   );
-  #tools = fileTools(
+  #actions = viewerActions(
     (key, trashId) => this.#leaveDeleted(key, trashId),
     () => this.#refresh(true),
   );
   // The day whose hours are shown.
   #day = '';
   /** @type {Responses['/-/file'] | undefined} */
-  #found;
+  #fileInfo;
   // Grows whenever a file that is being opened is no longer wanted.
-  #turn = 0;
+  #generation = 0;
   #isReadingReel = false;
   #isRefreshing = false;
   #isCatchUpDue = false;
@@ -74,8 +74,8 @@ class Viewer {
     this.#view = view;
     this.#folder = folder;
     this.#routes = routes;
-    this.#back.href = toFolder(folder);
-    this.#album.textContent = lastPart(folder);
+    this.#back.href = folderUrl(folder);
+    this.#album.textContent = baseName(folder);
     const heading = el('h1', { tabindex: '-1' }, el('small', {}, this.#album), ' ', this.#title);
     view.root.classList.add('viewer');
     view.root.append(
@@ -87,41 +87,41 @@ class Viewer {
     view.leave = () => {
       // Its question would be asked above another picture.
       for (const dialog of document.querySelectorAll('dialog')) dialog.close('no');
-      this.#turn++;
+      this.#generation++;
       this.#reels.expire();
       this.#day = '';
       this.#player.suspend('stepping');
-      if (this.#found) this.#resume = () => this.open(this.#player.file.key, false);
+      if (this.#fileInfo) this.#resume = () => this.open(this.#player.file.key, false);
     };
   }
 
   // Opens the first file from this hour on, or else the last hour that has files.
   /** @param {string} day @param {number} hour @param {boolean} plays */
   async openDay(day, hour, plays) {
-    this.#back.href = toFolder(this.#folder, { day });
+    this.#back.href = folderUrl(this.#folder, { day });
     try {
       const firsts = await this.#showHours(day);
       const first = firsts.slice(hour).find(Boolean) ?? firsts.filter(Boolean).at(-1);
       if (first) await this.open(first.key, plays && this.#view.root.isConnected);
       else this.#stage.replaceChildren(el('p', {}, 'There are no pictures of this time.'));
     } catch (error) {
-      this.#stage.replaceChildren(problem(refusal(error)));
+      this.#stage.replaceChildren(errorParagraph(toApiError(error)));
     }
-    if (!this.#found) this.#resume = () => this.openDay(day, hour, false);
+    if (!this.#fileInfo) this.#resume = () => this.openDay(day, hour, false);
   }
 
   // Shows a file at once, and then reads its reel.
   /** @param {string} key @param {boolean} plays */
   async open(key, plays) {
-    const turn = ++this.#turn;
+    const generation = ++this.#generation;
     const player = this.#player;
     if (plays) player.suspend('playing');
     try {
-      const found = await lookUp(key);
+      const found = await readFileInfo(key);
       // A question that has come up meanwhile is about the picture that is shown.
-      if (this.#found && (turn !== this.#turn || document.querySelector('dialog[open]'))) return;
-      if (!this.#found) this.#addControls(found.has_day);
-      this.#found = found;
+      if (this.#fileInfo && (generation !== this.#generation || document.querySelector('dialog[open]'))) return;
+      if (!this.#fileInfo) this.#addControls(found.has_day);
+      this.#fileInfo = found;
       this.#folder = found.folder;
       const { file, earlier, later } = found;
       player.suspend(player.mode === 'playing' ? 'playing' : 'stepping');
@@ -132,20 +132,20 @@ class Viewer {
       this.#isReadingReel = true;
       if (player.mode === 'playing') {
         const opening = await openingReel(found.folder, file).catch(() => null);
-        if (this.#found !== found) return;
+        if (this.#fileInfo !== found) return;
         this.#useReel(opening);
-        if (player.mode === 'playing' && turn === this.#turn) player.play();
+        if (player.mode === 'playing' && generation === this.#generation) player.play();
       }
       const reel = await this.#readReel();
-      if (this.#found !== found) return;
+      if (this.#fileInfo !== found) return;
       this.#isReadingReel = false;
       this.#useReel(reel);
     } catch (error) {
-      if (this.#found && turn !== this.#turn) return;
-      if (!this.#found) this.#resume = () => this.open(key, false);
-      if (!this.#found) return this.#stage.replaceChildren(problem(refusal(error)));
+      if (this.#fileInfo && generation !== this.#generation) return;
+      if (!this.#fileInfo) this.#resume = () => this.open(key, false);
+      if (!this.#fileInfo) return this.#stage.replaceChildren(errorParagraph(toApiError(error)));
       player.rest();
-      this.#caption.replaceChildren(problem(refusal(error)));
+      this.#caption.replaceChildren(errorParagraph(toApiError(error)));
     }
   }
 
@@ -158,7 +158,7 @@ class Viewer {
   /** @param {Reel | null} reel */
   #useReel(reel) {
     const { file } = this.#player;
-    if (reel) this.#player.load(including(reel, file), file.key);
+    if (reel) this.#player.load(withFile(reel, file), file.key);
   }
 
   /** @param {boolean} hasHours */
@@ -166,7 +166,7 @@ class Viewer {
     const player = this.#player;
     this.#controls.root.append(this.#zoom);
     if (hasHours) this.#stage.parentElement?.before(this.#hours.root);
-    this.#view.root.append(this.#controls.root, this.#tools.root);
+    this.#view.root.append(this.#controls.root, this.#actions.root);
     this.#view.keys = {
       ...this.#view.keys,
       ' ': () => this.#toggle(),
@@ -176,20 +176,20 @@ class Viewer {
       End: () => player.step(Infinity),
       Delete: () => {
         player.rest();
-        this.#tools.remove();
+        this.#actions.remove();
       },
     };
-    swipes(this.#stage, (direction) => this.#step(direction));
+    onSwipe(this.#stage, (direction) => this.#step(direction));
     // Several pictures would pass before the finger is lifted. In an enlarged picture, it may have come to pan.
-    this.#tools.root.addEventListener('pointerdown', () => player.rest());
+    this.#actions.root.addEventListener('pointerdown', () => player.rest());
     this.#stage.addEventListener('pointerdown', () => {
       if (player.mode === 'playing' && !player.isZoomed) player.rest();
     });
-    this.#tools.root.addEventListener('click', () => player.rest(), { capture: true });
+    this.#actions.root.addEventListener('click', () => player.rest(), { capture: true });
     this.#stage.addEventListener('click', () => player.rest());
     this.#stage.addEventListener('dblclick', (event) => this.#toggleZoom(event));
     this.#stage.addEventListener('click', (event) => {
-      if (event.target instanceof HTMLAnchorElement && event.target.download) this.#tools.save(event);
+      if (event.target instanceof HTMLAnchorElement && event.target.download) this.#actions.save(event);
     });
     this.#stage.addEventListener('error', () => this.#checkShown().catch(() => {}), { capture: true });
     for (const type of ['play', 'pause']) this.#stage.addEventListener(type, () => this.#update(), { capture: true });
@@ -214,7 +214,7 @@ class Viewer {
       if (!plays) this.#player.rest();
       this.open(file.key, plays);
     } else {
-      this.#turn++;
+      this.#generation++;
       if (plays) this.#player.play(index);
       else this.#player.step(index);
     }
@@ -243,19 +243,19 @@ class Viewer {
     this.#zoom.setAttribute('aria-pressed', String(this.#player.isZoomed));
     // The node has no sharper copy of a picture that has been replaced.
     if (this.#player.file.kind === 'picture' && this.#player.mode === 'resting' && !this.#outdated.firstChild) {
-      this.#sharpen(this.#stage.querySelector('img')?.currentSrc);
+      this.#showLarge(this.#stage.querySelector('img')?.currentSrc);
     }
   }
 
   #update() {
     const { file, mode } = this.#player;
     this.#view.root.dataset.mode = mode;
-    setText(this.#album, lastPart(this.#folder));
+    setText(this.#album, baseName(this.#folder));
     setText(this.#title, titleOf(file));
-    setText(this.#omissions, omissions(this.#player));
+    setText(this.#omissions, omissionsText(this.#player));
     this.#controls.update();
     this.#hours.mark(file.time ? hourOfFile(file) : undefined);
-    this.#tools.update(file, this.#found?.trash_s);
+    this.#actions.update(file, this.#fileInfo?.trash_s);
     this.#view.shownKey = file.key;
     this.#back.href = this.#routes.originWith(file.key) ?? this.#listAddress();
   }
@@ -263,37 +263,37 @@ class Viewer {
   // A list that has the shown file on its first page.
   #listAddress() {
     const { file, reel, at } = this.#player;
-    if (!this.#found?.has_day) return toFolder(this.#folder);
+    if (!this.#fileInfo?.has_day) return folderUrl(this.#folder);
     const day = dayOfFile(file);
     const isNearEnd = reel.files.length - at <= LIST_PAGE_FILES && (!reel.after || dayOfFile(reel.after) !== day);
-    return toFolder(this.#folder, { day, until: isNearEnd ? null : file.time && clock(new Date(file.time)) });
+    return folderUrl(this.#folder, { day, until: isNearEnd ? null : file.time && clock(new Date(file.time)) });
   }
 
   // Returns the title. Both it and the caption may say "Today".
   #showTime() {
     const { file } = this.#player;
-    const title = `${titleOf(file)}, ${lastPart(this.#folder)}`;
-    setText(this.#details, file.is_dated ? lastPart(file.key) : moment(file));
-    this.#view.entitle(title);
+    const title = `${titleOf(file)}, ${baseName(this.#folder)}`;
+    setText(this.#details, file.is_dated ? baseName(file.key) : dayAndTime(file));
+    this.#view.setTitle(title);
     return title;
   }
 
   /** @param {string} [placeholder] */
-  #sharpen(placeholder) {
+  #showLarge(placeholder) {
     const { file, isZoomed } = this.#player;
     const title = this.#showTime();
     this.#outdated.replaceChildren();
-    this.#caption.replaceChildren(el('span', {}, this.#details, ' · ', size(file.size)));
-    this.#stage.replaceChildren(large(file, title, this.#caption, { placeholder, isZoomed }));
-    this.#status.textContent = `${titleOf(file)}. ${omissions(this.#player)}`;
-    this.#view.readdress(toFile(file.key));
+    this.#caption.replaceChildren(el('span', {}, this.#details, ' · ', formatSize(file.size)));
+    this.#stage.replaceChildren(largePreview(file, title, this.#caption, { placeholder, isZoomed }));
+    this.#status.textContent = `${titleOf(file)}. ${omissionsText(this.#player)}`;
+    this.#view.setUrl(fileUrl(file.key));
   }
 
   // Everything catches up but the picture itself.
   async #refresh(isReturn = false) {
     const resume = this.#resume;
     this.#resume = undefined;
-    if (resume || !this.#found) return resume?.();
+    if (resume || !this.#fileInfo) return resume?.();
     this.#update();
     this.#showTime();
     this.#isCatchUpDue ||= isReturn;
@@ -312,14 +312,14 @@ class Viewer {
   async #refreshReel(isFull) {
     const { reel } = this.#player;
     this.#reels.expire();
-    const current = await (isFull ? this.#readReel() : extended(this.#folder, reel));
+    const current = await (isFull ? this.#readReel() : withNewFiles(this.#folder, reel));
     if (this.#player.reel === reel) this.#useReel(current);
   }
 
   // Says if the shown file has been replaced or deleted.
   async #checkShown() {
     const { file, reel } = this.#player;
-    const found = await lookUp(file.key).catch((error) => (refusal(error).why === 'gone' ? null : Promise.reject(error)));
+    const found = await readFileInfo(file.key).catch((error) => (toApiError(error).why === 'gone' ? null : Promise.reject(error)));
     if (this.#player.file.key !== file.key || this.#player.file.revision !== file.revision) return;
     if (!found) return setContent(this.#outdated, 'This file has been deleted or moved.');
     const reopen = el('button', { type: 'button', class: 'main', onclick: () => this.open(file.key, false) }, 'Show the new one');
@@ -340,8 +340,8 @@ class Viewer {
     offerUndo(key, trashId, go);
     const candidates = player.file.key === key ? [player.beside(-1), player.beside(1)] : [player.file];
     // Retention may have deleted a neighbour since the reel was read.
-    const found = await Promise.all(candidates.map((file) => file && lookUp(file.key).catch(() => null)));
+    const found = await Promise.all(candidates.map((file) => file && readFileInfo(file.key).catch(() => null)));
     const other = found.find(Boolean)?.file;
-    if (this.#view.root.isConnected) go(other ? toFile(other.key) : this.#back.href, { isBeside: true });
+    if (this.#view.root.isConnected) go(other ? fileUrl(other.key) : this.#back.href, { isBeside: true });
   }
 }
