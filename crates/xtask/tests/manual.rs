@@ -70,6 +70,15 @@ fn references_are_found_in_every_form() {
     }
 }
 
+/// Cargo compiles the example, so the page's copy of it compiles too.
+#[test]
+fn library_page_shows_the_login_example() {
+    let example = fs::read_to_string(docs().join("../crates/client/examples/login.rs")).unwrap();
+    let (_header, code) = example.split_once("\n\n").unwrap();
+    let page = fs::read_to_string(docs().join("client-library.md")).unwrap();
+    assert!(page.contains(code), "docs/client-library.md differs from examples/login.rs");
+}
+
 /// Otherwise a build in Docker fails at its very end, when it packs the manual.
 #[test]
 fn docker_gets_every_packaged_file() {
