@@ -14,24 +14,24 @@ use raft::{Index, Membership, NodeId, StateHash};
 /// reports.
 const OWN_MAX: usize = 16;
 /// How many indices reports are collected for at a time.
-const GATHERED_MAX: usize = 4;
+const REPORTED_INDEXES_MAX: usize = 4;
 
 #[derive(Clone, Debug, Default)]
-pub struct Hashes {
+pub struct StateHashes {
     own: VecDeque<StateHash>,
-    gathered: BTreeMap<Index, BTreeMap<NodeId, u64>>,
+    reports_by_index: BTreeMap<Index, BTreeMap<NodeId, u64>>,
 }
 
 /// The result of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Comparison {
+pub enum HashComparison {
     Agreed(StateHash),
     /// All voters have reported, and no majority agrees.
     Discord(Index),
 }
 
-impl Hashes {
-    pub fn made(&mut self, hash: StateHash) {
+impl StateHashes {
+    pub fn record_own(&mut self, hash: StateHash) {
         self.own.push_back(hash);
         if self.own.len() > OWN_MAX {
             self.own.pop_front();
@@ -49,21 +49,21 @@ impl Hashes {
 
     /// On the leader: records what a member reports.
     pub fn report(&mut self, from: NodeId, hash: StateHash) {
-        self.gathered.entry(hash.index).or_default().insert(from, hash.digest);
-        if self.gathered.len() > GATHERED_MAX {
-            self.gathered.pop_first();
+        self.reports_by_index.entry(hash.index).or_default().insert(from, hash.digest);
+        if self.reports_by_index.len() > REPORTED_INDEXES_MAX {
+            self.reports_by_index.pop_first();
         }
     }
 
     /// The result for the newest index that has enough reports for one.
-    pub fn compare(&self, membership: &Membership) -> Option<Comparison> {
-        self.gathered.iter().rev().find_map(|(index, reports)| {
+    pub fn compare(&self, membership: &Membership) -> Option<HashComparison> {
+        self.reports_by_index.iter().rev().find_map(|(index, reports)| {
             let agree = |digest: u64| membership.has_quorum(|id| reports.get(&id) == Some(&digest));
             if let Some(digest) = reports.values().copied().find(|digest| agree(*digest)) {
-                return Some(Comparison::Agreed(StateHash { index: *index, digest }));
+                return Some(HashComparison::Agreed(StateHash { index: *index, digest }));
             }
             let all = membership.voters.iter().chain(&membership.outgoing).all(|id| reports.contains_key(id));
-            all.then_some(Comparison::Discord(*index))
+            all.then_some(HashComparison::Discord(*index))
         })
     }
 }
@@ -79,20 +79,20 @@ mod tests {
     #[test]
     fn a_majority_of_all_voters_is_right_and_fewer_are_an_alarm() {
         let three = Membership::of_voters([1, 2, 3].map(NodeId));
-        let mut hashes = Hashes::default();
+        let mut hashes = StateHashes::default();
         hashes.report(NodeId(1), hash(8, 5));
         hashes.report(NodeId(2), hash(8, 6));
         assert_eq!(hashes.compare(&three), None, "one is still to speak");
         hashes.report(NodeId(3), hash(8, 6));
-        assert_eq!(hashes.compare(&three), Some(Comparison::Agreed(hash(8, 6))));
+        assert_eq!(hashes.compare(&three), Some(HashComparison::Agreed(hash(8, 6))));
         hashes.report(NodeId(3), hash(8, 7));
-        assert_eq!(hashes.compare(&three), Some(Comparison::Discord(8)));
+        assert_eq!(hashes.compare(&three), Some(HashComparison::Discord(8)));
     }
 
     #[test]
     fn who_differs_from_the_majority_knows_it() {
-        let mut hashes = Hashes::default();
-        hashes.made(hash(8, 5));
+        let mut hashes = StateHashes::default();
+        hashes.record_own(hash(8, 5));
         assert!(
             !hashes.contradicts(hash(8, 5))
                 && !hashes.contradicts(hash(16, 1))

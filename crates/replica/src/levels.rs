@@ -18,7 +18,7 @@ pub const LOCKS: u32 = 3;
 pub const WATCHES: u32 = 3;
 pub const BACKUPS: u32 = 3;
 
-/// Larger inline values are stored apart from the records of their keys.
+/// Larger inline values are stored separately from the records of their keys.
 pub const SEPARATE_VALUES: u32 = 4;
 
 /// The id of a revoked access key cannot be added again.

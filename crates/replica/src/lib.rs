@@ -21,24 +21,24 @@ mod formation;
 mod hashes;
 mod key;
 pub mod levels;
+mod log_retention;
 mod member;
 mod object;
-mod retention;
 pub mod state;
 
 pub use error::{Error, Malformed};
 pub use formation::{Formation, Plan, Sighting, Step};
 pub use key::{KEY_MAX_BYTES, Key, KeySize};
+pub use log_retention::Keep;
 pub use member::{
     ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Limits, Replica, Reply, Suspect, Ticket,
 };
 pub use object::{Etag, HEADERS_MAX_BYTES, Metadata, WallTime};
-pub use retention::Keep;
 pub use state::{
     AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome,
     command::{Command, Condition, INLINE_VALUE_MAX_BYTES, Operation, Stamp, Value},
+    command_properties::{Batching, NewData, Proposer, Spec},
     origin::{Actor, Origin},
-    spec::{Batching, NewData, Proposer, Spec},
 };
 
 /// The feature level of this version: it understands the commands and records of this level and of all below.

@@ -8,7 +8,7 @@ pub const HEADERS_MAX_BYTES: usize = 8 << 10;
 /// The hash of the value that an append has extended. No version serves it, and no client can set it.
 const CONTINUES_HEADER: &str = "continues";
 
-/// Known of every value that was written at feature level 1 or above.
+/// Stored with every value that was written at feature level 1 or above.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
     pub written: WallTime,
@@ -59,7 +59,7 @@ impl Metadata {
         }
     }
 
-    /// Notes that the value begins with all bytes of the value that has this hash.
+    /// Records that the value begins with all bytes of the value that has this hash.
     pub fn set_continues(&mut self, hash: [u8; 32]) {
         self.set_header(CONTINUES_HEADER, Some(blake3::Hash::from(hash).to_string()));
     }

@@ -13,7 +13,7 @@ use raft::{
 use super::{Folder, Hash, all_folders};
 use crate::state::Applied;
 
-/// What a collection looks at.
+/// The blobs that a collection checks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Candidates {
     pub blobs: BTreeSet<Hash>,
@@ -87,15 +87,16 @@ impl Garbage {
         candidates.blobs.into_iter().for_each(|hash| self.add(hash));
     }
 
-    /// Notes a blob on this disk whose key may still be on its way. It does not ask for a collection yet, because
+    /// Records a blob on this disk whose key may still be on its way. It does not ask for a collection yet, because
     /// each one makes the uploads in progress ask for their acknowledgements again.
     pub fn arrived(&mut self, hash: Hash) {
         if is_planted(Bug::ArrivalForgotten) {
             return;
         }
-        match self.arrivals.iter().map(BTreeSet::len).sum::<usize>() < self.blobs_max {
-            true => drop(self.arrivals[0].insert(hash)),
-            false => self.add(hash),
+        if self.arrivals.iter().map(BTreeSet::len).sum::<usize>() < self.blobs_max {
+            self.arrivals[0].insert(hash);
+        } else {
+            self.add(hash);
         }
     }
 
@@ -110,7 +111,7 @@ impl Garbage {
         mem::take(&mut self.arrivals[0])
     }
 
-    /// Whether a collection has anything to look at.
+    /// Whether a collection has anything to check.
     pub fn exists(&self) -> bool {
         !self.candidates.is_empty()
     }

@@ -20,11 +20,11 @@ use crate::state::{Applied, BlobRef};
 
 #[derive(Debug, Default)]
 pub struct Missing {
-    /// The limit on `named`, and that on `lacking`.
+    /// The limit on `to_check`, and that on `lacking`.
     blobs_max: usize,
     /// Referenced blobs that have not been looked for on the disk yet.
-    named: BTreeSet<BlobRef>,
-    lacking: BTreeMap<BlobRef, Fetch>,
+    to_check: BTreeSet<BlobRef>,
+    lacking: BTreeMap<BlobRef, FetchState>,
     /// Folders whose files have not been compared with the references.
     unchecked: BTreeSet<Folder>,
     /// The missing blobs of a folder that did not fit into `lacking`.
@@ -51,7 +51,7 @@ impl Overflow {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fetch {
+enum FetchState {
     /// At this time of the caller's clock.
     Due(u64),
     /// The same after a failure.
@@ -85,9 +85,10 @@ impl Missing {
     }
 
     pub fn look_for(&mut self, blob: BlobRef) {
-        match self.named.len() < self.blobs_max {
-            true => drop(self.named.insert(blob)),
-            false => self.check_again(blob.hash[0]),
+        if self.to_check.len() < self.blobs_max {
+            self.to_check.insert(blob);
+        } else {
+            self.check_again(blob.hash[0]);
         }
     }
 
@@ -102,7 +103,7 @@ impl Missing {
 
     /// The caller reports those that are not on the disk with [`lacks`](Missing::lacks).
     pub fn take_named(&mut self) -> BTreeSet<BlobRef> {
-        mem::take(&mut self.named)
+        mem::take(&mut self.to_check)
     }
 
     /// The next folder to compare with the references. The caller reports its missing blobs with
@@ -131,9 +132,9 @@ impl Missing {
     pub fn lacks(&mut self, blob: BlobRef, due: u64) {
         let has_space = self.lacking.len() < self.blobs_max;
         match self.lacking.get_mut(&blob) {
-            Some(Fetch::Due(_) | Fetch::Retry(_)) => {}
-            Some(running) => *running = Fetch::Repeat,
-            None if has_space => drop(self.lacking.insert(blob, Fetch::Due(due))),
+            Some(FetchState::Due(_) | FetchState::Retry(_)) => {}
+            Some(running) => *running = FetchState::Repeat,
+            None if has_space => drop(self.lacking.insert(blob, FetchState::Due(due))),
             None if is_planted(Bug::MissingOverflowForgotten) => {}
             None => self.overflow.entry(blob.hash[0]).or_default().add(blob),
         }
@@ -144,10 +145,11 @@ impl Missing {
     pub fn begin_fetch(&mut self, now: u64, accepts: impl FnOnce(&BlobRef) -> bool) -> Option<BlobRef> {
         let later = self.lacking.range((self.last_begun.map_or(Unbounded, Excluded), Unbounded));
         let mut all = later.chain(&self.lacking).take(self.lacking.len());
-        let first = all.clone().find(|(_, fetch)| matches!(fetch, Fetch::Due(due) if *due <= now));
-        let next = first.or_else(|| all.find(|(_, fetch)| matches!(fetch, Fetch::Retry(due) if *due <= now)));
+        let first = all.clone().find(|(_, fetch)| matches!(fetch, FetchState::Due(due) if *due <= now));
+        let next =
+            first.or_else(|| all.find(|(_, fetch)| matches!(fetch, FetchState::Retry(due) if *due <= now)));
         let blob = next.map(|(blob, _)| *blob).filter(accepts)?;
-        self.lacking.insert(blob, Fetch::Running);
+        self.lacking.insert(blob, FetchState::Running);
         self.last_begun = Some(blob);
         Some(blob)
     }
@@ -157,8 +159,8 @@ impl Missing {
         let makes_space = !self.overflow.is_empty() && !self.is_half_empty();
         match (self.lacking.remove(&blob), retry) {
             (_, Some(_)) if makes_space => self.overflow.entry(blob.hash[0]).or_default().add(blob),
-            (_, Some(due)) => drop(self.lacking.insert(blob, Fetch::Retry(due))),
-            (Some(Fetch::Repeat), None) => drop(self.lacking.insert(blob, Fetch::Due(0))),
+            (_, Some(due)) => drop(self.lacking.insert(blob, FetchState::Retry(due))),
+            (Some(FetchState::Repeat), None) => drop(self.lacking.insert(blob, FetchState::Due(0))),
             _ => {}
         }
     }
@@ -175,7 +177,7 @@ impl Missing {
     pub fn complete_folders(&self) -> BTreeSet<Folder> {
         let mut folders = &all_folders::<BTreeSet<Folder>>() - &self.unchecked;
         if !is_planted(Bug::StopHidesMissing) {
-            let blobs = self.named.iter().chain(self.lacking.keys());
+            let blobs = self.to_check.iter().chain(self.lacking.keys());
             for folder in blobs.map(|blob| &blob.hash[0]).chain(self.overflow.keys()) {
                 folders.remove(folder);
             }
@@ -205,7 +207,7 @@ impl Missing {
     /// Whether nothing is missing, and nothing is left to check.
     pub fn is_settled(&self) -> bool {
         let is_checked = self.unchecked.is_empty() || is_planted(Bug::CompleteBeforeCheck);
-        is_checked && self.named.is_empty() && self.lacking.is_empty() && self.overflow.is_empty()
+        is_checked && self.to_check.is_empty() && self.lacking.is_empty() && self.overflow.is_empty()
     }
 }
 

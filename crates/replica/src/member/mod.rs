@@ -28,8 +28,8 @@ use storage::LogImage;
 pub use self::io::{ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Reply, Suspect, Ticket};
 use crate::{
     Command, Error, Operation,
-    hashes::{Comparison, Hashes},
-    retention::{Keep, Retention},
+    hashes::{HashComparison, StateHashes},
+    log_retention::{Keep, LogRetention},
     state::{Applied, Outcome, Position},
 };
 
@@ -77,7 +77,7 @@ pub struct Replica {
     applying: bool,
     replies: Vec<(Ticket, Reply)>,
     limits: Limits,
-    retention: Retention,
+    retention: LogRetention,
     /// A flush of the state is in progress.
     flushing: bool,
     /// Requests that wait for the log to be cut as far as the state is flushed.
@@ -88,8 +88,8 @@ pub struct Replica {
     release_checkpoint: bool,
     checkpoints_paused: bool,
     generation: u64,
-    installing: Option<Installing>,
-    hashes: Hashes,
+    installing: Option<SnapshotInstall>,
+    hashes: StateHashes,
     /// The newest `collect` entry applied.
     collect: Index,
     /// The newest `collect` entry that this node appended as leader. Another leader may have truncated it
@@ -105,7 +105,7 @@ pub struct Replica {
 
 /// A snapshot that is being installed.
 #[derive(Clone, Copy, Debug)]
-struct Installing {
+struct SnapshotInstall {
     generation: u64,
     /// The batch that records the snapshot in the log, once known.
     seq: Option<Seq>,
@@ -146,7 +146,7 @@ impl Replica {
             .map(|(id, membership)| (id.index, membership))
             .filter(|(index, _)| *index > applied.index && !is_planted(Bug::MembershipFromState));
         let memberships = std::iter::once(base).chain(newer).collect();
-        let retention = Retention::new(limits.keep, image.mark.index, applied.index);
+        let retention = LogRetention::new(limits.keep, image.mark.index, applied.index);
         let recovered =
             Recovered { hard: image.hard, terms, tail: image.tail, applied: applied.index, memberships };
         Ok(Replica {
@@ -170,7 +170,7 @@ impl Replica {
             checkpoints_paused: false,
             generation: image.generation,
             installing: None,
-            hashes: Hashes::default(),
+            hashes: StateHashes::default(),
             collect: position.collect,
             collect_proposed: LogId::ZERO,
             collect_due: 0,
@@ -185,7 +185,7 @@ impl Replica {
     /// Sets the size of the log on the disk when this member was opened, because the log's size limit
     /// includes it.
     pub fn log_began_with(&mut self, bytes: u64) {
-        self.retention.began_with(bytes);
+        self.retention.set_initial_bytes(bytes);
     }
 
     /// Takes one input; its effects are in the next [`Replica::effects`].
@@ -210,7 +210,7 @@ impl Replica {
                 self.node.snapshot_ready(mark);
             }
             Input::Staged(snapshot) => self.install(snapshot),
-            Input::Switched(position) => self.take_over(position),
+            Input::Switched(position) => self.finish_install(position),
             Input::CompleteThrough(index) => self.node.set_complete_through(index),
             Input::Garbage(garbage) => self.node.set_garbage(garbage),
             Input::CollectSoon => self.collect_due = self.collect_due.min(self.ticks),
@@ -220,7 +220,7 @@ impl Replica {
             },
             Input::Transfer { ticket, to } => {
                 let reply = match self.node.transfer(to) {
-                    Ok(heir) => Reply::Transferring(heir),
+                    Ok(successor) => Reply::Transferring(successor),
                     Err(refusal) => Reply::NotExecuted(refusal.into()),
                 };
                 self.replies.push((ticket, reply));
@@ -228,7 +228,7 @@ impl Replica {
             Input::Compact { ticket } => self.compacting.push(ticket),
             Input::EntriesRead(read) => self.node.entries_read(read),
             Input::DiskSpace(disk_space) => self.node.set_disk_space(disk_space),
-            Input::Applied(applied) => self.take_applied(applied),
+            Input::Applied(applied) => self.handle_applied(applied),
             Input::Read { ticket } => self.node.read(ticket),
             Input::Write { ticket, command, acks } => match self.write(&command, acks) {
                 Ok(id) => {
@@ -336,7 +336,7 @@ impl Replica {
     fn tick(&mut self) {
         self.node.tick();
         self.ticks += 1;
-        self.let_checkpoint_go();
+        self.release_idle_checkpoint();
         self.leave_if_removed();
         if self.node.is_leader() && self.ticks.is_multiple_of(COMPARE_TICKS) {
             self.compare_states();
@@ -373,7 +373,7 @@ impl Replica {
         Ok(self.node.propose(self.encoded[..].into())?)
     }
 
-    fn take_applied(&mut self, applied: Applied) {
+    fn handle_applied(&mut self, applied: Applied) {
         assert!(self.applying && applied.through.index > self.applied, "an apply job that nobody asked for");
         self.applying = false;
         self.applied = applied.through.index;
@@ -381,10 +381,10 @@ impl Replica {
         self.level = self.level.max(applied.raised_level);
         self.retention.applied(self.applied, applied.bytes);
         for hash in applied.hashes {
-            self.hashes.made(hash);
+            self.hashes.record_own(hash);
             self.node.set_state_hash(hash);
         }
-        self.take_collect(applied.collect);
+        self.record_collect(applied.collect);
         for (id, outcome) in applied.outcomes {
             self.settle_writes(id, outcome);
         }
@@ -447,7 +447,7 @@ impl Replica {
 
     /// Every member restarts the waiting time, so the next leader waits as long for the next collection as
     /// this one would.
-    fn take_collect(&mut self, collect: Index) {
+    fn record_collect(&mut self, collect: Index) {
         if collect > self.collect {
             self.collect = collect;
             self.collected = Some(collect);
@@ -465,11 +465,11 @@ impl Replica {
             }
         }
         match self.hashes.compare(self.node.membership()) {
-            Some(Comparison::Agreed(agreed)) if self.hashes.contradicts(agreed) => {
+            Some(HashComparison::Agreed(agreed)) if self.hashes.contradicts(agreed) => {
                 self.suspect = Some(Suspect::StateDiffers { index: agreed.index });
             }
-            Some(Comparison::Agreed(agreed)) => self.node.set_agreed(agreed),
-            Some(Comparison::Discord(index)) if self.alarmed_at != Some(index) => {
+            Some(HashComparison::Agreed(agreed)) => self.node.set_agreed(agreed),
+            Some(HashComparison::Discord(index)) if self.alarmed_at != Some(index) => {
                 self.alarmed_at = Some(index);
                 self.alarm = Some(format!(
                     "the members' states differ at entry {index}, and no majority of the voters agrees"
@@ -506,14 +506,17 @@ impl Replica {
             if !named || installing.switching {
                 return None;
             }
-            (installing.switching, self.applying) = (true, true);
+            installing.switching = true;
+            self.applying = true;
             return Some(ApplyJob::Switch { generation: installing.generation });
         }
         if through <= self.applied {
             return None;
         }
         self.applying = true;
-        let (first, last, max_bytes) = (self.applied + 1, through, APPLY_MAX_BYTES);
+        let first = self.applied + 1;
+        let last = through;
+        let max_bytes = APPLY_MAX_BYTES;
         Some(match self.node.entries(first, last, max_bytes) {
             Some(entries) => ApplyJob::Entries(entries),
             None => ApplyJob::FromLog { first, last, max_bytes },

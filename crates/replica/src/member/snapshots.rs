@@ -5,7 +5,7 @@ use raft::{
     planted::{Bug, is_planted},
 };
 
-use super::{Installing, Replica, Reply};
+use super::{Replica, Reply, SnapshotInstall};
 use crate::state::Position;
 
 /// Ticks after which a frozen copy of the state that no peer needs is released.
@@ -33,7 +33,7 @@ impl Replica {
 
     /// A frozen copy keeps files of the state from being freed, so it is released some time after its last
     /// use.
-    pub(super) fn let_checkpoint_go(&mut self) {
+    pub(super) fn release_idle_checkpoint(&mut self) {
         let Some(used) = self.checkpoint else { return };
         if self.checkpoints_paused && !self.checkpointing {
             self.drop_checkpoint();
@@ -70,12 +70,12 @@ impl Replica {
             return;
         }
         self.generation = generation;
-        self.installing = Some(Installing { generation, seq: None, switching: false });
+        self.installing = Some(SnapshotInstall { generation, seq: None, switching: false });
     }
 
     /// Continues from the state of an installed snapshot. The outcome of the writes in between stays unknown,
     /// because the snapshot does not contain their answers.
-    pub(super) fn take_over(&mut self, position: Position) {
+    pub(super) fn finish_install(&mut self, position: Position) {
         assert!(
             self.installing.take().is_some_and(|installing| installing.switching),
             "a switch that nobody asked for"
@@ -85,7 +85,7 @@ impl Replica {
         self.applied = position.applied.index;
         self.hash = position.hash;
         self.level = position.level;
-        self.take_collect(position.collect);
+        self.record_collect(position.collect);
         self.retention.restart_at(self.applied);
         let waiting = self.writes.split_off(&(self.applied + 1, Term(0)));
         let passed = std::mem::replace(&mut self.writes, waiting);

@@ -14,8 +14,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-use super::uses::{Credential, USES, last_use};
-use super::{AUTHORITY_MAX_BYTES, AuthorityRecord, ObjectOutcome, Run, Table, layout, level};
+use super::last_used::{Credential, LAST_USED, last_use};
+use super::{AUTHORITY_MAX_BYTES, ApplyBatch, AuthorityRecord, ObjectOutcome, Table, layout, level};
 use crate::{Error, KEY_MAX_BYTES, WallTime, levels};
 
 /// How many access keys a cluster can have.
@@ -143,14 +143,14 @@ fn digest(id: &str) -> [u8; 16] {
     *blake3::hash(id.as_bytes()).as_bytes().first_chunk().expect("a hash has 32 bytes")
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     /// Deletes the access key if it exists, and remembers its id. At most once per entry.
     pub(super) fn revoke(&mut self, id: &str) -> Result<(), Error> {
         self.writes.push(ACCESS_KEYS.delete(id));
         let used = Credential::AccessKey(id.into());
         // Nodes below level 7 have no such records, and their writes must be the same.
         if last_use(self.store, &used)?.is_some() {
-            self.writes.push(USES.delete(&used));
+            self.writes.push(LAST_USED.delete(&used));
         }
         if last_rotation(self.store, id)?.is_some() {
             self.writes.push(ROTATIONS.delete(id));

@@ -9,15 +9,14 @@ use storage::{StateStore, Write};
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 use super::{
-    BlobRef, Changes, New, ObjectOutcome, Outcome, Run, Shard, buckets,
-    buffers::Buffers,
+    ApplyBatch, BlobRef, Changes, NewValue, ObjectOutcome, Outcome, Shard, buckets,
+    buffers::BufferPool,
+    counters::{Counters, chain, digest},
     features,
-    layout::TALLY,
+    layout::COUNTERS,
     members, pictures,
     sessions::{SessionAction, Sessions},
-    sharing,
-    tally::{Tally, chain, digest},
-    trash,
+    sharing, trash,
 };
 use crate::{Batching, Command, Error, Operation, Origin};
 
@@ -27,7 +26,7 @@ pub const HASH_PERIOD: Index = 1_024;
 const WRITES_MAX: usize = 1 << 18;
 /// How many sessions are remembered. Beyond that, the least recently used ones are forgotten.
 pub const SESSIONS_MAX: usize = 10_000;
-/// Smaller values lie with the records of their keys, unless they may be shared (`sharing`).
+/// Smaller values are stored in the records of their keys, unless they may be shared (`sharing`).
 /// RocksDB keeps larger ones out of its tables.
 pub const APART_MIN_BYTES: usize = 4 << 10;
 
@@ -97,33 +96,33 @@ pub fn apply(store: &dyn StateStore, entries: &[Entry]) -> Result<Applied, Error
 
 /// Like [`apply`], with other rules.
 pub fn apply_by(rules: &Rules, store: &dyn StateStore, entries: &[Entry]) -> Result<Applied, Error> {
-    apply_run(rules, store, &mut None, entries)
+    apply_cached(rules, store, &mut None, entries)
 }
 
 /// Applies entries to a state that nobody else writes. So it need not read again what it has written.
 pub struct Applier {
     rules: Rules,
     store: Arc<dyn StateStore>,
-    known: Option<Known>,
+    cache: Option<ApplyCache>,
 }
 
-/// What every write needs of the state, as it is in the store.
-struct Known {
+/// The records that every write needs, kept between batches.
+struct ApplyCache {
     applied: LogId,
     level: Option<u32>,
-    tally: Tally,
+    counters: Counters,
     sessions: Sessions,
-    buffers: Buffers,
+    buffers: BufferPool,
 }
 
 impl Applier {
     pub fn new(rules: Rules, store: Arc<dyn StateStore>) -> Applier {
-        Applier { rules, store, known: None }
+        Applier { rules, store, cache: None }
     }
 
     /// See [`apply`].
     pub fn apply(&mut self, entries: &[Entry]) -> Result<Applied, Error> {
-        apply_run(&self.rules, &*self.store, &mut self.known, entries)
+        apply_cached(&self.rules, &*self.store, &mut self.cache, entries)
     }
 }
 
@@ -133,18 +132,18 @@ impl fmt::Debug for Applier {
     }
 }
 
-/// After an error, nothing is `known` any more.
-fn apply_run(
+/// After an error, the cache is empty.
+fn apply_cached(
     rules: &Rules,
     store: &dyn StateStore,
-    known: &mut Option<Known>,
+    cache: &mut Option<ApplyCache>,
     entries: &[Entry],
 ) -> Result<Applied, Error> {
-    let mut run = Run::on(store, *rules, known.take(), entries.len())?;
+    let mut batch = ApplyBatch::new(store, *rules, cache.take(), entries.len())?;
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut hashes = Vec::new();
     for entry in entries {
-        assert_eq!(entry.id.index, run.through.index + 1, "entries are applied in order, each once");
+        assert_eq!(entry.id.index, batch.through.index + 1, "entries are applied in order, each once");
         let command = match &entry.payload {
             Payload::Command(bytes) => Some(Command::decode(bytes)?),
             _ => None,
@@ -152,57 +151,57 @@ fn apply_run(
         let is_alone =
             command.as_ref().is_some_and(|command| command.operation.spec().batching == Batching::Alone);
         if is_alone {
-            run.commit()?;
+            batch.commit()?;
         }
-        let first = run.writes.len();
-        let outcome = match run.take(entry, command) {
+        let first = batch.writes.len();
+        let outcome = match batch.apply_entry(entry, command) {
             // The entries before it are written, and the caller has to learn of them. A copy reads its source before
             // it changes anything.
             Err(error) if error.is_damaged_value() && is_alone && !outcomes.is_empty() => break,
             outcome => outcome?,
         };
-        run.tally.hash = chain(&run.tally.hash, entry.id, &run.writes[first..]);
+        batch.counters.hash = chain(&batch.counters.hash, entry.id, &batch.writes[first..]);
         if entry.id.index.is_multiple_of(rules.hash_period) {
-            hashes.push(StateHash { index: entry.id.index, digest: digest(&run.tally.hash) });
+            hashes.push(StateHash { index: entry.id.index, digest: digest(&batch.counters.hash) });
         }
         outcomes.push((entry.id, outcome));
-        run.through = entry.id;
-        if is_alone || run.writes.len() >= WRITES_MAX {
-            run.commit()?;
+        batch.through = entry.id;
+        if is_alone || batch.writes.len() >= WRITES_MAX {
+            batch.commit()?;
         }
     }
-    run.commit()?;
+    batch.commit()?;
     let entries = &entries[..outcomes.len()];
     let bytes = entries.iter().map(Entry::size_bytes).sum();
     let is_joint = |entry: &Entry| matches!(&entry.payload, Payload::Membership(next) if next.is_joint());
-    let mut sessions = run.sessions;
+    let mut sessions = batch.sessions;
     if sessions.len() > rules.sessions_max {
         sessions.retain(|_, session| session.is_some());
     }
-    *known = Some(Known {
-        applied: run.through,
-        level: run.level,
-        tally: run.tally,
+    *cache = Some(ApplyCache {
+        applied: batch.through,
+        level: batch.level,
+        counters: batch.counters,
         sessions,
-        buffers: run.buffers,
+        buffers: batch.buffers,
     });
-    run.touched.extend(run.blobs.iter().map(|blob| Shard::of(&blob.hash)));
-    run.touched.extend(run.released.iter().map(|hash| Shard::of(hash)));
+    batch.touched.extend(batch.blobs.iter().map(|blob| Shard::of(&blob.hash)));
+    batch.touched.extend(batch.released.iter().map(|hash| Shard::of(hash)));
     Ok(Applied {
-        through: run.through,
-        hash: run.tally.hash,
+        through: batch.through,
+        hash: batch.counters.hash,
         outcomes,
-        blobs: run.blobs,
-        changes: run.changes,
-        released: run.released,
-        touched: run.touched,
-        changes_access: run.changes_access,
-        raised_level: run.raised_level,
+        blobs: batch.blobs,
+        changes: batch.changes,
+        released: batch.released,
+        touched: batch.touched,
+        changes_access: batch.changes_access,
+        raised_level: batch.raised_level,
         begins_joint: entries.iter().any(is_joint),
-        revoked_logins: run.revoked_logins,
+        revoked_logins: batch.revoked_logins,
         hashes,
         bytes,
-        collect: run.tally.collect,
+        collect: batch.counters.collect,
     })
 }
 
@@ -210,47 +209,47 @@ fn apply_run(
 pub fn position(store: &dyn StateStore) -> Result<Position, Error> {
     let level = features::level(store)?;
     features::check(level)?;
-    let tally = Tally::of(store)?;
+    let counters = Counters::of(store)?;
     Ok(Position {
         applied: store.applied()?,
-        hash: tally.hash,
-        collect: tally.collect,
+        hash: counters.hash,
+        collect: counters.collect,
         level,
         membership: members::membership(store)?,
     })
 }
 
-impl<'a> Run<'a> {
-    fn on(
+impl<'a> ApplyBatch<'a> {
+    fn new(
         store: &'a dyn StateStore,
         rules: Rules,
-        known: Option<Known>,
+        cache: Option<ApplyCache>,
         entries: usize,
-    ) -> Result<Run<'a>, Error> {
-        let Known { applied, level, tally, sessions, buffers } = match known {
-            Some(known) => known,
-            None => Known {
+    ) -> Result<ApplyBatch<'a>, Error> {
+        let ApplyCache { applied, level, counters, sessions, buffers } = match cache {
+            Some(cache) => cache,
+            None => ApplyCache {
                 applied: store.applied()?,
                 level: None,
-                tally: Tally::of(store)?,
+                counters: Counters::of(store)?,
                 sessions: Sessions::default(),
-                buffers: Buffers::default(),
+                buffers: BufferPool::default(),
             },
         };
-        Ok(Run {
+        Ok(ApplyBatch {
             store,
             rules,
             keys: HashMap::with_capacity_and_hasher(entries, Xxh3DefaultBuilder),
             sessions,
             membership: None,
             trust: None,
-            ruled: HashMap::default(),
-            pictures: pictures::Pending::default(),
-            trash: trash::Pending::default(),
-            sharers: sharing::Pending::new(),
+            age_indexes: HashMap::default(),
+            pictures: pictures::PendingIndexWrites::default(),
+            trash: trash::TrashCache::default(),
+            sharers: sharing::PendingSharers::new(),
             level,
             expiry_time: None,
-            tally,
+            counters,
             entry: Bytes::new(),
             origin: Origin::default(),
             through: applied,
@@ -272,26 +271,28 @@ impl<'a> Run<'a> {
         if self.through == self.stored {
             return Ok(());
         }
-        self.writes.push(Write::Put(TALLY.to_vec(), self.tally.encode()));
+        self.writes.push(Write::Put(COUNTERS.to_vec(), self.counters.encode()));
         self.store.write(&self.writes, self.through)?;
-        // The tally's buffers would shift the order of the others.
+        // The counters' buffers would shift the order of the others.
         self.writes.pop();
         self.buffers.recycle(self.writes.drain(..));
         self.stored = self.through;
         self.keys.clear();
-        self.ruled.clear();
+        self.age_indexes.clear();
         self.pictures.clear();
         self.sharers.clear();
         if self.raised_level > 0 {
             self.level = None;
         }
-        self.trash = trash::Pending::default();
-        (self.membership, self.trust, self.expiry_time) = (None, None, None);
+        self.trash = trash::TrashCache::default();
+        self.membership = None;
+        self.trust = None;
+        self.expiry_time = None;
         Ok(())
     }
 
     /// `command`: the entry's, if it has one.
-    fn take(
+    fn apply_entry(
         &mut self,
         entry: &'a Entry,
         command: Option<Command<&'a [u8]>>,
@@ -323,11 +324,11 @@ impl<'a> Run<'a> {
     fn apply_command(&mut self, id: LogId, command: Command<&'a [u8]>) -> Result<Outcome, Error> {
         self.origin = command.origin.unwrap_or_default();
         let Some(stamp) = command.session else { return self.execute(id, command.operation) };
-        match self.judge(&stamp, id.index)? {
+        match self.check_session(&stamp, id.index)? {
             SessionAction::Answer(outcome) => Ok(outcome),
             SessionAction::Execute { opens } => {
                 let outcome = self.execute(id, command.operation)?;
-                self.remember(&stamp, opens, id.index, outcome)?;
+                self.record_outcome(&stamp, opens, id.index, outcome)?;
                 Ok(outcome)
             }
         }
@@ -336,7 +337,7 @@ impl<'a> Run<'a> {
     fn execute(&mut self, id: LogId, operation: Operation<&'a [u8]>) -> Result<Outcome, Error> {
         match operation {
             Operation::Put { key, value, condition, expires } => {
-                let new = New::of(id.index, value, expires, None);
+                let new = NewValue::of(id.index, value, expires, None);
                 self.put(key.borrowed(), condition, new)
             }
             Operation::Store { key, in_bucket: true, .. }
@@ -345,14 +346,15 @@ impl<'a> Run<'a> {
                 Ok(Outcome::Object(ObjectOutcome::NoBucket))
             }
             Operation::Store { key, value, condition, about, .. } => {
-                let new = New::of(id.index, value, None, Some(about));
+                let new = NewValue::of(id.index, value, None, Some(about));
                 self.put(key.borrowed(), condition, new)
             }
             Operation::StoreUntil { key, value, condition, about, expires } => {
-                self.put(key.borrowed(), condition, New::of(id.index, value, Some(expires), Some(about)))
+                self.put(key.borrowed(), condition, NewValue::of(id.index, value, Some(expires), Some(about)))
             }
             Operation::Restore { key, value, condition, about, expires } => {
-                let new = New { is_restored: true, ..New::of(id.index, value, expires, Some(about)) };
+                let new =
+                    NewValue { is_restored: true, ..NewValue::of(id.index, value, expires, Some(about)) };
                 self.put(key.borrowed(), condition, new)
             }
             Operation::IndexAlbums(step) => self.index_older_files(step),
@@ -368,7 +370,7 @@ impl<'a> Run<'a> {
                 self.undelete(id.index, entry, key.borrowed(), condition)
             }
             Operation::Collect => {
-                self.tally.collect = id.index;
+                self.counters.collect = id.index;
                 Ok(Outcome::Housekeeping)
             }
             Operation::Trust(change) => self.apply_trust_change(change).map(Outcome::Trust),
@@ -384,9 +386,9 @@ impl<'a> Run<'a> {
             Operation::Lock(change) => self.change_locks(id, change).map(Outcome::Lock),
             Operation::Notify(change) => self.change_receivers(change).map(Outcome::Object),
             Operation::Login(change) => self.change_logins(change).map(Outcome::Object),
-            Operation::Used { used, at } => self.note_use(used, at).map(Outcome::Object),
-            Operation::Backup(note) => self.note_backup(&note),
-            Operation::ProtectedBackups(report) => self.note_protected(&report),
+            Operation::Used { used, at } => self.record_use(used, at).map(Outcome::Object),
+            Operation::Backup(note) => self.record_backup(&note),
+            Operation::ProtectedBackups(report) => self.record_protected(&report),
             Operation::BackupFindings(findings) => self.record_findings(findings),
             Operation::Incident(change) => self.change_incidents(change),
             Operation::Settings(change) => self.change_settings(change).map(Outcome::Object),

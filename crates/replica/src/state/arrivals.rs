@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
 
 use super::{
-    CAMERA_BUCKET, Camera, Run, camera, camera_totals, decode, encode, features, layout::ARRIVALS,
+    ApplyBatch, CAMERA_BUCKET, Camera, camera, camera_totals, decode, encode, features, layout::ARRIVALS,
     pictures_per_hour,
 };
 use crate::{Error, WallTime, levels};
@@ -70,7 +70,7 @@ pub fn camera_watch(store: &dyn StateStore, camera: &Camera) -> Result<CameraWat
 }
 
 impl Arrivals {
-    fn note(&mut self, written: WallTime) {
+    fn record(&mut self, written: WallTime) {
         // A clock that was set in between measures no pause.
         let is_measured = self.last.ms > 0 && self.last.is_certain == written.is_certain;
         // A return to the clock that is ahead is no pause either.
@@ -86,7 +86,8 @@ impl Arrivals {
         if self.pauses_s.len() > DAYS_MAX {
             self.pauses_s.remove(0);
         }
-        (self.last, self.latest_ms) = (written, written.ms.max(self.latest_ms));
+        self.last = written;
+        self.latest_ms = written.ms.max(self.latest_ms);
     }
 
     /// `None` while too little is known.
@@ -114,9 +115,14 @@ fn steady_limit_s(per_hour: &[u64]) -> Option<u64> {
     (high - low <= median / 4).then(|| limit_for_pause_s(HOUR_S / median.max(1)))
 }
 
-impl Run<'_> {
-    /// Notes a picture or a video, if `key` is a camera's. An old one, restored or moved, counts only by its own time.
-    pub(super) fn note_arrival(&mut self, key: &[u8], written: WallTime, is_old: bool) -> Result<(), Error> {
+impl ApplyBatch<'_> {
+    /// Records a picture or a video, if `key` is a camera's. An old one, restored or moved, counts only by its own time.
+    pub(super) fn record_arrival(
+        &mut self,
+        key: &[u8],
+        written: WallTime,
+        is_old: bool,
+    ) -> Result<(), Error> {
         let Some(name) = camera_name(key).filter(|_| written.ms > 0) else { return Ok(()) };
         if features::level(self.store)? < levels::ARRIVALS || camera(self.store, name)?.is_none() {
             return Ok(());
@@ -126,12 +132,12 @@ impl Run<'_> {
             return Ok(());
         }
         let mut arrivals = known.unwrap_or_default();
-        arrivals.note(written);
+        arrivals.record(written);
         self.write_index(arrivals_key(name), Some(encode(&arrivals)));
         Ok(())
     }
 
-    pub(super) fn forget_arrivals(&mut self, name: &str) -> Result<(), Error> {
+    pub(super) fn remove_arrivals(&mut self, name: &str) -> Result<(), Error> {
         if features::level(self.store)? >= levels::ARRIVALS {
             self.writes.push(Write::Delete(arrivals_key(name)));
         }
@@ -167,7 +173,7 @@ mod tests {
         for time_s in times_s {
             let pause_s = time_s - last_s.replace(time_s).unwrap_or(time_s);
             assert!(pause_s < limit_s(&arrivals), "a false alarm at {time_s} s: {arrivals:?}");
-            arrivals.note(at(time_s));
+            arrivals.record(at(time_s));
             assert!(arrivals.pauses_s.len() <= DAYS_MAX);
         }
         limit_s(&arrivals)
@@ -193,9 +199,9 @@ mod tests {
     #[test]
     fn one_outage_or_jump_of_the_clock_is_no_usual_pause() {
         let mut arrivals = Arrivals::default();
-        arrivals.note(WallTime { ms: 5_000, is_certain: false });
+        arrivals.record(WallTime { ms: 5_000, is_certain: false });
         let minutes = |days: std::ops::Range<u64>| (days.start * DAY_S..days.end * DAY_S).step_by(60);
-        minutes(0..3).chain(minutes(9..12)).for_each(|time_s| arrivals.note(at(time_s)));
+        minutes(0..3).chain(minutes(9..12)).for_each(|time_s| arrivals.record(at(time_s)));
         assert_eq!(arrivals.limit_s(), Some(SILENT_MIN_S));
         assert_eq!(limit_for_pause_s(u64::MAX), SILENT_MAX_S);
     }
@@ -205,7 +211,7 @@ mod tests {
         for (own_s, wrong_s) in [(0, 40 * DAY_S), (40 * DAY_S, 0)] {
             let mut arrivals = Arrivals::default();
             for minute in 0..6 * DAY_S / 60 {
-                arrivals.note(at(60 * minute + if minute % 2 == 0 { own_s } else { wrong_s }));
+                arrivals.record(at(60 * minute + if minute % 2 == 0 { own_s } else { wrong_s }));
             }
             assert_eq!(arrivals.limit_s(), Some(20 * 60), "each clock sees every other picture");
         }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-use super::{Outcome, Run, Table, layout};
+use super::{ApplyBatch, Outcome, Table, layout};
 use crate::{Error, WallTime};
 
 const BACKUP: Table<(), BackupNote> = Table::new(layout::BACKUP, "note of a backup");
@@ -71,8 +71,8 @@ pub fn last_backup(store: &dyn StateStore) -> Result<Option<BackupNote>, Error> 
     BACKUP.get(store, &())
 }
 
-impl Run<'_> {
-    pub(super) fn note_protected(&mut self, report: &ProtectionReport) -> Result<Outcome, Error> {
+impl ApplyBatch<'_> {
+    pub(super) fn record_protected(&mut self, report: &ProtectionReport) -> Result<Outcome, Error> {
         let mut all = protected_backups(self.store)?;
         all.retain(|backup| backup.directory != report.directory);
         for &(number, lost_files) in &report.losses {
@@ -92,7 +92,7 @@ impl Run<'_> {
 
     pub(super) fn record_findings(&mut self, findings: BackupFindings) -> Result<Outcome, Error> {
         let mut all = backup_findings(self.store)?;
-        all.retain(|known| known.directory != findings.directory);
+        all.retain(|existing| existing.directory != findings.directory);
         if !findings.is_empty() {
             all.push(findings);
         }
@@ -104,7 +104,7 @@ impl Run<'_> {
     }
 
     /// An older one that was completed later changes nothing.
-    pub(super) fn note_backup(&mut self, note: &BackupNote) -> Result<Outcome, Error> {
+    pub(super) fn record_backup(&mut self, note: &BackupNote) -> Result<Outcome, Error> {
         if last_backup(self.store)?.is_none_or(|last| last.revision <= note.revision) {
             self.writes.push(BACKUP.put(&(), note));
         }

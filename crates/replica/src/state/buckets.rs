@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    CorsRule, KEYS, ObjectOutcome, PurgeCause, Run, Trash, ages, encode, end_of_prefix, features,
+    ApplyBatch, CorsRule, KEYS, ObjectOutcome, PurgeCause, Trash, age_index, encode, end_of_prefix, features,
     layout::BUCKETS, trash,
 };
 use crate::{Error, Malformed, WallTime};
@@ -21,7 +21,7 @@ pub const BUCKET_NAME_MAX_BYTES: usize = 63;
 
 const FORMAT: u8 = 1;
 /// Level 2: with rules.
-const RULED_FORMAT: u8 = 2;
+const RULES_FORMAT: u8 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BucketChange {
@@ -38,7 +38,7 @@ pub enum BucketChange {
         rules: BucketRules,
         now: WallTime,
     },
-    /// Adds some of the values from before the rules to the list of values by age.
+    /// Adds some of the values from before the rules to the age index.
     ListOlder {
         name: String,
     },
@@ -74,7 +74,7 @@ pub struct Bucket {
     pub rules: BucketRules,
     /// Known only of buckets that have, or had, rules.
     pub usage: Option<BucketUsage>,
-    /// Values from before the rules are still missing in `usage`, and on the list of values by age.
+    /// Values from before the rules are still missing in `usage`, and in the age index.
     pub is_being_listed: bool,
     pub trash: Option<Trash>,
 }
@@ -108,13 +108,13 @@ pub struct BucketUsage {
 
 /// The rules of a bucket as stored, and what is needed to date values from before them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Ruled {
+pub(super) struct StoredRules {
     pub made: WallTime,
     pub rules: BucketRules,
     /// The entry that gave the bucket its first rules. Later values are listed by age when they are written.
     pub since: Index,
     /// Older ones are listed up to this key, and all of them if it is `None`.
-    pub listed: Option<Vec<u8>>,
+    pub indexed_through: Option<Vec<u8>>,
     /// Two times of the same moment, when the bucket got its first rules.
     pub clock: WallTime,
     pub expiry_time: i64,
@@ -147,12 +147,12 @@ pub fn buckets(store: &dyn StateStore) -> Result<Vec<Bucket>, Error> {
         max_items: BUCKETS_MAX,
         max_bytes: usize::MAX,
     };
-    store.scan(&all)?.into_iter().map(|(key, record)| shown(store, &key[1..], &record)).collect()
+    store.scan(&all)?.into_iter().map(|(key, record)| read_bucket(store, &key[1..], &record)).collect()
 }
 
 pub fn bucket(store: &dyn StateStore, name: &str) -> Result<Option<Bucket>, Error> {
     let record = store.get(&bucket_key(name.as_bytes()))?;
-    record.map(|record| shown(store, name.as_bytes(), &record)).transpose()
+    record.map(|record| read_bucket(store, name.as_bytes(), &record)).transpose()
 }
 
 /// The name of the bucket that a key belongs to, if there is such a bucket. Keys may be any bytes, and many
@@ -166,7 +166,7 @@ pub fn bucket_of(key: &[u8]) -> Option<&[u8]> {
 /// The rules that hold for a key; the default ones if it is in no bucket.
 pub fn rules_of(store: &dyn StateStore, key: &[u8]) -> Result<BucketRules, Error> {
     let Some(name) = bucket_of(key) else { return Ok(BucketRules::default()) };
-    Ok(ruled(store, name)?.map(|ruled| ruled.rules).unwrap_or_default())
+    Ok(read_rules(store, name)?.map(|stored_rules| stored_rules.rules).unwrap_or_default())
 }
 
 /// Whether the bucket exists that a key begins with.
@@ -176,16 +176,16 @@ pub fn has_bucket(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
 }
 
 /// The rules of a bucket, if it has any.
-pub(super) fn ruled(store: &dyn StateStore, name: &[u8]) -> Result<Option<Ruled>, Error> {
+pub(super) fn read_rules(store: &dyn StateStore, name: &[u8]) -> Result<Option<StoredRules>, Error> {
     Ok(store.peek(&bucket_key(name), |record| decode(record).map(Result::ok))?.transpose()?.flatten())
 }
 
-pub(super) fn put_ruled(name: &[u8], ruled: &Ruled) -> Write {
-    let record = postcard::to_extend(ruled, vec![RULED_FORMAT]).expect("rules always have a form");
+pub(super) fn put_rules(name: &[u8], stored_rules: &StoredRules) -> Write {
+    let record = postcard::to_extend(stored_rules, vec![RULES_FORMAT]).expect("rules always have a form");
     Write::Put(bucket_key(name), record)
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_buckets(
         &mut self,
         index: Index,
@@ -195,7 +195,7 @@ impl Run<'_> {
             BucketChange::Make { name, at } => self.make_bucket(&name, at),
             BucketChange::Remove { name } => self.remove_bucket(&name),
             BucketChange::SetRules { name, rules, now } => self.set_rules(index, &name, rules, now),
-            BucketChange::ListOlder { name } => self.list_older(&name),
+            BucketChange::ListOlder { name } => self.index_older_values(&name),
             BucketChange::Retire { name, revisions } => self.retire(index, &name, &revisions),
             BucketChange::SetCors { name, rules } => match bucket(self.store, &name)? {
                 Some(_) => self.replace_cors(&name, rules),
@@ -219,7 +219,7 @@ impl Run<'_> {
     }
 
     /// Makes a missing bucket. It gets the rules only if it has no keys, which they might delete.
-    pub(super) fn make_bucket_ruled_if_empty(
+    pub(super) fn make_bucket_with_rules_if_empty(
         &mut self,
         index: Index,
         name: &str,
@@ -228,9 +228,10 @@ impl Run<'_> {
     ) -> Result<ObjectOutcome, Error> {
         let outcome = self.make_bucket(name, at)?;
         if outcome == ObjectOutcome::Changed && !has_keys(self.store, name)? {
-            let ruled = Ruled { listed: None, ..self.first_rules(index, at, rules, at)? };
+            let stored_rules =
+                StoredRules { indexed_through: None, ..self.first_rules(index, at, rules, at)? };
             *self.writes.last_mut().expect("the bucket was just written") =
-                put_ruled(name.as_bytes(), &ruled);
+                put_rules(name.as_bytes(), &stored_rules);
         }
         Ok(outcome)
     }
@@ -242,9 +243,9 @@ impl Run<'_> {
         }
         self.writes.push(Write::Delete(bucket_key(name.as_bytes())));
         self.replace_cors(name, Vec::new())?;
-        self.change_trash(name, |trash| trash.outlive(bucket.rules))?;
+        self.change_trash(name, |trash| trash.record_bucket_deletion(bucket.rules))?;
         if bucket.usage.is_some() {
-            self.writes.push(Write::Delete(ages::usage_key(name.as_bytes())));
+            self.writes.push(Write::Delete(age_index::usage_key(name.as_bytes())));
         }
         Ok(ObjectOutcome::Changed)
     }
@@ -256,34 +257,29 @@ impl Run<'_> {
         rules: BucketRules,
         now: WallTime,
     ) -> Result<ObjectOutcome, Error> {
-        let Some(known) = bucket(self.store, name)? else { return Ok(ObjectOutcome::NoBucket) };
-        if known.rules == rules {
+        let Some(existing) = bucket(self.store, name)? else { return Ok(ObjectOutcome::NoBucket) };
+        if existing.rules == rules {
             return Ok(ObjectOutcome::Unchanged);
         }
-        let ruled = match ruled(self.store, name.as_bytes())? {
-            Some(ruled) => Ruled { rules, ..ruled },
-            None => self.first_rules(index, known.made, rules, now)?,
+        let stored_rules = match read_rules(self.store, name.as_bytes())? {
+            Some(stored_rules) => StoredRules { rules, ..stored_rules },
+            None => self.first_rules(index, existing.made, rules, now)?,
         };
-        self.writes.push(put_ruled(name.as_bytes(), &ruled));
+        self.writes.push(put_rules(name.as_bytes(), &stored_rules));
         let is_admin = self.origin.is_admin;
-        self.change_trash(name, |trash| trash.note_rules(known.rules, rules, is_admin))?;
+        self.change_trash(name, |trash| trash.update_admin_rules(existing.rules, rules, is_admin))?;
         Ok(ObjectOutcome::Changed)
     }
 
-    /// Starts the list by age of this key's bucket, as rules would. Returns false if there is no such bucket.
-    pub(super) fn list_bucket_by_age(
-        &mut self,
-        index: Index,
-        key: &[u8],
-        now: WallTime,
-    ) -> Result<bool, Error> {
+    /// Starts the age index of this key's bucket, as rules would. Returns false if there is no such bucket.
+    pub(super) fn start_age_index(&mut self, index: Index, key: &[u8], now: WallTime) -> Result<bool, Error> {
         let name = bucket_of(key).and_then(|name| str::from_utf8(name).ok());
-        let Some(known) = name.map(|name| bucket(self.store, name)).transpose()?.flatten() else {
+        let Some(existing) = name.map(|name| bucket(self.store, name)).transpose()?.flatten() else {
             return Ok(false);
         };
-        if known.usage.is_none() {
-            let ruled = self.first_rules(index, known.made, known.rules, now)?;
-            self.writes.push(put_ruled(known.name.as_bytes(), &ruled));
+        if existing.usage.is_none() {
+            let stored_rules = self.first_rules(index, existing.made, existing.rules, now)?;
+            self.writes.push(put_rules(existing.name.as_bytes(), &stored_rules));
         }
         Ok(true)
     }
@@ -294,12 +290,12 @@ impl Run<'_> {
         made: WallTime,
         rules: BucketRules,
         now: WallTime,
-    ) -> Result<Ruled, Error> {
-        Ok(Ruled {
+    ) -> Result<StoredRules, Error> {
+        Ok(StoredRules {
             made,
             rules,
             since: index,
-            listed: Some(Vec::new()),
+            indexed_through: Some(Vec::new()),
             clock: now,
             expiry_time: i64::try_from(features::expiry_time(self.store)?).unwrap_or(i64::MAX),
             dates_since: self.first_date()?,
@@ -323,16 +319,16 @@ fn bucket_key(name: &[u8]) -> Vec<u8> {
     [&[BUCKETS], name].concat()
 }
 
-fn shown(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Bucket, Error> {
+fn read_bucket(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Bucket, Error> {
     let text = String::from_utf8(name.to_vec()).map_err(|_| Malformed("bucket name"))?;
     let trash = trash(store, &text)?;
     Ok(match decode(record)? {
-        Ok(ruled) => Bucket {
+        Ok(stored_rules) => Bucket {
             name: text,
-            made: ruled.made,
-            rules: ruled.rules,
-            usage: Some(ages::usage(store, name)?),
-            is_being_listed: ruled.listed.is_some(),
+            made: stored_rules.made,
+            rules: stored_rules.rules,
+            usage: Some(age_index::usage(store, name)?),
+            is_being_listed: stored_rules.indexed_through.is_some(),
             trash,
         },
         Err(made) => {
@@ -343,10 +339,12 @@ fn shown(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Bucket, E
 }
 
 /// A bucket with rules, or else the time when a plain one was made.
-fn decode(record: &[u8]) -> Result<Result<Ruled, WallTime>, Malformed> {
+fn decode(record: &[u8]) -> Result<Result<StoredRules, WallTime>, Malformed> {
     let decoded = match record.split_first() {
         Some((&FORMAT, body)) => postcard::take_from_bytes(body).map(|(made, rest)| (Err(made), rest)),
-        Some((&RULED_FORMAT, body)) => postcard::take_from_bytes(body).map(|(ruled, rest)| (Ok(ruled), rest)),
+        Some((&RULES_FORMAT, body)) => {
+            postcard::take_from_bytes(body).map(|(stored_rules, rest)| (Ok(stored_rules), rest))
+        }
         _ => return Err(Malformed("bucket of an unknown format")),
     };
     match decoded {

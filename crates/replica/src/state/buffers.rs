@@ -8,9 +8,9 @@ const BUFFERS_MAX: usize = 2_048;
 const BUFFER_MAX_BYTES: usize = 2 << 10;
 
 #[derive(Default)]
-pub(super) struct Buffers(Vec<Vec<u8>>);
+pub(super) struct BufferPool(Vec<Vec<u8>>);
 
-impl Buffers {
+impl BufferPool {
     /// An empty buffer, of any capacity.
     pub fn take(&mut self) -> Vec<u8> {
         self.0.pop().unwrap_or_default()
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn keeps_a_bounded_number_of_small_buffers() {
-        let mut buffers = Buffers::default();
+        let mut buffers = BufferPool::default();
         buffers.recycle(
             [Write::Put(vec![1; 10], vec![2; 20]), Write::Put(vec![3; 30], vec![4; BUFFER_MAX_BYTES + 1])]
                 .into_iter(),

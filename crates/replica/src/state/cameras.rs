@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
 use super::{
-    AccessChange, AccessKey, BucketRules, ObjectOutcome, Run, Table, WhenFull,
+    AccessChange, AccessKey, ApplyBatch, BucketRules, ObjectOutcome, Table, WhenFull,
     access::{ACCESS_KEY_TEXTS_MAX_BYTES, is_revoked},
     access_key, layout,
 };
@@ -70,7 +70,7 @@ pub fn camera(store: &dyn StateStore, name: &str) -> Result<Option<Camera>, Erro
     CAMERAS.get(store, name)
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_cameras(
         &mut self,
         index: Index,
@@ -87,10 +87,10 @@ impl Run<'_> {
                 Ok(outcome)
             }
             CameraChange::Remove { name } => {
-                let Some(known) = camera(self.store, &name)? else { return Ok(ObjectOutcome::Unchanged) };
-                self.revoke(&known.key_id)?;
+                let Some(existing) = camera(self.store, &name)? else { return Ok(ObjectOutcome::Unchanged) };
+                self.revoke(&existing.key_id)?;
                 self.writes.push(CAMERAS.delete(&name));
-                self.forget_arrivals(&name)?;
+                self.remove_arrivals(&name)?;
                 Ok(ObjectOutcome::Changed)
             }
             CameraChange::Restore(saved) => {
@@ -100,7 +100,7 @@ impl Run<'_> {
                 self.put_camera(&saved, true)
             }
             CameraChange::Set { name, silent_after_s } => match camera(self.store, &name)? {
-                Some(known) => self.put_camera(&Camera { silent_after_s, ..known }, false),
+                Some(existing) => self.put_camera(&Camera { silent_after_s, ..existing }, false),
                 None => Ok(ObjectOutcome::Unchanged),
             },
         }
@@ -108,21 +108,23 @@ impl Run<'_> {
 
     /// The caller drops the writes unless the outcome is `Changed`.
     fn add_camera(&mut self, index: Index, mut new: Camera, key: AccessKey) -> Result<ObjectOutcome, Error> {
-        let known = camera(self.store, &new.name)?;
-        if let Some(known) = &known {
-            let is_retry = known.request.is_some() && known.request == new.request;
-            if is_retry || access_key(self.store, &known.key_id)?.is_some() {
+        let existing = camera(self.store, &new.name)?;
+        if let Some(existing) = &existing {
+            let is_retry = existing.request.is_some() && existing.request == new.request;
+            if is_retry || access_key(self.store, &existing.key_id)?.is_some() {
                 return Ok(ObjectOutcome::Unchanged);
             }
-            self.revoke(&known.key_id)?;
-            new.silent_after_s = new.silent_after_s.or(known.silent_after_s);
+            self.revoke(&existing.key_id)?;
+            new.silent_after_s = new.silent_after_s.or(existing.silent_after_s);
         }
         let rules = BucketRules { when_full: WhenFull::DeleteOldest, ..BucketRules::default() };
-        if self.make_bucket_ruled_if_empty(index, CAMERA_BUCKET, key.made, rules)? == ObjectOutcome::TooMany {
+        if self.make_bucket_with_rules_if_empty(index, CAMERA_BUCKET, key.made, rules)?
+            == ObjectOutcome::TooMany
+        {
             return Ok(ObjectOutcome::TooMany);
         }
         match self.change_access(AccessChange::Add(key))? {
-            ObjectOutcome::Changed => self.put_camera(&new, known.is_none()),
+            ObjectOutcome::Changed => self.put_camera(&new, existing.is_none()),
             refused => Ok(refused),
         }
     }

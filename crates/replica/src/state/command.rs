@@ -63,7 +63,7 @@ pub enum Operation<B = Vec<u8>> {
     Trust(TrustChange),
     /// From here on, commands and records may have every form of this feature level.
     Level(u32),
-    /// As `Put`, with what is known about the value.
+    /// As `Put`, with the value's metadata.
     Store {
         key: Key<B>,
         value: Value<B>,

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-use super::{ObjectOutcome, Run, Table, encode, layout};
+use super::{ApplyBatch, ObjectOutcome, Table, encode, layout};
 use crate::Error;
 
 /// The size of a bucket's rules as they are stored, which is about that of their text.
@@ -37,7 +37,7 @@ pub fn cors_fits(rules: &[CorsRule]) -> bool {
     encode(&rules).len() <= CORS_MAX_BYTES
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     /// Writes nothing if nothing changes, so removing a bucket without rules has the same state hash at every level.
     pub(super) fn replace_cors(
         &mut self,

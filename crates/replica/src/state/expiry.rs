@@ -10,7 +10,7 @@ use raft::{
 };
 use storage::{Scan, StateStore, Write};
 
-use super::{Outcome, Run, Why, features, layout::EXPIRIES};
+use super::{ApplyBatch, Outcome, Why, features, layout::EXPIRIES};
 use crate::{Error, Malformed, levels};
 
 /// Keys that one entry deletes. The others follow with the next one.
@@ -18,12 +18,13 @@ const EXPIRED_MAX: usize = 1_000;
 
 /// The expiry time at which the next key ends, if any has a time to live.
 pub fn next_expiry(store: &dyn StateStore) -> Result<Option<u64>, Error> {
-    let (start, end) = (vec![EXPIRIES], Some(vec![EXPIRIES + 1]));
+    let start = vec![EXPIRIES];
+    let end = Some(vec![EXPIRIES + 1]);
     let found = store.scan(&Scan { start, end, max_items: 1, max_bytes: usize::MAX })?;
-    Ok(found.first().map(|(key, _)| parts(key)).transpose()?.map(|(at, _)| at))
+    Ok(found.first().map(|(key, _)| split_expiry_key(key)).transpose()?.map(|(at, _)| at))
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     /// Deletes the keys whose time is over, the oldest first. `at`: the time in the entry, which a slow
     /// leader may have passed already.
     pub(super) fn expire(&mut self, index: Index, at: u64) -> Result<Outcome, Error> {
@@ -33,17 +34,17 @@ impl Run<'_> {
         let scan =
             Scan { start: vec![EXPIRIES], end: Some(end), max_items: EXPIRED_MAX, max_bytes: usize::MAX };
         for (entry, _) in self.store.scan(&scan)? {
-            let (at, key) = parts(&entry)?;
-            let held = self.held(key)?.filter(|held| held.expires == Some(at));
-            let Some(held) = held else { return Err(Malformed("end of a key").into()) };
-            self.remove(index, key, held, Why::Expired)?;
+            let (at, key) = split_expiry_key(&entry)?;
+            let header = self.header(key)?.filter(|header| header.expires == Some(at));
+            let Some(header) = header else { return Err(Malformed("end of a key").into()) };
+            self.remove(index, key, header, Why::Expired)?;
         }
         Ok(Outcome::Housekeeping)
     }
 
-    pub(super) fn list_by_expiry(&mut self, key: &[u8], expires: Option<u64>) -> Result<(), Error> {
+    pub(super) fn index_by_expiry(&mut self, key: &[u8], expires: Option<u64>) -> Result<(), Error> {
         if let Some(at) = expires
-            && self.lists_expiries()?
+            && self.has_expiry_index()?
         {
             self.writes.push(Write::Put(expiry_key(at, key), Vec::new()));
         }
@@ -51,9 +52,9 @@ impl Run<'_> {
     }
 
     /// For a value that is replaced or deleted.
-    pub(super) fn forget_expiry(&mut self, key: &[u8], expires: Option<u64>) -> Result<(), Error> {
+    pub(super) fn unindex_expiry(&mut self, key: &[u8], expires: Option<u64>) -> Result<(), Error> {
         if let Some(at) = expires.filter(|_| !is_planted(Bug::ReplacedStillExpires))
-            && self.lists_expiries()?
+            && self.has_expiry_index()?
         {
             self.writes.push(Write::Delete(expiry_key(at, key)));
         }
@@ -61,7 +62,7 @@ impl Run<'_> {
     }
 
     /// Members of lower levels store a time to live and do nothing more, and all must do the same.
-    fn lists_expiries(&self) -> Result<bool, Error> {
+    fn has_expiry_index(&self) -> Result<bool, Error> {
         Ok(features::level(self.store)? >= levels::EXPIRY)
     }
 }
@@ -70,7 +71,7 @@ fn expiry_key(at: u64, key: &[u8]) -> Vec<u8> {
     [&[EXPIRIES], &at.to_be_bytes()[..], key].concat()
 }
 
-fn parts(entry: &[u8]) -> Result<(u64, &[u8]), Malformed> {
+fn split_expiry_key(entry: &[u8]) -> Result<(u64, &[u8]), Malformed> {
     let (at, key) = entry[1..].split_first_chunk().ok_or(Malformed("end of a key"))?;
     Ok((u64::from_be_bytes(*at), key))
 }

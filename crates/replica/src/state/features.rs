@@ -3,7 +3,7 @@
 use storage::{StateStore, Write};
 
 use super::{
-    Outcome, Run,
+    ApplyBatch, Outcome,
     layout::{ACTIVE_LEVEL, CLOCK},
     trust,
 };
@@ -14,7 +14,7 @@ pub fn level(store: &dyn StateStore) -> Result<u32, Error> {
     Ok(number(store, ACTIVE_LEVEL)?.unwrap_or(0) as u32)
 }
 
-/// The cluster's time in seconds since 1970; 0 if it has none yet. A closed cluster judges certificates by it.
+/// The cluster's time in seconds since 1970; 0 if it has none yet. A closed cluster checks certificates against it.
 pub fn cluster_time(store: &dyn StateStore) -> Result<u64, Error> {
     match trust(store)? {
         Some(trust) => Ok(trust.time),
@@ -34,7 +34,7 @@ pub(super) fn check(level: u32) -> Result<(), Error> {
     if level > LEVEL { Err(Error::TooNew { level }) } else { Ok(()) }
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     /// The active feature level, which no entry changes for the others of its batch.
     pub(super) fn level(&mut self) -> Result<u32, Error> {
         match self.level {
@@ -45,7 +45,7 @@ impl Run<'_> {
 
     pub(super) fn raise_level(&mut self, level: u32) -> Result<Outcome, Error> {
         check(level)?;
-        self.tally.has_objects |= level >= levels::OBJECTS;
+        self.counters.has_objects |= level >= levels::OBJECTS;
         self.raised_level = self.raised_level.max(level);
         if level >= levels::PICTURES {
             self.build_index(0)?;
@@ -61,7 +61,7 @@ impl Run<'_> {
     }
 
     fn raise(&mut self, key: &[u8], to: u64) -> Result<Outcome, Error> {
-        if number(self.store, key)?.is_none_or(|known| known < to) {
+        if number(self.store, key)?.is_none_or(|existing| existing < to) {
             self.writes.push(Write::Put(key.to_vec(), to.to_be_bytes().to_vec()));
         }
         Ok(Outcome::Housekeeping)

@@ -8,7 +8,7 @@ use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-use super::{Outcome, Run, Table, layout};
+use super::{ApplyBatch, Outcome, Table, layout};
 use crate::Error;
 
 /// Beyond this number, a new incident evicts the one that ended first.
@@ -64,20 +64,23 @@ pub fn incidents(store: &dyn StateStore) -> Result<Vec<Incident>, Error> {
     INCIDENTS.list(store, INCIDENTS_MAX)
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_incidents(&mut self, change: IncidentChange) -> Result<Outcome, Error> {
         let all = incidents(self.store)?;
-        let find = |key: &str| all.iter().find(|known| incident_key(&known.alert, &known.subject) == key);
+        let find =
+            |key: &str| all.iter().find(|existing| incident_key(&existing.alert, &existing.subject) == key);
         match change {
             IncidentChange::Begin(new) => {
                 let key = incident_key(&new.alert, &new.subject);
-                let known = find(&key);
-                if !new.fits() || known.is_some_and(|known| known.is_open() && known.since_ms.is_some()) {
+                let existing = find(&key);
+                if !new.fits()
+                    || existing.is_some_and(|existing| existing.is_open() && existing.since_ms.is_some())
+                {
                     return Ok(Outcome::Housekeeping);
                 }
-                if known.is_none() && all.len() >= INCIDENTS_MAX {
-                    let ended = all.iter().filter(|known| !known.is_open());
-                    let Some(oldest) = ended.min_by_key(|known| known.ended_ms) else {
+                if existing.is_none() && all.len() >= INCIDENTS_MAX {
+                    let ended = all.iter().filter(|existing| !existing.is_open());
+                    let Some(oldest) = ended.min_by_key(|existing| existing.ended_ms) else {
                         return Ok(Outcome::Housekeeping);
                     };
                     self.writes.push(INCIDENTS.delete(&incident_key(&oldest.alert, &oldest.subject)));
@@ -86,7 +89,7 @@ impl Run<'_> {
             }
             IncidentChange::End { alert, subject, at_ms } => {
                 let key = incident_key(&alert, &subject);
-                if let Some(open) = find(&key).filter(|known| known.is_open()) {
+                if let Some(open) = find(&key).filter(|existing| existing.is_open()) {
                     let ended = Incident { ended_ms: Some(at_ms), ..open.clone() };
                     self.writes.push(INCIDENTS.put(&key, &ended));
                 }

@@ -13,10 +13,10 @@ macro_rules! prefixes {
 
 // The kinds with many records have a prefix of one byte.
 prefixes! { BYTES: u8;
-    /// key -> its [`Record`](super::Record), of format 2 with metadata (1), 3 from a transaction (3), 4 with the
-    /// value apart (4), or 5 with the value of another write (9).
+    /// key -> its [`Record`](super::Record), of format 2 with metadata (1), 3 from a transaction (3), 4 with a
+    /// separate value (4), or 5 with the value of another write (9).
     KEYS = b'k';
-    /// revision, ordinal -> a value that is stored apart from the record of its key (4).
+    /// revision, ordinal -> a value that is stored separately from the record of its key (4).
     VALUES = b'v';
     /// two bytes of a hash, revision, ordinal -> the records that share that value (9).
     SHARERS = b'y';
@@ -48,7 +48,7 @@ prefixes! { NAMES: &[u8];
     /// The newest configuration applied.
     MEMBERSHIP = b"mmembership";
     /// The state hash and counters at the applied index.
-    TALLY = b"mtally";
+    COUNTERS = b"mtally";
     /// The active feature level (1).
     ACTIVE_LEVEL = b"mlevel";
     /// The time by which values and uploads expire (1).
@@ -79,7 +79,7 @@ prefixes! { NAMES: &[u8];
     /// id -> the last rotation of an access key (7).
     ROTATIONS = b"arotated";
     /// "l" and a client id, or "k" and the id of an access key -> when it was last used (7).
-    USES = b"aused";
+    LAST_USED = b"aused";
     /// The authority for https (1), whose certificate may be a chain of two (6).
     HTTPS_AUTHORITY = b"aauthority";
     /// The secret for upload ids, once the first authority for https is replaced (6).
@@ -91,7 +91,7 @@ prefixes! { NAMES: &[u8];
     TRASHES = b"gs";
     /// key with escaped zeros, two zeros, id -> a value in a trash (8), in a second format (9).
     TRASH_ENTRIES = b"ge";
-    /// bucket "/" list, the arrival in the list by age, id -> the entry's key in the list of all, else nothing (8).
+    /// bucket "/" list, the arrival in the age index, id -> the entry's key in the list of all, else nothing (8).
     TRASH_LISTS = b"gl";
 
     /// name -> a camera (6).

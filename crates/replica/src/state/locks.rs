@@ -14,7 +14,7 @@ use raft::{
 use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
 
-use super::{Run, Table, features::number, layout};
+use super::{ApplyBatch, Table, features::number, layout};
 use crate::{Error, WallTime};
 
 pub const LOCK_NAME_MAX_BYTES: usize = 256;
@@ -98,7 +98,7 @@ pub fn lock(store: &dyn StateStore, name: &str) -> Result<Option<Lock>, Error> {
     LOCKS.get(store, name)
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_locks(&mut self, id: LogId, change: LockChange) -> Result<LockOutcome, Error> {
         match change {
             LockChange::Take(wanted) => {

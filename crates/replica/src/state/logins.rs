@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
 use super::{
-    ObjectOutcome, Run, Table, TokenId, Trust, TrustChange, layout, token, trust,
-    uses::{Credential, USES},
+    ApplyBatch, ObjectOutcome, Table, TokenId, Trust, TrustChange,
+    last_used::{Credential, LAST_USED},
+    layout, token, trust,
 };
 use crate::{Error, KEY_MAX_BYTES, WallTime};
 
@@ -83,16 +84,16 @@ pub fn is_listed(store: &dyn StateStore, id: u64) -> Result<bool, Error> {
 }
 
 /// The records while one entry changes them.
-struct Logins {
+struct LoginTable {
     logins: BTreeMap<u64, Login>,
     trust: Trust,
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_logins(&mut self, change: LoginChange) -> Result<ObjectOutcome, Error> {
         let Some(trust) = trust(self.store)? else { return Ok(ObjectOutcome::Unchanged) };
         let logins = logins(self.store)?.into_iter().map(|login| (login.id, login)).collect();
-        let mut table = Logins { logins, trust };
+        let mut table = LoginTable { logins, trust };
         Ok(match change {
             LoginChange::Issue(login) => match (table.logins.get(&login.id), login.token) {
                 (Some(Login { revoked: Some(_), .. }), _) => ObjectOutcome::Unchanged,
@@ -123,19 +124,19 @@ impl Run<'_> {
     }
 
     /// Adds the login if there are fewer than `max`, or extends its record.
-    fn merge_login(&mut self, table: &mut Logins, new: Login, max: usize) -> ObjectOutcome {
-        let Logins { logins, trust } = table;
+    fn merge_login(&mut self, table: &mut LoginTable, new: Login, max: usize) -> ObjectOutcome {
+        let LoginTable { logins, trust } = table;
         let mut login = match logins.remove(&new.id) {
-            Some(known) => Login {
-                valid_until: known.valid_until.max(new.valid_until),
-                revoked: known.revoked.or(new.revoked),
-                ..known
+            Some(existing) => Login {
+                valid_until: existing.valid_until.max(new.valid_until),
+                revoked: existing.revoked.or(new.revoked),
+                ..existing
             },
             None => {
                 if logins.len() >= max {
                     for (id, _) in logins.extract_if(.., |_, login| !login.is_current(trust)) {
                         self.writes.push(LOGINS.delete(&id));
-                        self.writes.push(USES.delete(&Credential::Login(id)));
+                        self.writes.push(LAST_USED.delete(&Credential::Login(id)));
                     }
                 }
                 if logins.len() >= max

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore};
 
 use super::{
-    Aged, Head, ObjectOutcome, Run, TRANSACTION_KEYS_MAX,
-    ages::aged_key,
+    Aged, ApplyBatch, Head, ObjectOutcome, TRANSACTION_KEYS_MAX,
+    age_index::age_entry_key,
     bucket_of, decode,
     formats::{FirstFormat, Successor},
     head, layout, lock,
@@ -188,14 +188,15 @@ fn waiting_since(store: &dyn StateStore, mirror: &Mirror) -> Result<Option<WallT
     Ok(Some(written.filter(|written| written.ms > mirror.caught_up.ms).unwrap_or(mirror.caught_up)))
 }
 
-/// One page from the end of these revisions. The bucket's list by age must be complete.
+/// One page from the end of these revisions. The bucket's age index must be complete.
 pub fn written_files(
     store: &dyn StateStore,
     prefix: &[u8],
     wanted: Revisions,
 ) -> Result<WrittenFiles, Error> {
     let bucket = bucket_of(prefix).ok_or(Malformed("mirror"))?;
-    let (mut after, through) = (wanted.0, wanted.1.min(store.applied()?.index).max(wanted.0));
+    let mut after = wanted.0;
+    let through = wanted.1.min(store.applied()?.index).max(wanted.0);
     let [ages, moves] = lists(prefix, (after, through), PAGE_ITEMS)?;
     let mut found = Vec::new();
     for (scan, is_moves) in [(ages, false), (moves, true)] {
@@ -203,13 +204,13 @@ pub fn written_files(
         for (number, (key, record)) in (1..).zip(page) {
             let revision = key[scan.start.len() - 8..].first_chunk().ok_or(Malformed("revision"))?;
             let revision = Index::from_be_bytes(*revision);
-            let aged = match is_moves {
+            let age_entry = match is_moves {
                 true => decode(&record, "move")
-                    .map(|(first, ordinal): Arrival| store.get(&aged_key(bucket, first, ordinal)))??,
+                    .map(|(first, ordinal): Arrival| store.get(&age_entry_key(bucket, first, ordinal)))??,
                 false => Some(record),
             };
-            if let Some(aged) = aged {
-                found.push((revision, decode::<Aged>(&aged, "age of a value")?.key));
+            if let Some(age_entry) = age_entry {
+                found.push((revision, decode::<Aged>(&age_entry, "age of a value")?.key));
             }
             // The rest of this revision is on the next page.
             if number == PAGE_ITEMS {
@@ -229,18 +230,19 @@ pub fn written_files(
     Ok(page)
 }
 
-/// These revisions of the bucket's list by age, and of its list of moves.
+/// These revisions of the bucket's age index, and of its list of moves.
 fn lists(prefix: &[u8], (after, through): Revisions, max_items: usize) -> Result<[Scan; 2], Malformed> {
     let bucket = bucket_of(prefix).ok_or(Malformed("mirror"))?;
-    let (first, end) = (after.saturating_add(1), through.saturating_add(1));
+    let first = after.saturating_add(1);
+    let end = through.saturating_add(1);
     let scan = |start, end| Scan { start, end: Some(end), max_items, max_bytes: usize::MAX };
     Ok([
-        scan(aged_key(bucket, first, 0), aged_key(bucket, end, 0)),
+        scan(age_entry_key(bucket, first, 0), age_entry_key(bucket, end, 0)),
         scan(move_key(prefix, first)?, move_key(prefix, end)?),
     ])
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_mirrors(
         &mut self,
         index: Index,
@@ -248,15 +250,15 @@ impl Run<'_> {
     ) -> Result<ObjectOutcome, Error> {
         let mirror = match change {
             MirrorChange::Start { settings, at } => {
-                let known = MIRRORS.get(self.store, &settings.name)?;
-                if known.is_none() && MIRRORS.list(self.store, MIRRORS_MAX)?.len() >= MIRRORS_MAX {
+                let existing = MIRRORS.get(self.store, &settings.name)?;
+                if existing.is_none() && MIRRORS.list(self.store, MIRRORS_MAX)?.len() >= MIRRORS_MAX {
                     return Ok(ObjectOutcome::TooMany);
                 }
-                if !self.list_bucket_by_age(index, &settings.prefix, at)? {
+                if !self.start_age_index(index, &settings.prefix, at)? {
                     return Ok(ObjectOutcome::NoBucket);
                 }
-                match known.filter(|known| known.settings.fingerprint == settings.fingerprint) {
-                    Some(known) => Mirror { settings, ..known },
+                match existing.filter(|existing| existing.settings.fingerprint == settings.fingerprint) {
+                    Some(existing) => Mirror { settings, ..existing },
                     None => Mirror {
                         settings,
                         position: MirrorPosition::default(),
@@ -276,10 +278,10 @@ impl Run<'_> {
                 mirror
             }
             MirrorChange::Prove { name, fingerprint, expected, proof, position, at } => {
-                let known = self.mirror(&name, fingerprint)?;
+                let existing = self.mirror(&name, fingerprint)?;
                 // A repeated request finds its own proof.
                 let Some(mut mirror) =
-                    known.filter(|known| known.proof == *expected || known.proof == *proof)
+                    existing.filter(|existing| existing.proof == *expected || existing.proof == *proof)
                 else {
                     return Ok(ObjectOutcome::SourceChanged);
                 };
@@ -290,9 +292,13 @@ impl Run<'_> {
                 mirror
             }
             MirrorChange::Remove { name } => {
-                let known = MIRRORS.get(self.store, &name)?;
-                self.writes.extend(known.as_ref().map(|_| MIRRORS.delete(&name)));
-                return Ok(if known.is_some() { ObjectOutcome::Changed } else { ObjectOutcome::Unchanged });
+                let existing = MIRRORS.get(self.store, &name)?;
+                self.writes.extend(existing.as_ref().map(|_| MIRRORS.delete(&name)));
+                return Ok(if existing.is_some() {
+                    ObjectOutcome::Changed
+                } else {
+                    ObjectOutcome::Unchanged
+                });
             }
         };
         self.put_mirror(mirror)?;
@@ -300,7 +306,7 @@ impl Run<'_> {
     }
 
     fn mirror(&self, name: &str, fingerprint: u64) -> Result<Option<Mirror>, Error> {
-        Ok(MIRRORS.get(self.store, name)?.filter(|known| known.settings.fingerprint == fingerprint))
+        Ok(MIRRORS.get(self.store, name)?.filter(|existing| existing.settings.fingerprint == fingerprint))
     }
 
     fn put_mirror(&mut self, mirror: Mirror) -> Result<(), Error> {

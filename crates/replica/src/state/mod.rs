@@ -1,7 +1,7 @@
 //! The key-value state: its layout in the state store, applying entries to it, reading it.
 //!
-//! `layout` lists the records, `spec` the commands, and `apply` executes them. Each feature has a module with its
-//! records, its readers and its part of apply.
+//! `layout` lists the records, `command_properties` the commands, and `apply` executes them. Each feature has a
+//! module with its records, its readers and its part of apply.
 //!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
@@ -11,8 +11,7 @@
 //! - data, hash and applied position are written in one atomic batch.
 
 mod access;
-mod ages;
-mod apart;
+mod age_index;
 mod apply;
 mod arrivals;
 mod backups;
@@ -21,12 +20,15 @@ mod buffers;
 mod cameras;
 mod changes;
 pub(crate) mod command;
+pub(crate) mod command_properties;
+mod content_holders;
 mod cors;
+mod counters;
 mod expiry;
 mod features;
 mod formats;
-mod holders;
 mod incidents;
+mod last_used;
 mod layout;
 mod locks;
 mod logins;
@@ -40,17 +42,15 @@ mod receivers;
 mod record;
 mod references;
 mod repair;
+mod separate_values;
 mod sessions;
 mod settings;
 mod sharing;
-pub(crate) mod spec;
 mod table;
-mod tally;
 mod transactions;
 mod trash;
 mod trust;
 mod uploads;
-mod uses;
 mod values;
 
 use std::collections::HashMap;
@@ -64,7 +64,7 @@ pub use access::{
     ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, NewSecret, REVOKED_KEYS_MAX, Rotation, access_key,
     access_keys, http_authority, last_rotation, upload_secret,
 };
-pub use ages::{Aged, aged};
+pub use age_index::{Aged, aged};
 pub use apply::{
     APART_MIN_BYTES, Applied, Applier, HASH_PERIOD, Position, Rules, SESSIONS_MAX, apply, apply_by, position,
 };
@@ -79,12 +79,17 @@ pub use buckets::{
 };
 pub use cameras::{CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, CAMERAS_MAX, Camera, CameraChange, camera, cameras};
 pub use changes::{Change, Changes, What, Why};
+pub use content_holders::{
+    Content, Holder, Shard, contents_of_entry, contents_of_key, holders, visit_holders,
+};
 pub use cors::{CORS_MAX_BYTES, CorsRule, cors, cors_fits};
+use counters::Counters;
+pub use counters::{collect, state_hash};
 pub use expiry::next_expiry;
 pub use features::{cluster_time, expiry_time, level};
 use formats::{decode, encode};
-pub use holders::{Content, Holder, Shard, contents_of_entry, contents_of_key, holders, visit_holders};
 pub use incidents::{INCIDENTS_MAX, Incident, IncidentChange, incidents};
+pub use last_used::{Credential, Used, last_use};
 use layout::{KEYS, PART_REFERENCES};
 pub use locks::{
     FENCE_FLOOR_MAX, LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome,
@@ -109,7 +114,7 @@ pub use receivers::{
     Announced, DeliveryFailure, Notification, NotifyChange, Progress, RECEIVER_URL_MAX_BYTES, RECEIVERS_MAX,
     Receiver, ReceiverFormat, ReceiverSettings, receiver, receivers,
 };
-use record::Held;
+use record::RecordHeader;
 pub use record::{
     Head, HeadValue, Meta, Record, get, head, heads, heads_reverse, list, records, salvaged_records,
 };
@@ -119,8 +124,6 @@ use sessions::Sessions;
 pub use settings::{Setting, SettingValues, Settings, SettingsChange, settings};
 pub use sharing::{SHARED_MIN_BYTES, SHARERS_MAX, Transfer, second_copy_bytes};
 use table::{Table, end_of_prefix};
-use tally::Tally;
-pub use tally::{collect, state_hash};
 pub use transactions::{
     Check, InvalidTransaction, TRANSACTION_KEYS_MAX, TRANSACTION_MAX_BYTES, Transaction, TransactionWrite,
 };
@@ -129,47 +132,46 @@ pub use trash::{
     is_short_lived, live_copy, newest_trash_ids, next_trash_entry, oldest_trash_ids, trash, trash_entries,
     trash_entry, trashed_record, trashed_revision, trashes, whereabouts,
 };
-use trust::Ledger;
+use trust::TrustRecords;
 pub use trust::{
     AUTHORITIES_MAX, AUTHORITY_MAX_BYTES, AuthorityRecord, TOKENS_MAX, TokenGrant, TokenId, TokenRecord,
     Trust, TrustChange, TrustOutcome, token, tokens, trust,
 };
 pub use uploads::{Chosen, PARTS_MAX, Part, UPLOADS_MAX, Upload, UploadChange, parts, upload, uploads};
-pub use uses::{Credential, Used, last_use};
-use values::New;
+use values::NewValue;
 
 use crate::Origin;
 
 /// Entries being applied on top of the state.
-struct Run<'a> {
+struct ApplyBatch<'a> {
     store: &'a dyn StateStore,
     rules: Rules,
-    /// Keys that this run has written, as they are now.
-    keys: HashMap<&'a [u8], Option<Held>, Xxh3DefaultBuilder>,
+    /// Keys that this batch has written, as they are now.
+    keys: HashMap<&'a [u8], Option<RecordHeader>, Xxh3DefaultBuilder>,
     sessions: Sessions,
-    /// The configuration as this run left it, once it has read or changed it.
+    /// The configuration as this batch left it, once it has read or changed it.
     membership: Option<Option<Membership>>,
-    /// The trust records, once this run has read or changed them.
-    trust: Option<Ledger>,
-    /// The buckets of the keys that this run has written; `None` for those without rules.
-    ruled: HashMap<Vec<u8>, Option<ages::Listing>, Xxh3DefaultBuilder>,
-    pictures: pictures::Pending,
-    trash: trash::Pending,
-    sharers: sharing::Pending,
-    /// The active feature level, once this run or an earlier one has read it.
+    /// The trust records, once this batch has read or changed them.
+    trust: Option<TrustRecords>,
+    /// The buckets of the keys that this batch has written; `None` for those without rules.
+    age_indexes: HashMap<Vec<u8>, Option<age_index::AgeIndex>, Xxh3DefaultBuilder>,
+    pictures: pictures::PendingIndexWrites,
+    trash: trash::TrashCache,
+    sharers: sharing::PendingSharers,
+    /// The active feature level, once this batch or an earlier one has read it.
     level: Option<u32>,
-    /// The time by which values expire, once this run has read it.
+    /// The time by which values expire, once this batch has read it.
     expiry_time: Option<u64>,
-    tally: Tally,
+    counters: Counters,
     /// The command of the entry that is being applied.
     entry: Bytes,
     origin: Origin,
-    /// The last entry that `tally` and `writes` include.
+    /// The last entry that `counters` and `writes` include.
     through: LogId,
     /// The last entry that the store includes.
     stored: LogId,
     writes: Vec<Write>,
-    buffers: buffers::Buffers,
+    buffers: buffers::BufferPool,
     blobs: Vec<BlobRef>,
     changes: Changes,
     released: Vec<[u8; 32]>,

@@ -1,7 +1,7 @@
 //! Moves within a bucket (feature level 8): a value gets another key and a new revision, and keeps its age.
 //!
 //! Invariants:
-//! - a moved value stays at the place of its first write on the list by age (`ages`), also if its bucket gets
+//! - a moved value stays at the place of its first write in the age index, also if its bucket gets
 //!   rules only later;
 //! - its record has the ordinal [`MOVED_ORDINAL`], and exactly then the bucket's list of moves has that place under
 //!   the new revision. So the two lists together name everything that got a key after some revision.
@@ -10,7 +10,10 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::Write;
 
-use super::{Held, Meta, New, ObjectOutcome, Outcome, Run, Why, buckets, decode, encode, get, layout::MOVES};
+use super::{
+    ApplyBatch, Meta, NewValue, ObjectOutcome, Outcome, RecordHeader, Why, buckets, decode, encode, get,
+    layout::MOVES,
+};
 use crate::{Condition, Error, Key, Malformed, Metadata, WallTime};
 
 /// No transaction writes so many values.
@@ -21,7 +24,7 @@ pub(super) type Arrival = (Index, u16);
 
 /// What a value keeps when it is moved, or comes back from the trash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Kept {
+pub(super) struct InheritedAge {
     pub arrival: Arrival,
     /// See [`Aged::at`](super::Aged::at). `None` if the bucket has no rules.
     pub at: Option<i64>,
@@ -34,7 +37,7 @@ pub fn is_same_bucket(one: &[u8], other: &[u8]) -> bool {
     buckets::bucket_of(one).is_some_and(|name| buckets::bucket_of(other) == Some(name))
 }
 
-impl<'a> Run<'a> {
+impl<'a> ApplyBatch<'a> {
     pub(super) fn move_value(
         &mut self,
         index: Index,
@@ -43,43 +46,54 @@ impl<'a> Run<'a> {
         condition: Condition,
         about: Metadata,
     ) -> Result<Outcome, Error> {
-        let held = self.held(from.as_bytes())?;
-        let Some(held) = held.filter(|held| held.meta.modified == revision && from.as_bytes() != key) else {
+        let header = self.header(from.as_bytes())?;
+        let Some(header) = header.filter(|header| header.meta.modified == revision && from.as_bytes() != key)
+        else {
             return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
         };
         if !is_same_bucket(from.as_bytes(), key) || !buckets::has_bucket(self.store, key)? {
             return Ok(Outcome::Object(ObjectOutcome::NoBucket));
         }
-        let old = self.held(key)?;
+        let old = self.header(key)?;
         if !condition.holds(old) {
-            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+            return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
         // The value may be damaged, so it is read before anything changes.
         let source = get(self.store, &from.owned())?.ok_or(Malformed("record"))?;
         let from = from.borrowed();
-        let held = self.separate_moved(from, &source, held)?;
-        let shared = self.share_value(from, held, key, index)?;
+        let header = self.separate_moved(from, &source, header)?;
+        let shared = self.share_value(from, header, key, index)?;
         let written = source.about.map(|about| about.written);
-        let kept = self.kept(from, held, written)?;
+        let inherited = self.age_to_inherit(from, header, written)?;
         let value = self.with_own_parts(source.value, index, key)?;
-        self.remove_to(index, from, held, Why::Asked, Some(key))?;
-        let new = New { shared, ..New::of(index, value, source.expires, Some(about)) };
-        let new = self.keeping(key, kept, new)?;
+        self.remove_to(index, from, header, Why::Asked, Some(key))?;
+        let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(about)) };
+        let new = self.inherit_age(key, inherited, new)?;
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
     }
 
-    pub(super) fn kept(&mut self, key: &[u8], held: Held, written: Option<WallTime>) -> Result<Kept, Error> {
-        Ok(Kept {
-            arrival: self.arrival(key, held.meta, held.ordinal)?,
-            at: self.age_of(key, held, written)?,
+    pub(super) fn age_to_inherit(
+        &mut self,
+        key: &[u8],
+        header: RecordHeader,
+        written: Option<WallTime>,
+    ) -> Result<InheritedAge, Error> {
+        Ok(InheritedAge {
+            arrival: self.arrival(key, header.meta, header.ordinal)?,
+            at: self.age_of(key, header, written)?,
             arrival_ms: self.picture_arrival_ms(key, written)?,
         })
     }
 
     /// Lets a new value inherit the age of one that is gone. It must be the only value of its entry.
-    pub(super) fn keeping<B>(&mut self, key: &[u8], kept: Kept, new: New<B>) -> Result<New<B>, Error> {
-        self.writes.push(Write::Put(move_key(key, new.index)?, encode(&kept.arrival)));
-        Ok(New { ordinal: MOVED_ORDINAL, kept: Some(kept), ..new })
+    pub(super) fn inherit_age<B>(
+        &mut self,
+        key: &[u8],
+        inherited: InheritedAge,
+        new: NewValue<B>,
+    ) -> Result<NewValue<B>, Error> {
+        self.writes.push(Write::Put(move_key(key, new.index)?, encode(&inherited.arrival)));
+        Ok(NewValue { ordinal: MOVED_ORDINAL, inherited: Some(inherited), ..new })
     }
 
     /// A move is the only entry of its batch, so the store has what it wrote.
@@ -92,9 +106,9 @@ impl<'a> Run<'a> {
     }
 
     /// For a value that is replaced or deleted.
-    pub(super) fn forget_move(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
-        if held.ordinal == MOVED_ORDINAL {
-            self.writes.push(Write::Delete(move_key(key, held.meta.modified)?));
+    pub(super) fn unindex_move(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
+        if header.ordinal == MOVED_ORDINAL {
+            self.writes.push(Write::Delete(move_key(key, header.meta.modified)?));
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-use super::{ObjectOutcome, Run, Table, encode, layout};
+use super::{ApplyBatch, ObjectOutcome, Table, encode, layout};
 use crate::{Error, WallTime};
 
 /// How many receivers a cluster can have.
@@ -133,7 +133,7 @@ pub fn receiver(store: &dyn StateStore, id: u64) -> Result<Option<Receiver>, Err
     RECEIVERS.get(store, &id)
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_receivers(&mut self, change: NotifyChange) -> Result<ObjectOutcome, Error> {
         match change {
             NotifyChange::Add { settings, at } => self.add_receiver(settings, at),
@@ -143,7 +143,9 @@ impl Run<'_> {
             }
             NotifyChange::Remove { .. } => Ok(ObjectOutcome::Unchanged),
             NotifyChange::Advance { id, version, progress } => Ok(match receiver(self.store, id)? {
-                Some(known) if known.version == version => self.put_receiver(Receiver { progress, ..known }),
+                Some(existing) if existing.version == version => {
+                    self.put_receiver(Receiver { progress, ..existing })
+                }
                 _ => ObjectOutcome::SourceChanged,
             }),
         }
@@ -152,14 +154,14 @@ impl Run<'_> {
     fn add_receiver(&mut self, settings: ReceiverSettings, at: WallTime) -> Result<ObjectOutcome, Error> {
         let all = receivers(self.store)?;
         let is_full = all.len() >= RECEIVERS_MAX;
-        if let Some(mut known) = all.into_iter().find(|known| known.settings.url == settings.url) {
-            if known.settings == settings {
+        if let Some(mut existing) = all.into_iter().find(|existing| existing.settings.url == settings.url) {
+            if existing.settings == settings {
                 return Ok(ObjectOutcome::Unchanged);
             }
             if settings.format == ReceiverFormat::Heartbeat {
-                known.progress = Progress { enqueued: known.progress.enqueued, ..Progress::default() };
+                existing.progress = Progress { enqueued: existing.progress.enqueued, ..Progress::default() };
             }
-            return Ok(self.put_receiver(Receiver { settings, ..known }));
+            return Ok(self.put_receiver(Receiver { settings, ..existing }));
         }
         if is_full || settings.url.len() > RECEIVER_URL_MAX_BYTES {
             return Ok(ObjectOutcome::TooMany);

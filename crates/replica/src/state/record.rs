@@ -4,15 +4,14 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore};
 
 use super::{
-    KEYS,
-    apart::{self, Apart, Location},
-    end_of_prefix,
+    KEYS, end_of_prefix,
     pictures::has_picture_signature,
+    separate_values::{self, SeparateValue, ValueLocation},
 };
 use crate::{Error, Etag, Key, Malformed, Metadata, Value, WallTime};
 
 const RECORD_FORMAT: u8 = 1;
-/// As format 1, followed by what is known about the value.
+/// As format 1, followed by the value's metadata.
 const OBJECT_FORMAT: u8 = 2;
 /// As format 2, followed by the value's ordinal in its transaction.
 const TRANSACTION_FORMAT: u8 = 3;
@@ -67,7 +66,7 @@ pub enum HeadValue {
 /// The record of a key.
 pub fn get(store: &dyn StateStore, key: &Key) -> Result<Option<Record>, Error> {
     let start = record_key(key.as_bytes());
-    let read = |bytes: &[u8]| match apart::rest(bytes) {
+    let read = |bytes: &[u8]| match separate_values::value_key(bytes) {
         Some(_) => Ok(None),
         None => Record::decode(bytes).map(|record| Some(record.owned())),
     };
@@ -78,14 +77,14 @@ pub fn get(store: &dyn StateStore, key: &Key) -> Result<Option<Record>, Error> {
         // The key may have changed since. A scan reads it together with its value.
         let end = Some([&start[..], &[0]].concat());
         let one = Scan { start, end, max_items: 1, max_bytes: usize::MAX };
-        if let Some((_, record)) = store.scan_joined(&one, &apart::rest)?.pop() {
+        if let Some((_, record)) = store.scan_joined(&one, &separate_values::value_key)?.pop() {
             return Ok(Some(Record::decode(&record)?.owned()));
         }
     }
     Ok(None)
 }
 
-/// As [`get`], without reading a value that lies apart, which may be damaged.
+/// As [`get`], without reading a separate value, which may be damaged.
 pub fn head(store: &dyn StateStore, key: &[u8]) -> Result<Option<Head>, Error> {
     Ok(store.peek(&record_key(key), Head::decode)?.transpose()?)
 }
@@ -102,7 +101,9 @@ pub fn list(
     let successor = [&[KEYS], after, &[0]].concat();
     let start = if after.is_empty() { first.clone() } else { first.clone().max(successor) };
     let page = store.scan(&Scan { start, end: end_of_prefix(&first), max_items, max_bytes })?;
-    page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Record::held(&record)?.meta))).collect()
+    page.into_iter()
+        .map(|(key, record)| Ok((key[1..].to_vec(), Record::decode_header(&record)?.meta)))
+        .collect()
 }
 
 /// One page of the records whose keys begin with `prefix`, from the key `from` on, in byte order.
@@ -113,7 +114,7 @@ pub fn records(
     max_items: usize,
     max_bytes: usize,
 ) -> Result<Vec<(Vec<u8>, Record)>, Error> {
-    let page = store.scan_joined(&page(prefix, from, max_items, max_bytes), &apart::rest)?;
+    let page = store.scan_joined(&page(prefix, from, max_items, max_bytes), &separate_values::value_key)?;
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Record::decode(&record)?.owned()))).collect()
 }
 
@@ -125,10 +126,10 @@ pub fn salvaged_records(
     max_items: usize,
 ) -> Result<Vec<(Vec<u8>, Record)>, Error> {
     let salvage = |stored: &[u8]| -> Result<Record, Error> {
-        let (Some(Apart { hash, size, .. }), bare) = Apart::split(stored)? else {
+        let (Some(SeparateValue { hash, size, .. }), bare) = SeparateValue::split(stored)? else {
             return Ok(Record::decode(stored)?.owned());
         };
-        match store.get(&apart::rest(stored).ok_or(Malformed("record"))?) {
+        match store.get(&separate_values::value_key(stored).ok_or(Malformed("record"))?) {
             Err(storage::Error::DamagedValue { .. }) => {
                 Ok(Record { value: Value::Blob { hash, size: size.into() }, ..Record::decode(bare)?.owned() })
             }
@@ -181,20 +182,27 @@ impl<B: AsRef<[u8]>> Record<B> {
     }
 
     /// Where its own write stores a separate value.
-    pub(super) fn own_location(&self) -> Location {
-        Location::of(self.modified, self.ordinal)
+    pub(super) fn own_location(&self) -> ValueLocation {
+        ValueLocation::of(self.modified, self.ordinal)
     }
 
-    pub(super) fn as_held(&self, location: Option<Location>) -> Held {
+    pub(super) fn to_header(&self, location: Option<ValueLocation>) -> RecordHeader {
         let list = if let Value::Parts { list, .. } = self.value { Some(list) } else { None };
         let is_plain = location.is_none()
             && matches!(&self.value, Value::Inline(bytes) if !has_picture_signature(bytes.as_ref()))
             && self.about.as_ref().is_none_or(|about| about.headers.is_empty());
-        Held { meta: self.meta(), list, expires: self.expires, ordinal: self.ordinal, location, is_plain }
+        RecordHeader {
+            meta: self.meta(),
+            list,
+            expires: self.expires,
+            ordinal: self.ordinal,
+            location,
+            is_plain,
+        }
     }
 
-    /// The record of a key whose value lies apart.
-    pub(super) fn encode_apart(&self, value: &[u8], shared: Option<Location>) -> Vec<u8> {
+    /// The record of a key whose value is stored separately.
+    pub(super) fn encode_separate(&self, value: &[u8], shared: Option<ValueLocation>) -> Vec<u8> {
         let record = Record {
             created: self.created,
             modified: self.modified,
@@ -203,7 +211,7 @@ impl<B: AsRef<[u8]>> Record<B> {
             about: self.about.clone(),
             ordinal: self.ordinal,
         };
-        Apart::of(value, shared).before(&record.encode())
+        SeparateValue::of(value, shared).prepend_to(&record.encode())
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -232,13 +240,13 @@ impl<B: AsRef<[u8]>> Record<B> {
 }
 
 impl<'a> Record<&'a [u8]> {
-    /// `bytes`: the stored record, followed by the value if that lies apart.
+    /// `bytes`: the stored record, followed by the value if that is stored separately.
     pub(super) fn decode(bytes: &'a [u8]) -> Result<Record<&'a [u8]>, Malformed> {
-        let (apart, bytes) = Apart::split(bytes)?;
-        let Some(apart) = apart else { return Record::without_apart(bytes) };
-        let end = bytes.len().checked_sub(apart.size as usize).ok_or(Malformed("record"))?;
+        let (separate, bytes) = SeparateValue::split(bytes)?;
+        let Some(separate) = separate else { return Record::decode_unprefixed(bytes) };
+        let end = bytes.len().checked_sub(separate.size as usize).ok_or(Malformed("record"))?;
         let (bytes, value) = bytes.split_at(end);
-        match Record::without_apart(bytes)? {
+        match Record::decode_unprefixed(bytes)? {
             record @ Record { value: Value::Inline([]), .. } => {
                 Ok(Record { value: Value::Inline(value), ..record })
             }
@@ -246,7 +254,7 @@ impl<'a> Record<&'a [u8]> {
         }
     }
 
-    fn without_apart(bytes: &'a [u8]) -> Result<Record<&'a [u8]>, Malformed> {
+    fn decode_unprefixed(bytes: &'a [u8]) -> Result<Record<&'a [u8]>, Malformed> {
         let (mut record, rest) = Record::first_part(bytes)?;
         if bytes[0] != RECORD_FORMAT {
             match postcard::take_from_bytes(rest) {
@@ -257,7 +265,7 @@ impl<'a> Record<&'a [u8]> {
         Ok(record)
     }
 
-    /// All but what is known about the value, and the bytes that encode that.
+    /// All but the value's metadata, and the bytes that encode that.
     fn first_part(bytes: &'a [u8]) -> Result<(Record<&'a [u8]>, &'a [u8]), Malformed> {
         let read = |body| postcard::take_from_bytes(body).map_err(|_| Malformed("record"));
         match bytes.split_first() {
@@ -278,20 +286,20 @@ impl<'a> Record<&'a [u8]> {
     }
 
     /// What a write has to know of the value that it replaces.
-    pub(super) fn held(bytes: &'a [u8]) -> Result<Held, Malformed> {
-        let (apart, bytes) = Apart::split(bytes)?;
+    pub(super) fn decode_header(bytes: &'a [u8]) -> Result<RecordHeader, Malformed> {
+        let (separate, bytes) = SeparateValue::split(bytes)?;
         let (record, about) = Record::first_part(bytes)?;
-        match (apart, &record.value) {
+        match (separate, &record.value) {
             (None, _) => {
-                // The beginning of an `Metadata`, up to the number of its headers.
+                // The beginning of a `Metadata`, up to the number of its headers.
                 let has_headers =
                     matches!(postcard::from_bytes::<(WallTime, Etag, u64)>(about), Ok((_, _, 1..)));
-                let held = record.as_held(None);
-                Ok(Held { is_plain: held.is_plain && !has_headers, ..held })
+                let header = record.to_header(None);
+                Ok(RecordHeader { is_plain: header.is_plain && !has_headers, ..header })
             }
-            (Some(apart), Value::Inline([])) => {
-                let held = record.as_held(Some(apart.shared.unwrap_or(record.own_location())));
-                Ok(Held { meta: Meta { size: apart.size.into(), ..held.meta }, ..held })
+            (Some(separate), Value::Inline([])) => {
+                let header = record.to_header(Some(separate.shared.unwrap_or(record.own_location())));
+                Ok(RecordHeader { meta: Meta { size: separate.size.into(), ..header.meta }, ..header })
             }
             _ => Err(Malformed("record")),
         }
@@ -321,38 +329,38 @@ impl Head {
 
     /// `bytes`: a stored record.
     pub(super) fn decode(bytes: &[u8]) -> Result<Head, Malformed> {
-        let (apart, record) = Apart::split(bytes)?;
-        let Some(apart) = apart else { return Ok(Record::decode(record)?.owned().into()) };
-        let meta = Record::held(bytes)?.meta;
-        let record = Record::without_apart(record)?;
-        Ok(Head { meta, about: record.about, value: HeadValue::Hash(apart.hash), ordinal: record.ordinal })
+        let (separate, record) = SeparateValue::split(bytes)?;
+        let Some(separate) = separate else { return Ok(Record::decode(record)?.owned().into()) };
+        let meta = Record::decode_header(bytes)?.meta;
+        let record = Record::decode_unprefixed(record)?;
+        Ok(Head { meta, about: record.about, value: HeadValue::Hash(separate.hash), ordinal: record.ordinal })
     }
 }
 
 impl From<Record> for Head {
     fn from(record: Record) -> Head {
-        let (meta, ordinal) = (record.meta(), record.ordinal);
-        Head { meta, about: record.about, value: HeadValue::Whole(record.value), ordinal }
+        let meta = record.meta();
+        Head { meta, about: record.about, value: HeadValue::Whole(record.value), ordinal: record.ordinal }
     }
 }
 
-/// A key as it is, without its value.
+/// What apply needs of a key's record. It has neither the value nor its metadata.
 #[derive(Clone, Copy)]
-pub(super) struct Held {
+pub(super) struct RecordHeader {
     pub meta: Meta,
     /// The list of the parts that the value consists of.
     pub list: Option<u64>,
     pub expires: Option<u64>,
     pub ordinal: u16,
-    /// Present if the value lies apart.
-    pub location: Option<Location>,
+    /// Present if the value is stored separately.
+    pub location: Option<ValueLocation>,
     /// It is stored with its key, has no headers, and does not begin like a picture.
     pub is_plain: bool,
 }
 
-impl Held {
-    pub(super) fn read(store: &dyn StateStore, key: &[u8]) -> Result<Option<Held>, Error> {
-        Ok(store.peek(&record_key(key), |bytes| Record::held(bytes))?.transpose()?)
+impl RecordHeader {
+    pub(super) fn read(store: &dyn StateStore, key: &[u8]) -> Result<Option<RecordHeader>, Error> {
+        Ok(store.peek(&record_key(key), |bytes| Record::decode_header(bytes))?.transpose()?)
     }
 
     /// The blob that is the whole value, unless that consists of parts.

@@ -21,7 +21,7 @@ pub struct BlobRef {
 }
 
 /// References to one blob among which open uploads are looked for.
-const PARTS_LOOKED_AT_MAX: usize = 1_000;
+const PARTS_SCANNED_MAX: usize = 1_000;
 /// References that are read at a time.
 const PAGE_ITEMS: usize = 256;
 
@@ -64,7 +64,7 @@ pub fn uploads_of_blob(
     max_items: usize,
 ) -> Result<Vec<Upload>, Error> {
     let mut lists: Vec<u64> = Vec::new();
-    for part in references(store, PART_REFERENCES, hash, PARTS_LOOKED_AT_MAX)? {
+    for part in references(store, PART_REFERENCES, hash, PARTS_SCANNED_MAX)? {
         lists.push(list_of(&part)?);
     }
     lists.dedup();
@@ -98,7 +98,7 @@ pub fn blobs(
 ) -> Result<Vec<BlobRef>, Error> {
     let range = |kind| {
         let start = after.map_or(Some(vec![kind]), |hash| end_of_blob(kind, &hash));
-        Cursor::new(kind, start, vec![kind + 1])
+        ReferenceCursor::new(kind, start, vec![kind + 1])
     };
     merge(store, range, max_items)
 }
@@ -107,14 +107,14 @@ pub fn blobs(
 pub fn blobs_in(store: &dyn StateStore, folder: u8) -> Result<Vec<BlobRef>, Error> {
     let range = |kind| {
         let end = end_of_prefix(&[kind, folder]).expect("a kind is a letter");
-        Cursor::new(kind, Some(vec![kind, folder]), end)
+        ReferenceCursor::new(kind, Some(vec![kind, folder]), end)
     };
     merge(store, range, usize::MAX)
 }
 
 fn merge(
     store: &dyn StateStore,
-    range: impl Fn(u8) -> Cursor,
+    range: impl Fn(u8) -> ReferenceCursor,
     max_items: usize,
 ) -> Result<Vec<BlobRef>, Error> {
     let mut found = Vec::new();
@@ -133,7 +133,7 @@ fn merge(
 }
 
 /// Reads the references of one kind, a page at a time.
-struct Cursor {
+struct ReferenceCursor {
     kind: u8,
     /// Where the next page begins; `None` if there is none.
     start: Option<Vec<u8>>,
@@ -141,9 +141,9 @@ struct Cursor {
     read: VecDeque<BlobRef>,
 }
 
-impl Cursor {
-    fn new(kind: u8, start: Option<Vec<u8>>, end: Vec<u8>) -> Cursor {
-        Cursor { kind, start, end, read: VecDeque::new() }
+impl ReferenceCursor {
+    fn new(kind: u8, start: Option<Vec<u8>>, end: Vec<u8>) -> ReferenceCursor {
+        ReferenceCursor { kind, start, end, read: VecDeque::new() }
     }
 
     fn fill(&mut self, store: &dyn StateStore, wanted: usize) -> Result<(), Error> {

@@ -10,10 +10,9 @@ use raft::Index;
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    KEYS, Record, TrashEntry,
-    apart::{self, Apart, Location},
-    end_of_prefix,
+    KEYS, Record, TrashEntry, end_of_prefix,
     layout::{TRASH_ENTRIES, VALUES},
+    separate_values::{self, SeparateValue, ValueLocation},
 };
 use crate::Error;
 
@@ -61,7 +60,7 @@ pub fn copy_for_peer(
         // It has not changed from its revision until now, so the peer's position must lie in between.
         Some(ValueRecord::WithKey) if store.applied()?.index >= applied => {
             let Some(record) = store.get_local(record_key)? else { return Ok(None) };
-            Ok((Record::held(&record)?.meta.modified <= applied).then_some(record))
+            Ok((Record::decode_header(&record)?.meta.modified <= applied).then_some(record))
         }
         _ => Ok(None),
     }
@@ -71,7 +70,7 @@ pub fn copy_for_peer(
 /// A peer that has applied that entry may
 /// have deleted the source since, and still has its bytes there. Only the value's hash shows that they are the same.
 pub fn copy_destination(index: Index) -> Vec<u8> {
-    Location::of(index, 0).key()
+    ValueLocation::of(index, 0).key()
 }
 
 /// Writes a record again as the store's fallback supplies it. Only the thread that applies entries may call this,
@@ -81,7 +80,7 @@ pub fn repair(store: &dyn StateStore, record_key: &[u8]) -> Result<(), storage::
     store.write(&[Write::Put(record_key.to_vec(), record)], store.applied()?)
 }
 
-/// The owners of these values that lie apart, by the keys of their records. It may read the records of all keys, and
+/// The owners of these separate values, by the keys of their records. It may read the records of all keys, and
 /// all trashes.
 pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<Vec<(Vec<u8>, Owner)>, Error> {
     let mut found = Vec::new();
@@ -97,8 +96,8 @@ pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<V
                     KEYS => (key[1..].to_vec(), record),
                     _ => TrashEntry::decode(&key, &record).map(|entry| (entry.key, entry.record))?,
                 };
-                if let (Some(Apart { hash, .. }), _) = Apart::split(&record)?
-                    && let Some(value_key) = apart::rest(&record)
+                if let (Some(SeparateValue { hash, .. }), _) = SeparateValue::split(&record)?
+                    && let Some(value_key) = separate_values::value_key(&record)
                     && wanted.remove(&value_key)
                 {
                     found.push((value_key, Owner { key, hash }));

@@ -22,7 +22,7 @@ use raft::{
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{Outcome, Run, layout::SESSIONS};
+use super::{ApplyBatch, Outcome, layout::SESSIONS};
 use crate::{Error, Malformed, Stamp};
 
 const RECORD_FORMAT: u8 = 1;
@@ -51,9 +51,9 @@ pub(super) enum SessionAction {
     Answer(Outcome),
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     /// Whether a stamped write is to be executed at `index`.
-    pub(super) fn judge(&self, stamp: &Stamp, index: Index) -> Result<SessionAction, Error> {
+    pub(super) fn check_session(&self, stamp: &Stamp, index: Index) -> Result<SessionAction, Error> {
         let expired = SessionAction::Answer(Outcome::Expired { index });
         Ok(match self.session(stamp.session)? {
             Some(known) if known.opened != stamp.opened => expired,
@@ -62,7 +62,7 @@ impl Run<'_> {
             }
             Some(known) if stamp.serial < known.serial => SessionAction::Answer(Outcome::Superseded),
             Some(_) => SessionAction::Execute { opens: false },
-            None if self.tally.floor <= stamp.opened && stamp.opened < index => {
+            None if self.counters.floor <= stamp.opened && stamp.opened < index => {
                 SessionAction::Execute { opens: true }
             }
             None => expired,
@@ -70,7 +70,7 @@ impl Run<'_> {
     }
 
     /// Remembers the outcome of a stamped write. `opens` is true if the session was unknown before it.
-    pub(super) fn remember(
+    pub(super) fn record_outcome(
         &mut self,
         stamp: &Stamp,
         opens: bool,
@@ -78,10 +78,10 @@ impl Run<'_> {
         outcome: Outcome,
     ) -> Result<(), Error> {
         if opens {
-            if self.tally.sessions >= self.rules.sessions_max as u64 {
+            if self.counters.sessions >= self.rules.sessions_max as u64 {
                 self.evict()?;
             }
-            self.tally.sessions += 1;
+            self.counters.sessions += 1;
         }
         let session = Session { opened: stamp.opened, serial: stamp.serial, last: index, outcome };
         self.sessions.insert(stamp.session, Some(session));
@@ -110,9 +110,9 @@ impl Run<'_> {
         by_age.truncate((self.rules.sessions_max / EVICTED_SHARE).max(1));
         for (last, id) in by_age {
             if !is_planted(Bug::SessionFloorForgotten) {
-                self.tally.floor = self.tally.floor.max(last);
+                self.counters.floor = self.counters.floor.max(last);
             }
-            self.tally.sessions -= 1;
+            self.counters.sessions -= 1;
             self.sessions.insert(id, None);
             self.writes.push(Write::Delete(key_of(id)));
         }

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - no change of the membership makes the cluster forget a setting. Only an admin does, or a board that drops it;
 //! - a former member is kept only for a setting that no newer board has, so there is at most one for each setting;
-//! - values are text that apply does not judge, because what is valid may change with a release.
+//! - values are text that apply does not validate, because what is valid may change with a release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-use super::{ObjectOutcome, Run, Table, layout, membership};
+use super::{ApplyBatch, ObjectOutcome, Table, layout, membership};
 use crate::Error;
 
 const SETTINGS: Table<(), Settings> = Table::new(layout::SETTINGS, "settings");
@@ -76,7 +76,7 @@ impl Settings {
     }
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_settings(&mut self, change: SettingsChange) -> Result<ObjectOutcome, Error> {
         let before = settings(self.store)?;
         let mut after = before.clone();

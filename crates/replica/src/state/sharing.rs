@@ -1,6 +1,6 @@
 //! Small values that several records share (feature level 9).
 //!
-//! A move, a copy or a restore does not write a separate value (`apart`) again. The new record names the value's
+//! A move, a copy or a restore does not write a separate value again. The new record names the value's
 //! location, and a list beside the value names all records that use it.
 //!
 //! Invariants:
@@ -14,8 +14,9 @@ use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
 
 use super::{
-    Held, Record, Run, TrashEntry, apart::Location, bucket_of, decode, encode, has_bucket, holders::Shard,
-    is_same_bucket, layout::SHARERS, level, record::record_key, trash::trash,
+    ApplyBatch, Record, RecordHeader, TrashEntry, bucket_of, content_holders::Shard, decode, encode,
+    has_bucket, is_same_bucket, layout::SHARERS, level, record::record_key, separate_values::ValueLocation,
+    trash::trash,
 };
 use crate::{Error, Malformed, Value, levels};
 
@@ -25,11 +26,11 @@ pub const SHARED_MIN_BYTES: usize = 512;
 pub const SHARERS_MAX: usize = 64;
 
 /// The lists that a batch has written; `None` for those that it has deleted.
-pub(super) type Pending = BTreeMap<Location, Option<Sharers>>;
+pub(super) type PendingSharers = BTreeMap<ValueLocation, Option<Sharers>>;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Sharers {
-    pub location: Location,
+    pub location: ValueLocation,
     pub size: u64,
     /// The key and the revision of each record.
     pub records: Vec<(Vec<u8>, Index)>,
@@ -50,13 +51,13 @@ pub enum Transfer<'a> {
 
 /// The size of the value if it would then be stored twice, and 0 if it is shared or smaller than its records.
 pub fn second_copy_bytes(store: &dyn StateStore, transfer: Transfer<'_>) -> Result<u64, Error> {
-    let held = match transfer {
+    let header = match transfer {
         Transfer::Move { from, .. } if !has_trash(store, from)? => None,
-        Transfer::Copy(from) | Transfer::Move { from, .. } => Held::read(store, from)?,
-        Transfer::Restore(entry) => Some(entry.held()?),
+        Transfer::Copy(from) | Transfer::Move { from, .. } => RecordHeader::read(store, from)?,
+        Transfer::Restore(entry) => Some(entry.header()?),
     };
-    let Some(held) = held.filter(|held| held.meta.blob.is_none()) else { return Ok(0) };
-    let is_shareable = match (transfer, held.location) {
+    let Some(header) = header.filter(|header| header.meta.blob.is_none()) else { return Ok(0) };
+    let is_shareable = match (transfer, header.location) {
         (Transfer::Move { to, .. }, _) if !has_bucket(store, to)? => false,
         (_, Some(location)) => Sharers::read(store, location)?.is_none_or(|sharers| !sharers.is_full()),
         // A value is taken out of its record only if that record is not live afterwards.
@@ -65,7 +66,7 @@ pub fn second_copy_bytes(store: &dyn StateStore, transfer: Transfer<'_>) -> Resu
         (Transfer::Restore(_), None) => true,
     };
     let is_shared = is_shareable && level(store)? >= levels::SHARED_VALUES;
-    Ok(if is_shared || held.meta.size < SHARED_MIN_BYTES as u64 { 0 } else { held.meta.size })
+    Ok(if is_shared || header.meta.size < SHARED_MIN_BYTES as u64 { 0 } else { header.meta.size })
 }
 
 /// Whether a trash takes what this key loses.
@@ -75,7 +76,7 @@ fn has_trash(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
 }
 
 impl Sharers {
-    pub fn read(store: &dyn StateStore, location: Location) -> Result<Option<Sharers>, Error> {
+    pub fn read(store: &dyn StateStore, location: ValueLocation) -> Result<Option<Sharers>, Error> {
         Ok(store.peek(&sharers_key(location), Sharers::decode)?.transpose()?)
     }
 
@@ -88,7 +89,7 @@ impl Sharers {
     }
 }
 
-impl<'a> Run<'a> {
+impl<'a> ApplyBatch<'a> {
     /// Whether a value of this size is large enough to be shared at the active level.
     pub(super) fn is_worth_sharing(&mut self, size: usize) -> Result<bool, Error> {
         let min_bytes = SHARED_MIN_BYTES.min(self.rules.apart_min_bytes);
@@ -96,38 +97,42 @@ impl<'a> Run<'a> {
     }
 
     /// Takes a value out of its record, so that it can be shared. Returns the record that is to replace that one.
-    pub(super) fn separate(&mut self, source: &Record, held: Held) -> Result<Option<Vec<u8>>, Error> {
-        let (Value::Inline(value), None) = (&source.value, held.location) else { return Ok(None) };
+    pub(super) fn separate(
+        &mut self,
+        source: &Record,
+        header: RecordHeader,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let (Value::Inline(value), None) = (&source.value, header.location) else { return Ok(None) };
         if !self.is_worth_sharing(value.len())? {
             return Ok(None);
         }
         self.writes.push(Write::Put(source.own_location().key(), value.clone()));
-        Ok(Some(source.encode_apart(value, None)))
+        Ok(Some(source.encode_separate(value, None)))
     }
 
-    /// As [`Run::separate`], for a key that this entry deletes. The record of a key that stays must not change,
+    /// As [`ApplyBatch::separate`], for a key that this entry deletes. The record of a key that stays must not change,
     /// because a repair takes equal revisions for equal records.
     pub(super) fn separate_moved(
         &mut self,
         key: &'a [u8],
         source: &Record,
-        held: Held,
-    ) -> Result<Held, Error> {
-        let Some(record) = self.separate(source, held)? else { return Ok(held) };
-        let held = Record::held(&record)?;
+        header: RecordHeader,
+    ) -> Result<RecordHeader, Error> {
+        let Some(record) = self.separate(source, header)? else { return Ok(header) };
+        let header = Record::decode_header(&record)?;
         self.writes.push(Write::Put(record_key(key), record));
-        self.keys.insert(key, Some(held));
-        Ok(held)
+        self.keys.insert(key, Some(header));
+        Ok(header)
     }
 
     /// Lets the record that `key` gets at `index` share the value of another. Returns `None` if it needs a copy.
     pub(super) fn share_value(
         &mut self,
         source_key: &[u8],
-        source: Held,
+        source: RecordHeader,
         key: &[u8],
         index: Index,
-    ) -> Result<Option<Location>, Error> {
+    ) -> Result<Option<ValueLocation>, Error> {
         let Some(location) = source.location else { return Ok(None) };
         let mut sharers = self.sharers(location)?.unwrap_or_else(|| Sharers {
             location,
@@ -143,34 +148,34 @@ impl<'a> Run<'a> {
     }
 
     /// Whether the value has a list of the records that share it.
-    pub(super) fn is_shared(&self, held: Held) -> Result<bool, Error> {
-        held.location.map_or(Ok(false), |location| Ok(self.sharers(location)?.is_some()))
+    pub(super) fn is_shared(&self, header: RecordHeader) -> Result<bool, Error> {
+        header.location.map_or(Ok(false), |location| Ok(self.sharers(location)?.is_some()))
     }
 
     /// Deletes the separate value of a record that goes, unless others share it.
-    pub(super) fn release_value(&mut self, held: Held) -> Result<(), Error> {
-        let Some(location) = held.location else { return Ok(()) };
+    pub(super) fn release_value(&mut self, header: RecordHeader) -> Result<(), Error> {
+        let Some(location) = header.location else { return Ok(()) };
         if let Some(mut sharers) = self.sharers(location)? {
-            sharers.records.retain(|(_, revision)| *revision != held.meta.modified);
+            sharers.records.retain(|(_, revision)| *revision != header.meta.modified);
             if !sharers.records.is_empty() {
                 self.save_sharers(location, Some(sharers));
                 return Ok(());
             }
             self.save_sharers(location, None);
         }
-        self.store.expect_delete(&location.key(), held.meta.size);
+        self.store.expect_delete(&location.key(), header.meta.size);
         self.writes.push(Write::Delete(location.key()));
         Ok(())
     }
 
-    fn sharers(&self, location: Location) -> Result<Option<Sharers>, Error> {
+    fn sharers(&self, location: ValueLocation) -> Result<Option<Sharers>, Error> {
         match self.sharers.get(&location) {
             Some(pending) => Ok(pending.clone()),
             None => Sharers::read(self.store, location),
         }
     }
 
-    fn save_sharers(&mut self, location: Location, sharers: Option<Sharers>) {
+    fn save_sharers(&mut self, location: ValueLocation, sharers: Option<Sharers>) {
         self.writes.push(match &sharers {
             Some(sharers) => Write::Put(sharers_key(location), encode(sharers)),
             None => Write::Delete(sharers_key(location)),
@@ -180,6 +185,6 @@ impl<'a> Run<'a> {
     }
 }
 
-fn sharers_key(location: Location) -> Vec<u8> {
+fn sharers_key(location: ValueLocation) -> Vec<u8> {
     [&[SHARERS], &location.digest()[..], &location.encode()].concat()
 }

@@ -8,7 +8,7 @@ use raft::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{HeadValue, New, ObjectOutcome, Outcome, Run, Why, buckets::bucket_of, head};
+use super::{ApplyBatch, HeadValue, NewValue, ObjectOutcome, Outcome, Why, buckets::bucket_of, head};
 use crate::{Error, INLINE_VALUE_MAX_BYTES, Key, Metadata, Value};
 
 /// Conditions and writes of one transaction, each.
@@ -17,11 +17,11 @@ pub const TRANSACTION_KEYS_MAX: usize = 128;
 pub const TRANSACTION_MAX_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Unchecked")]
+#[serde(try_from = "UncheckedTransaction")]
 pub struct Transaction {
     conditions: Vec<(Key, Check)>,
     writes: Vec<(Key, TransactionWrite)>,
-    /// What is known of all values that it writes.
+    /// The metadata of all values that it writes.
     about: Metadata,
 }
 
@@ -68,16 +68,16 @@ pub enum InvalidTransaction {
 
 /// The fields of a transaction that nobody has checked yet.
 #[derive(Deserialize)]
-struct Unchecked {
+struct UncheckedTransaction {
     conditions: Vec<(Key, Check)>,
     writes: Vec<(Key, TransactionWrite)>,
     about: Metadata,
 }
 
-impl TryFrom<Unchecked> for Transaction {
+impl TryFrom<UncheckedTransaction> for Transaction {
     type Error = InvalidTransaction;
 
-    fn try_from(unchecked: Unchecked) -> Result<Transaction, InvalidTransaction> {
+    fn try_from(unchecked: UncheckedTransaction) -> Result<Transaction, InvalidTransaction> {
         Transaction::new(unchecked.conditions, unchecked.writes, unchecked.about)
     }
 }
@@ -153,7 +153,7 @@ impl Transaction {
     }
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn transact(&mut self, index: Index, transaction: Transaction) -> Result<Outcome, Error> {
         for (condition, (key, check)) in (0..).zip(&transaction.conditions) {
             if !self.is_true(key, check)? {
@@ -174,19 +174,20 @@ impl Run<'_> {
         let before = (self.writes.len(), self.changes.keys.len(), self.released.len());
         self.trash.is_bypassed = is_planted(Bug::TransactionBypassesTrash);
         for (ordinal, (key, write)) in (1..).zip(transaction.writes) {
-            let old = self.held(key.as_bytes())?;
+            let old = self.header(key.as_bytes())?;
             match write {
                 TransactionWrite::Put { value, expires } => {
-                    let (value, about) = (Value::Inline(value), Some(transaction.about.clone()));
+                    let value = Value::Inline(value);
+                    let about = Some(transaction.about.clone());
                     self.replace(
                         key.as_bytes(),
                         old,
-                        New { ordinal, ..New::of(index, value, expires, about) },
+                        NewValue { ordinal, ..NewValue::of(index, value, expires, about) },
                     )?;
                 }
                 TransactionWrite::Delete => {
-                    if let Some(held) = old {
-                        self.remove(index, key.as_bytes(), held, Why::Asked)?;
+                    if let Some(header) = old {
+                        self.remove(index, key.as_bytes(), header, Why::Asked)?;
                     }
                 }
             }
@@ -205,11 +206,11 @@ impl Run<'_> {
     }
 
     fn is_true(&self, key: &Key, check: &Check) -> Result<bool, Error> {
-        let held = self.held(key.as_bytes())?;
+        let header = self.header(key.as_bytes())?;
         Ok(match check {
-            Check::Absent => held.is_none(),
-            Check::Present => held.is_some(),
-            Check::Revision(revision) => held.is_some_and(|held| held.meta.modified == *revision),
+            Check::Absent => header.is_none(),
+            Check::Present => header.is_some(),
+            Check::Revision(revision) => header.is_some_and(|header| header.meta.modified == *revision),
             Check::Value(value) => match head(self.store, key.as_bytes())?.map(|head| head.value) {
                 Some(HeadValue::Whole(Value::Inline(known))) => known == *value,
                 // Applying must not depend on a value that every disk may have damaged.
@@ -224,7 +225,7 @@ impl Run<'_> {
         self.writes.truncate(writes);
         self.changes.keys.truncate(changes);
         self.released.truncate(released);
-        self.ruled.clear();
+        self.age_indexes.clear();
         self.pictures.clear();
         self.sharers.clear();
         self.trash = Default::default();

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    LOGIN_NAME_MAX_BYTES, Run, decode, encode, end_of_prefix,
+    ApplyBatch, LOGIN_NAME_MAX_BYTES, decode, encode, end_of_prefix,
     layout::{TOKENS, TRUST},
 };
 use crate::{Error, KEY_MAX_BYTES, Malformed};
@@ -180,28 +180,28 @@ impl fmt::Debug for TokenRecord {
 
 /// The trust records while entries are being applied.
 #[derive(Debug)]
-pub(super) struct Ledger {
+pub(super) struct TrustRecords {
     cluster: Option<Trust>,
     tokens: BTreeMap<TokenId, TokenRecord>,
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn apply_trust_change(&mut self, change: TrustChange) -> Result<TrustOutcome, Error> {
-        let ledger = match &mut self.trust {
-            Some(ledger) => ledger,
-            none => none.insert(Ledger::of(self.store)?),
+        let records = match &mut self.trust {
+            Some(records) => records,
+            none => none.insert(TrustRecords::of(self.store)?),
         };
-        Ok(ledger.take(change, &mut self.writes))
+        Ok(records.apply(change, &mut self.writes))
     }
 }
 
-impl Ledger {
-    fn of(store: &dyn StateStore) -> Result<Ledger, Error> {
+impl TrustRecords {
+    fn of(store: &dyn StateStore) -> Result<TrustRecords, Error> {
         let tokens = tokens(store)?.into_iter().map(|token| (token.id, token)).collect();
-        Ok(Ledger { cluster: trust(store)?, tokens })
+        Ok(TrustRecords { cluster: trust(store)?, tokens })
     }
 
-    fn take(&mut self, change: TrustChange, writes: &mut Vec<Write>) -> TrustOutcome {
+    fn apply(&mut self, change: TrustChange, writes: &mut Vec<Write>) -> TrustOutcome {
         match change {
             TrustChange::Found { .. } if self.cluster.is_some() => TrustOutcome::Unchanged,
             TrustChange::Found { authority, .. } if authority.is_too_large() => TrustOutcome::TooMany,

@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    BlobRef, New, ObjectOutcome, Outcome, PART_REFERENCES, Run, buckets, decode, encode, features,
+    ApplyBatch, BlobRef, NewValue, ObjectOutcome, Outcome, PART_REFERENCES, buckets, decode, encode,
+    features,
     layout::{LISTS, UPLOADS},
 };
 use crate::{Condition, Error, Etag, Key, Malformed, Metadata, Value, WallTime, levels};
@@ -108,7 +109,8 @@ pub struct Part {
 
 /// The open uploads, the oldest first.
 pub fn uploads(store: &dyn StateStore) -> Result<Vec<Upload>, Error> {
-    let (start, end) = (vec![UPLOADS], Some(vec![UPLOADS + 1]));
+    let start = vec![UPLOADS];
+    let end = Some(vec![UPLOADS + 1]);
     let found = store.scan(&Scan { start, end, max_items: UPLOADS_MAX, max_bytes: usize::MAX })?;
     found.iter().map(|(key, record)| Ok(Upload::decode(key, record)?)).collect()
 }
@@ -121,7 +123,8 @@ pub fn upload(store: &dyn StateStore, id: u64) -> Result<Option<Upload>, Error> 
 /// Parts of a list with numbers above `after`, in order.
 pub fn parts(store: &dyn StateStore, list: u64, after: u16, max_items: usize) -> Result<Vec<Part>, Error> {
     let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
-    let (start, end) = (part_key(list, first), Some([&part_key(list, u16::MAX)[..], &[0]].concat()));
+    let start = part_key(list, first);
+    let end = Some([&part_key(list, u16::MAX)[..], &[0]].concat());
     let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
     found.iter().map(|(key, record)| Ok(Part::decode(list, key, record)?)).collect()
 }
@@ -131,7 +134,7 @@ pub(super) fn owner(store: &dyn StateStore, list: u64) -> Result<Option<Vec<u8>>
     Ok(store.get(&list_key(list))?)
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(super) fn change_uploads(&mut self, index: Index, change: UploadChange) -> Result<Outcome, Error> {
         let missing = Ok(Outcome::Object(ObjectOutcome::NoUpload));
         match change {
@@ -144,63 +147,63 @@ impl Run<'_> {
                 }
                 self.writes.push(Write::Put(list_key(index), key.as_bytes().to_vec()));
                 let began = self.time_of_beginning()?;
-                self.save(&Upload { id: index, key, about, began, changed: index });
+                self.save_upload(&Upload { id: index, key, about, began, changed: index });
                 Ok(Outcome::Object(ObjectOutcome::Begun { upload: index }))
             }
             UploadChange::Part { upload: id, number, hash, size, md5, at } => {
-                let Some(known) = upload(self.store, id)? else { return missing };
+                let Some(existing) = upload(self.store, id)? else { return missing };
                 if !(1..=PARTS_MAX).contains(&number) {
                     return Ok(Outcome::Object(ObjectOutcome::TooMany));
                 }
                 let old = part_key(id, number);
                 let old = self.store.peek(&old, |record| Part::decode(id, &old, record))?.transpose()?;
-                old.into_iter().for_each(|old| self.forget_part(id, &old));
+                old.into_iter().for_each(|old| self.remove_part(id, &old));
                 self.add_part(id, &Part { number, hash, size, md5, at });
-                self.save(&Upload { changed: index, ..known });
+                self.save_upload(&Upload { changed: index, ..existing });
                 Ok(Outcome::Object(ObjectOutcome::Changed))
             }
             UploadChange::Header { upload: id, name, value } => {
-                let Some(mut known) = upload(self.store, id)? else { return missing };
-                known.about.set_header(&name, value);
-                self.save(&known);
+                let Some(mut existing) = upload(self.store, id)? else { return missing };
+                existing.about.set_header(&name, value);
+                self.save_upload(&existing);
                 Ok(Outcome::Object(ObjectOutcome::Changed))
             }
             UploadChange::Abort { upload: id } => {
-                let Some(known) = upload(self.store, id)? else { return missing };
+                let Some(existing) = upload(self.store, id)? else { return missing };
                 self.writes.push(Write::Delete(upload_key(id)));
-                self.forget_list(id, known.key.as_bytes())?;
+                self.remove_part_list(id, existing.key.as_bytes())?;
                 Ok(Outcome::Object(ObjectOutcome::Changed))
             }
             UploadChange::Complete { upload: id, changed, chosen, hash, size, etag, at, condition } => {
-                let Some(known) = upload(self.store, id)? else { return missing };
-                if known.changed != changed && !is_planted(Bug::StaleUploadCompleted) {
+                let Some(existing) = upload(self.store, id)? else { return missing };
+                if existing.changed != changed && !is_planted(Bug::StaleUploadCompleted) {
                     return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
                 }
-                let key = known.key.as_bytes();
+                let key = existing.key.as_bytes();
                 if !buckets::has_bucket(self.store, key)? {
                     return Ok(Outcome::Object(ObjectOutcome::NoBucket));
                 }
-                let old = self.held(key)?;
+                let old = self.header(key)?;
                 if !condition.holds(old) {
-                    return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+                    return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
                 }
                 if self.overfills_bucket(key, old, size)? {
                     return Ok(Outcome::Object(ObjectOutcome::BucketFull));
                 }
                 self.writes.push(Write::Delete(upload_key(id)));
-                self.each_part(id, |run, part| {
+                self.each_part(id, |batch, part| {
                     if !chosen.has(part.number) {
-                        run.forget_part(id, &part);
+                        batch.remove_part(id, &part);
                     } else if is_planted(Bug::PartsWithoutReference) {
-                        run.writes.push(Write::Delete(reference_key(&part.hash, id, part.number)));
+                        batch.writes.push(Write::Delete(reference_key(&part.hash, id, part.number)));
                     }
                 })?;
-                let about = Metadata { written: at, etag, ..known.about };
+                let about = Metadata { written: at, etag, ..existing.about };
                 let value = Value::<Vec<u8>>::Parts { hash, size, list: id };
-                let new = New::of(index, value, None, Some(about));
-                let held = self.replace(key, old, new)?;
-                self.touch(held)?;
-                Ok(Outcome::Done(Some(held.meta)))
+                let new = NewValue::of(index, value, None, Some(about));
+                let header = self.replace(key, old, new)?;
+                self.touch(header)?;
+                Ok(Outcome::Done(Some(header.meta)))
             }
         }
     }
@@ -217,18 +220,18 @@ impl Run<'_> {
     pub(super) fn with_own_parts(&mut self, value: Value, index: Index, key: &[u8]) -> Result<Value, Error> {
         let Value::Parts { hash, size, list } = value else { return Ok(value) };
         self.writes.push(Write::Put(list_key(index), key.to_vec()));
-        self.each_part(list, |run, part| run.add_part(index, &part))?;
+        self.each_part(list, |batch, part| batch.add_part(index, &part))?;
         Ok(Value::Parts { hash, size, list: index })
     }
 
     /// `key`: the one that the list must belong to. If two had the same, what is written would depend on
     /// where batches end.
-    pub(super) fn forget_list(&mut self, list: u64, key: &[u8]) -> Result<(), Error> {
+    pub(super) fn remove_part_list(&mut self, list: u64, key: &[u8]) -> Result<(), Error> {
         if owner(self.store, list)?.as_deref() != Some(key) {
             return Err(Malformed("list of parts").into());
         }
         self.writes.push(Write::Delete(list_key(list)));
-        self.each_part(list, |run, part| run.forget_part(list, &part))
+        self.each_part(list, |batch, part| batch.remove_part(list, &part))
     }
 
     fn each_part(&mut self, list: u64, mut each: impl FnMut(&mut Self, Part)) -> Result<(), Error> {
@@ -248,7 +251,7 @@ impl Run<'_> {
         self.blobs.push(BlobRef { hash: part.hash, size: part.size });
     }
 
-    fn forget_part(&mut self, list: u64, part: &Part) {
+    fn remove_part(&mut self, list: u64, part: &Part) {
         self.writes.push(Write::Delete(part_key(list, part.number)));
         self.writes.push(Write::Delete(reference_key(&part.hash, list, part.number)));
         if !is_planted(Bug::ReleasedPartForgotten) {
@@ -256,7 +259,7 @@ impl Run<'_> {
         }
     }
 
-    fn save(&mut self, upload: &Upload) {
+    fn save_upload(&mut self, upload: &Upload) {
         self.writes.push(Write::Put(upload_key(upload.id), encode(upload)));
     }
 }

@@ -9,18 +9,17 @@ use raft::{
 use storage::Write;
 
 use super::{
-    BlobRef, Change, ObjectOutcome, Outcome, Record, Run, What, Why,
-    apart::Location,
-    buckets, expiry_time, get,
+    ApplyBatch, BlobRef, Change, ObjectOutcome, Outcome, Record, What, Why, buckets, expiry_time, get,
     layout::{KEYS, REFERENCES},
     moves,
-    pictures::Candidate,
-    record::{Held, record_key},
+    pictures::IndexCandidate,
+    record::{RecordHeader, record_key},
+    separate_values::ValueLocation,
 };
 use crate::{Condition, Error, Key, Malformed, Metadata, Value, levels};
 
 /// A value that a key gets, with all that its record keeps.
-pub(super) struct New<B> {
+pub(super) struct NewValue<B> {
     pub index: Index,
     pub value: Value<B>,
     pub expires: Option<u64>,
@@ -30,34 +29,43 @@ pub(super) struct New<B> {
     /// It comes from a backup, and `about` has the time of its first write.
     pub is_restored: bool,
     /// Present if it is moved from another key.
-    pub kept: Option<moves::Kept>,
+    pub inherited: Option<moves::InheritedAge>,
     /// Present if the value is stored already, and this record is on its list (`sharing`).
-    pub shared: Option<Location>,
+    pub shared: Option<ValueLocation>,
 }
 
-impl<B> New<B> {
-    pub fn of(index: Index, value: Value<B>, expires: Option<u64>, about: Option<Metadata>) -> New<B> {
-        New { index, value, expires, about, ordinal: 0, kept: None, shared: None, is_restored: false }
-    }
-}
-
-impl Condition {
-    pub(super) fn holds(&self, held: Option<Held>) -> bool {
-        match self {
-            Condition::Always => true,
-            Condition::Absent => held.is_none(),
-            Condition::Revision(revision) => held.is_some_and(|held| held.meta.modified == *revision),
+impl<B> NewValue<B> {
+    pub fn of(index: Index, value: Value<B>, expires: Option<u64>, about: Option<Metadata>) -> NewValue<B> {
+        NewValue {
+            index,
+            value,
+            expires,
+            about,
+            ordinal: 0,
+            inherited: None,
+            shared: None,
+            is_restored: false,
         }
     }
 }
 
-impl<'a> Run<'a> {
+impl Condition {
+    pub(super) fn holds(&self, header: Option<RecordHeader>) -> bool {
+        match self {
+            Condition::Always => true,
+            Condition::Absent => header.is_none(),
+            Condition::Revision(revision) => header.is_some_and(|header| header.meta.modified == *revision),
+        }
+    }
+}
+
+impl<'a> ApplyBatch<'a> {
     /// The key as it is now, without a copy of its value: most writes only need to know whether the key
     /// exists and since when.
-    pub(super) fn held(&self, key: &[u8]) -> Result<Option<Held>, Error> {
+    pub(super) fn header(&self, key: &[u8]) -> Result<Option<RecordHeader>, Error> {
         match self.keys.get(key) {
             Some(written) => Ok(*written),
-            None => Held::read(self.store, key),
+            None => RecordHeader::read(self.store, key),
         }
     }
 
@@ -65,18 +73,18 @@ impl<'a> Run<'a> {
         &mut self,
         key: &'a [u8],
         condition: Condition,
-        new: New<&'a [u8]>,
+        new: NewValue<&'a [u8]>,
     ) -> Result<Outcome, Error> {
-        let old = self.held(key)?;
+        let old = self.header(key)?;
         if !condition.holds(old) {
-            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+            return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
         if self.overfills_bucket(key, old, new.value.size())? {
             return Ok(Outcome::Object(ObjectOutcome::BucketFull));
         }
-        let held = self.replace(key, old, new)?;
-        self.keys.insert(key, Some(held));
-        Ok(Outcome::Done(Some(held.meta)))
+        let header = self.replace(key, old, new)?;
+        self.keys.insert(key, Some(header));
+        Ok(Outcome::Done(Some(header.meta)))
     }
 
     pub(super) fn delete(
@@ -85,34 +93,40 @@ impl<'a> Run<'a> {
         key: &'a [u8],
         condition: Condition,
     ) -> Result<Outcome, Error> {
-        let old = self.held(key)?;
+        let old = self.header(key)?;
         if !condition.holds(old) {
-            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+            return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
-        let Some(held) = old else { return Ok(Outcome::Absent) };
-        self.remove(index, key, held, Why::Asked)?;
+        let Some(header) = old else { return Ok(Outcome::Absent) };
+        self.remove(index, key, header, Why::Asked)?;
         self.keys.insert(key, None);
         Ok(Outcome::Done(None))
     }
 
     /// Deletes a key that is there.
-    pub(super) fn remove(&mut self, index: Index, key: &[u8], held: Held, why: Why) -> Result<(), Error> {
-        self.remove_to(index, key, held, why, None)
+    pub(super) fn remove(
+        &mut self,
+        index: Index,
+        key: &[u8],
+        header: RecordHeader,
+        reason: Why,
+    ) -> Result<(), Error> {
+        self.remove_to(index, key, header, reason, None)
     }
 
-    /// As [`Run::remove`]. `moved_to`: the key that gets the value.
+    /// As [`ApplyBatch::remove`]. `moved_to`: the key that gets the value.
     pub(super) fn remove_to(
         &mut self,
         index: Index,
         key: &[u8],
-        held: Held,
-        why: Why,
+        header: RecordHeader,
+        reason: Why,
         moved_to: Option<&[u8]>,
     ) -> Result<(), Error> {
-        self.release(index, key, held, why, moved_to)?;
+        self.release(index, key, header, reason, moved_to)?;
         self.writes.push(Write::Delete(record_key(key)));
-        let key = self.share(key, key.len());
-        self.changes.keys.push(Change { revision: index, key, what: What::Deleted(why) });
+        let key = self.slice_or_copy(key, key.len());
+        self.changes.keys.push(Change { revision: index, key, what: What::Deleted(reason) });
         Ok(())
     }
 
@@ -130,17 +144,17 @@ impl<'a> Run<'a> {
         if !buckets::has_bucket(self.store, key)? {
             return Ok(Outcome::Object(ObjectOutcome::NoBucket));
         }
-        let old = self.held(key)?;
+        let old = self.header(key)?;
         if !condition.holds(old) {
-            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+            return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
         if self.overfills_bucket(key, old, source.value.size())? {
             return Ok(Outcome::Object(ObjectOutcome::BucketFull));
         }
         let value = self.with_own_parts(source.value, index, key)?;
-        let held = self.held(from.as_bytes())?.ok_or(Malformed("record"))?;
-        let shared = self.share_value(from.as_bytes(), held, key, index)?;
-        let new = New { shared, ..New::of(index, value, source.expires, Some(about)) };
+        let header = self.header(from.as_bytes())?.ok_or(Malformed("record"))?;
+        let shared = self.share_value(from.as_bytes(), header, key, index)?;
+        let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(about)) };
         let meta = self.replace(key, old, new)?.meta;
         if is_planted(Bug::CopyWithoutReference) {
             self.writes.retain(|write| !matches!(write, Write::Put(key, _) if key[0] == REFERENCES));
@@ -152,54 +166,55 @@ impl<'a> Run<'a> {
     pub(super) fn replace<B: AsRef<[u8]>>(
         &mut self,
         key: &[u8],
-        old: Option<Held>,
-        new: New<B>,
-    ) -> Result<Held, Error> {
-        let New { index, value, expires, about, ordinal, kept, shared, is_restored } = new;
-        if let Some(held) = old {
-            self.release(index, key, held, Why::Asked, None)?;
+        old: Option<RecordHeader>,
+        new: NewValue<B>,
+    ) -> Result<RecordHeader, Error> {
+        let NewValue { index, value, expires, about, ordinal, inherited, shared, is_restored } = new;
+        if let Some(header) = old {
+            self.release(index, key, header, Why::Asked, None)?;
         }
         if let Value::Blob { hash, size } = value {
             self.writes.push(Write::Put(reference_key(&hash, key), size.to_be_bytes().to_vec()));
             self.blobs.push(BlobRef { hash, size });
         }
-        let created = old.map_or(index, |held| held.meta.created);
+        let created = old.map_or(index, |header| header.meta.created);
         let record = Record { created, modified: index, expires, value, about, ordinal };
         let location = self.store_record(key, &record, shared)?;
-        let held = record.as_held(location);
-        self.list_by_age(key, held.meta, ordinal, kept)?;
-        self.list_by_expiry(key, expires)?;
+        let header = record.to_header(location);
+        self.index_by_age(key, header.meta, ordinal, inherited)?;
+        self.index_by_expiry(key, expires)?;
         let bytes = if let Value::Inline(value) = &record.value { Some(value.as_ref()) } else { None };
-        let (size, about) = (held.meta.size, record.about.as_ref());
-        self.index_picture(&Candidate {
+        let size = header.meta.size;
+        let about = record.about.as_ref();
+        self.index_picture(&IndexCandidate {
             key,
             revision: index,
             ordinal,
             size,
             bytes,
             about,
-            is_plain: held.is_plain,
+            is_plain: header.is_plain,
             is_old: is_restored,
-            arrival_ms: kept.and_then(|kept| kept.arrival_ms),
+            arrival_ms: inherited.and_then(|inherited| inherited.arrival_ms),
         })?;
         let kept_bytes = key.len() + bytes.map_or(0, <[u8]>::len);
-        let what = What::written(&record, |value| self.share(value, kept_bytes));
-        self.changes.keys.push(Change { revision: index, key: self.share(key, kept_bytes), what });
-        Ok(held)
+        let what = What::written(&record, |value| self.slice_or_copy(value, kept_bytes));
+        self.changes.keys.push(Change { revision: index, key: self.slice_or_copy(key, kept_bytes), what });
+        Ok(header)
     }
 
-    /// Returns the location of a value that lies apart.
+    /// Returns the location of a separate value.
     fn store_record<B: AsRef<[u8]>>(
         &mut self,
         key: &[u8],
         record: &Record<B>,
-        shared: Option<Location>,
-    ) -> Result<Option<Location>, Error> {
+        shared: Option<ValueLocation>,
+    ) -> Result<Option<ValueLocation>, Error> {
         if let Value::Inline(value) = &record.value
             && let value = value.as_ref()
-            && (shared.is_some() || self.belongs_apart(key, value.len())?)
+            && (shared.is_some() || self.is_stored_separately(key, value.len())?)
         {
-            self.writes.push(Write::Put(record_key(key), record.encode_apart(value, shared)));
+            self.writes.push(Write::Put(record_key(key), record.encode_separate(value, shared)));
             if shared.is_none() {
                 self.writes.push(Write::Put(record.own_location().key(), value.to_vec()));
             }
@@ -209,22 +224,24 @@ impl<'a> Run<'a> {
         Ok(None)
     }
 
-    /// A bucket with rules or a trash also stores smaller values apart, so that no delete or move writes them again.
-    fn belongs_apart(&mut self, key: &[u8], size: usize) -> Result<bool, Error> {
+    /// A bucket with rules or a trash also stores smaller values separately, so that no delete or move writes them again.
+    fn is_stored_separately(&mut self, key: &[u8], size: usize) -> Result<bool, Error> {
         if size >= self.rules.apart_min_bytes {
             return Ok(self.level()? >= levels::SEPARATE_VALUES);
         }
-        Ok(self.is_worth_sharing(size)? && (self.listing(key)?.is_some() || self.has_trash(key)?))
+        Ok(self.is_worth_sharing(size)? && (self.age_index_of(key)?.is_some() || self.has_trash(key)?))
     }
 
     /// The newest changes stay in memory. Their key and value are not copied if these `kept_bytes` make up most of
     /// the entry. A smaller part would keep the whole entry, which may have long headers, and nobody counts those.
-    fn share(&self, bytes: &[u8], kept_bytes: usize) -> Bytes {
-        let (entry, part) = (self.entry.as_ptr_range(), bytes.as_ptr_range());
+    fn slice_or_copy(&self, bytes: &[u8], kept_bytes: usize) -> Bytes {
+        let entry = self.entry.as_ptr_range();
+        let part = bytes.as_ptr_range();
         let is_part = entry.start <= part.start && part.end <= entry.end;
-        match is_part && 2 * kept_bytes > self.entry.len() {
-            true => self.entry.slice_ref(bytes),
-            false => Bytes::copy_from_slice(bytes),
+        if is_part && 2 * kept_bytes > self.entry.len() {
+            self.entry.slice_ref(bytes)
+        } else {
+            Bytes::copy_from_slice(bytes)
         }
     }
 
@@ -233,31 +250,31 @@ impl<'a> Run<'a> {
         &mut self,
         index: Index,
         key: &[u8],
-        held: Held,
-        why: Why,
+        header: RecordHeader,
+        reason: Why,
         moved_to: Option<&[u8]>,
     ) -> Result<(), Error> {
-        let is_trashed = self.offer_to_trash(index, key, held, why, moved_to)?;
-        self.forget_age(key, held)?;
-        self.forget_move(key, held)?;
-        self.forget_picture(key, held)?;
-        self.forget_expiry(key, held.expires)?;
-        match held.own_blob() {
+        let is_trashed = self.offer_to_trash(index, key, header, reason, moved_to)?;
+        self.unindex_age(key, header)?;
+        self.unindex_move(key, header)?;
+        self.unindex_picture(key, header)?;
+        self.unindex_expiry(key, header.expires)?;
+        match header.own_blob() {
             Some(_) if is_planted(Bug::ReferenceStays) => return Ok(()),
             Some(hash) => self.writes.push(Write::Delete(reference_key(&hash, key))),
             None => {}
         }
-        if is_trashed { self.touch(held) } else { self.free(key, held) }
+        if is_trashed { self.touch(header) } else { self.free(key, header) }
     }
 
     /// Gives up the bytes of a value whose record goes. The caller deletes the reference to its own blob.
-    pub(super) fn free(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
-        self.release_value(held)?;
-        self.released.extend(held.own_blob());
-        held.list.map_or(Ok(()), |list| self.forget_list(list, key))
+    pub(super) fn free(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
+        self.release_value(header)?;
+        self.released.extend(header.own_blob());
+        header.list.map_or(Ok(()), |list| self.remove_part_list(list, key))
     }
 
-    /// A record that is written together with the value of `key`, as this run has left it.
+    /// A record that is written together with the value of `key`, as this batch has left it.
     pub(super) fn record_beside(&self, key: &[u8], record_key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let pending = if self.keys.contains_key(key) { &self.writes[..] } else { &[] };
         let written = pending.iter().rev().find_map(|write| match write {

@@ -10,7 +10,7 @@ use super::fixture::{entries, fixture, inline, key, run};
 #[test]
 fn plain_write_costs_one_read_and_one_write() {
     const KEYS: usize = 100;
-    /// The tally, and whether the keys' folder has rules or a trash.
+    /// The counters, and whether the keys' folder has rules or a trash.
     const READS_PER_BATCH: usize = 3;
     let decided = Origin { media: Some(Vec::new()), ..Origin::default() };
     for (prefix, origin) in [("counter", None), ("sensors/garden/", None), ("sensors/garden/", Some(decided))]

@@ -295,7 +295,7 @@ fn audit_trashes(store: &MemState) {
     assert_eq!(pairs(store).iter().filter(|(key, _)| key.starts_with(b"gl")).count(), listed);
 }
 
-/// Each value that lies apart belongs to one record, or is shared by exactly the records that its list names.
+/// Each separate value belongs to one record, or is shared by exactly the records that its list names.
 fn audit_apart(store: &MemState) {
     let mut records = Vec::new();
     for (key, head) in state::heads(store, b"", b"", usize::MAX, usize::MAX).unwrap() {

@@ -2,8 +2,7 @@
 //! parts, transactions, keys that expire, trashes, and locks. [`fixture::audit`] compares what the state refers to
 //! with the values, uploads and trashes that it has.
 
-mod ages;
-mod apart;
+mod age_index;
 mod cameras;
 mod costs;
 mod expiry;
@@ -17,6 +16,7 @@ mod pictures;
 mod receivers;
 mod released;
 mod repair;
+mod separate_values;
 mod sequences;
 mod tables;
 mod transactions;

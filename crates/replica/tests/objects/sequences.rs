@@ -21,7 +21,7 @@ const SEQUENCES: u64 = 60;
 const ENTRIES: usize = 800;
 /// The entry that brings the state to the newest feature level. The one before begins halfway there.
 const RAISES: usize = 200;
-/// Small limits, so that sessions are forgotten and some values lie apart.
+/// Small limits, so that sessions are forgotten and some values are stored separately.
 const RULES: Rules = Rules { hash_period: 8, sessions_max: 5, apart_min_bytes: 5 };
 /// Half of all commands are of these kinds, so that values, uploads, buckets and trashes exist for the others.
 const FREQUENT: [Kind; 19] = [

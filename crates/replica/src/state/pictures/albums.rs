@@ -7,11 +7,13 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{Build, Candidate, Indexed, Kind, Taken, build, camera_key, camera_of, kind, minus};
+use super::{
+    BuildProgress, IndexCandidate, IndexedFile, MediaKind, Taken, build, camera_key, camera_of, kind, minus,
+};
 use crate::{
     Error, Key, Malformed,
     state::{
-        Outcome, Run, decode, encode, end_of_prefix, head, heads,
+        ApplyBatch, Outcome, decode, encode, end_of_prefix, head, heads,
         layout::{INDEX_ALBUM_BUILD, INDEX_ALBUMS, INDEX_CAMERAS, INDEX_KEYS, INDEX_TIMELINES},
     },
 };
@@ -78,8 +80,9 @@ impl Media {
     }
 
     /// For a command from a node that did not know of level 8.
-    pub(super) fn by_frozen_rules(file: &Candidate<'_>) -> Option<Media> {
-        let (kind, camera) = (Kind::of(file)?, camera_of(file.key));
+    pub(super) fn by_frozen_rules(file: &IndexCandidate<'_>) -> Option<Media> {
+        let kind = MediaKind::of(file)?;
+        let camera = camera_of(file.key);
         let taken = Taken::of(&file.key[camera.len()..], file.about);
         let time = match (taken, file.about) {
             (Taken::Day(ms) | Taken::Local(ms), _) => FileTime::Local(ms.cast_signed()),
@@ -88,7 +91,7 @@ impl Media {
             (Taken::Unknown, None) => FileTime::Unknown,
         };
         Some(Media {
-            is_video: kind == Kind::Video,
+            is_video: kind == MediaKind::Video,
             album_bytes: camera.len() as u16,
             time,
             is_dated: false,
@@ -105,8 +108,8 @@ impl Media {
 /// The key from which older files are still to be added; `None` once the albums have all.
 pub fn album_build(store: &dyn StateStore) -> Result<Option<Vec<u8>>, Error> {
     Ok(match build(store, INDEX_ALBUM_BUILD)? {
-        Build::From(key) => Some(key),
-        Build::Complete => None,
+        BuildProgress::From(key) => Some(key),
+        BuildProgress::Complete => None,
     })
 }
 
@@ -120,7 +123,7 @@ pub fn is_indexed(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
 
 /// What was decided about a file, if it is in an album.
 pub fn media(store: &dyn StateStore, key: &[u8]) -> Result<Option<Media>, Error> {
-    Ok(if let Some(Indexed::InAlbum(_, media)) = indexed(store, key)? { Some(media) } else { None })
+    Ok(if let Some(IndexedFile::InAlbum(_, media)) = indexed(store, key)? { Some(media) } else { None })
 }
 
 /// The albums that begin with `prefix`, from `from` on. Until they are complete, the cameras of level 6 stand in.
@@ -131,7 +134,8 @@ pub fn albums(
     max_items: usize,
 ) -> Result<Vec<Vec<u8>>, Error> {
     let kind = if has_albums(store)? { INDEX_ALBUMS } else { INDEX_CAMERAS };
-    let (start, end) = ([kind, from.max(prefix)].concat(), end_of_prefix(&[kind, prefix].concat()));
+    let start = [kind, from.max(prefix)].concat();
+    let end = end_of_prefix(&[kind, prefix].concat());
     if end.as_ref().is_some_and(|end| start >= *end) {
         return Ok(Vec::new());
     }
@@ -167,8 +171,8 @@ pub fn timeline(
     found.into_iter().map(item).collect()
 }
 
-impl Run<'_> {
-    pub(super) fn add_to_album(&mut self, file: &Candidate<'_>, media: Media) -> Result<(), Error> {
+impl ApplyBatch<'_> {
+    pub(super) fn add_to_album(&mut self, file: &IndexCandidate<'_>, media: Media) -> Result<(), Error> {
         self.writes
             .push(Write::Put(media.timeline_key(file.key), encode(&(file.size, file.revision, media))));
         let size_key = [INDEX_ALBUMS, media.album(file.key)].concat();
@@ -190,29 +194,30 @@ impl Run<'_> {
         let Some(from) = album_build(self.store)? else { return Ok(Outcome::Housekeeping) };
         for (key, revision, media) in &step.files {
             let key = key.as_bytes();
-            let held = self.held(key)?;
-            let held = held
-                .filter(|held| held.meta.modified == *revision && kind::may_be_indexed(key, held.is_plain));
-            let Some(held) = held else { continue };
+            let header = self.header(key)?;
+            let header = header.filter(|header| {
+                header.meta.modified == *revision && kind::may_be_indexed(key, header.is_plain)
+            });
+            let Some(header) = header else { continue };
             let about = head(self.store, key)?.and_then(|head| head.about);
-            let file = Candidate {
+            let file = IndexCandidate {
                 key,
                 revision: *revision,
-                ordinal: held.ordinal,
-                size: held.meta.size,
+                ordinal: header.ordinal,
+                size: header.meta.size,
                 bytes: None,
                 about: about.as_ref(),
-                is_plain: held.is_plain,
+                is_plain: header.is_plain,
                 is_old: true,
                 arrival_ms: self.picture_arrival_ms(key, about.as_ref().map(|about| about.written))?,
             };
-            self.forget_picture(key, held)?;
+            self.unindex_picture(key, header)?;
             if let Some(media) = media {
                 self.add_to_index(&file, *media, true)?;
             }
         }
         // The step of an earlier leader may arrive late.
-        let build = step.next.map_or(Build::Complete, |next| Build::From(next.max(from)));
+        let build = step.next.map_or(BuildProgress::Complete, |next| BuildProgress::From(next.max(from)));
         self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&build)));
         Ok(Outcome::Housekeeping)
     }
@@ -220,13 +225,13 @@ impl Run<'_> {
     /// A new cluster needs no entry for that.
     pub(in crate::state) fn complete_albums_if_empty(&mut self) -> Result<(), Error> {
         if heads(self.store, b"", b"", 1, usize::MAX)?.is_empty() {
-            self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&Build::Complete)));
+            self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&BuildProgress::Complete)));
         }
         Ok(())
     }
 }
 
-fn indexed(store: &dyn StateStore, key: &[u8]) -> Result<Option<Indexed>, Error> {
+fn indexed(store: &dyn StateStore, key: &[u8]) -> Result<Option<IndexedFile>, Error> {
     Ok(store.peek(&[INDEX_KEYS, key].concat(), |record| decode(record, "index of pictures"))?.transpose()?)
 }
 

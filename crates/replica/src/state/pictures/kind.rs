@@ -1,6 +1,6 @@
 //! Which values the index holds if their commands do not say. Frozen at feature level 6, unlike `rules::media`.
 
-use super::Candidate;
+use super::IndexCandidate;
 
 const PICTURES: [&str; 9] = ["jpg", "jpeg", "png", "gif", "webp", "heic", "avif", "bmp", "tif"];
 const VIDEOS: [&str; 10] = ["mp4", "m4v", "mov", "avi", "mkv", "webm", "dav", "264", "h264", "mjpeg"];
@@ -8,14 +8,14 @@ const VIDEOS: [&str; 10] = ["mp4", "m4v", "mov", "avi", "mkv", "webm", "dav", "2
 const UNKNOWN_TYPES: [&str; 3] = ["", "application/octet-stream", "application/x-www-form-urlencoded"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum MediaKind {
     /// Also a large value with neither a type nor an extension. Readers look at its first bytes.
     Picture,
     Video,
 }
 
-impl Kind {
-    pub fn of(file: &Candidate<'_>) -> Option<Kind> {
+impl MediaKind {
+    pub fn of(file: &IndexCandidate<'_>) -> Option<MediaKind> {
         // Some cameras create an empty file before they send the picture.
         let name = file_name(file.key).filter(|_| file.size > 0)?;
         let given = file.about.and_then(|about| about.header("content-type")).unwrap_or_default();
@@ -23,17 +23,18 @@ impl Kind {
         let is_typed = !is_among(given.as_bytes(), &UNKNOWN_TYPES);
         let has_type = |wanted: &str| given.get(..6).is_some_and(|start| start.eq_ignore_ascii_case(wanted));
         match extension(name) {
-            _ if has_type("image/") => Some(Kind::Picture),
-            _ if has_type("video/") => Some(Kind::Video),
-            Some(extension) if is_among(extension, &VIDEOS) => Some(Kind::Video),
+            _ if has_type("image/") => Some(MediaKind::Picture),
+            _ if has_type("video/") => Some(MediaKind::Video),
+            Some(extension) if is_among(extension, &VIDEOS) => Some(MediaKind::Video),
             _ if is_typed => None,
-            Some(extension) => is_among(extension, &PICTURES).then_some(Kind::Picture),
-            None => file.bytes.is_none_or(has_picture_signature).then_some(Kind::Picture),
+            Some(extension) => is_among(extension, &PICTURES).then_some(MediaKind::Picture),
+            None => file.bytes.is_none_or(has_picture_signature).then_some(MediaKind::Picture),
         }
     }
 }
 
-/// False only if [`Kind::of`] has returned `None`. No command can add such a value either. `is_plain`: see `Held`.
+/// False only if [`MediaKind::of`] has returned `None`. No command can add such a value either.
+/// `is_plain`: see `RecordHeader`.
 pub(super) fn may_be_indexed(key: &[u8], is_plain: bool) -> bool {
     file_name(key).is_some_and(|name| !is_plain || extension(name).is_some())
 }

@@ -22,11 +22,12 @@ pub use self::albums::{
     AlbumStep, FileTime, Media, SortKey, TimelineItem, album_build, album_size, albums, has_albums,
     is_indexed, media, timeline,
 };
-use self::kind::Kind;
+use self::kind::MediaKind;
 pub(super) use self::kind::has_picture_signature;
 pub use self::names::{EXIF_TIME, Taken, camera_of};
 use super::{
-    HeadValue, Held, MOVED_ORDINAL, Outcome, Run, decode, encode, end_of_prefix, features, heads,
+    ApplyBatch, HeadValue, MOVED_ORDINAL, Outcome, RecordHeader, decode, encode, end_of_prefix, features,
+    heads,
     layout::{INDEX_BUILD, INDEX_CAMERAS, INDEX_HOURS, INDEX_KEYS, INDEX_LISTS},
     record::Head,
 };
@@ -36,8 +37,8 @@ const HOUR_MS: u64 = 3_600_000;
 /// How many bytes of older keys one entry reads.
 const STEP_BYTES: usize = 4 << 20;
 
-/// The records of the index that a run has written or deleted since its last commit.
-pub(super) type Pending = HashMap<Vec<u8>, Option<Vec<u8>>>;
+/// The records of the index that a batch has written or deleted since its last commit.
+pub(super) type PendingIndexWrites = HashMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// When a picture was taken and written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,32 +84,32 @@ pub struct Listed {
 }
 
 #[derive(Serialize, Deserialize)]
-enum Indexed {
+enum IndexedFile {
     Picture(Picture),
     Video,
     /// It is in an album, too.
     InAlbum(Option<Picture>, Media),
 }
 
-impl Indexed {
+impl IndexedFile {
     fn picture(&self) -> Option<Picture> {
         match self {
-            Indexed::Picture(picture) => Some(*picture),
-            Indexed::Video => None,
-            Indexed::InAlbum(picture, _) => *picture,
+            IndexedFile::Picture(picture) => Some(*picture),
+            IndexedFile::Video => None,
+            IndexedFile::InAlbum(picture, _) => *picture,
         }
     }
 }
 
 #[derive(Serialize, Deserialize)]
-enum Build {
+enum BuildProgress {
     From(Vec<u8>),
     Complete,
 }
 
 /// Whether the index has all pictures. Once it does, it always will.
 pub fn has_picture_index(store: &dyn StateStore) -> Result<bool, Error> {
-    Ok(matches!(build(store, INDEX_BUILD)?, Build::Complete))
+    Ok(matches!(build(store, INDEX_BUILD)?, BuildProgress::Complete))
 }
 
 /// The last pictures of a list before a position, the last one first. A time in big-endian is a position, too.
@@ -168,7 +169,8 @@ pub fn pictures_in_last_day(store: &dyn StateStore, camera: &[u8], now_ms: u64) 
 /// How many of a camera's pictures were taken in each of the 24 full hours before `ms`. Hours without any are left
 /// out.
 pub fn pictures_per_hour(store: &dyn StateStore, camera: &[u8], ms: u64) -> Result<Vec<u64>, Error> {
-    let (start, end) = (hour_key(camera, ms.saturating_sub(24 * HOUR_MS)), Some(hour_key(camera, ms)));
+    let start = hour_key(camera, ms.saturating_sub(24 * HOUR_MS));
+    let end = Some(hour_key(camera, ms));
     let found = store.scan(&Scan { start, end, max_items: 24, max_bytes: usize::MAX })?;
     found.iter().map(|(_, record)| Ok(decode(record, "pictures of an hour")?)).collect()
 }
@@ -204,21 +206,22 @@ impl Picture {
 impl CameraTotals {
     /// Returns the arrival of a write. An old one, from a backup or from before the index, is placed by its own
     /// time. Any other comes after all so far, whatever the clock of the board that received it says.
-    fn arrive(&mut self, written: WallTime, file: &Candidate<'_>) -> u64 {
+    fn arrive(&mut self, written: WallTime, file: &IndexCandidate<'_>) -> u64 {
         let arrival_ms = match file.arrival_ms {
-            Some(kept) => kept,
+            Some(inherited) => inherited,
             None if file.is_old => written.ms,
             None => self.last_arrival_ms.saturating_add(written.ms.saturating_sub(self.last_write.ms)),
         };
         if arrival_ms >= self.last_arrival_ms && written.ms > 0 {
-            (self.last_write, self.last_arrival_ms) = (written, arrival_ms);
+            self.last_write = written;
+            self.last_arrival_ms = arrival_ms;
         }
         arrival_ms
     }
 }
 
 /// A value as the index sees it.
-pub(super) struct Candidate<'a> {
+pub(super) struct IndexCandidate<'a> {
     pub key: &'a [u8],
     pub revision: Index,
     pub ordinal: u16,
@@ -226,7 +229,7 @@ pub(super) struct Candidate<'a> {
     /// `None` if apply cannot see them.
     pub bytes: Option<&'a [u8]>,
     pub about: Option<&'a Metadata>,
-    /// See [`Held::is_plain`].
+    /// See [`RecordHeader::is_plain`].
     pub is_plain: bool,
     /// It was first written before this entry.
     pub is_old: bool,
@@ -234,9 +237,9 @@ pub(super) struct Candidate<'a> {
     pub arrival_ms: Option<u64>,
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     /// Adds a value that is written now, if it is a picture or a video.
-    pub(super) fn index_picture(&mut self, file: &Candidate<'_>) -> Result<(), Error> {
+    pub(super) fn index_picture(&mut self, file: &IndexCandidate<'_>) -> Result<(), Error> {
         if self.origin.media.as_ref().is_some_and(Vec::is_empty)
             || !kind::may_be_indexed(file.key, file.is_plain)
         {
@@ -260,25 +263,26 @@ impl Run<'_> {
         key: &[u8],
         written: Option<WallTime>,
     ) -> Result<Option<u64>, Error> {
-        let indexed: Option<Indexed> = self.index_record(&[INDEX_KEYS, key].concat())?;
+        let indexed: Option<IndexedFile> = self.index_record(&[INDEX_KEYS, key].concat())?;
         let written_ms = written.unwrap_or_default().ms;
         Ok(indexed.map(|indexed| indexed.picture().map_or(written_ms, |picture| picture.arrival_ms)))
     }
 
     /// Removes a value that is replaced or deleted.
-    pub(super) fn forget_picture(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
-        if !kind::may_be_indexed(key, held.is_plain) {
+    pub(super) fn unindex_picture(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
+        if !kind::may_be_indexed(key, header.is_plain) {
             return Ok(());
         }
         let own_key = [INDEX_KEYS, key].concat();
-        let Some(indexed) = self.index_record::<Indexed>(&own_key)? else { return Ok(()) };
+        let Some(indexed) = self.index_record::<IndexedFile>(&own_key)? else { return Ok(()) };
         self.write_index(own_key, None);
         let camera = camera_of(key);
         let totals_key = [INDEX_CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
-        (totals.files, totals.bytes) = (minus(totals.files, 1)?, totals.bytes.saturating_sub(held.meta.size));
+        totals.files = minus(totals.files, 1)?;
+        totals.bytes = totals.bytes.saturating_sub(header.meta.size);
         self.write_index(totals_key, (totals.files > 0).then(|| encode(&totals)));
-        if let Indexed::InAlbum(_, media) = &indexed {
+        if let IndexedFile::InAlbum(_, media) = &indexed {
             self.remove_from_album(key, media)?;
         }
         if let Some(picture) = indexed.picture() {
@@ -300,13 +304,15 @@ impl Run<'_> {
 
     /// A step of 0 keys completes the index of a state without keys, so a new cluster needs no entry for that.
     pub(super) fn build_index(&mut self, keys: u16) -> Result<(), Error> {
-        let Build::From(mut from) = build(self.store, INDEX_BUILD)? else { return Ok(()) };
+        let BuildProgress::From(mut from) = build(self.store, INDEX_BUILD)? else { return Ok(()) };
         for (key, head) in heads(self.store, b"", &from, keys.into(), STEP_BYTES)? {
             let Head { meta, about, value, ordinal } = &head;
             let bytes =
                 if let HeadValue::Whole(Value::Inline(bytes)) = value { Some(&bytes[..]) } else { None };
-            let (revision, size, about) = (meta.modified, meta.size, about.as_ref());
-            let file = Candidate {
+            let revision = meta.modified;
+            let size = meta.size;
+            let about = about.as_ref();
+            let file = IndexCandidate {
                 key: &key,
                 revision,
                 ordinal: *ordinal,
@@ -318,19 +324,19 @@ impl Run<'_> {
                 arrival_ms: None,
             };
             if let Some(media) = Media::by_frozen_rules(&file)
-                && self.index_record::<Indexed>(&[INDEX_KEYS, &key].concat())?.is_none()
+                && self.index_record::<IndexedFile>(&[INDEX_KEYS, &key].concat())?.is_none()
             {
                 self.add_to_index(&file, media, false)?;
             }
             from = [&key[..], &[0]].concat();
         }
         let is_complete = heads(self.store, b"", &from, 1, usize::MAX)?.is_empty();
-        let build = if is_complete { Build::Complete } else { Build::From(from) };
+        let build = if is_complete { BuildProgress::Complete } else { BuildProgress::From(from) };
         self.writes.push(Write::Put(INDEX_BUILD.to_vec(), encode(&build)));
         Ok(())
     }
 
-    fn add_to_index(&mut self, file: &Candidate<'_>, media: Media, in_album: bool) -> Result<(), Error> {
+    fn add_to_index(&mut self, file: &IndexCandidate<'_>, media: Media, in_album: bool) -> Result<(), Error> {
         // Some cameras create an empty file before they send the picture.
         if file.size == 0 {
             return Ok(());
@@ -340,12 +346,14 @@ impl Run<'_> {
         let totals_key = [INDEX_CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
         // A file that only becomes a picture by its new name, as after an upload under a temporary one, arrives now.
-        self.note_arrival(file.key, written, file.is_old || file.arrival_ms.is_some())?;
+        self.record_arrival(file.key, written, file.is_old || file.arrival_ms.is_some())?;
         let arrival_ms = totals.arrive(written, file);
-        (totals.files, totals.bytes) =
-            (totals.files.saturating_add(1), totals.bytes.saturating_add(file.size));
+        totals.files = totals.files.saturating_add(1);
+        totals.bytes = totals.bytes.saturating_add(file.size);
         self.write_index(totals_key, Some(encode(&totals)));
-        let (taken, revision, ordinal) = (media.taken, file.revision, file.ordinal);
+        let taken = media.taken;
+        let revision = file.revision;
+        let ordinal = file.ordinal;
         let picture = (!media.is_video).then_some(Picture { taken, written, arrival_ms, revision, ordinal });
         if let Some(picture) = picture {
             for key in picture.list_keys(camera) {
@@ -355,15 +363,16 @@ impl Run<'_> {
             let count: u64 = self.index_record(&hour_key)?.unwrap_or(0);
             self.write_index(hour_key, Some(encode(&count.saturating_add(1))));
         }
-        let indexed = match in_album {
-            true => self.add_to_album(file, media).map(|()| Indexed::InAlbum(picture, media))?,
-            false => picture.map_or(Indexed::Video, Indexed::Picture),
+        let indexed = if in_album {
+            self.add_to_album(file, media).map(|()| IndexedFile::InAlbum(picture, media))?
+        } else {
+            picture.map_or(IndexedFile::Video, IndexedFile::Picture)
         };
         self.write_index([INDEX_KEYS, file.key].concat(), Some(encode(&indexed)));
         Ok(())
     }
 
-    /// A record of the index as this run has left it.
+    /// A record of the index as this batch has left it.
     pub(super) fn index_record<T: for<'de> Deserialize<'de>>(&self, key: &[u8]) -> Result<Option<T>, Error> {
         let read = |record: &[u8]| decode(record, "index of pictures");
         let found = match self.pictures.get(key) {
@@ -382,9 +391,9 @@ impl Run<'_> {
     }
 }
 
-fn build(store: &dyn StateStore, key: &[u8]) -> Result<Build, Error> {
+fn build(store: &dyn StateStore, key: &[u8]) -> Result<BuildProgress, Error> {
     let found = store.peek(key, |record| decode(record, "progress of the index of pictures"))?;
-    Ok(found.transpose()?.unwrap_or(Build::From(Vec::new())))
+    Ok(found.transpose()?.unwrap_or(BuildProgress::From(Vec::new())))
 }
 
 /// A state that counts wrongly is damaged.

@@ -88,7 +88,7 @@ pub fn camera_of(key: &[u8]) -> &[u8] {
 }
 
 fn is_date_folder(folder: &[u8]) -> bool {
-    let mut rest = Rest(folder);
+    let mut rest = NameParser(folder);
     // West of Greenwich, a clock that is reset to 1970 or 2000 shows the last day of the year before.
     let is_year = match rest.number(4) {
         Some(1_969 | 1_999) => !rest.0.is_empty() || folder == b"1969",
@@ -105,14 +105,14 @@ fn is_date_folder(folder: &[u8]) -> bool {
 
 fn first_date(name: &[u8]) -> Option<Taken> {
     let begins_number = |at: &usize| *at == 0 || !name[at - 1].is_ascii_digit();
-    (0..name.len()).filter(begins_number).find_map(|at| Rest(&name[at..]).taken())
+    (0..name.len()).filter(begins_number).find_map(|at| NameParser(&name[at..]).taken())
 }
 
 /// The part of a name that is still to be read.
 #[derive(Clone, Copy)]
-struct Rest<'a>(&'a [u8]);
+struct NameParser<'a>(&'a [u8]);
 
-impl Rest<'_> {
+impl NameParser<'_> {
     fn taken(mut self) -> Option<Taken> {
         let year = self.number(4).filter(|year| PLAUSIBLE_YEARS.contains(year))?;
         let separator = self.separator(IN_DATE);
@@ -147,7 +147,7 @@ impl Rest<'_> {
     /// Dahua has more folders after the day, and flags after the time: `/001/jpg/21/21/26[M][0@0][0].jpg`.
     fn dahua_time(self) -> Option<(u64, bool)> {
         let flags = self.0.iter().position(|byte| *byte == b'[').filter(|_| self.0.starts_with(b"/"))?;
-        Rest(&self.0[flags.checked_sub("21/21/26".len())?..flags]).time_of_day()
+        NameParser(&self.0[flags.checked_sub("21/21/26".len())?..flags]).time_of_day()
     }
 
     fn number(&mut self, digits: usize) -> Option<u64> {

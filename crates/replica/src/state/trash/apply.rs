@@ -15,16 +15,16 @@ use super::{
 use crate::{
     Condition, Error, Malformed,
     state::{
-        Head, New, ObjectOutcome, Outcome, Run, WhenFull, Why, bucket, bucket_of, has_bucket,
+        ApplyBatch, Head, NewValue, ObjectOutcome, Outcome, WhenFull, Why, bucket, bucket_of, has_bucket,
         layout::TRASH_REFERENCES,
-        record::{Held, record_key},
+        record::{RecordHeader, record_key},
         rules_of,
     },
 };
 
 /// What a batch has read and written of the trashes.
 #[derive(Default)]
-pub(in crate::state) struct Pending {
+pub(in crate::state) struct TrashCache {
     /// By the name of the bucket.
     trashes: BTreeMap<String, Option<Trash>>,
     /// The keys that got an entry.
@@ -34,24 +34,25 @@ pub(in crate::state) struct Pending {
     pub is_bypassed: bool,
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     /// Makes an entry for a value that its key is about to lose, if it belongs in a trash. Returns whether it does.
     pub(in crate::state) fn offer_to_trash(
         &mut self,
         index: Index,
         key: &[u8],
-        held: Held,
-        why: Why,
+        header: RecordHeader,
+        reason: Why,
         moved_to: Option<&[u8]>,
     ) -> Result<bool, Error> {
         let Some(name) = name_of(key).filter(|_| !self.trash.is_bypassed) else { return Ok(false) };
         let Some(mut trash) = self.trash_of(name)? else { return Ok(false) };
-        if why == Why::Rule && self.is_retired_by_admin(&trash, key, held)? {
-            trash.evicted_through = trash.evicted_through.max(self.arrival(key, held.meta, held.ordinal)?.0);
+        if reason == Why::Rule && self.is_retired_by_admin(&trash, key, header)? {
+            trash.evicted_through =
+                trash.evicted_through.max(self.arrival(key, header.meta, header.ordinal)?.0);
             self.save_trash(trash)?;
             return Ok(false);
         }
-        if why == Why::Expired || trash.keep_s == 0 {
+        if reason == Why::Expired || trash.keep_s == 0 {
             return Ok(false);
         }
         let record = self.record_beside(key, &record_key(key))?.ok_or(Malformed("record"))?;
@@ -64,9 +65,9 @@ impl Run<'_> {
             by: self.origin.actor.clone(),
             departure: moved_to.map(|key| Departure { key: key.to_vec(), is_restore: false }),
             gap_until: None,
-            shares_value: moved_to.is_some() && self.is_shared(held)?,
+            shares_value: moved_to.is_some() && self.is_shared(header)?,
             expiry_time: self.now()?,
-            kept: self.kept(key, held, head.about.as_ref().map(|about| about.written))?,
+            inherited: self.age_to_inherit(key, header, head.about.as_ref().map(|about| about.written))?,
             head,
             record,
         };
@@ -76,8 +77,9 @@ impl Run<'_> {
         if !self.trash.keys.insert(key.to_vec()) || !entries_of(self.store, key, 0, 1)?.is_empty() {
             self.writes.push(Write::Put(entry.list_key(TrashList::Later), Vec::new()));
         }
-        if let Some(hash) = held.own_blob().filter(|_| !is_planted(Bug::TrashDropsReference)) {
-            self.writes.push(Write::Put(reference_key(&hash, &entry), held.meta.size.to_be_bytes().to_vec()));
+        if let Some(hash) = header.own_blob().filter(|_| !is_planted(Bug::TrashDropsReference)) {
+            self.writes
+                .push(Write::Put(reference_key(&hash, &entry), header.meta.size.to_be_bytes().to_vec()));
         }
         trash.add(&entry);
         self.save_trash(trash)?;
@@ -86,7 +88,12 @@ impl Run<'_> {
 
     /// The leader may have chosen the value by rules that were replaced since, so the current ones must allow it too.
     /// Otherwise setting a rule and taking it back at once would get around the trash.
-    fn is_retired_by_admin(&mut self, trash: &Trash, key: &[u8], held: Held) -> Result<bool, Error> {
+    fn is_retired_by_admin(
+        &mut self,
+        trash: &Trash,
+        key: &[u8],
+        header: RecordHeader,
+    ) -> Result<bool, Error> {
         let rules = rules_of(self.store, key)?;
         if trash.takes_retired(rules) {
             return Ok(false);
@@ -94,7 +101,8 @@ impl Run<'_> {
         if rules.when_full == WhenFull::DeleteOldest {
             return Ok(true);
         }
-        let (written, now) = (self.age_of(key, held, None)?, i128::from(self.now()?));
+        let written = self.age_of(key, header, None)?;
+        let now = i128::from(self.now()?);
         Ok(written.zip(rules.keep_s).is_some_and(|(at, keep_s)| now - i128::from(at) >= keep_s.into()))
     }
 
@@ -114,9 +122,9 @@ impl Run<'_> {
         if !has_bucket(self.store, key)? {
             return Ok(Outcome::Object(ObjectOutcome::NoBucket));
         }
-        let old = self.held(key)?;
+        let old = self.header(key)?;
         if !condition.holds(old) {
-            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+            return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
         // Also with `delete-oldest`, which would evict this value or others, and the entries of their age.
         let size = entry.head.meta.size;
@@ -125,16 +133,17 @@ impl Run<'_> {
         }
         // The value may be damaged, so it is read before anything changes.
         let source = trashed_record(self.store, &entry)?;
-        if let Some(record) = self.separate(&source, entry.held()?)? {
+        if let Some(record) = self.separate(&source, entry.header()?)? {
             entry.record = record;
         }
-        let shared = self.share_value(&entry.key, entry.held()?, key, index)?;
+        let shared = self.share_value(&entry.key, entry.header()?, key, index)?;
         let value = self.with_own_parts(source.value, index, key)?;
         let about = source.about.unwrap_or_default();
-        let mut new = New { is_restored: true, shared, ..New::of(index, value, source.expires, Some(about)) };
+        let mut new =
+            NewValue { is_restored: true, shared, ..NewValue::of(index, value, source.expires, Some(about)) };
         // It keeps its position in the order of age, unless another value has that or the rules have evicted past it.
         if entry.departure.is_none() && !trash.has_evicted_past(&entry) {
-            new = self.keeping(key, entry.kept, new)?;
+            new = self.inherit_age(key, entry.inherited, new)?;
         }
         trash.subtract(&entry)?;
         entry.departure = Some(Departure { key: key.to_vec(), is_restore: true });
@@ -156,7 +165,7 @@ impl Run<'_> {
             Some(trash) => trash,
             None if bucket(self.store, &name)?.is_none() => return Ok(ObjectOutcome::NoBucket),
             None if keep_s == 0 => return Ok(ObjectOutcome::Unchanged),
-            None if !self.make_way_for_trash()? => return Ok(ObjectOutcome::TooMany),
+            None if !self.free_trash_slot()? => return Ok(ObjectOutcome::TooMany),
             None => Trash { name, ..Trash::default() },
         };
         let before_s = trash.keep_s;
@@ -181,7 +190,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn make_way_for_trash(&mut self) -> Result<bool, Error> {
+    fn free_trash_slot(&mut self) -> Result<bool, Error> {
         let all = trashes(self.store)?;
         if all.len() < TRASHES_MAX {
             return Ok(true);
@@ -202,11 +211,11 @@ impl Run<'_> {
     }
 
     pub(super) fn remove_entry(&mut self, entry: &TrashEntry) -> Result<(), Error> {
-        let held = entry.held()?;
+        let header = entry.header()?;
         let lists = [TrashList::All, TrashList::ByAge, TrashList::Later].map(|list| entry.list_key(list));
-        let reference = held.own_blob().map(|hash| reference_key(&hash, entry));
+        let reference = header.own_blob().map(|hash| reference_key(&hash, entry));
         self.writes.extend(lists.into_iter().chain(reference).chain([entry.own_key()]).map(Write::Delete));
-        self.free(&entry.key, held)
+        self.free(&entry.key, header)
     }
 
     pub(in crate::state) fn has_trash(&mut self, key: &[u8]) -> Result<bool, Error> {
@@ -223,7 +232,8 @@ impl Run<'_> {
     /// One that is off and empty has no record.
     pub(super) fn save_trash(&mut self, trash: Trash) -> Result<(), Error> {
         let level = self.level()?;
-        let (name, is_needed) = (trash.name.clone(), trash.keep_s > 0 || trash.entries > 0);
+        let name = trash.name.clone();
+        let is_needed = trash.keep_s > 0 || trash.entries > 0;
         self.writes.push(if is_needed {
             TRASHES.put_at(level, &name, trash.clone())
         } else {

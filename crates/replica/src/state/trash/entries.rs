@@ -10,12 +10,13 @@ use super::formats::{EntryV1, EntryV2};
 use crate::{
     Actor, Error, Malformed, WallTime,
     state::{
-        Head, Record, apart, bucket_of, buckets, end_of_prefix,
+        Head, Record, bucket_of, buckets, end_of_prefix,
         formats::Versioned,
         head,
         layout::{TRASH_ENTRIES, TRASH_LISTS},
-        moves::Kept,
-        record::Held,
+        moves::InheritedAge,
+        record::RecordHeader,
+        separate_values,
     },
 };
 
@@ -43,7 +44,7 @@ pub struct TrashEntry {
     /// The key of its departure shares its small value.
     pub(super) shares_value: bool,
     pub(super) expiry_time: u64,
-    pub(super) kept: Kept,
+    pub(super) inherited: InheritedAge,
     /// As it was stored under its key.
     pub(in crate::state) record: Vec<u8>,
 }
@@ -90,9 +91,10 @@ pub fn trash_entry(store: &dyn StateStore, name: &str, id: u64) -> Result<Option
     let Some(key) = store.get(&list_key(name.as_bytes(), TrashList::All, &[id]))? else { return Ok(None) };
     let mut entry = entry_of(store, &key, id)?.ok_or(Malformed("list of a trash"))?;
     // The bucket may have got its first rules since.
-    if entry.kept.at.is_none() {
+    if entry.inherited.at.is_none() {
         let written = entry.head.about.as_ref().map(|about| about.written);
-        entry.kept.at = buckets::ruled(store, name.as_bytes())?.map(|ruled| ruled.expiry_time_of(written));
+        entry.inherited.at = buckets::read_rules(store, name.as_bytes())?
+            .map(|stored_rules| stored_rules.expiry_time_of(written));
     }
     Ok(Some(entry))
 }
@@ -181,7 +183,7 @@ pub fn live_copy(store: &dyn StateStore, entry: &TrashEntry) -> Result<Option<Ve
 
 /// The record of an entry with its value, which may be damaged.
 pub fn trashed_record(store: &dyn StateStore, entry: &TrashEntry) -> Result<Record, Error> {
-    let value = apart::rest(&entry.record).map(|key| store.get(&key)).transpose()?.flatten();
+    let value = separate_values::value_key(&entry.record).map(|key| store.get(&key)).transpose()?.flatten();
     Ok(Record::decode(&[&entry.record[..], &value.unwrap_or_default()].concat())?.owned())
 }
 
@@ -223,7 +225,7 @@ pub(super) fn entries_of(
 impl TrashEntry {
     /// The revision with which its value arrived in the bucket.
     pub fn arrival(&self) -> Index {
-        self.kept.arrival.0
+        self.inherited.arrival.0
     }
 
     /// Its size, unless it shares its bytes with the key to which they were moved or restored.
@@ -239,15 +241,15 @@ impl TrashEntry {
 
     /// The expiry time at which its value was written, if its bucket has rules.
     pub fn written_at(&self) -> Option<i64> {
-        self.kept.at
+        self.inherited.at
     }
 
     pub fn position(&self, list: TrashList) -> TrashPosition {
         (if list == TrashList::ByAge { self.arrival() } else { 0 }, self.id)
     }
 
-    pub(in crate::state) fn held(&self) -> Result<Held, Malformed> {
-        Record::held(&self.record)
+    pub(in crate::state) fn header(&self) -> Result<RecordHeader, Malformed> {
+        Record::decode_header(&self.record)
     }
 
     pub(super) fn put(&self, level: u32) -> Write {
@@ -256,7 +258,7 @@ impl TrashEntry {
             by: self.by.clone(),
             departure: self.departure.clone(),
             expiry_time: self.expiry_time,
-            kept: self.kept,
+            inherited: self.inherited,
             record: self.record.clone(),
         };
         let stored = EntryV2 { first, shares_value: self.shares_value, gap_until: self.gap_until };
@@ -273,7 +275,7 @@ impl TrashEntry {
 
     pub(in crate::state) fn decode(stored_key: &[u8], stored: &[u8]) -> Result<TrashEntry, Malformed> {
         let EntryV2 { first, shares_value, gap_until } = EntryV2::decode_any(stored, "entry of a trash")?;
-        let EntryV1 { at, by, departure, expiry_time, kept, record } = first;
+        let EntryV1 { at, by, departure, expiry_time, inherited, record } = first;
         let id = id_of(stored_key)?;
         let mut rest = stored_key.iter().skip(TRASH_ENTRIES.len()).copied();
         let next = || rest.next().filter(|byte| *byte != 0 || rest.next() == Some(ESCAPE));
@@ -293,7 +295,7 @@ impl TrashEntry {
             gap_until,
             shares_value,
             expiry_time,
-            kept,
+            inherited,
             record,
         })
     }

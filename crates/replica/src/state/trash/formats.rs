@@ -9,7 +9,7 @@ use crate::{
     state::{
         BucketRules,
         formats::{FirstFormat, Successor},
-        moves::Kept,
+        moves::InheritedAge,
     },
 };
 
@@ -68,7 +68,7 @@ pub(super) struct EntryV1 {
     pub by: Actor,
     pub departure: Option<Departure>,
     pub expiry_time: u64,
-    pub kept: Kept,
+    pub inherited: InheritedAge,
     pub record: Vec<u8>,
 }
 

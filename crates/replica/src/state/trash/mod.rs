@@ -22,7 +22,7 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-pub(super) use apply::Pending;
+pub(super) use apply::TrashCache;
 pub use entries::{
     Departure, TrashEntry, TrashList, TrashPosition, Whereabouts, live_copy, newest_trash_ids,
     next_trash_entry, oldest_trash_ids, trash_entries, trash_entry, trashed_record, trashed_revision,
@@ -136,19 +136,20 @@ impl Trash {
     }
 
     /// A request carries all rules, so an admin adopts only those that it changes.
-    pub(super) fn note_rules(&mut self, old: BucketRules, new: BucketRules, is_admin: bool) {
+    pub(super) fn update_admin_rules(&mut self, old: BucketRules, new: BucketRules, is_admin: bool) {
         let mut admin = self.admin_rules.unwrap_or(old);
         if is_admin && new.keep_s != old.keep_s {
             admin.keep_s = new.keep_s;
         }
         if is_admin && (new.max_bytes, new.when_full) != (old.max_bytes, old.when_full) {
-            (admin.max_bytes, admin.when_full) = (new.max_bytes, new.when_full);
+            admin.max_bytes = new.max_bytes;
+            admin.when_full = new.when_full;
         }
         self.admin_rules = (admin != new).then_some(admin);
     }
 
     /// For when its bucket, which has these rules, is deleted.
-    pub(super) fn outlive(&mut self, rules: BucketRules) {
+    pub(super) fn record_bucket_deletion(&mut self, rules: BucketRules) {
         self.last_rules = Some(rules);
         self.admin_rules =
             Some(BucketRules { keep_s: self.age_max_s(Some(rules)), ..BucketRules::default() });

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     Error, WallTime, levels,
-    state::{ObjectOutcome, Run, ages::RETIRE_WRITES_MAX, bucket, head},
+    state::{ApplyBatch, ObjectOutcome, age_index::RETIRE_WRITES_MAX, bucket, head},
 };
 
 /// A version that was replaced sooner than this is short-lived.
@@ -43,7 +43,7 @@ fn had_short_life(entry: &TrashEntry) -> bool {
     are_known && life_s < SHORT_LIFE_S && expiry_life_s <= SHORT_LIFE_EXPIRY_MAX_S
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     pub(in crate::state) fn purge(
         &mut self,
         name: &str,
@@ -82,7 +82,7 @@ impl Run<'_> {
             let left = earliest.find(|entry| !ids.contains_key(&entry.id));
             self.writes.extend(left.map(|entry| Write::Delete(entry.list_key(TrashList::Later))));
             if is_for_space && self.level()? >= levels::TRASH_ORDER {
-                self.note_gaps(key, ids)?;
+                self.mark_gaps(key, ids)?;
             }
         }
         if cause == PurgeCause::Asked {
@@ -92,14 +92,14 @@ impl Run<'_> {
         if lost_files > 0 {
             let is_evicted =
                 cause == PurgeCause::Due || rules.is_some_and(|rules| trash.is_evicted_by_age(rules));
-            trash.note_loss(lost_files, is_evicted, self.origin.at);
+            trash.record_loss(lost_files, is_evicted, self.origin.at);
         }
         self.save_trash(trash)?;
         Ok(if purged.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed })
     }
 
     /// Marks the entry after each run of purged ones, so that a restore can tell that a version is missing.
-    fn note_gaps(&mut self, key: &[u8], purged: &BTreeMap<u64, WallTime>) -> Result<(), Error> {
+    fn mark_gaps(&mut self, key: &[u8], purged: &BTreeMap<u64, WallTime>) -> Result<(), Error> {
         for (id, at) in purged {
             if let Some(mut next) = entry_after(self.store, key, *id)?
                 && !purged.contains_key(&next.id)
@@ -114,7 +114,7 @@ impl Run<'_> {
 
 impl Trash {
     /// Counts files that were purged before their time. `is_evicted`: an admin's rules allow that.
-    fn note_loss(&mut self, files: u64, is_evicted: bool, now: WallTime) {
+    fn record_loss(&mut self, files: u64, is_evicted: bool, now: WallTime) {
         let loss = if is_evicted {
             self.evicted.take_if(|before| now.ms.abs_diff(before.last.ms) / 1_000 > self.keep_s);
             &mut self.evicted

@@ -1,8 +1,8 @@
-//! Values that lie apart from the records of their keys.
+//! Values that are stored separately from the records of their keys.
 //!
-//! Most who look at a key only ask whether it exists, how large its value is, or when it was written. So from
+//! Most readers of a key only need to know whether it exists, how large its value is, or when it was written. So from
 //! feature level 4 on, a larger value has a record of its own, which lists, deletes and replacements do not read.
-//! The key's record begins with an [`Apart`] instead, and has an empty value.
+//! The key's record begins with a [`SeparateValue`] instead, and has an empty value.
 //!
 //! Invariants:
 //! - a value is stored under the revision and the ordinal of its first write. It never changes, and it goes with the
@@ -16,74 +16,74 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{MOVED_ORDINAL, Record, layout::VALUES};
 use crate::Malformed;
 
-/// The first byte of a record whose value lies apart.
+/// The first byte of a record whose value is stored separately.
 const FORMAT: u8 = 4;
 /// As format 4, with the location of a value that another write has stored.
 const SHARED_FORMAT: u8 = 5;
 const HASH_BYTES: usize = 32;
 
-/// What the record of a key holds about a value that lies apart.
+/// What the record of a key holds about a separate value.
 #[derive(Clone, Copy)]
-pub(super) struct Apart {
+pub(super) struct SeparateValue {
     /// The BLAKE3 hash, which listings show.
     pub hash: [u8; HASH_BYTES],
     pub size: u32,
     /// `None` if the write of this record has stored the value.
-    pub shared: Option<Location>,
+    pub shared: Option<ValueLocation>,
 }
 
 /// The write under which a value is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Location {
+pub(super) struct ValueLocation {
     revision: Index,
     ordinal: u16,
 }
 
-impl Apart {
-    pub fn of(value: &[u8], shared: Option<Location>) -> Apart {
+impl SeparateValue {
+    pub fn of(value: &[u8], shared: Option<ValueLocation>) -> SeparateValue {
         let size = u32::try_from(value.len()).expect("larger values are blobs");
-        Apart { hash: *blake3::hash(value).as_bytes(), size, shared }
+        SeparateValue { hash: *blake3::hash(value).as_bytes(), size, shared }
     }
 
     /// `record`: the rest of the key's record.
-    pub fn before(&self, record: &[u8]) -> Vec<u8> {
+    pub fn prepend_to(&self, record: &[u8]) -> Vec<u8> {
         let format = if self.shared.is_some() { SHARED_FORMAT } else { FORMAT };
-        let location = self.shared.map(Location::encode).unwrap_or_default();
+        let location = self.shared.map(ValueLocation::encode).unwrap_or_default();
         [&[format], &self.hash[..], &self.size.to_be_bytes(), &location, record].concat()
     }
 
-    /// Splits a stored record, if its value lies apart.
-    pub fn split(bytes: &[u8]) -> Result<(Option<Apart>, &[u8]), Malformed> {
+    /// Splits a stored record, if its value is stored separately.
+    pub fn split(bytes: &[u8]) -> Result<(Option<SeparateValue>, &[u8]), Malformed> {
         let [format @ (FORMAT | SHARED_FORMAT), bytes @ ..] = bytes else { return Ok((None, bytes)) };
         let parts = bytes.split_first_chunk().and_then(|(hash, rest)| {
             let (size, rest) = rest.split_first_chunk()?;
-            let apart = Apart { hash: *hash, size: u32::from_be_bytes(*size), shared: None };
+            let separate = SeparateValue { hash: *hash, size: u32::from_be_bytes(*size), shared: None };
             if *format == FORMAT {
-                return Some((apart, rest));
+                return Some((separate, rest));
             }
-            let (location, record) = Location::split(rest)?;
-            Some((Apart { shared: Some(location), ..apart }, record))
+            let (location, record) = ValueLocation::split(rest)?;
+            Some((SeparateValue { shared: Some(location), ..separate }, record))
         });
-        let (apart, record) = parts.ok_or(Malformed("record"))?;
-        Ok((Some(apart), record))
+        let (separate, record) = parts.ok_or(Malformed("record"))?;
+        Ok((Some(separate), record))
     }
 }
 
-/// The key of the value that belongs to a stored record, if it lies apart. Whoever reads the record meets what is
-/// wrong with it.
-pub(super) fn rest(record: &[u8]) -> Option<Vec<u8>> {
-    // Every read asks this, and few records have to be looked into for it.
+/// The key of the value that belongs to a stored record, if it is stored separately. A malformed record is reported
+/// when it is decoded.
+pub(super) fn value_key(record: &[u8]) -> Option<Vec<u8>> {
+    // Every read calls this, so most records are ruled out by their first byte.
     if !matches!(record, [FORMAT | SHARED_FORMAT, ..]) {
         return None;
     }
-    Record::held(record).ok()?.location.map(Location::key)
+    Record::decode_header(record).ok()?.location.map(ValueLocation::key)
 }
 
-impl Location {
+impl ValueLocation {
     /// `ordinal`: see [`Record::ordinal`].
-    pub fn of(revision: Index, ordinal: u16) -> Location {
+    pub fn of(revision: Index, ordinal: u16) -> ValueLocation {
         // A move stores its value where a copy does, which is where a repair looks for it.
-        Location { revision, ordinal: if ordinal == MOVED_ORDINAL { 0 } else { ordinal } }
+        ValueLocation { revision, ordinal: if ordinal == MOVED_ORDINAL { 0 } else { ordinal } }
     }
 
     /// The key of the value in the state store.
@@ -100,9 +100,9 @@ impl Location {
         (xxh3_64(&self.encode()) as u16).to_be_bytes()
     }
 
-    fn split(bytes: &[u8]) -> Option<(Location, &[u8])> {
+    fn split(bytes: &[u8]) -> Option<(ValueLocation, &[u8])> {
         let (revision, rest) = bytes.split_first_chunk()?;
         let (ordinal, rest) = rest.split_first_chunk()?;
-        Some((Location::of(u64::from_be_bytes(*revision), u16::from_be_bytes(*ordinal)), rest))
+        Some((ValueLocation::of(u64::from_be_bytes(*revision), u16::from_be_bytes(*ordinal)), rest))
     }
 }

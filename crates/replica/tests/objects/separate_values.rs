@@ -1,4 +1,4 @@
-//! Larger values lie apart from the records of their keys, once all members understand that.
+//! Larger values are stored separately from the records of their keys, once all members understand that.
 
 use replica::{
     LEVEL, Operation, Value,

@@ -12,12 +12,11 @@ use raft::Index;
 use storage::{Scan, StateStore};
 
 use super::{
-    Held, PARTS_MAX, Run, TrashEntry,
-    apart::Location,
-    end_of_prefix,
+    ApplyBatch, PARTS_MAX, RecordHeader, TrashEntry, end_of_prefix,
     layout::{REFERENCES, SHARERS, TRASH_REFERENCES},
     parts,
     references::KINDS,
+    separate_values::ValueLocation,
     sharing::Sharers,
     trash, upload, uploads,
 };
@@ -33,14 +32,14 @@ pub struct Shard(pub u16);
 /// Bytes that are stored once, however many holders they have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Content {
-    address: Address,
+    address: ContentAddress,
     pub size: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Address {
+enum ContentAddress {
     Blob([u8; 32]),
-    Value(Location),
+    Value(ValueLocation),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,13 +74,13 @@ impl Shard {
 impl Content {
     pub fn shard(&self) -> Shard {
         match self.address {
-            Address::Blob(hash) => Shard::of(&hash),
-            Address::Value(location) => Shard::of(&location.digest()),
+            ContentAddress::Blob(hash) => Shard::of(&hash),
+            ContentAddress::Value(location) => Shard::of(&location.digest()),
         }
     }
 
     fn blob(hash: [u8; 32], size: u64) -> Content {
-        Content { address: Address::Blob(hash), size }
+        Content { address: ContentAddress::Blob(hash), size }
     }
 }
 
@@ -93,24 +92,24 @@ impl From<TrashEntry> for Holder {
 
 /// What the value of a key consists of. Empty for a small value that has never been shared.
 pub fn contents_of_key(store: &dyn StateStore, key: &[u8]) -> Result<Vec<Content>, Error> {
-    Held::read(store, key)?.map_or(Ok(Vec::new()), |held| contents(store, held))
+    RecordHeader::read(store, key)?.map_or(Ok(Vec::new()), |header| contents(store, header))
 }
 
 /// As [`contents_of_key`].
 pub fn contents_of_entry(store: &dyn StateStore, entry: &TrashEntry) -> Result<Vec<Content>, Error> {
-    contents(store, entry.held()?)
+    contents(store, entry.header()?)
 }
 
 /// Stops after `max_items`. Of a blob, the keys come first.
 pub fn holders(store: &dyn StateStore, content: Content, max_items: usize) -> Result<Vec<Holder>, Error> {
     let mut found = Vec::new();
     match content.address {
-        Address::Value(location) => {
+        ContentAddress::Value(location) => {
             if let Some(sharers) = Sharers::read(store, location)? {
                 found = holders_of_value(store, sharers)?;
             }
         }
-        Address::Blob(hash) => {
+        ContentAddress::Blob(hash) => {
             for kind in KINDS {
                 let start = [&[kind], &hash[..]].concat();
                 let end = end_of_prefix(&start);
@@ -147,38 +146,38 @@ pub fn visit_holders(
     }
     each_record(store, first.start(SHARERS), Some(next.start(SHARERS)), |_, record| {
         let sharers = Sharers::decode(record)?;
-        let content = Content { address: Address::Value(sharers.location), size: sharers.size };
+        let content = Content { address: ContentAddress::Value(sharers.location), size: sharers.size };
         holders_of_value(store, sharers)?.into_iter().for_each(|holder| visit(content, holder));
         Ok(ControlFlow::Continue(()))
     })
 }
 
-impl Run<'_> {
+impl ApplyBatch<'_> {
     /// Reports a value whose holder changes while its references stay.
-    pub(super) fn touch(&mut self, held: Held) -> Result<(), Error> {
-        self.touched.extend(contents(self.store, held)?.iter().map(Content::shard));
+    pub(super) fn touch(&mut self, header: RecordHeader) -> Result<(), Error> {
+        self.touched.extend(contents(self.store, header)?.iter().map(Content::shard));
         Ok(())
     }
 }
 
-fn contents(store: &dyn StateStore, held: Held) -> Result<Vec<Content>, Error> {
-    let size = held.meta.size;
-    if let Some(list) = held.list {
+fn contents(store: &dyn StateStore, header: RecordHeader) -> Result<Vec<Content>, Error> {
+    let size = header.meta.size;
+    if let Some(list) = header.list {
         let parts = parts(store, list, 0, PARTS_MAX.into())?;
         return Ok(parts.iter().map(|part| Content::blob(part.hash, part.size)).collect());
     }
-    if let Some(location) = held.location
+    if let Some(location) = header.location
         && Sharers::read(store, location)?.is_some()
     {
-        return Ok(vec![Content { address: Address::Value(location), size }]);
+        return Ok(vec![Content { address: ContentAddress::Value(location), size }]);
     }
-    Ok(Vec::from_iter(held.meta.blob.map(|hash| Content::blob(hash, size))))
+    Ok(Vec::from_iter(header.meta.blob.map(|hash| Content::blob(hash, size))))
 }
 
 fn holders_of_value(store: &dyn StateStore, sharers: Sharers) -> Result<Vec<Holder>, Error> {
     let mut found = Vec::new();
     for (key, revision) in sharers.records {
-        found.extend(find_record(store, key, revision, |held| held.meta.modified == revision)?);
+        found.extend(find_record(store, key, revision, |header| header.meta.modified == revision)?);
     }
     Ok(found)
 }
@@ -198,7 +197,7 @@ fn reference(store: &dyn StateStore, key: &[u8], size: &[u8]) -> Result<(Content
     } else if upload(store, id)?.is_some() {
         Some(Holder::Upload)
     } else if let Some(owner) = uploads::owner(store, id)? {
-        find_record(store, owner, id, |held| held.list == Some(id))?
+        find_record(store, owner, id, |header| header.list == Some(id))?
     } else {
         None
     };
@@ -210,14 +209,14 @@ fn find_record(
     store: &dyn StateStore,
     key: Vec<u8>,
     since: Index,
-    is_wanted: impl Fn(Held) -> bool,
+    is_wanted: impl Fn(RecordHeader) -> bool,
 ) -> Result<Option<Holder>, Error> {
-    if Held::read(store, &key)?.is_some_and(&is_wanted) {
+    if RecordHeader::read(store, &key)?.is_some_and(&is_wanted) {
         return Ok(Some(Holder::Key(key)));
     }
     let mut after = trash::first_id_at(since);
     while let Some(entry) = trash::entry_after(store, &key, after)? {
-        if is_wanted(entry.held()?) {
+        if is_wanted(entry.header()?) {
             return Ok(Some(entry.into()));
         }
         after = entry.id;

@@ -5,17 +5,17 @@ use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::layout::TALLY;
+use super::layout::COUNTERS;
 use crate::{Error, Malformed};
 
-const TALLY_FORMAT: u8 = 1;
+const FORMAT: u8 = 1;
 /// The format of a state that has objects. The first release refuses it at its start. Otherwise it would take
 /// the parts of large values for garbage, because it knows no references to them.
-const TALLY_OF_OBJECTS: u8 = 2;
+const OBJECTS_FORMAT: u8 = 2;
 
 /// The state hash and the counters stored with the state, as one record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Tally {
+pub(super) struct Counters {
     pub hash: [u8; 32],
     /// An unknown session that was opened before this index counts as expired, not as new.
     pub floor: Index,
@@ -28,32 +28,32 @@ pub(super) struct Tally {
 
 /// The state hash at the applied position.
 pub fn state_hash(store: &dyn StateStore) -> Result<[u8; 32], Error> {
-    Ok(Tally::of(store)?.hash)
+    Ok(Counters::of(store)?.hash)
 }
 
 /// The newest `collect` entry applied, 0 if none.
 pub fn collect(store: &dyn StateStore) -> Result<Index, Error> {
-    Ok(Tally::of(store)?.collect)
+    Ok(Counters::of(store)?.collect)
 }
 
-impl Tally {
-    pub fn of(store: &dyn StateStore) -> Result<Tally, Error> {
-        Ok(store.peek(TALLY, Tally::decode)?.transpose()?.unwrap_or_default())
+impl Counters {
+    pub fn of(store: &dyn StateStore) -> Result<Counters, Error> {
+        Ok(store.peek(COUNTERS, Counters::decode)?.transpose()?.unwrap_or_default())
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let format = if self.has_objects { TALLY_OF_OBJECTS } else { TALLY_FORMAT };
+        let format = if self.has_objects { OBJECTS_FORMAT } else { FORMAT };
         postcard::to_extend(self, vec![format]).expect("a tally always has a form")
     }
 
-    fn decode(bytes: &[u8]) -> Result<Tally, Malformed> {
+    fn decode(bytes: &[u8]) -> Result<Counters, Malformed> {
         let (has_objects, body) = match bytes.split_first() {
-            Some((&TALLY_FORMAT, body)) => (false, body),
-            Some((&TALLY_OF_OBJECTS, body)) => (true, body),
+            Some((&FORMAT, body)) => (false, body),
+            Some((&OBJECTS_FORMAT, body)) => (true, body),
             _ => return Err(Malformed("tally of an unknown format")),
         };
-        let tally: Tally = postcard::from_bytes(body).map_err(|_| Malformed("tally"))?;
-        Ok(Tally { has_objects, ..tally })
+        let counters: Counters = postcard::from_bytes(body).map_err(|_| Malformed("tally"))?;
+        Ok(Counters { has_objects, ..counters })
     }
 }
 

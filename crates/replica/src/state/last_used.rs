@@ -1,14 +1,16 @@
 //! When each login and access key was last used (level 7). A record exists only while its credential does.
 //!
-//! The leader decides how often a use is written; see `node::uses`.
+//! The leader decides how often a use is written; see `node::last_used`.
 
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
 
-use super::{Login, LoginChange, ObjectOutcome, Run, Table, access_key, is_listed, layout, login, table::Id};
+use super::{
+    ApplyBatch, Login, LoginChange, ObjectOutcome, Table, access_key, is_listed, layout, login, table::Id,
+};
 use crate::{Error, WallTime};
 
-pub(super) const USES: Table<Credential, WallTime> = Table::new(layout::USES, "last use");
+pub(super) const LAST_USED: Table<Credential, WallTime> = Table::new(layout::LAST_USED, "last use");
 
 /// A login or an access key, by its id.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,11 +36,11 @@ impl Used {
 }
 
 pub fn last_use(store: &dyn StateStore, credential: &Credential) -> Result<Option<WallTime>, Error> {
-    USES.get(store, credential)
+    LAST_USED.get(store, credential)
 }
 
-impl Run<'_> {
-    pub(super) fn note_use(&mut self, used: Used, at: WallTime) -> Result<ObjectOutcome, Error> {
+impl ApplyBatch<'_> {
+    pub(super) fn record_use(&mut self, used: Used, at: WallTime) -> Result<ObjectOutcome, Error> {
         let credential = used.credential();
         let exists = match used {
             Used::AccessKey(id) => access_key(self.store, &id)?.is_some(),
@@ -50,7 +52,7 @@ impl Run<'_> {
         if !exists {
             return Ok(ObjectOutcome::Unchanged);
         }
-        self.writes.push(USES.put(&credential, &at));
+        self.writes.push(LAST_USED.put(&credential, &at));
         Ok(ObjectOutcome::Changed)
     }
 }

@@ -31,7 +31,7 @@ impl Default for Keep {
 
 /// Tracks what is applied and decides where to cut the log.
 #[derive(Clone, Debug)]
-pub struct Retention {
+pub struct LogRetention {
     keep: Keep,
     /// Bytes applied in this run of the process, plus the size of the log at its start.
     bytes: u64,
@@ -41,15 +41,15 @@ pub struct Retention {
     samples: VecDeque<(Index, u64)>,
 }
 
-impl Retention {
-    pub fn new(keep: Keep, mark: Index, applied: Index) -> Retention {
-        Retention { keep, bytes: 0, applied, mark, samples: VecDeque::from([(applied, 0)]) }
+impl LogRetention {
+    pub fn new(keep: Keep, mark: Index, applied: Index) -> LogRetention {
+        LogRetention { keep, bytes: 0, applied, mark, samples: VecDeque::from([(applied, 0)]) }
     }
 
     /// Sets the size of the log when it was opened, which is assumed to be spread evenly over its entries.
     /// Without it, a board that is unplugged every evening would never apply enough in one run for anything
     /// to be cut.
-    pub fn began_with(&mut self, bytes: u64) {
+    pub fn set_initial_bytes(&mut self, bytes: u64) {
         let entries = self.applied - self.mark;
         let part = |of: u64, number: u64| {
             u64::try_from(u128::from(of) * u128::from(number) / u128::from(SAMPLES_AT_START)).expect("a part")
@@ -64,7 +64,8 @@ impl Retention {
         self.bytes += bytes as u64;
         self.applied = index;
         let (at, sampled) = self.samples.back().copied().unwrap_or((0, 0));
-        let (bytes_step, entries_step) = (self.keep.bytes / STEP_DIVISOR, self.keep.entries / STEP_DIVISOR);
+        let bytes_step = self.keep.bytes / STEP_DIVISOR;
+        let entries_step = self.keep.entries / STEP_DIVISOR;
         if self.bytes - sampled >= bytes_step || index - at >= entries_step {
             self.samples.push_back((index, self.bytes));
             if self.samples.len() > SAMPLES_MAX {
@@ -91,7 +92,7 @@ impl Retention {
 
     /// A snapshot has replaced everything up to `mark`.
     pub fn restart_at(&mut self, mark: Index) {
-        *self = Retention::new(self.keep, mark, mark);
+        *self = LogRetention::new(self.keep, mark, mark);
     }
 }
 
@@ -101,7 +102,7 @@ mod tests {
 
     #[test]
     fn the_log_keeps_its_bound_and_at_most_a_step_more() {
-        let mut retention = Retention::new(Keep { bytes: 8_000, entries: u64::MAX }, 0, 0);
+        let mut retention = LogRetention::new(Keep { bytes: 8_000, entries: u64::MAX }, 0, 0);
         let mut mark = 0;
         for index in 1..=1_000 {
             retention.applied(index, 100);
@@ -117,7 +118,7 @@ mod tests {
 
     #[test]
     fn small_entries_are_bounded_by_their_number() {
-        let mut retention = Retention::new(Keep { bytes: u64::MAX, entries: 80 }, 0, 0);
+        let mut retention = LogRetention::new(Keep { bytes: u64::MAX, entries: 80 }, 0, 0);
         for index in 1..=100 {
             retention.applied(index, 0);
         }
@@ -128,8 +129,8 @@ mod tests {
     fn a_log_is_bounded_though_no_run_reaches_the_bound() {
         let (mut mark, mut applied) = (0, 0);
         for _ in 0..100 {
-            let mut retention = Retention::new(Keep { bytes: 8_000, entries: u64::MAX }, mark, applied);
-            retention.began_with((applied - mark) * 100);
+            let mut retention = LogRetention::new(Keep { bytes: 8_000, entries: u64::MAX }, mark, applied);
+            retention.set_initial_bytes((applied - mark) * 100);
             for _ in 0..20 {
                 applied += 1;
                 retention.applied(applied, 100);
@@ -145,7 +146,7 @@ mod tests {
 
     #[test]
     fn what_was_there_at_the_start_goes_first() {
-        let mut retention = Retention::new(Keep { bytes: 1_000, entries: u64::MAX }, 5, 500);
+        let mut retention = LogRetention::new(Keep { bytes: 1_000, entries: u64::MAX }, 5, 500);
         assert_eq!(retention.target(), None);
         retention.applied(501, 1_000);
         assert_eq!(retention.target(), Some(500));
