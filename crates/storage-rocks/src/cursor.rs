@@ -4,9 +4,9 @@ use rocksdb::{DBRawIterator, ErrorKind, ReadOptions};
 use storage::{Error, Pair};
 
 use crate::{
-    damaged_values::{View, is_of_value},
+    damaged_values::{SnapshotView, is_of_value},
     engine_error,
-    gaps::{KeyRange, TOMBSTONES_MAX},
+    tombstone_ranges::{KeyRange, TOMBSTONES_MAX},
 };
 
 #[derive(Clone, Copy)]
@@ -17,7 +17,7 @@ pub(crate) enum Direction {
 
 /// The pairs of a view with keys in a range. Keys have their prefix here.
 pub(crate) struct Cursor<'a> {
-    view: &'a View<'a>,
+    view: &'a SnapshotView<'a>,
     /// Ascending ranges in which the view has no keys.
     gaps: &'a [KeyRange],
     direction: Direction,
@@ -32,7 +32,7 @@ pub(crate) struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     pub fn new(
-        view: &'a View<'a>,
+        view: &'a SnapshotView<'a>,
         gaps: &'a [KeyRange],
         direction: Direction,
         range: KeyRange,

@@ -11,17 +11,17 @@ use storage::{Error, Fallback, Fetched, engine};
 
 use crate::{APPLIED_KEY, KEY_MAX_BYTES, engine_error};
 
-/// Shared by the states of one home. It is set when the node can reach its peers, which is after they are opened.
+/// Shared by the generations of one state. It is set when the node can reach its peers, which is after they are opened.
 pub(super) type SharedFallback = Arc<OnceLock<Arc<dyn Fallback>>>;
 
 /// One consistent view of the database in `path`. Keys have their prefix here.
-pub(super) struct View<'a> {
+pub(super) struct SnapshotView<'a> {
     pub snapshot: Snapshot<'a>,
     pub path: &'a Path,
     pub fallback: &'a SharedFallback,
 }
 
-impl View<'_> {
+impl SnapshotView<'_> {
     /// The value of a key, from the fallback if it is damaged here.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let error = match self.snapshot.get(key).map_err(engine_error("cannot read", self.path)) {
@@ -58,7 +58,7 @@ impl View<'_> {
         Ok(None)
     }
 
-    /// The last key before `end`, found in the same way as by [`first_key`](View::first_key). Empty if there is none.
+    /// The last key before `end`, found in the same way as by [`first_key`](SnapshotView::first_key). Empty if there is none.
     pub fn last_key(&self, end: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let mut key = Vec::new();
         while key.len() <= KEY_MAX_BYTES {
@@ -156,11 +156,11 @@ mod tests {
         }
     }
 
-    /// A home in whose file of values one bit is changed. `at` finds the byte.
+    /// A state in whose file of values one bit is changed. `at` finds the byte.
     fn damaged(scratch: &Path, at: impl Fn(&[u8]) -> usize) -> RocksHome {
         // The path must not decide the kind of damage.
-        let home = RocksHome::new(&scratch.join("blob"), RocksTuning::default());
-        let state = home.open(0).unwrap();
+        let generations = RocksHome::new(&scratch.join("blob"), RocksTuning::default());
+        let state = generations.open(0).unwrap();
         let puts = pairs().into_iter().map(|(key, value)| Write::Put(key, value));
         state.write(&puts.collect::<Vec<_>>(), LogId::new(Term(1), APPLIED)).unwrap();
         state.flush().unwrap();
@@ -171,7 +171,7 @@ mod tests {
         let at = at(&bytes);
         bytes[at] ^= 1;
         fs::write(path, bytes).unwrap();
-        home
+        generations
     }
 
     fn start_of(value: &[u8], file: &[u8]) -> usize {
@@ -184,10 +184,10 @@ mod tests {
         for ((key, value), offset) in pairs().into_iter().flat_map(|pair| [(pair.clone(), 100), (pair, -20)])
         {
             let scratch = Scratch::create();
-            let home = damaged(&scratch, |file| start_of(&value, file).saturating_add_signed(offset));
+            let generations = damaged(&scratch, |file| start_of(&value, file).saturating_add_signed(offset));
             let peer = Arc::new(Peer(AtomicBool::new(false)));
-            home.set_fallback(peer.clone());
-            let (state, copy) = (home.open(0).unwrap(), home.checkpoint(0).unwrap());
+            generations.set_fallback(peer.clone());
+            let (state, copy) = (generations.open(0).unwrap(), generations.checkpoint(0).unwrap());
             let is_named = |error| matches!(error, Error::DamagedValue { key: named, .. } if named == key);
             assert!(is_named(scan(&*state).unwrap_err()) && is_named(state.get(&key).unwrap_err()));
 
@@ -220,9 +220,9 @@ mod tests {
     #[test]
     fn damaged_file_header_affects_only_values() {
         let scratch = Scratch::create();
-        let home = damaged(&scratch, |_| 0);
-        home.set_fallback(Arc::new(Peer(AtomicBool::new(true))));
-        let state = home.open(0).unwrap();
+        let generations = damaged(&scratch, |_| 0);
+        generations.set_fallback(Arc::new(Peer(AtomicBool::new(true))));
+        let state = generations.open(0).unwrap();
         assert!(scan(&*state).unwrap() == pairs());
         assert_eq!(state.damage(), None);
     }

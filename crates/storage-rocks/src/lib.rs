@@ -4,7 +4,7 @@
 //!
 //! - *The first failure is final.* By default, RocksDB resumes by itself after a full disk and accepts writes
 //!   again after a failed flush. That is switched off (`max_bgerror_resume_count=0`, which can only be set
-//!   through the options string). A failed write is latched here. Failures of RocksDB's background threads
+//!   through the options string). A failed write poisons the store. Failures of RocksDB's background threads
 //!   are polled, because this binding offers no listener.
 //! - *Nothing found at the start counts as durable until this process has synced it.* After a SIGKILL a table
 //!   may exist only in the page cache, so every file and the directory are synced before `open` returns.
@@ -16,15 +16,15 @@
 
 mod cursor;
 mod damaged_values;
-mod dropped;
-mod gaps;
-mod home;
-mod known_keys;
+mod dead_bytes;
+mod generations;
+mod key_filter;
 mod separate;
 mod sparse_files;
 mod state;
 #[cfg(test)]
 mod tests;
+mod tombstone_ranges;
 
 use std::{
     fs::{self, File},
@@ -38,11 +38,11 @@ use rocksdb::{
 };
 use storage::{
     Error, SpaceReport,
-    engine::{self, Latch},
+    engine::{self, WritePoison},
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use home::RocksHome;
+pub use generations::RocksHome;
 pub use state::RocksState;
 
 /// The key of the applied position; see `state` for the others.
@@ -203,7 +203,7 @@ fn is_short(space: &SpaceReport) -> bool {
 
 /// The sizes that decide whether reclaiming space is worth the writes.
 #[derive(Clone, Copy, Debug)]
-struct Sizes {
+struct DatabaseSizes {
     table_bytes: u64,
     /// Of the files with separate values, and of the garbage in them.
     value_bytes: u64,
@@ -220,7 +220,7 @@ const SHORT_TABLES_DIVISOR: u64 = 16;
 /// Write buffers can be large for a small disk. It does not wait for more garbage than this fraction of its low mark.
 const SHORT_LOW_MARK_DIVISOR: u64 = 4;
 
-impl Sizes {
+impl DatabaseSizes {
     /// The garbage that justifies a compaction on a disk that is short of space: usually so many write buffers.
     fn short_threshold_bytes(&self, buffers: u64, space: &SpaceReport) -> u64 {
         let bytes = (buffers * self.write_buffer_bytes).min(space.low_mark_bytes / SHORT_LOW_MARK_DIVISOR);
@@ -246,10 +246,10 @@ impl KeyHash {
     }
 }
 
-/// A RocksDB database with one column family, and its latch.
+/// A RocksDB database with one column family, and its first failed write.
 struct Database {
     db: DB,
-    latch: Latch,
+    poison: WritePoison,
 }
 
 impl Database {
@@ -257,18 +257,18 @@ impl Database {
     fn open(options: &Options, dir: &Path) -> Result<Database, Error> {
         let db = DB::open(options, dir).map_err(engine_error("cannot open", dir))?;
         sync_contents(dir)?;
-        Ok(Database { db, latch: Latch::default() })
+        Ok(Database { db, poison: WritePoison::default() })
     }
 
     /// Opens a complete database that is never written again.
     fn open_to_read(options: &Options, dir: &Path) -> Result<Database, Error> {
         let db = DB::open_for_read_only(options, dir, false).map_err(engine_error("cannot open", dir))?;
-        Ok(Database { db, latch: Latch::default() })
+        Ok(Database { db, poison: WritePoison::default() })
     }
 
     /// Makes a copy of the visible data in `dir`, which must not exist. Data in memory is flushed first.
     fn checkpoint(&self, dir: &Path) -> Result<(), Error> {
-        self.latch.run(|| {
+        self.poison.run(|| {
             self.fill_in_missing_files()?;
             let checkpoint =
                 Checkpoint::new(&self.db).and_then(|checkpoint| checkpoint.create_checkpoint(dir));
@@ -283,18 +283,18 @@ impl Database {
 
     /// Returns an error if the background threads have failed, and on every later call.
     fn check(&self) -> Result<(), Error> {
-        self.latch.run(|| self.check_background())
+        self.poison.run(|| self.check_background())
     }
 
     fn write(&self, batch: WriteBatch, options: &WriteOptions) -> Result<(), Error> {
-        self.latch.run(|| {
+        self.poison.run(|| {
             self.db.write_opt(batch, options).map_err(engine_error("cannot write", self.db.path()))?;
             self.check_background()
         })
     }
 
     fn flush(&self) -> Result<(), Error> {
-        self.latch.run(|| {
+        self.poison.run(|| {
             self.db.flush().map_err(engine_error("cannot flush", self.db.path()))?;
             self.check_background()
         })
@@ -302,7 +302,7 @@ impl Database {
 
     /// Compacts the tables that have keys from `first` to `last`, so that those lack deleted values.
     fn compact(&self, first: &[u8], last: &[u8]) -> Result<(), Error> {
-        self.latch.run(|| {
+        self.poison.run(|| {
             self.db.compact_range(Some(first), Some(last));
             self.check_background()
         })
@@ -315,7 +315,7 @@ impl Database {
 
     fn flush_with_names(&self) -> Result<(), Error> {
         self.flush()?;
-        self.latch.run(|| {
+        self.poison.run(|| {
             let dir = self.db.path();
             sync_contents(dir)?;
             engine::sync_dir(dir.parent().unwrap_or(dir))

@@ -9,7 +9,7 @@
 
 use storage::SpaceReport;
 
-use crate::{Sizes, is_short, separate::ValueFile};
+use crate::{DatabaseSizes, is_short, separate::ValueFile};
 
 /// A file qualifies when one part in so many is garbage: with plenty of free space, on a disk that is short of it,
 /// and within half a low mark of refusing data.
@@ -23,7 +23,7 @@ const SHORT_TOLERATED_BUFFERS: u64 = 2;
 const STEP_BUFFERS_MAX: u64 = 8;
 
 /// Less garbage than this does not justify moving values, and the compaction of the tables that follows.
-pub(super) fn tolerated_bytes(sizes: &Sizes, space: &SpaceReport) -> u64 {
+pub(super) fn tolerated_bytes(sizes: &DatabaseSizes, space: &SpaceReport) -> u64 {
     if is_short(space) {
         sizes.short_threshold_bytes(SHORT_TOLERATED_BUFFERS, space)
     } else {
@@ -34,7 +34,11 @@ pub(super) fn tolerated_bytes(sizes: &Sizes, space: &SpaceReport) -> u64 {
 }
 
 /// The files to empty in the next step.
-pub(super) fn choose(mut files: Vec<ValueFile>, sizes: &Sizes, space: &SpaceReport) -> Vec<ValueFile> {
+pub(super) fn choose(
+    mut files: Vec<ValueFile>,
+    sizes: &DatabaseSizes,
+    space: &SpaceReport,
+) -> Vec<ValueFile> {
     let divisor = if space.free_bytes < space.low_mark_bytes.saturating_add(space.low_mark_bytes / 2) {
         URGENT_GARBAGE_DIVISOR
     } else if is_short(space) {
@@ -76,7 +80,7 @@ mod tests {
     fn chosen(garbage_mib: &[u64], free_mib: u64) -> Vec<u64> {
         let file =
             |(number, mib): (u64, &u64)| ValueFile { number, bytes: 16 * MIB, garbage_bytes: mib * MIB };
-        let sizes = Sizes {
+        let sizes = DatabaseSizes {
             table_bytes: MIB,
             value_bytes: garbage_mib.len() as u64 * 16 * MIB,
             garbage_bytes: garbage_mib.iter().sum::<u64>() * MIB,

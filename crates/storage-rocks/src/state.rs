@@ -24,17 +24,17 @@ use rocksdb::{
 use storage::{Error, Pair, Rest, Scan, SpaceMonitor, SpaceReport, StateStore, Write, engine};
 
 use crate::{
-    APPLIED_KEY, DATA_PREFIX, Database, KeyHash, RocksTuning, Sizes,
+    APPLIED_KEY, DATA_PREFIX, Database, DatabaseSizes, KeyHash, RocksTuning,
     cursor::{Cursor, Direction},
-    damaged_values::{SharedFallback, View, is_of_value, of_value},
-    dropped::{Dropped, Note},
-    gaps::Gaps,
-    known_keys::KnownKeys,
+    damaged_values::{SharedFallback, SnapshotView, is_of_value, of_value},
+    dead_bytes::{DeadBytes, StoredTotals},
+    key_filter::KeyFilter,
     separate::{self, SEPARATE_MIN_BYTES, ValueFile},
     sparse_files,
+    tombstone_ranges::TombstoneRanges,
 };
 
-const DROPPED_KEY: &[u8] = b"b";
+const DEAD_BYTES_KEY: &[u8] = b"b";
 /// Sorts after every data key.
 const DATA_END: &[u8] = b"e";
 
@@ -47,12 +47,12 @@ const MOVE_STEPS_MAX: usize = 8;
 /// `state.<g>/`: see [`StateStore`].
 pub struct RocksState {
     /// Not for a frozen copy. It goes before the database, which it uses.
-    known: Option<KnownKeys>,
+    key_filter: Option<KeyFilter>,
     database: Arc<Database>,
-    dropped: Dropped,
-    gaps: Gaps,
+    dead_bytes: DeadBytes,
+    tombstone_ranges: TombstoneRanges,
     /// The value of `b`. It is locked while a batch is written, so that an older value never replaces a newer one.
-    noted: Mutex<Note>,
+    stored_totals: Mutex<StoredTotals>,
     /// The value files from which everything readable was moved. Only a damaged value keeps such a file.
     emptied: Mutex<BTreeSet<u64>>,
     /// False if the tables are known to be damaged.
@@ -75,22 +75,26 @@ impl RocksState {
         options.set_disable_auto_compactions(!compacts);
         options.create_if_missing(true);
         let database = Arc::new(Database::open(&options, dir)?);
-        let known = Some(KnownKeys::of(database.clone()));
-        let note = database.get(DROPPED_KEY, &ReadOptions::default())?;
-        let note = note.map_or_else(Note::default, |bytes| Note::decode(&bytes));
-        let state =
-            RocksState { known, compacts, noted: Mutex::new(note), ..RocksState::of(database, tuning) };
-        state.dropped.resume(note, &[DATA_PREFIX], DATA_END);
+        let key_filter = Some(KeyFilter::of(database.clone()));
+        let totals = database.get(DEAD_BYTES_KEY, &ReadOptions::default())?;
+        let totals = totals.map_or_else(StoredTotals::default, |bytes| StoredTotals::decode(&bytes));
+        let state = RocksState {
+            key_filter,
+            compacts,
+            stored_totals: Mutex::new(totals),
+            ..RocksState::of(database, tuning)
+        };
+        state.dead_bytes.resume(totals, &[DATA_PREFIX], DATA_END);
         Ok(state)
     }
 
     fn of(database: Arc<Database>, tuning: &RocksTuning) -> RocksState {
         RocksState {
-            known: None,
+            key_filter: None,
             database,
-            dropped: Dropped::new(),
-            gaps: Gaps::default(),
-            noted: Mutex::default(),
+            dead_bytes: DeadBytes::new(),
+            tombstone_ranges: TombstoneRanges::default(),
+            stored_totals: Mutex::default(),
             emptied: Mutex::default(),
             compacts: false,
             write_buffer_bytes: tuning.write_buffer_bytes as u64,
@@ -112,16 +116,16 @@ impl RocksState {
         Ok(RocksState { fallback: self.fallback.clone(), ..RocksState::open_with(path, tuning, false)? })
     }
 
-    fn view(&self) -> View<'_> {
+    fn view(&self) -> SnapshotView<'_> {
         let db = &self.database.db;
-        View { snapshot: db.snapshot(), path: db.path(), fallback: &self.fallback }
+        SnapshotView { snapshot: db.snapshot(), path: db.path(), fallback: &self.fallback }
     }
 
     fn scan_in(&self, direction: Direction, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
         let sequence = self.database.db.latest_sequence_number();
-        let (view, gaps) = self.gaps.with_snapshot(|| self.view());
+        let (view, tombstone_ranges) = self.tombstone_ranges.with_snapshot(|| self.view());
         let end = scan.end.as_ref().map_or(DATA_END.to_vec(), |end| data_key(end));
-        let mut cursor = Cursor::new(&view, &gaps, direction, data_key(&scan.start)..end);
+        let mut cursor = Cursor::new(&view, &tombstone_ranges, direction, data_key(&scan.start)..end);
         let pairs = scan.collect(cursor.by_ref().map(|pair| {
             let (mut key, mut value) = pair?;
             key.remove(0);
@@ -131,7 +135,7 @@ impl RocksState {
             Ok((key, value))
         }));
         if let Some(gap) = cursor.new_gap.take() {
-            self.gaps.add(gap, |gap| {
+            self.tombstone_ranges.add(gap, |gap| {
                 let is_unchanged = self.database.db.latest_sequence_number() == sequence;
                 Ok(is_unchanged || !self.view().has_key(&gap.start, &gap.end)?)
             });
@@ -187,7 +191,7 @@ impl RocksState {
             _ => return Ok(false),
         }
         // No batch may change the key between the second read and the write.
-        let _writing = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.stored_totals.lock().unwrap_or_else(PoisonError::into_inner);
         let value = match self.database.get(key, &ReadOptions::default()) {
             Err(error) if is_of_value(&error) => None,
             read => read?,
@@ -203,9 +207,9 @@ impl RocksState {
         self.database.flush_with_names()
     }
 
-    fn sizes(&self) -> Sizes {
+    fn sizes(&self) -> DatabaseSizes {
         let database = &self.database;
-        Sizes {
+        DatabaseSizes {
             table_bytes: database.bytes_of(TOTAL_SST_FILES_SIZE),
             value_bytes: database.bytes_of(separate::FILE_BYTES),
             garbage_bytes: database.bytes_of(separate::GARBAGE_BYTES),
@@ -216,11 +220,11 @@ impl RocksState {
     }
 
     /// Writes the batch, and with it how much space deleted values take if that has changed.
-    fn write_with_note(&self, mut batch: WriteBatch) -> Result<(), Error> {
-        let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
-        let note = self.dropped.note();
-        if std::mem::replace(&mut *noted, note) != note {
-            batch.put(DROPPED_KEY, note.encode());
+    fn write_with_totals(&self, mut batch: WriteBatch) -> Result<(), Error> {
+        let mut stored_totals = self.stored_totals.lock().unwrap_or_else(PoisonError::into_inner);
+        let totals = self.dead_bytes.totals();
+        if std::mem::replace(&mut *stored_totals, totals) != totals {
+            batch.put(DEAD_BYTES_KEY, totals.encode());
         }
         self.database.write(batch, &unlogged())
     }
@@ -242,15 +246,15 @@ impl StateStore for RocksState {
         self.applied_from(ReadTier::Persisted)
     }
 
-    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+    fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
         let key = data_key(key);
         let hash = KeyHash::of(&key);
-        if self.known.as_ref().is_some_and(|known| known.rule_out(hash)) {
+        if self.key_filter.as_ref().is_some_and(|key_filter| key_filter.rule_out(hash)) {
             return Ok(());
         }
         let mut see = |value: &[u8]| {
-            self.dropped.saw(hash, value.len());
-            look(value);
+            self.dead_bytes.record_read(hash, value.len());
+            visit(value);
         };
         match self.database.get(&key, &ReadOptions::default()) {
             Err(error) if is_of_value(&error) => self.view().get(&key)?.iter().for_each(|value| see(value)),
@@ -279,43 +283,44 @@ impl StateStore for RocksState {
         });
         let mut batch = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + OWN_KEYS_BYTES);
         batch.put(APPLIED_KEY, engine::encode_applied(applied));
-        let known = self.known.as_ref().map(KnownKeys::filters);
-        let expected = self.dropped.take_expected();
-        let (mut prefixed, mut puts) = (vec![DATA_PREFIX], 0);
-        let writing = self.gaps.begin_write();
+        let key_filter = self.key_filter.as_ref().map(KeyFilter::filters);
+        let expected = self.dead_bytes.take_expected();
+        let mut prefixed = vec![DATA_PREFIX];
+        let mut puts = 0;
+        let writing = self.tombstone_ranges.begin_write();
         for (key, write) in last_of_each_key(writes) {
             prefixed.truncate(1);
             prefixed.extend_from_slice(key);
             let hash = KeyHash::of(&prefixed);
             match write {
                 Write::Put(_, value) => {
-                    if let Some(known) = &known {
-                        known.add(hash);
+                    if let Some(key_filter) = &key_filter {
+                        key_filter.add(hash);
                     }
                     puts += 1;
                     writing.put(&prefixed);
-                    self.dropped.write(&prefixed, hash, value.len());
+                    self.dead_bytes.write(&prefixed, hash, value.len());
                     batch.put(&prefixed, value);
                 }
                 Write::Delete(_) => {
                     if let Some(size) = expected.get(&hash.0) {
-                        self.dropped.saw(hash, *size);
+                        self.dead_bytes.record_read(hash, *size);
                     }
-                    self.dropped.write(&prefixed, hash, 0);
+                    self.dead_bytes.write(&prefixed, hash, 0);
                     batch.delete(&prefixed);
                 }
             }
         }
-        self.write_with_note(batch)?;
-        drop((writing, known));
-        if let Some(known) = &self.known {
-            known.wrote(puts);
+        self.write_with_totals(batch)?;
+        drop((writing, key_filter));
+        if let Some(key_filter) = &self.key_filter {
+            key_filter.count_writes(puts);
         }
         Ok(())
     }
 
     fn expect_delete(&self, key: &[u8], size: u64) {
-        self.dropped.expect(KeyHash::of(&data_key(key)), usize::try_from(size).unwrap_or(usize::MAX));
+        self.dead_bytes.expect(KeyHash::of(&data_key(key)), usize::try_from(size).unwrap_or(usize::MAX));
     }
 
     fn flush(&self) -> Result<(), Error> {
@@ -332,7 +337,7 @@ impl StateStore for RocksState {
 
     fn has_reclaimable_space(&self, space: &SpaceReport) -> bool {
         self.compacts
-            && (self.dropped.is_worth_compacting(&self.sizes(), space)
+            && (self.dead_bytes.is_worth_compacting(&self.sizes(), space)
                 || !self.sparse_files(space).is_empty())
     }
 
@@ -341,19 +346,19 @@ impl StateStore for RocksState {
             return 0;
         }
         let in_sparse_files: u64 = self.sparse_files(space).iter().map(|file| file.garbage_bytes).sum();
-        in_sparse_files + self.dropped.due_bytes(&self.sizes(), space)
+        in_sparse_files + self.dead_bytes.due_bytes(&self.sizes(), space)
     }
 
     fn deferrable_bytes(&self, space: &SpaceReport) -> Option<u64> {
-        self.dropped.bytes_that_can_wait(&self.sizes(), space)
+        self.dead_bytes.bytes_that_can_wait(&self.sizes(), space)
     }
 
     fn reclaim_space(&self, space: &SpaceReport) -> Result<(), Error> {
-        if let Some((first, last)) = self.dropped.begin_compaction().range {
+        if let Some((first, last)) = self.dead_bytes.begin_compaction().range {
             self.database.compact(&first, &last)?;
-            self.dropped.end_compaction();
-            // The note on the disk still asks for this compaction, so a start after a power cut would repeat it.
-            self.write_with_note(WriteBatch::default())?;
+            self.dead_bytes.end_compaction();
+            // The totals on the disk still ask for this compaction, so a start after a power cut would repeat it.
+            self.write_with_totals(WriteBatch::default())?;
             self.database.flush()?;
         }
         // Only a compaction shows which values are garbage.

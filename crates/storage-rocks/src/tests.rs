@@ -17,14 +17,14 @@ use std::{
 
 use storage::{
     Error, Scan, SpaceReport, SpaceState, StateHome as _, StateStore, Write,
-    contract::{HomeDisk, StateDisk},
+    contract::{GenerationsDisk, StateDisk},
     testing::{Killable, Scratch, copy_as_killed},
 };
 
 use crate::{RocksHome, RocksState, RocksTuning, is_unreadable};
 
-mod home_contract {
-    storage::home_contract!(super::RocksHomeDisk);
+mod generations_contract {
+    storage::generations_contract!(super::RocksGenerationsDisk);
 }
 
 mod state_contract {
@@ -61,10 +61,10 @@ impl StateDisk for RocksStateDisk {
 }
 
 /// Generations in a directory.
-struct RocksHomeDisk(Killable<RocksHome>);
+struct RocksGenerationsDisk(Killable<RocksHome>);
 
-impl HomeDisk for RocksHomeDisk {
-    type Home = RocksHome;
+impl GenerationsDisk for RocksGenerationsDisk {
+    type Generations = RocksHome;
 
     fn create() -> Self {
         let open = |dir: &Path| RocksHome::new(dir, tuning());
@@ -72,10 +72,10 @@ impl HomeDisk for RocksHomeDisk {
             fs::create_dir(dir).unwrap();
             RocksHome::new(dir, tuning())
         };
-        RocksHomeDisk(Killable::new(create, open))
+        RocksGenerationsDisk(Killable::new(create, open))
     }
 
-    fn home(&self) -> &RocksHome {
+    fn generations(&self) -> &RocksHome {
         &self.0.engine
     }
 
@@ -96,10 +96,10 @@ fn names(dir: &Path) -> Vec<String> {
 #[test]
 fn dropped_checkpoint_removes_its_directory() {
     let scratch = Scratch::create();
-    let home = RocksHome::new(&scratch, tuning());
-    let state = home.open(0).unwrap();
+    let generations = RocksHome::new(&scratch, tuning());
+    let state = generations.open(0).unwrap();
     state.write(&[], raft::LogId::new(raft::Term(1), 1)).unwrap();
-    let (one, other) = (home.checkpoint(0).unwrap(), home.checkpoint(0).unwrap());
+    let (one, other) = (generations.checkpoint(0).unwrap(), generations.checkpoint(0).unwrap());
     assert_eq!(names(&scratch), ["state.0", "state.0.checkpoint.0", "state.0.checkpoint.1"]);
     drop(one);
     assert_eq!(names(&scratch), ["state.0", "state.0.checkpoint.1"]);
@@ -115,26 +115,26 @@ fn leftovers_are_removed_at_start() {
         fs::write(scratch.join(leftover).join("CURRENT"), "rot").unwrap();
     }
     fs::create_dir(scratch.join("blobs")).unwrap();
-    let home = RocksHome::new(&scratch, tuning());
-    drop(home.open(0).unwrap());
+    let generations = RocksHome::new(&scratch, tuning());
+    drop(generations.open(0).unwrap());
     assert_eq!(
-        home.checkpoint(0).unwrap().applied().unwrap(),
+        generations.checkpoint(0).unwrap().applied().unwrap(),
         raft::LogId::ZERO,
         "a leftover is in nobody's way"
     );
-    home.keep_only(0).unwrap();
+    generations.keep_only(0).unwrap();
     assert_eq!(names(&scratch), ["blobs", "state.0"]);
 }
 
 #[test]
 fn emptied_generation_is_not_recreated() {
     let scratch = Scratch::create();
-    let home = RocksHome::new(&scratch, tuning());
-    home.stage(1).unwrap().flush().unwrap();
+    let generations = RocksHome::new(&scratch, tuning());
+    generations.stage(1).unwrap().flush().unwrap();
     for item in fs::read_dir(scratch.join("state.1")).unwrap() {
         fs::remove_file(item.unwrap().path()).unwrap();
     }
-    for lost in [home.open(1).map(|_| ()), home.keep_only(1)] {
+    for lost in [generations.open(1).map(|_| ()), generations.keep_only(1)] {
         assert!(matches!(lost, Err(Error::Corrupt { .. })), "{lost:?}");
     }
 }
@@ -143,14 +143,14 @@ fn emptied_generation_is_not_recreated() {
 fn discarded_generation_takes_no_space_and_stays_damaged() {
     for generation in [0, 1] {
         let scratch = Scratch::create();
-        let home = RocksHome::new(&scratch, tuning());
-        let state = home.stage(generation).unwrap();
+        let generations = RocksHome::new(&scratch, tuning());
+        let state = generations.stage(generation).unwrap();
         state.write(&[Write::Put(key(1), noise(1, PICTURE_BYTES))], raft::LogId::ZERO).unwrap();
         state.flush().unwrap();
         drop(state);
-        assert!(home.size_bytes(generation) > PICTURE_BYTES as u64);
-        home.discard(generation).unwrap();
-        assert_eq!(home.size_bytes(generation), 0);
+        assert!(generations.size_bytes(generation) > PICTURE_BYTES as u64);
+        generations.discard(generation).unwrap();
+        assert_eq!(generations.size_bytes(generation), 0);
 
         let restarted = RocksHome::new(&scratch, tuning());
         restarted.keep_only(generation).unwrap();
@@ -161,12 +161,12 @@ fn discarded_generation_takes_no_space_and_stays_damaged() {
 #[test]
 fn generation_reopens_while_closing() {
     let scratch = Scratch::create();
-    let home = RocksHome::new(&scratch, tuning());
+    let generations = RocksHome::new(&scratch, tuning());
     for index in 1..=20 {
-        let state = home.open(0).unwrap();
+        let state = generations.open(0).unwrap();
         state.write(&[], raft::LogId::new(raft::Term(1), index)).unwrap();
         let closing = thread::spawn(move || drop(state));
-        assert_eq!(home.open(0).unwrap().applied().unwrap().index, index);
+        assert_eq!(generations.open(0).unwrap().applied().unwrap().index, index);
         closing.join().unwrap();
     }
 }
@@ -232,8 +232,8 @@ fn reads_and_compactions_mark_damage() {
     ];
     for (who, meet) in meets {
         let scratch = Scratch::create();
-        let home = RocksHome::new(&scratch, RocksTuning::default());
-        let state = home.open(0).unwrap();
+        let generations = RocksHome::new(&scratch, RocksTuning::default());
+        let state = generations.open(0).unwrap();
         let puts = (0..VALUES).map(|number| Write::Put(vec![number as u8], noise(number, 4_000)));
         state.write(&puts.collect::<Vec<_>>(), raft::LogId::new(raft::Term(1), 1)).unwrap();
         state.flush().unwrap();
@@ -248,22 +248,22 @@ fn reads_and_compactions_mark_damage() {
             }
         }
 
-        let state = home.open(0).unwrap();
+        let state = generations.open(0).unwrap();
         assert_eq!(state.damage(), None, "{who}: nobody has met it yet");
         let met = meet(&*state);
         assert!(matches!(met, Err(Error::DamagedTables { .. })), "{who}: {met:?}");
         drop(state);
-        assert!(home.open(0).unwrap().damage().is_some(), "{who}: the next start knows");
-        home.stage(1).unwrap().flush().unwrap();
-        assert_eq!(home.open(1).unwrap().damage(), None, "{who}: another state is sound");
+        assert!(generations.open(0).unwrap().damage().is_some(), "{who}: the next start knows");
+        generations.stage(1).unwrap().flush().unwrap();
+        assert_eq!(generations.open(1).unwrap().damage(), None, "{who}: another state is sound");
     }
 }
 
 #[test]
 fn corrupt_table_stops_compactions_at_the_next_start() {
     let scratch = Scratch::create();
-    let home = RocksHome::new(&scratch, tuning());
-    let state = home.open(0).unwrap();
+    let generations = RocksHome::new(&scratch, tuning());
+    let state = generations.open(0).unwrap();
     let applied = raft::LogId::new(raft::Term(1), 1);
     state
         .write(
@@ -279,12 +279,12 @@ fn corrupt_table_stops_compactions_at_the_next_start() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(path, bytes).unwrap();
-    let state = home.open(0).unwrap();
+    let state = generations.open(0).unwrap();
     assert!((0..400).any(|number| state.get(&key(number)).is_err()));
     drop(state);
 
     // More tables than RocksDB would tolerate without a compaction, each spanning the damage.
-    let state = home.open(0).unwrap();
+    let state = generations.open(0).unwrap();
     for _ in 0..4 * crate::L0_TABLES_MIN {
         state.get(&key(399)).unwrap();
         state.write(&[0, 399].map(|number| Write::Put(key(number), noise(0, 30_000))), applied).unwrap();

@@ -20,7 +20,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{AnchorRecord, Error, codec, durable, latch::Latch};
+use crate::{AnchorRecord, Error, codec, durable, write_poison::WritePoison};
 
 /// The open anchor file. It has one writer.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub struct Anchor {
     slot: usize,
     sequence: u64,
     newest: AnchorRecord,
-    latch: Latch,
+    poison: WritePoison,
 }
 
 const SLOT_BYTES: usize = 4096;
@@ -68,7 +68,7 @@ impl Anchor {
             }
         }
         let (slot, sequence, newest) = newest.ok_or(fault)?;
-        Ok(Anchor { path: path.into(), file, slot, sequence, newest, latch: Latch::default() })
+        Ok(Anchor { path: path.into(), file, slot, sequence, newest, poison: WritePoison::default() })
     }
 
     /// The newest record.
@@ -89,7 +89,7 @@ impl Anchor {
         let sequence = self.sequence.wrapping_add(1);
         // Always write the other slot, so that a torn write cannot damage the newest record.
         let other = (self.slot + 1) % SLOTS;
-        self.latch.run(|| {
+        self.poison.run(|| {
             let offset = (other * SLOT_BYTES) as u64;
             let written =
                 self.file.write_all_at(&slot(sequence, record), offset).and_then(|()| self.file.sync_data());

@@ -47,7 +47,7 @@ use std::sync::atomic::AtomicBool;
 pub use checksum_cache::SMALL_BLOB_MAX_BYTES;
 pub use checksums::{BLOB_BLOCK_BYTES, BlobHasher, BlockChecksums};
 pub use collection::Hold;
-use collection::Keeping;
+use collection::RetainReasons;
 pub use hash::{BlobHash, NotAHash};
 pub use inventory::Released;
 pub use reader::BlobReader;
@@ -57,12 +57,12 @@ use crate::{Error, durable};
 
 /// The store. Cheap to clone; all clones share one store.
 #[derive(Clone, Debug)]
-pub struct Blobs(Arc<Store>);
+pub struct Blobs(Arc<BlobDirectory>);
 
 const READ_BUFFER_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
-struct Store {
+struct BlobDirectory {
     dir: PathBuf,
     next_upload: AtomicU64,
     written_bytes: AtomicU64,
@@ -71,17 +71,17 @@ struct Store {
     has_unsynced_folder: Mutex<bool>,
     /// Blobs whose file exists but must not be relied on: renamed but not yet known to be durable, or found
     /// damaged.
-    doubted: Mutex<BTreeSet<BlobHash>>,
+    damaged_blobs: Mutex<BTreeSet<BlobHash>>,
     /// The blobs that must not be collected. Locked while references are looked up and a file is removed, but
     /// never during a sync.
-    keeping: Mutex<Keeping>,
+    retain_reasons: Mutex<RetainReasons>,
     /// Blobs that somebody holds, with the number of holders. Never locked during work on the disk, because
     /// asynchronous tasks wait for it.
     held: Mutex<BTreeMap<BlobHash, u32>>,
     /// The hashes being pulled, because two writers must not append to one file.
     pulls: Mutex<BTreeSet<BlobHash>>,
     /// The block checksums in memory, newest first.
-    remembered: Mutex<VecDeque<Arc<BlockChecksums>>>,
+    checksum_cache: Mutex<VecDeque<Arc<BlockChecksums>>>,
     #[cfg(feature = "planted")]
     no_directory_sync: AtomicBool,
 }
@@ -107,21 +107,21 @@ impl Blobs {
             durable::sync_dir(&dir.join(prefix))?;
         }
         durable::sync_dir(dir)?;
-        let store = Store {
+        let store = BlobDirectory {
             dir: dir.into(),
             next_upload: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
             duplicate_bytes: AtomicU64::new(0),
             has_unsynced_folder: Mutex::default(),
-            doubted: Mutex::default(),
-            keeping: Mutex::default(),
+            damaged_blobs: Mutex::default(),
+            retain_reasons: Mutex::default(),
             held: Mutex::default(),
             pulls: Mutex::default(),
-            remembered: Mutex::default(),
+            checksum_cache: Mutex::default(),
             #[cfg(feature = "planted")]
             no_directory_sync: AtomicBool::new(false),
         };
-        store.recall_damaged()?;
+        store.load_damage_markers()?;
         Ok(Blobs(Arc::new(store)))
     }
 
@@ -134,11 +134,11 @@ impl Blobs {
 
     /// The size in bytes, if the blob is here and durable.
     pub fn has(&self, hash: &BlobHash) -> Result<Option<u64>, Error> {
-        if self.0.doubted().contains(hash) {
+        if self.0.damaged_blobs().contains(hash) {
             return Ok(None);
         }
         // A writer may have renamed the file just now, and not synced its name yet.
-        Ok(self.0.size_of(hash)?.filter(|_| !self.0.doubted().contains(hash)))
+        Ok(self.0.size_of(hash)?.filter(|_| !self.0.damaged_blobs().contains(hash)))
     }
 
     /// Bytes written by all writers since the store was opened, including writers that failed.
@@ -174,7 +174,7 @@ impl Blobs {
     }
 }
 
-impl Store {
+impl BlobDirectory {
     fn size_of(&self, hash: &BlobHash) -> Result<Option<u64>, Error> {
         len_of(&self.path_of(hash))
     }
@@ -193,8 +193,8 @@ impl Store {
         self.dir.join(format!("{folder:02x}"))
     }
 
-    fn doubted(&self) -> MutexGuard<'_, BTreeSet<BlobHash>> {
-        self.doubted.lock().unwrap_or_else(PoisonError::into_inner)
+    fn damaged_blobs(&self) -> MutexGuard<'_, BTreeSet<BlobHash>> {
+        self.damaged_blobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -112,7 +112,7 @@ pub(crate) fn decode_entry(path: &Path, index: Index, bytes: &[u8]) -> Result<En
 }
 
 /// A record that [`seal`] writes and [`unseal`] reads back.
-pub(crate) trait Sealed: Sized {
+pub(crate) trait SealedRecord: Sized {
     /// The record's name in error messages.
     const NAME: &'static str;
     type Mirror: Serialize + DeserializeOwned;
@@ -120,7 +120,7 @@ pub(crate) trait Sealed: Sized {
     fn from_mirror(mirror: Self::Mirror) -> Self;
 }
 
-pub(crate) fn seal<R: Sealed>(record: &R) -> Vec<u8> {
+pub(crate) fn seal<R: SealedRecord>(record: &R) -> Vec<u8> {
     let mut bytes = vec![FORMAT];
     append(&mut bytes, &record.to_mirror());
     bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
@@ -128,7 +128,7 @@ pub(crate) fn seal<R: Sealed>(record: &R) -> Vec<u8> {
 }
 
 /// `path` names the file or database in errors.
-pub(crate) fn unseal<R: Sealed>(path: &Path, bytes: &[u8]) -> Result<R, Error> {
+pub(crate) fn unseal<R: SealedRecord>(path: &Path, bytes: &[u8]) -> Result<R, Error> {
     let damaged = |detail: &str| corrupt(path, R::NAME, detail);
     let (sealed, crc) = bytes.split_last_chunk::<4>().ok_or_else(|| damaged("it is too short"))?;
     if crc32fast::hash(sealed) != u32::from_le_bytes(*crc) {
@@ -249,7 +249,7 @@ pub(crate) struct HardStateRecord {
     vote: Option<u64>,
 }
 
-impl Sealed for HardState {
+impl SealedRecord for HardState {
     const NAME: &'static str = "term and vote";
     type Mirror = HardStateRecord;
 
@@ -276,7 +276,7 @@ struct StartedRecord {
     membership: MembershipRecord,
 }
 
-impl Sealed for Formation {
+impl SealedRecord for Formation {
     const NAME: &'static str = "formation record";
     type Mirror = FormationRecord;
 
@@ -305,7 +305,7 @@ impl Sealed for Formation {
     }
 }
 
-impl Sealed for LogId {
+impl SealedRecord for LogId {
     const NAME: &'static str = "applied position";
     type Mirror = (u64, u64);
 
@@ -330,7 +330,7 @@ pub(crate) struct AnchorMirror {
 }
 
 /// An anchor record with the sequence number that shows which of the two slots is newer.
-impl Sealed for (u64, AnchorRecord) {
+impl SealedRecord for (u64, AnchorRecord) {
     const NAME: &'static str = "anchor slot";
     type Mirror = AnchorMirror;
 

@@ -1,10 +1,10 @@
 //! Tests of the guarantees that every engine gives, run on all engines.
 //!
 //! The suites for states are public, so that an engine in another crate runs them too: it implements
-//! [`StateDisk`] and [`HomeDisk`], and calls [`state_contract!`](crate::state_contract) and
-//! [`home_contract!`](crate::home_contract).
+//! [`StateDisk`] and [`GenerationsDisk`], and calls [`state_contract!`](crate::state_contract) and
+//! [`generations_contract!`](crate::generations_contract).
 
-pub mod home;
+pub mod generations;
 #[cfg(test)]
 pub(crate) mod log;
 #[cfg(test)]
@@ -32,9 +32,9 @@ pub trait StateDisk: Sized {
 }
 
 /// Storage whose generations of a state survive the death of their process.
-pub trait HomeDisk: Sized {
-    type Home: StateHome;
+pub trait GenerationsDisk: Sized {
+    type Generations: StateHome;
     fn create() -> Self;
-    fn home(&self) -> &Self::Home;
+    fn generations(&self) -> &Self::Generations;
     fn crash(&mut self);
 }

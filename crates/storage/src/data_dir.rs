@@ -54,7 +54,7 @@ use raft::{HardState, LogId, NodeId};
 
 use crate::{
     Anchor, AnchorRecord, Error, Formation, SegmentLog, StateHome, durable,
-    state_home::{is_state, state_path},
+    generations::{is_state, state_path},
 };
 use set_aside::{CUT_SHORT, unfinished_aside};
 
@@ -123,8 +123,8 @@ impl DataDir {
 
     /// Gives the node a new id and withdraws its promise. Refused once other nodes may rely on this one: when
     /// its log holds an entry, when its state has applied one, or when its anchor says that either was once
-    /// the case. `home` holds the states in `path`.
-    pub fn forget_formation(path: &Path, new_node: NodeId, home: &dyn StateHome) -> Result<(), Error> {
+    /// the case. `generations` holds the states in `path`.
+    pub fn forget_formation(path: &Path, new_node: NodeId, generations: &dyn StateHome) -> Result<(), Error> {
         // A mistyped or missing --data-dir must neither look like success nor create a directory.
         let uninhabited = || Error::Uninhabited { path: path.into() };
         if !path.exists() {
@@ -139,7 +139,7 @@ impl DataDir {
         let anchor_path = path.join(ANCHOR);
         let reached =
             if anchor_path.exists() { Anchor::open(&anchor_path)?.read().reached } else { LogId::ZERO };
-        let applied = home.open(log.generation())?.applied()?;
+        let applied = generations.open(log.generation())?.applied()?;
         if log.last_index() > 0 || applied != LogId::ZERO || reached != LogId::ZERO {
             let detail = "this node belongs to a cluster, whose other members count on it; forget-formation \
                           is for nodes that never joined one";
@@ -292,9 +292,10 @@ fn check_together(path: &Path, formation: &Formation, anchor: &AnchorRecord) -> 
     if formation.node == anchor.node && (anchor.cluster_id.is_none() || anchor.cluster_id == cluster_id) {
         return Ok(());
     }
-    let whose = match formation.node == anchor.node {
-        true => "another cluster".to_owned(),
-        false => format!("node {}, not of node {}", anchor.node, formation.node),
+    let whose = if formation.node == anchor.node {
+        "another cluster".to_owned()
+    } else {
+        format!("node {}, not of node {}", anchor.node, formation.node)
     };
     Err(foreign(
         path,
@@ -484,10 +485,13 @@ mod tests {
         assert!(matches!(forget(&with_entry), Err(Error::HoldsData { .. })));
         let applied = Scratch::create();
         drop(open(&applied, ME).unwrap());
-        let home = MemHome::new();
-        let state = home.open(0).unwrap();
+        let generations = MemHome::new();
+        let state = generations.open(0).unwrap();
         state.write(&[Write::Put(b"k".to_vec(), b"v".to_vec())], LogId::new(Term(1), 1)).unwrap();
-        assert!(matches!(DataDir::forget_formation(&applied, OTHER, &home), Err(Error::HoldsData { .. })));
+        assert!(matches!(
+            DataDir::forget_formation(&applied, OTHER, &generations),
+            Err(Error::HoldsData { .. })
+        ));
         let lost_log = Scratch::create();
         let mut opened = open(&lost_log, ME).unwrap();
         opened

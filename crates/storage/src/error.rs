@@ -11,7 +11,7 @@ pub enum Error {
     #[error("{what} {}: {source}", path.display())]
     Io { what: &'static str, path: PathBuf, source: io::Error },
 
-    /// The database engine reported a failure. The caller latches it: a failed write or sync is never tried
+    /// The database engine reported a failure. The caller remembers it: a failed write or sync is never tried
     /// again.
     #[error("{what}: {message}")]
     Engine { what: &'static str, message: String },

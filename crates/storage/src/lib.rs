@@ -35,23 +35,23 @@ mod data_dir;
 mod durable;
 mod error;
 mod fallback;
-mod latch;
+mod generations;
 #[cfg(any(test, feature = "testing"))]
 mod log_image;
 mod log_store;
+mod loss_detection;
 #[cfg(any(test, feature = "testing"))]
 mod mem;
 #[cfg(any(test, feature = "testing"))]
-mod mem_home;
+mod mem_generations;
 mod reserve;
 mod segment_log;
 mod space;
-mod state_home;
 mod state_store;
-mod suspicion;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-mod volatile;
+mod tmpfs;
+mod write_poison;
 
 pub use anchor::Anchor;
 pub use anchor_record::AnchorRecord;
@@ -64,25 +64,25 @@ pub use codec::{MembershipRecord, entry_crc};
 pub use data_dir::{DataDir, Opened};
 pub use error::Error;
 pub use fallback::{Fallback, Fetched};
+pub use generations::StateHome;
 pub use log_store::{Formation, LogImage, LogStore, Started};
+pub use loss_detection::{Suspicion, suspicion};
 #[cfg(any(test, feature = "testing"))]
 pub use mem::{MemLog, MemState};
 #[cfg(any(test, feature = "testing"))]
-pub use mem_home::MemHome;
+pub use mem_generations::MemHome;
 pub use reserve::Reserve;
 pub use segment_log::SegmentLog;
 pub use space::{FLOOR_DIVISOR, FrozenSize, SpaceMonitor, SpaceReport, SpaceState};
-pub use state_home::StateHome;
 pub use state_store::{Pair, Rest, Scan, StateStore, Write};
-pub use suspicion::{Suspicion, suspicion};
-pub use volatile::is_in_memory;
+pub use tmpfs::is_in_memory;
 
 /// Building blocks for implementing [`StateStore`] and [`StateHome`] on a disk.
 pub mod engine {
     pub use crate::{
         codec::{decode_applied, encode_applied},
         durable::{create_dirs, replace_file, sync_dir},
-        latch::Latch,
-        state_home::{STATE_PREFIX, is_state, missing_generation, state_path},
+        generations::{STATE_PREFIX, is_state, missing_generation, state_path},
+        write_poison::WritePoison,
     };
 }

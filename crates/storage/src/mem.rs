@@ -16,8 +16,8 @@ use raft::{Batch, Entry, HardState, Index, Install, LogId, Terms};
 use crate::{
     Error, Formation, LogImage, LogStore, Pair, Rest, Scan, StateStore, Write,
     codec::{self, LogMeta},
-    latch::Latch,
     log_image::ImageReader,
+    write_poison::WritePoison,
 };
 
 /// A log that survives [`MemLog::crash`] as a synced disk would.
@@ -38,7 +38,7 @@ struct LogDisk {
     terms: Terms,
     /// Encoded, by index.
     entries: BTreeMap<Index, Vec<u8>>,
-    fault: Fault,
+    fault: FailableDisk,
 }
 
 #[derive(Debug, Default)]
@@ -52,19 +52,19 @@ struct StateDisk {
     was_flushed: bool,
     /// Whether this is a checkpoint, which must not be written.
     frozen: bool,
-    fault: Fault,
+    fault: FailableDisk,
 }
 
 /// A disk that can be made to fail.
 #[derive(Debug, Default)]
-struct Fault {
+struct FailableDisk {
     broken: bool,
-    latch: Latch,
+    poison: WritePoison,
 }
 
-impl Fault {
-    fn strike(&self) -> Result<(), Error> {
-        self.latch.run(|| match self.broken {
+impl FailableDisk {
+    fn try_write(&self) -> Result<(), Error> {
+        self.poison.run(|| match self.broken {
             true => Err(Error::Engine { what: "cannot write", message: "simulated disk failure".into() }),
             false => Ok(()),
         })
@@ -80,13 +80,13 @@ impl MemLog {
             generation: 0,
             terms: Terms::default(),
             entries: BTreeMap::new(),
-            fault: Fault::default(),
+            fault: FailableDisk::default(),
         })))
     }
 
     /// Simulates a power cut: everything persisted is still there, and a broken disk works again.
     pub fn crash(&self) {
-        self.disk().fault = Fault::default();
+        self.disk().fault = FailableDisk::default();
     }
 
     /// From now on every write fails, until a crash.
@@ -112,7 +112,7 @@ impl LogStore for MemLog {
 
     fn persist(&self, batches: &[Batch]) -> Result<(), Error> {
         let disk = &mut *self.disk();
-        disk.fault.strike()?;
+        disk.fault.try_write()?;
         for batch in batches {
             disk.hard = batch.hard.unwrap_or(disk.hard);
             if let Some(Install { mark, generation }) = batch.install {
@@ -159,7 +159,7 @@ impl LogStore for MemLog {
 
     fn save_formation(&self, formation: &Formation) -> Result<(), Error> {
         let mut disk = self.disk();
-        disk.fault.strike()?;
+        disk.fault.try_write()?;
         disk.formation = formation.clone();
         Ok(())
     }
@@ -169,7 +169,7 @@ impl LogStore for MemLog {
     }
 
     fn check(&self) -> Result<(), Error> {
-        self.disk().fault.latch.check()
+        self.disk().fault.poison.check()
     }
 }
 
@@ -189,13 +189,14 @@ impl MemState {
             }
         }
         disk.applied = disk.flushed;
-        disk.fault = Fault::default();
+        disk.fault = FailableDisk::default();
     }
 
     /// A copy of the current state that must not be written.
     pub(crate) fn frozen(&self) -> MemState {
         let disk = self.disk();
-        let (pairs, applied) = (disk.pairs.clone(), disk.applied);
+        let pairs = disk.pairs.clone();
+        let applied = disk.applied;
         MemState(Arc::new(Mutex::new(StateDisk {
             pairs,
             applied,
@@ -229,9 +230,9 @@ impl StateStore for MemState {
         Ok(self.disk().flushed)
     }
 
-    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+    fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
         if let Some(value) = self.disk().pairs.get(key) {
-            look(value);
+            visit(value);
         }
         Ok(())
     }
@@ -253,7 +254,7 @@ impl StateStore for MemState {
     fn write(&self, writes: &[Write], applied: LogId) -> Result<(), Error> {
         let disk = &mut *self.disk();
         assert!(!disk.frozen, "a checkpoint is written to");
-        disk.fault.strike()?;
+        disk.fault.try_write()?;
         disk.undo.extend(apply(&mut disk.pairs, writes.to_vec()));
         disk.applied = applied;
         Ok(())
@@ -262,7 +263,7 @@ impl StateStore for MemState {
     fn flush(&self) -> Result<(), Error> {
         let mut disk = self.disk();
         assert!(!disk.frozen, "a checkpoint is flushed");
-        disk.fault.strike()?;
+        disk.fault.try_write()?;
         disk.undo.clear();
         disk.flushed = disk.applied;
         disk.was_flushed = true;
@@ -280,7 +281,7 @@ impl StateStore for MemState {
     }
 
     fn check(&self) -> Result<(), Error> {
-        self.disk().fault.latch.check()
+        self.disk().fault.poison.check()
     }
 }
 

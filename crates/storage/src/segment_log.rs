@@ -57,16 +57,16 @@ use std::{
 use raft::{Batch, Entry, HardState, Index, LogId, Membership, Payload, Terms};
 
 use self::{
-    frame::{Body, Group, Head},
-    positions::{Position, Positions, Run},
-    segment::{FrameReader, Name, Segment},
-    spares::Spares,
+    frame::{BatchGroup, FrameBody, SegmentHead},
+    positions::{EntryRange, Position, Positions},
+    segment::{ClosedSegment, FrameReader, Segment},
+    spares::SpareSegments,
 };
 use crate::{
     Error, Formation, LogImage, LogStore,
-    codec::{self, LogMeta, Sealed as _},
+    codec::{self, LogMeta, SealedRecord as _},
     durable,
-    latch::Latch,
+    write_poison::WritePoison,
 };
 
 /// A segment that has reached this size gets a successor. Frames are never split, so a segment can exceed it
@@ -97,8 +97,8 @@ pub struct SegmentLog {
     writer: Mutex<Writer>,
     /// What is durable, and where. Never locked during a write or a sync, so that readers do not wait for
     /// them.
-    map: Mutex<Map>,
-    latch: Latch,
+    map: Mutex<LogMap>,
+    poison: WritePoison,
 }
 
 struct Writer {
@@ -114,7 +114,7 @@ struct Writer {
     buffer: Vec<u8>,
     /// Number of small frames since the last larger one.
     small_frames: u32,
-    spares: Spares,
+    spares: SpareSegments,
 }
 
 /// The configuration entries of the log, in order.
@@ -125,8 +125,8 @@ fn membership_of(entry: &Entry) -> Option<(LogId, Membership)> {
     Some((entry.id, membership.clone()))
 }
 
-struct Map {
-    segments: Vec<Name>,
+struct LogMap {
+    segments: Vec<ClosedSegment>,
     positions: Positions,
     meta: LogMeta,
     last: Index,
@@ -146,7 +146,7 @@ impl SegmentLog {
     fn create_with(dir: &Path, formation: &Formation, segment_bytes: u64) -> Result<SegmentLog, Error> {
         durable::create_dirs(dir)?;
         durable::replace_file(&dir.join(FORMATION), &codec::seal(formation))?;
-        let head = Head {
+        let head = SegmentHead {
             meta: LogMeta { generation: 0, mark: LogId::ZERO },
             hard: HardState::default(),
             last: 0,
@@ -157,7 +157,7 @@ impl SegmentLog {
     }
 
     fn open_with(dir: &Path, segment_bytes: u64) -> Result<SegmentLog, Error> {
-        let scan = Scan::of(dir)?;
+        let scan = StartupScan::of(dir)?;
         let writer = Writer {
             segment: scan.newest,
             offset: scan.end,
@@ -168,9 +168,9 @@ impl SegmentLog {
             memberships: scan.memberships,
             buffer: Vec::new(),
             small_frames: 0,
-            spares: Spares::open(dir, segment_bytes / 2)?,
+            spares: SpareSegments::open(dir, segment_bytes / 2)?,
         };
-        let map = Map {
+        let map = LogMap {
             segments: scan.segments,
             positions: scan.positions,
             meta: scan.meta,
@@ -181,7 +181,7 @@ impl SegmentLog {
             segment_bytes,
             writer: Mutex::new(writer),
             map: Mutex::new(map),
-            latch: Latch::default(),
+            poison: WritePoison::default(),
         })
     }
 
@@ -227,10 +227,11 @@ impl SegmentLog {
         self.persist(&[Batch { hard: Some(HardState::default()), ..Batch::default() }])
     }
 
-    fn write(&self, writer: &mut Writer, group: Group<'_>) -> Result<(), Error> {
-        match group.changes_meta(writer.meta) {
-            true => self.write_as_segment(writer, &group)?,
-            false => self.write_as_frame(writer, &group)?,
+    fn write(&self, writer: &mut Writer, group: BatchGroup<'_>) -> Result<(), Error> {
+        if group.changes_meta(writer.meta) {
+            self.write_as_segment(writer, &group)?
+        } else {
+            self.write_as_frame(writer, &group)?
         }
         writer.hard = group.hard.unwrap_or(writer.hard);
         writer.meta = group.meta;
@@ -240,10 +241,11 @@ impl SegmentLog {
         Ok(())
     }
 
-    fn write_as_frame(&self, writer: &mut Writer, group: &Group<'_>) -> Result<(), Error> {
+    fn write_as_frame(&self, writer: &mut Writer, group: &BatchGroup<'_>) -> Result<(), Error> {
         if writer.offset >= self.segment_bytes {
             let oldest = self.map().segments[0].sequence;
-            let head = Head { meta: writer.meta, hard: writer.hard, last: writer.terms.last(), oldest };
+            let head =
+                SegmentHead { meta: writer.meta, hard: writer.hard, last: writer.terms.last(), oldest };
             let (segment, _) = self.begin_segment(writer, &head, None)?;
             self.map().segments.push(segment);
         }
@@ -275,8 +277,9 @@ impl SegmentLog {
     }
 
     /// Writes the whole group as one new segment, so that a crash leaves either the old log or the new one.
-    fn write_as_segment(&self, writer: &mut Writer, group: &Group<'_>) -> Result<(), Error> {
-        let (old_last, sequence) = (writer.terms.last(), writer.sequence);
+    fn write_as_segment(&self, writer: &mut Writer, group: &BatchGroup<'_>) -> Result<(), Error> {
+        let old_last = writer.terms.last();
+        let sequence = writer.sequence;
         // Readers may only see what is durable, so they keep the old positions until this call has written the
         // new ones.
         let mut positions = self.map().positions.clone();
@@ -285,8 +288,12 @@ impl SegmentLog {
         }
         positions.cut(group.meta.mark.index, group.keep);
         let oldest = positions.oldest_segment().unwrap_or(sequence);
-        let head =
-            Head { meta: group.meta, hard: group.hard.unwrap_or(writer.hard), last: group.keep, oldest };
+        let head = SegmentHead {
+            meta: group.meta,
+            hard: group.hard.unwrap_or(writer.hard),
+            last: group.keep,
+            oldest,
+        };
         let first = (!group.entries.is_empty()).then_some(group);
         let (segment, offset) = self.begin_segment(writer, &head, first)?;
         if first.is_some() {
@@ -299,8 +306,10 @@ impl SegmentLog {
         let mut map = self.map();
         map.segments.push(segment);
         let needless = map.segments.partition_point(|segment| segment.sequence < oldest);
-        let needless: Vec<Name> = map.segments.drain(..needless).collect();
-        (map.positions, map.meta, map.last) = (positions, group.meta, group.terms.last());
+        let needless: Vec<ClosedSegment> = map.segments.drain(..needless).collect();
+        map.positions = positions;
+        map.meta = group.meta;
+        map.last = group.terms.last();
         drop(map);
         needless.iter().try_for_each(|segment| writer.spares.add(segment))
     }
@@ -310,9 +319,9 @@ impl SegmentLog {
     fn begin_segment(
         &self,
         writer: &mut Writer,
-        head: &Head,
-        first: Option<&Group<'_>>,
-    ) -> Result<(Name, u64), Error> {
+        head: &SegmentHead,
+        first: Option<&BatchGroup<'_>>,
+    ) -> Result<(ClosedSegment, u64), Error> {
         let (segment, written) =
             Segment::create(&self.dir, writer.spares.take(), writer.sequence, head, first)?;
         // Give back the space that was allocated in advance.
@@ -330,14 +339,14 @@ impl SegmentLog {
         last: Index,
         mut take: impl FnMut(Entry) -> Result<bool, Error>,
     ) -> Result<(), Error> {
-        let runs: Vec<(Run, Name)> = {
+        let ranges: Vec<(EntryRange, ClosedSegment)> = {
             let map = self.map();
-            let runs = map.positions.within(first, last.min(map.last)).into_iter();
-            runs.map(|run| (run, map.segment(run.position.segment))).collect()
+            let ranges = map.positions.within(first, last.min(map.last)).into_iter();
+            ranges.map(|run| (run, map.segment(run.position.segment))).collect()
         };
         let mut next = first;
         let mut held: Option<Segment> = None;
-        for (run, name) in runs {
+        for (run, name) in ranges {
             let segment = match held.take_if(|segment| segment.sequence() == name.sequence) {
                 Some(segment) => segment,
                 None => name.open().map_err(|error| self.if_removed(&name, next, error))?,
@@ -347,7 +356,9 @@ impl SegmentLog {
             while next <= run.last {
                 let damaged = || codec::corrupt(&self.dir, "log", &format!("entry {next} cannot be read"));
                 let body = frames.next()?.ok_or_else(damaged)?;
-                let Body::Group(group) = Body::decode(&self.dir, body)? else { return Err(damaged()) };
+                let FrameBody::Group(group) = FrameBody::decode(&self.dir, body)? else {
+                    return Err(damaged());
+                };
                 for (index, bytes) in group.entries(&self.dir) {
                     let bytes = bytes?;
                     if index < next || index > run.last {
@@ -365,9 +376,10 @@ impl SegmentLog {
 
     /// The newest entries from `first` to `last` that fit into `max_bytes`, and at least one if there is any.
     fn tail(&self, first: Index, last: Index, max_bytes: usize) -> Result<Vec<Entry>, Error> {
-        let runs = self.map().positions.within(first, last);
-        let (mut tail, mut bytes) = (Vec::new(), 0);
-        'runs: for run in runs.into_iter().rev() {
+        let ranges = self.map().positions.within(first, last);
+        let mut tail = Vec::new();
+        let mut bytes = 0;
+        'ranges: for run in ranges.into_iter().rev() {
             let mut entries = Vec::new();
             self.read(run.position.first.max(first), run.last, |entry| {
                 entries.push(entry);
@@ -376,7 +388,7 @@ impl SegmentLog {
             for entry in entries.into_iter().rev() {
                 bytes += entry.size_bytes();
                 if bytes > max_bytes && !tail.is_empty() {
-                    break 'runs;
+                    break 'ranges;
                 }
                 tail.push(entry);
             }
@@ -387,7 +399,7 @@ impl SegmentLog {
 
     /// The error for entry `index` when its segment cannot be opened: the segment may have been removed since
     /// its name was looked up.
-    fn if_removed(&self, name: &Name, index: Index, error: Error) -> Error {
+    fn if_removed(&self, name: &ClosedSegment, index: Index, error: Error) -> Error {
         match self.map().find(name.sequence) {
             Some(_) => error,
             None => Error::NotInLog { index },
@@ -398,17 +410,17 @@ impl SegmentLog {
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn map(&self) -> MutexGuard<'_, Map> {
+    fn map(&self) -> MutexGuard<'_, LogMap> {
         self.map.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Map {
-    fn segment(&self, sequence: u64) -> Name {
+impl LogMap {
+    fn segment(&self, sequence: u64) -> ClosedSegment {
         self.find(sequence).expect("a run lies in a segment").clone()
     }
 
-    fn find(&self, sequence: u64) -> Option<&Name> {
+    fn find(&self, sequence: u64) -> Option<&ClosedSegment> {
         let found = self.segments.binary_search_by_key(&sequence, |segment| segment.sequence);
         found.ok().map(|at| &self.segments[at])
     }
@@ -433,11 +445,11 @@ impl LogStore for SegmentLog {
 
     fn persist(&self, batches: &[Batch]) -> Result<(), Error> {
         let mut writer = self.writer();
-        let group = Group::of(batches, writer.meta, &writer.terms);
+        let group = BatchGroup::of(batches, writer.meta, &writer.terms);
         if group.changes_nothing(writer.meta, writer.terms.last()) {
-            return self.latch.check();
+            return self.poison.check();
         }
-        self.latch.run(|| self.write(&mut writer, group))
+        self.poison.run(|| self.write(&mut writer, group))
     }
 
     fn prepare(&self) -> Result<(), Error> {
@@ -445,7 +457,7 @@ impl LogStore for SegmentLog {
         if writer.small_frames < SMALL_FRAMES || writer.offset >= self.segment_bytes {
             return Ok(());
         }
-        self.latch.run(|| writer.segment.fill_ahead(writer.offset))
+        self.poison.run(|| writer.segment.fill_ahead(writer.offset))
     }
 
     fn entries(&self, first: Index, last: Index, max_bytes: usize) -> Result<Vec<Entry>, Error> {
@@ -468,14 +480,15 @@ impl LogStore for SegmentLog {
             }
             Ok(!full && entries.len() as u64 <= last - first)
         })?;
-        match full || entries.len() as u64 > last - first {
-            true => Ok(entries),
-            false => Err(Error::NotInLog { index: first + entries.len() as u64 }),
+        if full || entries.len() as u64 > last - first {
+            Ok(entries)
+        } else {
+            Err(Error::NotInLog { index: first + entries.len() as u64 })
         }
     }
 
     fn save_formation(&self, formation: &Formation) -> Result<(), Error> {
-        self.latch.run(|| durable::replace_file(&self.dir.join(FORMATION), &codec::seal(formation)))
+        self.poison.run(|| durable::replace_file(&self.dir.join(FORMATION), &codec::seal(formation)))
     }
 
     fn size_bytes(&self) -> u64 {
@@ -483,13 +496,13 @@ impl LogStore for SegmentLog {
     }
 
     fn check(&self) -> Result<(), Error> {
-        self.latch.check()
+        self.poison.check()
     }
 }
 
 /// What a start finds in the directory.
-struct Scan {
-    segments: Vec<Name>,
+struct StartupScan {
+    segments: Vec<ClosedSegment>,
     newest: Segment,
     positions: Positions,
     meta: LogMeta,
@@ -501,9 +514,9 @@ struct Scan {
     end: u64,
 }
 
-impl Scan {
+impl StartupScan {
     /// Reads all frames, drops a torn last one, and makes the others durable.
-    fn of(dir: &Path) -> Result<Scan, Error> {
+    fn of(dir: &Path) -> Result<StartupScan, Error> {
         let mut found = segment::list(dir)?;
         let damaged = |detail: &str| codec::corrupt(dir, "log", detail);
         let (newest, newest_path) = found.pop().ok_or_else(|| damaged("it has no segment"))?;
@@ -518,9 +531,9 @@ impl Scan {
         let needless: Vec<_> = found.drain(..needless).collect();
         let mut reader = ScanReader::starting(dir, oldest);
         for (sequence, path) in found {
-            reader.take_older(Segment::open(&path, sequence)?)?;
+            reader.read_older(Segment::open(&path, sequence)?)?;
         }
-        let scan = reader.take_newest(newest)?;
+        let scan = reader.read_newest(newest)?;
         // A segment's name is synced before anything more is written to it, but a killed process may not have
         // got that far.
         durable::sync_dir(dir)?;
@@ -532,7 +545,7 @@ impl Scan {
 /// The part of a log that has been read so far, from the oldest segment on.
 struct ScanReader<'a> {
     dir: &'a Path,
-    segments: Vec<Name>,
+    segments: Vec<ClosedSegment>,
     positions: Positions,
     meta: LogMeta,
     terms: Terms,
@@ -543,13 +556,14 @@ struct ScanReader<'a> {
 }
 
 /// A segment just opened, its head, and the position of the frame after the head.
-type OpenSegment = (Segment, Head, u64);
+type OpenSegment = (Segment, SegmentHead, u64);
 
 impl<'a> ScanReader<'a> {
     /// `oldest` is the sequence number that the first segment must have.
     fn starting(dir: &'a Path, oldest: u64) -> ScanReader<'a> {
-        let (meta, hard, terms) =
-            (LogMeta { generation: 0, mark: LogId::ZERO }, HardState::default(), Terms::new(LogId::ZERO, 0));
+        let meta = LogMeta { generation: 0, mark: LogId::ZERO };
+        let hard = HardState::default();
+        let terms = Terms::new(LogId::ZERO, 0);
         ScanReader {
             dir,
             segments: Vec::new(),
@@ -568,15 +582,15 @@ impl<'a> ScanReader<'a> {
 
     /// Reads an older segment up to the first unreadable frame. The sequence number of the next segment shows
     /// whether that was really its end.
-    fn take_older(&mut self, (segment, head, start): OpenSegment) -> Result<(), Error> {
-        self.take_head(&segment, &head)?;
-        self.take_frames(&segment, start)?;
+    fn read_older(&mut self, (segment, head, start): OpenSegment) -> Result<(), Error> {
+        self.apply_head(&segment, &head)?;
+        self.read_frames(&segment, start)?;
         self.keep(&segment)
     }
 
-    fn take_newest(mut self, (segment, head, start): OpenSegment) -> Result<Scan, Error> {
-        self.take_head(&segment, &head)?;
-        let end = self.take_frames(&segment, start)?;
+    fn read_newest(mut self, (segment, head, start): OpenSegment) -> Result<StartupScan, Error> {
+        self.apply_head(&segment, &head)?;
+        let end = self.read_frames(&segment, start)?;
         if segment.has_frame_after(end, self.sequence)? {
             return Err(self.damaged(&format!(
                 "{segment}: frame {} cannot be read, but a later one can",
@@ -589,7 +603,17 @@ impl<'a> ScanReader<'a> {
             return Err(self.damaged(&format!("the entries after its mark {} are missing", self.meta.mark)));
         }
         let ScanReader { segments, positions, meta, terms, memberships, hard, sequence, .. } = self;
-        Ok(Scan { segments, newest: segment, positions, meta, terms, memberships, hard, sequence, end })
+        Ok(StartupScan {
+            segments,
+            newest: segment,
+            positions,
+            meta,
+            terms,
+            memberships,
+            hard,
+            sequence,
+            end,
+        })
     }
 
     fn keep(&mut self, segment: &Segment) -> Result<(), Error> {
@@ -598,16 +622,18 @@ impl<'a> ScanReader<'a> {
         Ok(())
     }
 
-    fn take_head(&mut self, segment: &Segment, head: &Head) -> Result<(), Error> {
+    fn apply_head(&mut self, segment: &Segment, head: &SegmentHead) -> Result<(), Error> {
         if segment.sequence() != self.sequence {
             return Err(self.damaged(&format!("{segment} should begin with frame {}", self.sequence)));
         }
         if self.segments.is_empty() {
             // The log began in earlier segments that are no longer needed.
-            (self.meta, self.terms) = (head.meta, Terms::new(head.meta.mark, head.last));
+            self.meta = head.meta;
+            self.terms = Terms::new(head.meta.mark, head.last);
         }
         let last = self.terms.last();
-        let (before, after) = (self.meta, head.meta);
+        let before = self.meta;
+        let after = head.meta;
         // Without a cut or a snapshot, a segment begins where the previous one ended. With one, the log may
         // be shorter or start again at the mark.
         let is_sound = if before == after {
@@ -621,7 +647,8 @@ impl<'a> ScanReader<'a> {
             return Err(self.damaged(&format!("{segment} does not continue the segment before it")));
         }
         if head.last > last {
-            (self.positions, self.terms) = (Positions::default(), Terms::new(after.mark, head.last));
+            self.positions = Positions::default();
+            self.terms = Terms::new(after.mark, head.last);
         }
         if head.last < last {
             self.positions.truncate(head.last);
@@ -630,18 +657,20 @@ impl<'a> ScanReader<'a> {
         self.memberships.retain(|(id, _)| id.index <= head.last);
         self.positions.cut(after.mark.index, head.last);
         self.terms.move_mark(after.mark);
-        (self.meta, self.hard) = (after, head.hard);
+        self.meta = after;
+        self.hard = head.hard;
         self.sequence += 1;
         Ok(())
     }
 
     /// Reads the frames from `start` on. Returns the position of the first one that cannot be read.
-    fn take_frames(&mut self, segment: &Segment, start: u64) -> Result<u64, Error> {
+    fn read_frames(&mut self, segment: &Segment, start: u64) -> Result<u64, Error> {
         let mut frames = FrameReader::new(segment, start, self.sequence);
         loop {
-            let (offset, sequence) = (frames.offset(), self.sequence);
+            let offset = frames.offset();
+            let sequence = self.sequence;
             let Some(body) = frames.next()? else { return Ok(offset) };
-            let Body::Group(group) = Body::decode(self.dir, body)? else {
+            let FrameBody::Group(group) = FrameBody::decode(self.dir, body)? else {
                 return Err(self.damaged(&format!("{segment} has two heads")));
             };
             let last = self.terms.last();

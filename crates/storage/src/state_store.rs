@@ -19,8 +19,8 @@ pub trait StateStore: Send + Sync + 'static {
     /// The log position that would survive a power cut right now.
     fn applied_durable(&self) -> Result<LogId, Error>;
 
-    /// Passes the key's value, if there is one, to `look` without copying it.
-    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error>;
+    /// Passes the key's value, if there is one, to `visit` without copying it.
+    fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error>;
 
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let mut found = None;
@@ -68,7 +68,7 @@ pub trait StateStore: Send + Sync + 'static {
     }
 
     /// A frozen copy of this state, as [`StateHome::checkpoint`](crate::StateHome::checkpoint) makes it. Only a
-    /// state that a home has opened can be copied.
+    /// state that was opened as a generation can be copied.
     fn freeze(&self) -> Result<Arc<dyn StateStore>, Error> {
         panic!("a state without a home is copied");
     }
@@ -128,10 +128,11 @@ pub trait StateStore: Send + Sync + 'static {
 }
 
 impl dyn StateStore + '_ {
-    /// The result of `look` on the key's value, which is not copied. `None` if there is no such key.
-    pub fn peek<T>(&self, key: &[u8], look: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, Error> {
-        let (mut look, mut seen) = (Some(look), None);
-        self.with_value(key, &mut |value| seen = look.take().map(|look| look(value)))?;
+    /// The result of `visit` on the key's value, which is not copied. `None` if there is no such key.
+    pub fn peek<T>(&self, key: &[u8], visit: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, Error> {
+        let mut visit = Some(visit);
+        let mut seen = None;
+        self.with_value(key, &mut |value| seen = visit.take().map(|visit| visit(value)))?;
         Ok(seen)
     }
 }

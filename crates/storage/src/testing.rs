@@ -99,9 +99,9 @@ impl StateStore for Counted {
         self.state.applied_durable()
     }
 
-    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+    fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
         self.reads.fetch_add(1, Relaxed);
-        self.state.with_value(key, look)
+        self.state.with_value(key, visit)
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {

@@ -40,9 +40,9 @@ fn read_with(intact: &Path, name: &str, damage: impl Fn(&Path)) -> Result<usize,
         fs::copy(intact.join("state.1").join(&name), dir.join(&name)).unwrap();
     }
     damage(&dir.join(name));
-    let home = RocksHome::new(&scratch, tuning());
-    home.set_fallback(Arc::new(Peer));
-    let state = home.open(1)?;
+    let generations = RocksHome::new(&scratch, tuning());
+    generations.set_fallback(Arc::new(Peer));
+    let state = generations.open(1)?;
     // Damage at the end of the manifest looks like a crash before the flush, which the log makes up for.
     let count = if state.applied()?.index == 0 && name.starts_with("MANIFEST") { 0 } else { VALUES };
     let all = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };

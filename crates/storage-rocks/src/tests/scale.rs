@@ -7,7 +7,7 @@ use rocksdb::{BlockBasedOptions, DB, Options, PerfContext, PerfMetric, WriteBatc
 use storage::{Scan, StateStore, Write, testing::Scratch};
 
 use super::noise;
-use crate::{RocksState, RocksTuning, gaps::TOMBSTONES_MAX};
+use crate::{RocksState, RocksTuning, tombstone_ranges::TOMBSTONES_MAX};
 
 fn counted<T>(metric: PerfMetric, work: impl FnOnce() -> T) -> (T, u64) {
     let mut context = PerfContext::default();

@@ -14,7 +14,7 @@ use std::{
     sync::{Arc, MutexGuard, PoisonError},
 };
 
-use super::{BlobHash, Blobs, BlockChecksums, Store, remove};
+use super::{BlobDirectory, BlobHash, Blobs, BlockChecksums, remove};
 
 /// Blobs up to this size get no file, because they are quickly read in full. So the files add at most 0.1 %.
 pub const SMALL_BLOB_MAX_BYTES: u64 = 4 << 20;
@@ -31,16 +31,16 @@ impl Blobs {
     /// The blob's checksums, if they are cached and `blob_bytes` is its true length.
     pub fn checksums(&self, hash: &BlobHash, blob_bytes: u64) -> Option<Arc<BlockChecksums>> {
         let is_wanted = |known: &&Arc<BlockChecksums>| known.hash == *hash && known.blob_bytes == blob_bytes;
-        let remembered = self.0.remembered().iter().find(is_wanted).cloned();
-        remembered.or_else(|| self.0.load_checksums(hash, blob_bytes).map(Arc::new))
+        let cached = self.0.checksum_cache().iter().find(is_wanted).cloned();
+        cached.or_else(|| self.0.load_checksums(hash, blob_bytes).map(Arc::new))
     }
 
     /// Keeps checksums in memory, for small blobs and for full disks. The oldest make room.
     pub fn remember_checksums(&self, checksums: Arc<BlockChecksums>) {
-        let mut remembered = self.0.remembered();
-        remembered.retain(|known| known.hash != checksums.hash);
-        remembered.push_front(checksums);
-        remembered.truncate(REMEMBERED_MAX_BLOBS);
+        let mut checksum_cache = self.0.checksum_cache();
+        checksum_cache.retain(|known| known.hash != checksums.hash);
+        checksum_cache.push_front(checksums);
+        checksum_cache.truncate(REMEMBERED_MAX_BLOBS);
     }
 
     /// Writes the checksums of a large blob to the disk, unless they are there already.
@@ -60,7 +60,7 @@ impl Blobs {
     }
 }
 
-impl Store {
+impl BlobDirectory {
     pub(super) fn save_checksums(&self, checksums: &BlockChecksums) {
         let hash = &checksums.hash;
         if !checksums.is_worth_saving()
@@ -79,7 +79,7 @@ impl Store {
     }
 
     pub(super) fn forget_checksums(&self, hash: &BlobHash) {
-        self.remembered().retain(|known| known.hash != *hash);
+        self.checksum_cache().retain(|known| known.hash != *hash);
         // Most blobs have no file.
         let _ = remove(&self.checksums_path(hash));
     }
@@ -103,8 +103,8 @@ impl Store {
         self.dir.join(CHECKSUMS).join(hash.to_string())
     }
 
-    fn remembered(&self) -> MutexGuard<'_, VecDeque<Arc<BlockChecksums>>> {
-        self.remembered.lock().unwrap_or_else(PoisonError::into_inner)
+    fn checksum_cache(&self) -> MutexGuard<'_, VecDeque<Arc<BlockChecksums>>> {
+        self.checksum_cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

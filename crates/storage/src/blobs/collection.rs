@@ -11,12 +11,12 @@ use std::{
     sync::{Arc, MutexGuard, PoisonError},
 };
 
-use super::{BlobHash, Blobs, Store, remove};
+use super::{BlobDirectory, BlobHash, Blobs, remove};
 use crate::Error;
 
 /// Reasons to keep blobs that nothing refers to.
 #[derive(Debug, Default)]
-pub(super) struct Keeping {
+pub(super) struct RetainReasons {
     /// Blobs that this process promised, each with the index of the newest `collect` entry given to
     /// `promise`. Promises older than the newest collection no longer matter and are dropped, so their number
     /// is bounded by the uploads between two collections.
@@ -28,7 +28,7 @@ pub(super) struct Keeping {
 /// write that will refer to it has ended, and while it is read.
 #[derive(Debug)]
 pub struct Hold {
-    store: Arc<Store>,
+    store: Arc<BlobDirectory>,
     hash: BlobHash,
 }
 
@@ -37,10 +37,10 @@ impl Blobs {
     /// `collect` entry applied here; from now on only a newer one may remove the blob. Promises are not
     /// stored on the disk: after a restart the caller knows which entries are newer than any answer it gave.
     pub fn promise(&self, hash: &BlobHash, collect: u64) -> Result<Option<u64>, Error> {
-        let mut keeping = self.0.keeping();
+        let mut retain_reasons = self.0.retain_reasons();
         let found = self.has(hash)?;
-        if found.is_some() && collect >= keeping.newest_collection {
-            let promised = keeping.promises.entry(*hash).or_default();
+        if found.is_some() && collect >= retain_reasons.newest_collection {
+            let promised = retain_reasons.promises.entry(*hash).or_default();
             *promised = collect.max(*promised);
         }
         Ok(found)
@@ -54,7 +54,7 @@ impl Blobs {
     /// Returns when a removal that has begun has ended. So a blob that was referenced before this call, and is here
     /// after it, stays as long as it is referenced.
     pub fn wait_for_removal(&self) {
-        drop(self.0.keeping());
+        drop(self.0.retain_reasons());
     }
 
     /// Removes a blob as the `collect` entry at `upto` allows, unless the blob is referenced, or was promised
@@ -68,16 +68,17 @@ impl Blobs {
         upto: u64,
         is_referenced: impl FnOnce() -> Result<bool, Error>,
     ) -> Result<bool, Error> {
-        let mut keeping = self.0.keeping();
-        if upto < keeping.newest_collection {
+        let mut retain_reasons = self.0.retain_reasons();
+        if upto < retain_reasons.newest_collection {
             // Promises that protect blobs from this older collection may already have been dropped.
             return Ok(false);
         }
-        if upto > keeping.newest_collection {
-            keeping.newest_collection = upto;
-            keeping.promises.retain(|_, collect| *collect >= upto);
+        if upto > retain_reasons.newest_collection {
+            retain_reasons.newest_collection = upto;
+            retain_reasons.promises.retain(|_, collect| *collect >= upto);
         }
-        if keeping.promises.contains_key(hash) || self.0.held().contains_key(hash) || is_referenced()? {
+        if retain_reasons.promises.contains_key(hash) || self.0.held().contains_key(hash) || is_referenced()?
+        {
             return Ok(false);
         }
         let path = self.0.path_of(hash);
@@ -85,7 +86,7 @@ impl Blobs {
         self.0.forget_checksums(hash);
         match removed {
             Ok(()) => {
-                self.0.trust(hash);
+                self.0.clear_damage(hash);
                 Ok(true)
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
@@ -94,9 +95,9 @@ impl Blobs {
     }
 }
 
-impl Store {
-    pub(super) fn keeping(&self) -> MutexGuard<'_, Keeping> {
-        self.keeping.lock().unwrap_or_else(PoisonError::into_inner)
+impl BlobDirectory {
+    pub(super) fn retain_reasons(&self) -> MutexGuard<'_, RetainReasons> {
+        self.retain_reasons.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn held(&self) -> MutexGuard<'_, BTreeMap<BlobHash, u32>> {
@@ -105,7 +106,7 @@ impl Store {
 }
 
 impl Hold {
-    pub(super) fn new(store: &Arc<Store>, hash: BlobHash) -> Hold {
+    pub(super) fn new(store: &Arc<BlobDirectory>, hash: BlobHash) -> Hold {
         *store.held().entry(hash).or_default() += 1;
         Hold { store: store.clone(), hash }
     }
@@ -181,10 +182,10 @@ mod tests {
         blobs.promise(&old, 3).unwrap();
         blobs.promise(&new, 9).unwrap();
         assert!(!blobs.collect(&new, 5, unreferenced).unwrap());
-        assert_eq!(blobs.0.keeping().promises.keys().collect::<Vec<_>>(), [&new]);
+        assert_eq!(blobs.0.retain_reasons().promises.keys().collect::<Vec<_>>(), [&new]);
         assert!(!blobs.collect(&old, 3, unreferenced).unwrap(), "its promise was good for this one");
         blobs.promise(&old, 4).unwrap();
-        assert_eq!(blobs.0.keeping().promises.len(), 1, "and no longer for the newest");
+        assert_eq!(blobs.0.retain_reasons().promises.len(), 1, "and no longer for the newest");
         assert!(blobs.collect(&old, 5, unreferenced).unwrap());
     }
 

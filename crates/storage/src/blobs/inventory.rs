@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::Blobs;
 use crate::{
     Error,
-    codec::{self, Sealed},
+    codec::{self, SealedRecord},
     durable,
 };
 
@@ -32,15 +32,15 @@ pub struct Released {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Complete {
+struct CompleteFolders {
     state_hash: [u8; 32],
     /// A folder that does not exist has no stamp.
-    folders: Vec<(u8, Option<Stamp>)>,
+    folders: Vec<(u8, Option<FolderStamp>)>,
 }
 
 /// Changes whenever a file is added to a folder or removed from it. It is only compared, so the clock may be wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-struct Stamp {
+struct FolderStamp {
     inode: u64,
     changed_s: i64,
     changed_ns: i64,
@@ -49,9 +49,10 @@ struct Stamp {
 impl Blobs {
     pub fn save_released(&self, released: &Released) -> Result<(), Error> {
         let path = self.0.dir.join(RELEASED);
-        match released.blobs.is_empty() && released.folders.is_empty() {
-            true => durable::unlink(&path),
-            false => durable::replace_file(&path, &codec::seal(released)),
+        if released.blobs.is_empty() && released.folders.is_empty() {
+            durable::unlink(&path)
+        } else {
+            durable::replace_file(&path, &codec::seal(released))
         }
     }
 
@@ -77,17 +78,17 @@ impl Blobs {
     /// Records that these folders hold every blob that the state with this hash refers to.
     pub fn save_complete(&self, state_hash: [u8; 32], folders: &BTreeSet<u8>) -> Result<(), Error> {
         let stamped = folders.iter().filter_map(|folder| Some((*folder, self.stamp(*folder).ok()?)));
-        let complete = Complete { state_hash, folders: stamped.collect() };
+        let complete = CompleteFolders { state_hash, folders: stamped.collect() };
         durable::replace_file(&self.0.dir.join(COMPLETE), &codec::seal(&complete))
     }
 
     /// The folders for which that still holds. The record is removed, so that a power cut leaves none.
     pub fn take_complete(&self, state_hash: [u8; 32]) -> Result<BTreeSet<u8>, Error> {
         let path = self.0.dir.join(COMPLETE);
-        let complete = read::<Complete>(&path).filter(|complete| complete.state_hash == state_hash);
+        let complete = read::<CompleteFolders>(&path).filter(|complete| complete.state_hash == state_hash);
         durable::unlink(&path)?;
-        let damaged: BTreeSet<u8> = self.0.doubted().iter().map(|hash| hash.0[0]).collect();
-        let holds = |(folder, stamp): &(u8, Option<Stamp>)| {
+        let damaged: BTreeSet<u8> = self.0.damaged_blobs().iter().map(|hash| hash.0[0]).collect();
+        let holds = |(folder, stamp): &(u8, Option<FolderStamp>)| {
             !damaged.contains(folder) && self.stamp(*folder).is_ok_and(|now| now == *stamp)
         };
         Ok(complete
@@ -98,25 +99,27 @@ impl Blobs {
             .collect())
     }
 
-    fn stamp(&self, folder: u8) -> io::Result<Option<Stamp>> {
+    fn stamp(&self, folder: u8) -> io::Result<Option<FolderStamp>> {
         match fs::metadata(self.0.folder_path(folder)) {
-            Ok(meta) => {
-                Ok(Some(Stamp { inode: meta.ino(), changed_s: meta.ctime(), changed_ns: meta.ctime_nsec() }))
-            }
+            Ok(meta) => Ok(Some(FolderStamp {
+                inode: meta.ino(),
+                changed_s: meta.ctime(),
+                changed_ns: meta.ctime_nsec(),
+            })),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }
 }
 
-fn read<R: Sealed>(path: &Path) -> Option<R> {
+fn read<R: SealedRecord>(path: &Path) -> Option<R> {
     let bytes = fs::read(path).ok()?;
     let warn =
         |error: &Error| log::warn!(error:%; "ignoring a damaged file; the blobs will be listed instead");
     codec::unseal(path, &bytes).inspect_err(warn).ok()
 }
 
-impl Sealed for Released {
+impl SealedRecord for Released {
     const NAME: &'static str = "list of released blobs";
     type Mirror = Released;
 
@@ -129,15 +132,15 @@ impl Sealed for Released {
     }
 }
 
-impl Sealed for Complete {
+impl SealedRecord for CompleteFolders {
     const NAME: &'static str = "list of complete folders";
-    type Mirror = Complete;
+    type Mirror = CompleteFolders;
 
-    fn to_mirror(&self) -> Complete {
+    fn to_mirror(&self) -> CompleteFolders {
         self.clone()
     }
 
-    fn from_mirror(mirror: Complete) -> Complete {
+    fn from_mirror(mirror: CompleteFolders) -> CompleteFolders {
         mirror
     }
 }

@@ -233,7 +233,7 @@ fn a_name_not_yet_durable_is_not_admitted_to() {
     let scratch = Scratch::create();
     let blobs = Blobs::open(&scratch).unwrap();
     let hash = put(&blobs, b"x");
-    blobs.0.doubted().insert(hash);
+    blobs.0.damaged_blobs().insert(hash);
     assert_eq!(blobs.has(&hash).unwrap(), None);
     assert_eq!(blobs.list().unwrap(), []);
 }

@@ -12,7 +12,8 @@ use std::{
 };
 
 use super::{
-    BlobHash, BlobHasher, Blobs, Hold, PULL_PREFIX, READ_BUFFER_BYTES, Store, TEMP, len_of, names_in, remove,
+    BlobDirectory, BlobHash, BlobHasher, Blobs, Hold, PULL_PREFIX, READ_BUFFER_BYTES, TEMP, len_of, names_in,
+    remove,
 };
 use crate::{Error, durable};
 
@@ -23,7 +24,7 @@ pub const SYNC_STEP_BYTES: u64 = 4 << 20;
 /// kept and can be resumed.
 #[derive(Debug)]
 pub struct BlobWriter {
-    store: Arc<Store>,
+    store: Arc<BlobDirectory>,
     pub(super) file: File,
     temp: PathBuf,
     /// Only for a pull: the claim on the hash that the content must have.
@@ -44,7 +45,7 @@ pub struct StagedBlob {
 /// The exclusive right to write the partial file of one hash.
 #[derive(Debug)]
 struct PullClaim {
-    store: Arc<Store>,
+    store: Arc<BlobDirectory>,
     hash: BlobHash,
 }
 
@@ -79,7 +80,7 @@ impl Blobs {
             .map_err(Error::io("cannot open", &temp))?;
         let mut writer = BlobWriter::new(self.0.clone(), file, temp, Some(claim));
         if len_of(&writer.temp)? != Some(0) {
-            writer.take_up()?;
+            writer.hash_existing_bytes()?;
         }
         Ok(Some(writer))
     }
@@ -114,7 +115,7 @@ impl Blobs {
 }
 
 impl BlobWriter {
-    fn new(store: Arc<Store>, file: File, temp: PathBuf, claim: Option<PullClaim>) -> BlobWriter {
+    fn new(store: Arc<BlobDirectory>, file: File, temp: PathBuf, claim: Option<PullClaim>) -> BlobWriter {
         BlobWriter {
             store,
             file,
@@ -213,7 +214,7 @@ impl BlobWriter {
     }
 
     /// Hashes what an earlier attempt left in the file.
-    fn take_up(&mut self) -> Result<(), Error> {
+    fn hash_existing_bytes(&mut self) -> Result<(), Error> {
         // If the file cannot be read, dropping the writer removes it. Otherwise every later attempt would
         // fail at the same point.
         self.state = WriterState::Failed;
@@ -241,8 +242,8 @@ impl Drop for BlobWriter {
     }
 }
 
-impl Store {
-    fn commit(self: &Arc<Store>, batch: &mut [StagedBlob]) -> Result<(), Error> {
+impl BlobDirectory {
+    fn commit(self: &Arc<BlobDirectory>, batch: &mut [StagedBlob]) -> Result<(), Error> {
         // The last file reaches the disk last, so its sync leaves the others nothing to write.
         for StagedBlob { writer, .. } in batch.iter_mut().rev() {
             assert_eq!(writer.state, WriterState::Open, "a blob finished after it failed");
@@ -250,7 +251,7 @@ impl Store {
         }
         let _holds: Vec<Hold> = batch.iter().map(|blob| Hold::new(self, blob.hash)).collect();
         // A removal that began before has ended then.
-        drop(self.keeping());
+        drop(self.retain_reasons());
         for StagedBlob { writer, hash } in batch.iter_mut() {
             self.rename(&writer.temp, *hash, writer.len)?;
             writer.state = WriterState::Finished;
@@ -258,7 +259,7 @@ impl Store {
         // If this fails, `has` does not report the blobs until a start has synced their names.
         self.sync_names(&batch.iter().map(|blob| blob.hash.0[0]).collect())?;
         for StagedBlob { writer, hash } in batch {
-            self.trust(hash);
+            self.clear_damage(hash);
             // This comes last, so that none of the syncs waits for it.
             self.save_checksums(&writer.hasher.checksums());
         }
@@ -280,7 +281,7 @@ impl Store {
         if self.size_of(&hash)? == Some(len) {
             self.duplicate_bytes.fetch_add(len, Ordering::Relaxed);
         } else {
-            self.doubted().insert(hash);
+            self.damaged_blobs().insert(hash);
         }
         if path.is_dir() {
             // A file cannot replace a directory.
@@ -320,7 +321,7 @@ impl Store {
 }
 
 impl PullClaim {
-    fn new(store: &Arc<Store>, hash: BlobHash) -> Option<PullClaim> {
+    fn new(store: &Arc<BlobDirectory>, hash: BlobHash) -> Option<PullClaim> {
         store.pulls().insert(hash).then(|| PullClaim { store: store.clone(), hash })
     }
 }

@@ -3,13 +3,13 @@
 use raft::Index;
 
 use super::{
-    HomeDisk, StateDisk,
+    GenerationsDisk, StateDisk,
     log::{LogDisk, formation},
 };
 use crate::{MemHome, MemLog, MemState};
 
-mod home {
-    crate::home_contract!(super::MemHomeDisk);
+mod generations {
+    crate::generations_contract!(super::MemGenerationsDisk);
 }
 
 mod log {
@@ -24,16 +24,16 @@ struct MemLogDisk(MemLog);
 
 struct MemStateDisk(MemState);
 
-struct MemHomeDisk(MemHome);
+struct MemGenerationsDisk(MemHome);
 
-impl HomeDisk for MemHomeDisk {
-    type Home = MemHome;
+impl GenerationsDisk for MemGenerationsDisk {
+    type Generations = MemHome;
 
     fn create() -> Self {
-        MemHomeDisk(MemHome::new())
+        MemGenerationsDisk(MemHome::new())
     }
 
-    fn home(&self) -> &MemHome {
+    fn generations(&self) -> &MemHome {
         &self.0
     }
 

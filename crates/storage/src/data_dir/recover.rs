@@ -24,12 +24,12 @@ use super::{
 };
 use crate::{
     Anchor, AnchorRecord, Error, LogStore as _, SegmentLog, Started, StateHome, durable,
-    state_home::state_path,
+    generations::state_path,
 };
 
 impl DataDir {
     /// Makes this member the only voter of a new cluster that keeps everything in its log, committed or not.
-    /// `cluster_name` must be the name of the old cluster, and `home` holds the states in `path`. Returns the last
+    /// `cluster_name` must be the name of the old cluster, and `generations` holds the states in `path`. Returns the last
     /// entry kept.
     ///
     /// Any later entries that only the lost majority had are lost, so a person must decide this.
@@ -37,7 +37,7 @@ impl DataDir {
         path: &Path,
         cluster_name: &str,
         new_cluster_id: [u8; 16],
-        home: &dyn StateHome,
+        generations: &dyn StateHome,
     ) -> Result<LogId, Error> {
         if !path.exists() {
             return Err(Error::Uninhabited { path: path.into() });
@@ -77,14 +77,14 @@ impl DataDir {
             started.cluster_id
         };
         let image = log.load(0)?;
-        let (generation, applied) = state_left(path, log.generation(), home)?;
+        let (generation, applied) = state_left(path, log.generation(), generations)?;
         let membership = Membership::of_voters([formation.node]);
         formation.started = Some(Started { cluster_id, membership: membership.clone() });
         log.save_formation(&formation)?;
         if applied.index < image.mark.index {
             log::warn!(after:% = applied, through:% = image.mark; "the disk has lost the entries between; \
                                                                    the new cluster goes on without them");
-            let state = home.open(generation)?;
+            let state = generations.open(generation)?;
             state.write(&[], image.mark)?;
             state.flush()?;
         }
@@ -111,16 +111,17 @@ impl DataDir {
 
 /// The state's generation and applied position. The generation is the active one, or the next one if an
 /// earlier call has already moved the state there.
-fn state_left(path: &Path, active: u64, home: &dyn StateHome) -> Result<(u64, LogId), Error> {
+fn state_left(path: &Path, active: u64, generations: &dyn StateHome) -> Result<(u64, LogId), Error> {
     let moved = !state_path(path, active).exists() && state_path(path, active + 1).exists();
     let generation = if moved { active + 1 } else { active };
-    Ok((generation, home.open(generation)?.applied()?))
+    Ok((generation, generations.open(generation)?.applied()?))
 }
 
 /// Renames the state to the next generation, because a log accepts a snapshot only under a new generation.
 /// The state must not be open.
 fn make_next(path: &Path, generation: u64) -> Result<(), Error> {
-    let (from, to) = (state_path(path, generation), state_path(path, generation + 1));
+    let from = state_path(path, generation);
+    let to = state_path(path, generation + 1);
     if to.exists() {
         // Left over from a snapshot that was never activated.
         fs::remove_dir_all(&to).map_err(Error::io("cannot remove", &to))?;

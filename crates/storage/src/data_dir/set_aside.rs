@@ -20,7 +20,7 @@ use std::{
 use raft::NodeId;
 
 use super::{ANCHOR, DataDir, RAFT, SUSPECT, UNVERIFIED, create_log, is_blank, lock, names_in};
-use crate::{Anchor, AnchorRecord, Error, Formation, SegmentLog, codec, durable, state_home::is_state};
+use crate::{Anchor, AnchorRecord, Error, Formation, SegmentLog, codec, durable, generations::is_state};
 
 const PEERS: &str = "peers.toml";
 const ASIDE_PREFIX: &str = "aside.";

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Error,
-    codec::{self, FORMAT, HardStateRecord, LogMeta, Sealed as _},
+    codec::{self, FORMAT, HardStateRecord, LogMeta, SealedRecord as _},
 };
 
 pub(super) const HEADER_BYTES: usize = 24;
@@ -26,7 +26,7 @@ const GROUP: u8 = 2;
 
 /// The first frame of a segment: the state of the log at that point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct SegmentHead {
     pub meta: LogMeta,
     pub hard: HardState,
     /// The last entry of the log. Later entries in older segments are no longer part of it.
@@ -36,7 +36,7 @@ pub(super) struct Head {
 }
 
 /// The net effect of batches that are persisted together.
-pub(super) struct Group<'a> {
+pub(super) struct BatchGroup<'a> {
     pub hard: Option<HardState>,
     /// The entries after this index are replaced by `entries`.
     pub keep: Index,
@@ -54,8 +54,8 @@ pub(super) struct StoredGroup<'a> {
     entries: &'a [u8],
 }
 
-pub(super) enum Body<'a> {
-    Head { salt: u64, head: Head },
+pub(super) enum FrameBody<'a> {
+    Head { salt: u64, head: SegmentHead },
     Group(StoredGroup<'a>),
 }
 
@@ -77,15 +77,15 @@ struct GroupRecord {
 
 /// A frame's first bytes.
 #[derive(Clone, Copy)]
-pub(super) struct Header {
+pub(super) struct FrameHeader {
     pub length: usize,
     crc: u32,
     pub sequence: u64,
 }
 
-impl Header {
+impl FrameHeader {
     /// The header at the start of `bytes`, if there is one.
-    pub fn decode(salt: u64, bytes: &[u8]) -> Option<Header> {
+    pub fn decode(salt: u64, bytes: &[u8]) -> Option<FrameHeader> {
         let (fields, rest) = bytes.split_first_chunk::<16>()?;
         let own_crc = rest.first_chunk::<8>()?;
         if *own_crc != header_checksum(salt, fields) {
@@ -95,7 +95,7 @@ impl Header {
             u32::from_le_bytes([fields[from], fields[from + 1], fields[from + 2], fields[from + 3]])
         };
         let sequence = u64::from(number(8)) | u64::from(number(12)) << 32;
-        Some(Header { length: number(0) as usize, crc: number(4), sequence })
+        Some(FrameHeader { length: number(0) as usize, crc: number(4), sequence })
     }
 
     /// The size of the whole frame, with header and padding.
@@ -136,7 +136,7 @@ fn header_checksum(salt: u64, fields: &[u8]) -> [u8; 8] {
     u64::from(checksum(salt, fields)).to_le_bytes()
 }
 
-impl Head {
+impl SegmentHead {
     pub fn encode(&self, salt: u64, buffer: &mut Vec<u8>) {
         let record = HeadRecord {
             salt,
@@ -150,11 +150,11 @@ impl Head {
     }
 }
 
-impl<'a> Group<'a> {
+impl<'a> BatchGroup<'a> {
     /// The net effect of `batches`, in order, on the log that `meta` and `terms` describe.
-    pub fn of(batches: &'a [Batch], meta: LogMeta, terms: &Terms) -> Group<'a> {
+    pub fn of(batches: &'a [Batch], meta: LogMeta, terms: &Terms) -> BatchGroup<'a> {
         let mut group =
-            Group { hard: None, keep: terms.last(), entries: Vec::new(), meta, terms: terms.clone() };
+            BatchGroup { hard: None, keep: terms.last(), entries: Vec::new(), meta, terms: terms.clone() };
         for batch in batches {
             group.hard = batch.hard.or(group.hard);
             if let Some(install) = batch.install {
@@ -232,9 +232,9 @@ impl<'a> Group<'a> {
     }
 }
 
-impl<'a> Body<'a> {
+impl<'a> FrameBody<'a> {
     /// Decodes a body whose checksum has been verified. `path` names the log in errors.
-    pub fn decode(path: &Path, bytes: &'a [u8]) -> Result<Body<'a>, Error> {
+    pub fn decode(path: &Path, bytes: &'a [u8]) -> Result<FrameBody<'a>, Error> {
         let damaged = || codec::corrupt(path, "log", "a frame cannot be decoded");
         let (format, rest) = bytes.split_first().ok_or_else(damaged)?;
         codec::check_version(path, *format)?;
@@ -242,14 +242,14 @@ impl<'a> Body<'a> {
             Some((&HEAD, body)) => {
                 let record: HeadRecord = postcard::from_bytes(body).map_err(|_| damaged())?;
                 let hard = HardState::from_mirror(record.hard);
-                let head = Head { meta: record.meta, hard, last: record.last, oldest: record.oldest };
-                Ok(Body::Head { salt: record.salt, head })
+                let head = SegmentHead { meta: record.meta, hard, last: record.last, oldest: record.oldest };
+                Ok(FrameBody::Head { salt: record.salt, head })
             }
             Some((&GROUP, body)) => {
                 let (record, entries) =
                     postcard::take_from_bytes::<GroupRecord>(body).map_err(|_| damaged())?;
                 let count = usize::try_from(record.count).map_err(|_| damaged())?;
-                Ok(Body::Group(StoredGroup {
+                Ok(FrameBody::Group(StoredGroup {
                     hard: record.hard.map(HardState::from_mirror),
                     keep: record.keep,
                     count,

@@ -3,12 +3,12 @@
 //! Invariants:
 //! - positions are sorted by their first index. Between one position and the next, both the frames in the segment
 //!   and the entries in the log are consecutive, with no truncation in between;
-//! - their number is bounded by the size of the log, not by the number of its entries, because a run covers
+//! - their number is bounded by the size of the log, not by the number of its entries, because a range covers
 //!   up to 64 KiB.
 
 use raft::Index;
 
-const RUN_BYTES: u64 = 64 << 10;
+const RANGE_BYTES: u64 = 64 << 10;
 
 /// The position of a frame whose first entry is `first`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) struct Position {
 
 /// The entries up to `last` that are found by reading on from `position`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Run {
+pub(super) struct EntryRange {
     pub position: Position,
     pub last: Index,
 }
@@ -31,9 +31,9 @@ pub(super) struct Run {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Positions {
     positions: Vec<Position>,
-    /// Whether the next entries must start a new run, because they do not follow the last one's entries in
+    /// Whether the next entries must start a new range, because they do not follow the last one's entries in
     /// the file.
-    broken: bool,
+    needs_new_range: bool,
 }
 
 impl Positions {
@@ -46,11 +46,12 @@ impl Positions {
         if count == 0 {
             return;
         }
-        let goes_on =
-            |run: &Position| run.segment == position.segment && position.offset - run.offset < RUN_BYTES;
-        if self.broken || !self.positions.last().is_some_and(goes_on) {
+        let goes_on = |range: &Position| {
+            range.segment == position.segment && position.offset - range.offset < RANGE_BYTES
+        };
+        if self.needs_new_range || !self.positions.last().is_some_and(goes_on) {
             self.positions.push(position);
-            self.broken = false;
+            self.needs_new_range = false;
         }
     }
 
@@ -59,7 +60,7 @@ impl Positions {
         while self.positions.last().is_some_and(|position| position.first > keep) {
             self.positions.pop();
         }
-        self.broken = true;
+        self.needs_new_range = true;
     }
 
     /// Removes the entries up to `mark` from a log that ends at `last`.
@@ -77,15 +78,15 @@ impl Positions {
         self.positions.first().map(|position| position.segment)
     }
 
-    /// The runs that hold the entries from `first` to `last`, which must not be after the end of the log.
-    pub fn within(&self, first: Index, last: Index) -> Vec<Run> {
+    /// The ranges that hold the entries from `first` to `last`, which must not be after the end of the log.
+    pub fn within(&self, first: Index, last: Index) -> Vec<EntryRange> {
         let begin = self.positions.partition_point(|position| position.first <= first).saturating_sub(1);
         let end = self.positions.partition_point(|position| position.first <= last).max(begin);
         let ends = self.positions.iter().skip(begin + 1).map(|next| (next.first - 1).min(last)).chain([last]);
         self.positions[begin..end]
             .iter()
             .zip(ends)
-            .map(|(position, last)| Run { position: *position, last })
+            .map(|(position, last)| EntryRange { position: *position, last })
             .collect()
     }
 }
@@ -98,8 +99,8 @@ mod tests {
         Position { first, segment, offset, sequence: segment + offset }
     }
 
-    fn runs(positions: &Positions, first: Index, last: Index) -> Vec<(Index, Index)> {
-        positions.within(first, last).iter().map(|run| (run.position.first, run.last)).collect()
+    fn ranges(positions: &Positions, first: Index, last: Index) -> Vec<(Index, Index)> {
+        positions.within(first, last).iter().map(|range| (range.position.first, range.last)).collect()
     }
 
     #[test]
@@ -108,9 +109,9 @@ mod tests {
         for number in 0..100 {
             positions.put(at(number * 10 + 1, 0, number * 4_096), 10, number * 10);
         }
-        assert_eq!(runs(&positions, 1, 1_000).len(), (100 * 4_096u64).div_ceil(RUN_BYTES) as usize);
-        assert_eq!(runs(&positions, 165, 200), [(161, 200)]);
-        assert_eq!(runs(&positions, 320, 321), [(161, 320), (321, 321)]);
+        assert_eq!(ranges(&positions, 1, 1_000).len(), (100 * 4_096u64).div_ceil(RANGE_BYTES) as usize);
+        assert_eq!(ranges(&positions, 165, 200), [(161, 200)]);
+        assert_eq!(ranges(&positions, 320, 321), [(161, 320), (321, 321)]);
     }
 
     #[test]
@@ -120,10 +121,10 @@ mod tests {
         positions.put(at(6, 0, 100), 5, 5);
         positions.put(at(8, 0, 200), 1, 10);
         positions.put(at(9, 9, 0), 1, 8);
-        assert_eq!(runs(&positions, 1, 9), [(1, 7), (8, 8), (9, 9)]);
-        assert_eq!(runs(&positions, 8, 9), [(8, 8), (9, 9)]);
+        assert_eq!(ranges(&positions, 1, 9), [(1, 7), (8, 8), (9, 9)]);
+        assert_eq!(ranges(&positions, 8, 9), [(8, 8), (9, 9)]);
         positions.put(at(1, 9, 100), 0, 9);
-        assert_eq!(runs(&positions, 1, 0), []);
+        assert_eq!(ranges(&positions, 1, 0), []);
     }
 
     #[test]
@@ -134,11 +135,14 @@ mod tests {
         }
         positions.cut(4, 15);
         assert_eq!(
-            (runs(&positions, 5, 15), positions.oldest_segment()),
+            (ranges(&positions, 5, 15), positions.oldest_segment()),
             (vec![(1, 5), (6, 10), (11, 15)], Some(0))
         );
         positions.cut(5, 15);
-        assert_eq!((runs(&positions, 6, 15), positions.oldest_segment()), (vec![(6, 10), (11, 15)], Some(1)));
+        assert_eq!(
+            (ranges(&positions, 6, 15), positions.oldest_segment()),
+            (vec![(6, 10), (11, 15)], Some(1))
+        );
         positions.cut(15, 15);
         assert_eq!(positions.oldest_segment(), None);
     }

@@ -15,7 +15,7 @@ use std::{
 
 use rustix::fs::{FallocateFlags, fallocate};
 
-use super::frame::{self, ALIGNMENT_BYTES, Body, Group, HEADER_BYTES, Head, Header};
+use super::frame::{self, ALIGNMENT_BYTES, BatchGroup, FrameBody, FrameHeader, HEADER_BYTES, SegmentHead};
 use crate::{Error, codec, durable};
 
 const PREFIX: &str = "log.";
@@ -47,14 +47,14 @@ pub(super) struct Segment {
 }
 
 /// How far a new segment was written.
-pub(super) struct Written {
+pub(super) struct WriteProgress {
     pub head_end: u64,
     pub end: u64,
 }
 
 /// A segment that is not open. A log has many segments, but a process may have only few files open.
 #[derive(Clone)]
-pub(super) struct Name {
+pub(super) struct ClosedSegment {
     path: PathBuf,
     /// The sequence number of its first frame.
     pub sequence: u64,
@@ -65,9 +65,9 @@ pub(super) struct Name {
     readers: Arc<()>,
 }
 
-impl Name {
+impl ClosedSegment {
     pub fn open(&self) -> Result<Segment, Error> {
-        let Name { path, sequence, salt, .. } = self.clone();
+        let ClosedSegment { path, sequence, salt, .. } = self.clone();
         let file = File::open(&path).map_err(Error::io("cannot open", &path))?;
         Ok(Segment::new(path, file, sequence, salt))
     }
@@ -132,9 +132,9 @@ impl Segment {
         dir: &Path,
         spare: Option<PathBuf>,
         sequence: u64,
-        head: &Head,
-        first: Option<&Group<'_>>,
-    ) -> Result<(Segment, Written), Error> {
+        head: &SegmentHead,
+        first: Option<&BatchGroup<'_>>,
+    ) -> Result<(Segment, WriteProgress), Error> {
         let salt = RandomState::new().hash_one(sequence);
         let mut bytes = Vec::new();
         frame::encode(&mut bytes, NO_SALT, sequence, |body| head.encode(salt, body));
@@ -156,27 +156,27 @@ impl Segment {
         segment.has_until(length);
         segment.append(0, &mut bytes)?;
         durable::rename(&temp, &path)?;
-        Ok((Segment { path, ..segment }, Written { head_end, end: bytes.len() as u64 }))
+        Ok((Segment { path, ..segment }, WriteProgress { head_end, end: bytes.len() as u64 }))
     }
 
     /// Opens the segment at `path`. Returns it with its head and the position of its next frame.
-    pub fn open(path: &Path, sequence: u64) -> Result<(Segment, Head, u64), Error> {
+    pub fn open(path: &Path, sequence: u64) -> Result<(Segment, SegmentHead, u64), Error> {
         let file =
             File::options().read(true).write(true).open(path).map_err(Error::io("cannot open", path))?;
         let mut segment = Segment::new(path.into(), file, sequence, NO_SALT);
         let damaged = || codec::corrupt(path, "log segment", "its head cannot be read");
         let mut frames = FrameReader::new(&segment, 0, sequence);
         let body = frames.next()?.ok_or_else(damaged)?;
-        let Body::Head { salt, head } = Body::decode(path, body)? else { return Err(damaged()) };
+        let FrameBody::Head { salt, head } = FrameBody::decode(path, body)? else { return Err(damaged()) };
         let start = frames.offset();
         segment.salt = salt;
         Ok((segment, head, start))
     }
 
     /// The data needed to open the segment again later.
-    pub fn name(&self) -> Name {
+    pub fn name(&self) -> ClosedSegment {
         let length = self.file.metadata().map_or(0, |meta| meta.len());
-        Name {
+        ClosedSegment {
             path: self.path.clone(),
             sequence: self.sequence,
             salt: self.salt,
@@ -283,7 +283,7 @@ impl Segment {
             bytes.resize(READ_STEP_BYTES + HEADER_BYTES, 0);
             let read = read_at(&self.file, &mut bytes, at).map_err(Error::io("cannot read", &self.path))?;
             let begins = |start: usize| {
-                Header::decode(self.salt, &bytes[start..read])
+                FrameHeader::decode(self.salt, &bytes[start..read])
                     .is_some_and(|header| header.sequence > sequence)
             };
             if (0..read.min(READ_STEP_BYTES)).step_by(ALIGNMENT_BYTES).any(begins) {
@@ -329,7 +329,7 @@ impl<'a> FrameReader<'a> {
     /// The next frame's body; `None` if there is no complete frame with the next sequence number.
     pub fn next(&mut self) -> Result<Option<&[u8]>, Error> {
         let salt = self.segment.salt;
-        let Some(header) = Header::decode(salt, self.bytes(HEADER_BYTES)?) else { return Ok(None) };
+        let Some(header) = FrameHeader::decode(salt, self.bytes(HEADER_BYTES)?) else { return Ok(None) };
         let too_long = header.length as u64 > self.file_len()?;
         if header.sequence != self.sequence || header.length == 0 || too_long {
             return Ok(None);

@@ -12,22 +12,22 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::segment::{Name, remove};
+use super::segment::{ClosedSegment, remove};
 use crate::Error;
 
 const PREFIX: &str = "spare.";
 /// About as many segments as the log fills from one cut to the next.
 const SPARES_MAX: usize = 3;
 
-pub(super) struct Spares {
+pub(super) struct SpareSegments {
     paths: Vec<PathBuf>,
     /// Shorter files are not kept, because they would soon need new blocks.
     length_min: u64,
 }
 
-impl Spares {
+impl SpareSegments {
     /// Takes over the spares that an earlier process left in `dir`.
-    pub fn open(dir: &Path, length_min: u64) -> Result<Spares, Error> {
+    pub fn open(dir: &Path, length_min: u64) -> Result<SpareSegments, Error> {
         let mut paths = Vec::new();
         for item in fs::read_dir(dir).map_err(Error::io("cannot read", dir))? {
             let path = item.map_err(Error::io("cannot read", dir))?.path();
@@ -37,12 +37,12 @@ impl Spares {
         }
         paths.sort_unstable();
         paths.drain(SPARES_MAX.min(paths.len())..).try_for_each(|path| remove(&path))?;
-        Ok(Spares { paths, length_min })
+        Ok(SpareSegments { paths, length_min })
     }
 
     /// Takes over the file of a segment that the log no longer needs. After a power cut the file may have its
     /// old name again, with newer contents. That does no harm, because the log never reads segments that old.
-    pub fn add(&mut self, segment: &Name) -> Result<(), Error> {
+    pub fn add(&mut self, segment: &ClosedSegment) -> Result<(), Error> {
         if self.paths.len() == SPARES_MAX || segment.length < self.length_min || segment.may_have_readers() {
             return segment.remove();
         }

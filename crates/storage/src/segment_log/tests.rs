@@ -12,7 +12,7 @@ use raft::{Batch, Entry, HardState, Index, Install, LogId, NodeId, Payload, Term
 
 use super::{
     SMALL_FRAMES, SegmentLog,
-    frame::{self, Body, Group},
+    frame::{self, BatchGroup, FrameBody},
     segment::{self, BLOCK_BYTES, FrameReader, Segment},
 };
 use crate::{
@@ -84,7 +84,9 @@ impl SegmentLogDisk {
         for sequence in run.position.sequence.. {
             let offset = frames.offset();
             let body = frames.next().unwrap().unwrap().to_vec();
-            let Body::Group(group) = Body::decode(Path::new(""), &body).unwrap() else { panic!("a head") };
+            let FrameBody::Group(group) = FrameBody::decode(Path::new(""), &body).unwrap() else {
+                panic!("a head")
+            };
             let mut entries: Vec<Vec<u8>> =
                 group.entries(Path::new("")).map(|(_, bytes)| bytes.unwrap().to_vec()).collect();
             if index > group.keep + group.count as u64 {
@@ -575,7 +577,7 @@ fn a_value_that_looks_like_a_frame_is_none() {
         let group = [append([entry])];
         let meta = LogMeta { generation: 0, mark: LogId::ZERO };
         frame::encode(&mut forged, 0, 50, |body| {
-            Group::of(&group, meta, &Terms::new(LogId::ZERO, 1)).encode(body)
+            BatchGroup::of(&group, meta, &Terms::new(LogId::ZERO, 1)).encode(body)
         });
     }
     let entry = Entry { id: LogId::new(Term(1), 2), payload: Payload::Command(Arc::from(forged)) };
@@ -692,9 +694,10 @@ fn random_batch(random: &mut Rng, model: &mut Model) -> Batch {
         Install { mark: own.unwrap_or(LogId::new(Term(term), index)), generation: model.generation + 1 }
     });
     if let Some(Install { mark, generation }) = install {
-        match model.at(mark.index) == Some(mark) {
-            true => model.forget_up_to(mark),
-            false => (model.entries, model.mark) = (Vec::new(), mark),
+        if model.at(mark.index) == Some(mark) {
+            model.forget_up_to(mark)
+        } else {
+            (model.entries, model.mark) = (Vec::new(), mark)
         }
         model.generation = generation;
     }
@@ -732,9 +735,10 @@ struct Model {
 
 impl Model {
     fn at(&self, index: Index) -> Option<LogId> {
-        match index == self.mark.index {
-            true => Some(self.mark),
-            false => self.entries.get((index - self.mark.index - 1) as usize).map(|entry| entry.id),
+        if index == self.mark.index {
+            Some(self.mark)
+        } else {
+            self.entries.get((index - self.mark.index - 1) as usize).map(|entry| entry.id)
         }
     }
 

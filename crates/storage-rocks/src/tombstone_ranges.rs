@@ -1,4 +1,4 @@
-//! Remembers ranges that have many tombstones and no keys, so that scans jump over them.
+//! Remembers ranges that have many tombstones and no keys (*gaps*), so that scans jump over them.
 //!
 //! A camera's bucket deletes its oldest pictures all day. Their tombstones stay until the next compaction, which may
 //! be months away, and RocksDB steps over each of them in every scan from the beginning of the camera's folder.
@@ -24,34 +24,34 @@ const GAPS_MAX: usize = 1_024;
 pub(super) type KeyRange = Range<Vec<u8>>;
 
 #[derive(Default)]
-pub(super) struct Gaps {
+pub(super) struct TombstoneRanges {
     /// Held while a batch is written.
     writing: Mutex<()>,
     /// Never held while waiting for the disk.
-    lists: Mutex<Lists>,
+    lists: Mutex<RangeLists>,
 }
 
 #[derive(Default)]
-struct Lists {
+struct RangeLists {
     /// Ascending, with space between them.
     known: Arc<Vec<KeyRange>>,
     /// The range that is being checked, as far as no key has been written into it since. One at a time.
     candidate: Option<KeyRange>,
 }
 
-impl Gaps {
+impl TombstoneRanges {
     /// Returns the result of `take_snapshot`, and ranges in which that snapshot has no keys.
     pub fn with_snapshot<T>(&self, take_snapshot: impl FnOnce() -> T) -> (T, Arc<Vec<KeyRange>>) {
         let lists = lock(&self.lists);
         (take_snapshot(), lists.known.clone())
     }
 
-    /// The caller adds keys with [`Writing::put`], and holds the result until its batch is in the database.
-    pub fn begin_write(&self) -> Writing<'_> {
+    /// The caller adds keys with [`BatchGuard::put`], and holds the result until its batch is in the database.
+    pub fn begin_write(&self) -> BatchGuard<'_> {
         let _writing = lock(&self.writing);
         let lists = lock(&self.lists);
         let has_gaps = !lists.known.is_empty() || lists.candidate.is_some();
-        Writing { _writing, lists: has_gaps.then_some(&self.lists) }
+        BatchGuard { _writing, lists: has_gaps.then_some(&self.lists) }
     }
 
     /// Adds a range that was empty in an earlier snapshot, if `is_empty` confirms that for the database as it is
@@ -76,13 +76,13 @@ impl Gaps {
 }
 
 /// One batch that is being written.
-pub(super) struct Writing<'a> {
+pub(super) struct BatchGuard<'a> {
     _writing: MutexGuard<'a, ()>,
     /// `None` if there are no ranges. None can appear before this batch is written.
-    lists: Option<&'a Mutex<Lists>>,
+    lists: Option<&'a Mutex<RangeLists>>,
 }
 
-impl Writing<'_> {
+impl BatchGuard<'_> {
     /// Of a range with this key, the part after the key stays: that is where the next camera's tombstones are.
     pub fn put(&self, key: &[u8]) {
         let Some(mut lists) = self.lists.map(lock) else { return };
@@ -125,13 +125,13 @@ mod tests {
         start.as_bytes().to_vec()..end.as_bytes().to_vec()
     }
 
-    fn known(gaps: &Gaps) -> Vec<KeyRange> {
+    fn known(gaps: &TombstoneRanges) -> Vec<KeyRange> {
         gaps.with_snapshot(|| ()).1.to_vec()
     }
 
     #[test]
     fn touching_ranges_are_merged() {
-        let gaps = Gaps::default();
+        let gaps = TombstoneRanges::default();
         for (start, end) in [("e", "g"), ("a", "c"), ("x", "z"), ("c", "f")] {
             gaps.add(gap(start, end), |_| Ok(true));
         }
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn write_during_the_check_shrinks_the_range() {
-        let gaps = Gaps::default();
+        let gaps = TombstoneRanges::default();
         gaps.add(gap("a", "z"), |_| {
             gaps.begin_write().put(b"m");
             Ok(true)
@@ -152,7 +152,7 @@ mod tests {
     /// The check could miss the keys of that batch.
     #[test]
     fn no_range_is_added_during_a_write() {
-        let gaps = Gaps::default();
+        let gaps = TombstoneRanges::default();
         let writing = gaps.begin_write();
         writing.put(b"m");
         gaps.add(gap("a", "z"), |_| Ok(true));
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn ranges_are_bounded() {
-        let gaps = Gaps::default();
+        let gaps = TombstoneRanges::default();
         for number in 0..=GAPS_MAX {
             gaps.add(gap(&format!("{number}/a"), &format!("{number}/b")), |_| Ok(true));
         }

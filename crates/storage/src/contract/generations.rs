@@ -2,14 +2,14 @@
 
 use raft::{Index, LogId, Term};
 
-use super::HomeDisk;
+use super::GenerationsDisk;
 use crate::{Error, Scan, StateHome as _, StateStore, Write};
 
-/// Generates the tests of this suite for a [`HomeDisk`].
+/// Generates the tests of this suite for a [`GenerationsDisk`].
 #[macro_export]
-macro_rules! home_contract {
+macro_rules! generations_contract {
     ($disk:ty) => {
-        $crate::contract_tests! { home, $disk:
+        $crate::contract_tests! { generations, $disk:
             the_first_generation_is_made_and_a_later_one_is_not
             opening_twice_returns_one_state
             a_checkpoint_stays_as_it_was_while_the_original_goes_on
@@ -47,64 +47,64 @@ fn holds(value: &[u8], index: Index) -> (Option<Vec<u8>>, Index) {
     (Some(value.to_vec()), index)
 }
 
-fn assert_missing<D: HomeDisk>(disk: &D, generation: u64) {
-    let error = disk.home().open(generation).map(|_| ()).unwrap_err();
+fn assert_missing<D: GenerationsDisk>(disk: &D, generation: u64) {
+    let error = disk.generations().open(generation).map(|_| ()).unwrap_err();
     assert!(matches!(&error, Error::Corrupt { detail, .. } if detail.contains("is missing")), "{error}");
 }
 
-pub fn the_first_generation_is_made_and_a_later_one_is_not<D: HomeDisk>() {
+pub fn the_first_generation_is_made_and_a_later_one_is_not<D: GenerationsDisk>() {
     let disk = D::create();
-    assert_eq!(found(&*disk.home().open(0).unwrap()), (None, 0));
+    assert_eq!(found(&*disk.generations().open(0).unwrap()), (None, 0));
     assert_missing(&disk, 1);
     assert_missing(&disk, 1);
 }
 
-pub fn opening_twice_returns_one_state<D: HomeDisk>() {
+pub fn opening_twice_returns_one_state<D: GenerationsDisk>() {
     let disk = D::create();
-    let (one, other) = (disk.home().open(0).unwrap(), disk.home().open(0).unwrap());
+    let (one, other) = (disk.generations().open(0).unwrap(), disk.generations().open(0).unwrap());
     put(&*one, b"x", 1);
     assert_eq!(found(&*other), holds(b"x", 1));
     drop((one, other));
-    assert_eq!(found(&*disk.home().open(0).unwrap()), holds(b"x", 1), "given back, it is there again");
+    assert_eq!(found(&*disk.generations().open(0).unwrap()), holds(b"x", 1), "given back, it is there again");
 }
 
-pub fn a_checkpoint_stays_as_it_was_while_the_original_goes_on<D: HomeDisk>() {
+pub fn a_checkpoint_stays_as_it_was_while_the_original_goes_on<D: GenerationsDisk>() {
     let disk = D::create();
-    let state = disk.home().open(0).unwrap();
+    let state = disk.generations().open(0).unwrap();
     put(&*state, b"flushed", 1);
     state.flush().unwrap();
     put(&*state, b"old", 2);
-    let frozen = disk.home().checkpoint(0).unwrap();
+    let frozen = disk.generations().checkpoint(0).unwrap();
     put(&*state, b"new", 3);
     state.flush().unwrap();
     assert_eq!((found(&*frozen), found(&*state)), (holds(b"old", 2), holds(b"new", 3)));
     frozen.check().unwrap();
 }
 
-pub fn a_checkpoint_outlives_later_ones_and_the_generation_itself<D: HomeDisk>() {
+pub fn a_checkpoint_outlives_later_ones_and_the_generation_itself<D: GenerationsDisk>() {
     let disk = D::create();
-    let state = disk.home().stage(1).unwrap();
+    let state = disk.generations().stage(1).unwrap();
     put(&*state, b"old", 1);
-    let first = disk.home().checkpoint(1).unwrap();
+    let first = disk.generations().checkpoint(1).unwrap();
     put(&*state, b"new", 2);
-    let second = disk.home().checkpoint(1).unwrap();
+    let second = disk.generations().checkpoint(1).unwrap();
     drop(state);
-    disk.home().remove(1).unwrap();
+    disk.generations().remove(1).unwrap();
     assert_eq!((found(&*first), found(&*second)), (holds(b"old", 1), holds(b"new", 2)));
 }
 
-pub fn a_checkpoint_is_never_written<D: HomeDisk>() {
+pub fn a_checkpoint_is_never_written<D: GenerationsDisk>() {
     let disk = D::create();
-    put(&*disk.home().open(0).unwrap(), b"x", 1);
-    let frozen = disk.home().checkpoint(0).unwrap();
+    put(&*disk.generations().open(0).unwrap(), b"x", 1);
+    let frozen = disk.generations().checkpoint(0).unwrap();
     let write = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(frozen.write(&[], at(2)))));
     assert!(write.is_err());
-    assert_eq!(found(&*disk.home().checkpoint(0).unwrap()), holds(b"x", 1));
+    assert_eq!(found(&*disk.generations().checkpoint(0).unwrap()), holds(b"x", 1));
 }
 
-pub fn a_fork_and_its_original_are_independent<D: HomeDisk>() {
+pub fn a_fork_and_its_original_are_independent<D: GenerationsDisk>() {
     let mut disk = D::create();
-    let state = disk.home().open(0).unwrap();
+    let state = disk.generations().open(0).unwrap();
     put(&*state, b"old", 1);
     let fork = state.fork().unwrap();
     put(&*state, b"new", 2);
@@ -114,102 +114,102 @@ pub fn a_fork_and_its_original_are_independent<D: HomeDisk>() {
     assert_eq!((found(&*fork), found(&*state)), (holds(b"forked", 3), holds(b"new", 2)));
     drop((fork, state));
     disk.crash();
-    assert_eq!(found(&*disk.home().open(0).unwrap()), holds(b"new", 2));
+    assert_eq!(found(&*disk.generations().open(0).unwrap()), holds(b"new", 2));
 }
 
-pub fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: HomeDisk>() {
+pub fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: GenerationsDisk>() {
     let mut disk = D::create();
-    put(&*disk.home().open(0).unwrap(), b"old", 1);
-    let staged = disk.home().stage(1).unwrap();
+    put(&*disk.generations().open(0).unwrap(), b"old", 1);
+    let staged = disk.generations().stage(1).unwrap();
     put(&*staged, b"half", 5);
     put(&*staged, b"whole", 9);
     staged.flush().unwrap();
     assert_eq!(staged.applied_durable().unwrap(), at(9));
     assert_eq!(
-        found(&*disk.home().open(1).unwrap()),
+        found(&*disk.generations().open(1).unwrap()),
         holds(b"whole", 9),
         "whoever stages it need not close it first"
     );
     disk.crash();
-    disk.home().keep_only(1).unwrap();
-    let state = disk.home().open(1).unwrap();
+    disk.generations().keep_only(1).unwrap();
+    let state = disk.generations().open(1).unwrap();
     assert_eq!(found(&*state), holds(b"whole", 9));
     put(&*state, b"next", 10);
     state.flush().unwrap();
     drop(state);
     disk.crash();
-    assert_eq!(found(&*disk.home().open(1).unwrap()), holds(b"next", 10));
+    assert_eq!(found(&*disk.generations().open(1).unwrap()), holds(b"next", 10));
 }
 
-pub fn a_staged_state_that_was_never_flushed_does_not_count<D: HomeDisk>() {
+pub fn a_staged_state_that_was_never_flushed_does_not_count<D: GenerationsDisk>() {
     let mut disk = D::create();
-    let state = disk.home().open(0).unwrap();
+    let state = disk.generations().open(0).unwrap();
     put(&*state, b"old", 1);
     state.flush().unwrap();
-    put(&*disk.home().stage(1).unwrap(), b"half", 9);
+    put(&*disk.generations().stage(1).unwrap(), b"half", 9);
     drop(state);
     disk.crash();
-    disk.home().keep_only(0).unwrap();
+    disk.generations().keep_only(0).unwrap();
     assert_missing(&disk, 1);
-    assert_eq!(found(&*disk.home().open(0).unwrap()), holds(b"old", 1));
+    assert_eq!(found(&*disk.generations().open(0).unwrap()), holds(b"old", 1));
 }
 
-pub fn staging_again_begins_empty<D: HomeDisk>() {
+pub fn staging_again_begins_empty<D: GenerationsDisk>() {
     let mut disk = D::create();
     for _ in 0..2 {
-        let staged = disk.home().stage(1).unwrap();
+        let staged = disk.generations().stage(1).unwrap();
         assert_eq!(found(&*staged), (None, 0));
         put(&*staged, b"x", 9);
         staged.flush().unwrap();
         drop(staged);
     }
     disk.crash();
-    assert_eq!(found(&*disk.home().stage(1).unwrap()), (None, 0));
+    assert_eq!(found(&*disk.generations().stage(1).unwrap()), (None, 0));
 }
 
-pub fn a_removed_generation_is_gone<D: HomeDisk>() {
+pub fn a_removed_generation_is_gone<D: GenerationsDisk>() {
     let mut disk = D::create();
-    let staged = disk.home().stage(1).unwrap();
+    let staged = disk.generations().stage(1).unwrap();
     staged.flush().unwrap();
     drop(staged);
-    disk.home().remove(1).unwrap();
+    disk.generations().remove(1).unwrap();
     assert_missing(&disk, 1);
     disk.crash();
     assert_missing(&disk, 1);
-    disk.home().remove(1).unwrap();
+    disk.generations().remove(1).unwrap();
 }
 
-pub fn a_generation_that_is_open_is_not_removed<D: HomeDisk>() {
+pub fn a_generation_that_is_open_is_not_removed<D: GenerationsDisk>() {
     let disk = D::create();
-    let _state = disk.home().stage(1).unwrap();
-    for act in [|disk: &D| disk.home().remove(1), |disk: &D| disk.home().stage(1).map(|_| ())] {
+    let _state = disk.generations().stage(1).unwrap();
+    for act in [|disk: &D| disk.generations().remove(1), |disk: &D| disk.generations().stage(1).map(|_| ())] {
         assert!(std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(act(&disk)))).is_err());
     }
 }
 
-pub fn a_start_keeps_the_one_generation_that_counts<D: HomeDisk>() {
+pub fn a_start_keeps_the_one_generation_that_counts<D: GenerationsDisk>() {
     let mut disk = D::create();
     for generation in [1, 2, 3] {
-        let staged = disk.home().stage(generation).unwrap();
+        let staged = disk.generations().stage(generation).unwrap();
         put(&*staged, b"x", generation);
         staged.flush().unwrap();
     }
-    let checkpoint = disk.home().checkpoint(2).unwrap();
+    let checkpoint = disk.generations().checkpoint(2).unwrap();
     disk.crash();
-    disk.home().keep_only(2).unwrap();
+    disk.generations().keep_only(2).unwrap();
     for generation in [1, 3] {
         assert_missing(&disk, generation);
     }
-    assert_eq!(found(&*disk.home().open(2).unwrap()), holds(b"x", 2));
+    assert_eq!(found(&*disk.generations().open(2).unwrap()), holds(b"x", 2));
     assert_eq!(found(&*checkpoint), holds(b"x", 2), "that of the dead process");
 }
 
-pub fn keep_only_refuses_a_missing_generation<D: HomeDisk>() {
+pub fn keep_only_refuses_a_missing_generation<D: GenerationsDisk>() {
     let disk = D::create();
-    let staged = disk.home().stage(1).unwrap();
+    let staged = disk.generations().stage(1).unwrap();
     put(&*staged, b"x", 1);
     staged.flush().unwrap();
     drop(staged);
-    assert!(matches!(disk.home().keep_only(2), Err(Error::Corrupt { .. })));
-    assert_eq!(found(&*disk.home().open(1).unwrap()), holds(b"x", 1));
+    assert!(matches!(disk.generations().keep_only(2), Err(Error::Corrupt { .. })));
+    assert_eq!(found(&*disk.generations().open(1).unwrap()), holds(b"x", 1));
 }

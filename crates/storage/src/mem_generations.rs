@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
 
-use crate::{Error, MemState, StateHome, StateStore, state_home};
+use crate::{Error, MemState, StateHome, StateStore, generations};
 
 /// States that fall back to their last flush at [`MemHome::crash`]. Clones share one disk.
 #[derive(Clone, Debug, Default)]
@@ -17,29 +17,29 @@ struct Generation {
     state: MemState,
     staged: bool,
     /// The handle given to callers, shared as long as one of them holds it.
-    given: Weak<MemState>,
+    handle: Weak<MemState>,
 }
 
 impl Generation {
     fn new(staged: bool) -> Generation {
-        Generation { state: MemState::new(), staged, given: Weak::new() }
+        Generation { state: MemState::new(), staged, handle: Weak::new() }
     }
 
-    fn give(&mut self) -> Arc<dyn StateStore> {
-        self.given.upgrade().unwrap_or_else(|| {
-            let given = Arc::new(self.state.clone());
-            self.given = Arc::downgrade(&given);
-            given
+    fn share(&mut self) -> Arc<dyn StateStore> {
+        self.handle.upgrade().unwrap_or_else(|| {
+            let handle = Arc::new(self.state.clone());
+            self.handle = Arc::downgrade(&handle);
+            handle
         })
     }
 
     fn assert_closed(&self, generation: u64) {
-        assert_eq!(self.given.strong_count(), 0, "generation {generation} goes while somebody has it open");
+        assert_eq!(self.handle.strong_count(), 0, "generation {generation} goes while somebody has it open");
     }
 }
 
 impl MemHome {
-    /// A home that holds no state yet.
+    /// Holds no state yet.
     pub fn new() -> MemHome {
         MemHome::default()
     }
@@ -51,7 +51,7 @@ impl MemHome {
         generations.retain(|_, generation| !generation.staged || generation.state.was_flushed());
         for generation in generations.values_mut() {
             generation.state.crash();
-            generation.given = Weak::new();
+            generation.handle = Weak::new();
         }
     }
 
@@ -71,7 +71,7 @@ impl StateHome for MemHome {
         if generation == 0 {
             generations.entry(0).or_insert_with(|| Generation::new(false));
         }
-        generations.get_mut(&generation).map(Generation::give).ok_or_else(|| missing(generation))
+        generations.get_mut(&generation).map(Generation::share).ok_or_else(|| missing(generation))
     }
 
     fn checkpoint(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error> {
@@ -86,9 +86,9 @@ impl StateHome for MemHome {
             leftover.assert_closed(generation);
         }
         let mut staged = Generation::new(true);
-        let given = staged.give();
+        let handle = staged.share();
         generations.insert(generation, staged);
-        Ok(given)
+        Ok(handle)
     }
 
     fn remove(&self, generation: u64) -> Result<(), Error> {
@@ -112,5 +112,5 @@ impl StateHome for MemHome {
 }
 
 fn missing(generation: u64) -> Error {
-    state_home::missing_generation(Path::new("memory"), generation)
+    generations::missing_generation(Path::new("memory"), generation)
 }

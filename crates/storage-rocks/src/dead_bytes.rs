@@ -1,10 +1,10 @@
 //! How much space deleted and replaced values still take in the tables.
 //!
 //! RocksDB knows how many values were deleted, but not how large they were. Whoever deletes or replaces a
-//! value has just looked at it, though. So the sizes of the values seen last are remembered, and nothing is
+//! value has just read it, though. So the sizes of the values seen last are remembered, and nothing is
 //! read for this. The sum is an estimate, which only decides when tables are compacted.
 //!
-//! The state keeps a [`Note`] of the sum, so that a compaction that is due survives a restart.
+//! The state keeps the [`StoredTotals`] of the sum, so that a compaction that is due survives a restart.
 
 use std::{
     collections::HashMap,
@@ -16,11 +16,11 @@ use std::{
 
 use storage::SpaceReport;
 
-use crate::{KeyHash, Sizes, is_short, separate::SEPARATE_MIN_BYTES};
+use crate::{DatabaseSizes, KeyHash, is_short, separate::SEPARATE_MIN_BYTES};
 
 /// Smaller values are not counted.
 const VALUE_MIN_BYTES: usize = 1 << 10;
-/// How many sizes of values that were looked at are remembered.
+/// How many sizes of values that were read are remembered.
 const SEEN_MAX: usize = 4_096;
 /// The bits of a slot that hold the size. The others identify the key.
 const SIZE_BITS: u32 = 24;
@@ -33,41 +33,41 @@ const BUFFERS_MIN: u64 = 4;
 /// The number of write buffers where the disk is short of space.
 const SHORT_BUFFERS_MIN: u64 = 1;
 
-pub(super) struct Dropped {
+pub(super) struct DeadBytes {
     seen: Box<[AtomicU64]>,
     /// The sizes of the values that the next batch deletes without reading them, by the hashes of their keys. A
     /// node that catches up deletes far more in one batch than `seen` holds.
     expected: Mutex<HashMap<u64, usize>>,
-    sum: Mutex<Sum>,
+    sum: Mutex<DeadSum>,
     /// What the running compaction reclaims.
-    compacting: Mutex<Note>,
+    compacting: Mutex<StoredTotals>,
 }
 
-/// What is stored of a [`Sum`]: its three counts of bytes, in the order of its fields.
+/// What is stored of a [`DeadSum`]: its three counts of bytes, in the order of its fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Note([u64; 3]);
+pub(super) struct StoredTotals([u64; 3]);
 
-impl Note {
+impl StoredTotals {
     pub fn encode(self) -> Vec<u8> {
         self.0.map(u64::to_le_bytes).concat()
     }
 
     /// What cannot be read counts as nothing, because it is only an estimate.
-    pub fn decode(bytes: &[u8]) -> Note {
+    pub fn decode(bytes: &[u8]) -> StoredTotals {
         match bytes.as_chunks() {
-            (&[a, b, c], []) => Note([a, b, c].map(u64::from_le_bytes)),
-            _ => Note::default(),
+            (&[a, b, c], []) => StoredTotals([a, b, c].map(u64::from_le_bytes)),
+            _ => StoredTotals::default(),
         }
     }
 
-    fn and(self, sum: &Sum) -> Note {
+    fn plus(self, sum: &DeadSum) -> StoredTotals {
         let more = [sum.bytes, sum.unmatched_bytes, sum.unmatched_in_tables_bytes];
-        Note(std::array::from_fn(|at| self.0[at].saturating_add(more[at])))
+        StoredTotals(std::array::from_fn(|at| self.0[at].saturating_add(more[at])))
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Sum {
+pub(super) struct DeadSum {
     pub bytes: u64,
     /// The part for which no new values have come. They make up for the others: RocksDB compacts tables as new
     /// ones come, and that reclaims space as well.
@@ -78,22 +78,22 @@ pub(super) struct Sum {
     pub range: Option<(Vec<u8>, Vec<u8>)>,
 }
 
-impl Dropped {
-    pub fn new() -> Dropped {
+impl DeadBytes {
+    pub fn new() -> DeadBytes {
         let seen = (0..SEEN_MAX).map(|_| AtomicU64::new(0)).collect();
-        Dropped { seen, expected: Mutex::default(), sum: Mutex::default(), compacting: Mutex::default() }
+        DeadBytes { seen, expected: Mutex::default(), sum: Mutex::default(), compacting: Mutex::default() }
     }
 
-    /// Goes on from the note of an earlier process. Its values may have been anywhere between these keys.
-    pub fn resume(&self, note: Note, first: &[u8], last: &[u8]) {
-        let Note([bytes, unmatched_bytes, unmatched_in_tables_bytes]) = note;
+    /// Goes on from the totals of an earlier process. Its values may have been anywhere between these keys.
+    pub fn resume(&self, totals: StoredTotals, first: &[u8], last: &[u8]) {
+        let StoredTotals([bytes, unmatched_bytes, unmatched_in_tables_bytes]) = totals;
         let range = (bytes > 0).then(|| (first.to_vec(), last.to_vec()));
-        *self.sum() = Sum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range };
+        *self.sum() = DeadSum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range };
     }
 
     /// The space that is still taken, including what a running compaction is about to reclaim.
-    pub fn note(&self) -> Note {
-        lock(&self.compacting).and(&self.sum())
+    pub fn totals(&self) -> StoredTotals {
+        lock(&self.compacting).plus(&self.sum())
     }
 
     /// The next batch deletes a value of this size.
@@ -106,8 +106,8 @@ impl Dropped {
         std::mem::take(&mut lock(&self.expected))
     }
 
-    /// Somebody looked at a value.
-    pub fn saw(&self, key: KeyHash, size: usize) {
+    /// Remembers the size of a value that was read.
+    pub fn record_read(&self, key: KeyHash, size: usize) {
         if size >= VALUE_MIN_BYTES {
             let (slot, tag) = slot(key);
             let size = (size as u64).min((1 << SIZE_BITS) - 1);
@@ -143,19 +143,19 @@ impl Dropped {
         }
     }
 
-    /// Resets the count, and returns what was counted so far. That stays in the note until the compaction ends.
-    pub fn begin_compaction(&self) -> Sum {
+    /// Resets the count, and returns what was counted so far. That stays in the totals until the compaction ends.
+    pub fn begin_compaction(&self) -> DeadSum {
         let mut compacting = lock(&self.compacting);
         let sum = std::mem::take(&mut *self.sum());
-        *compacting = compacting.and(&sum);
+        *compacting = compacting.plus(&sum);
         sum
     }
 
     pub fn end_compaction(&self) {
-        *lock(&self.compacting) = Note::default();
+        *lock(&self.compacting) = StoredTotals::default();
     }
 
-    pub fn is_worth_compacting(&self, sizes: &Sizes, space: &SpaceReport) -> bool {
+    pub fn is_worth_compacting(&self, sizes: &DatabaseSizes, space: &SpaceReport) -> bool {
         let sum = self.sum();
         let is_much = |bytes: u64, divisor: u64, buffers: u64| {
             bytes >= (sizes.table_bytes / divisor).max(buffers * sizes.write_buffer_bytes)
@@ -170,20 +170,20 @@ impl Dropped {
     }
 
     /// What the running compaction reclaims, and the next one if it is due.
-    pub fn due_bytes(&self, sizes: &Sizes, space: &SpaceReport) -> u64 {
-        let Note([running, ..]) = *lock(&self.compacting);
+    pub fn due_bytes(&self, sizes: &DatabaseSizes, space: &SpaceReport) -> u64 {
+        let StoredTotals([running, ..]) = *lock(&self.compacting);
         let next = if self.is_worth_compacting(sizes, space) { self.sum().bytes } else { 0 };
         // The sum also has what RocksDB has reclaimed by itself.
         running.saturating_add(next).min(sizes.table_bytes + sizes.value_bytes)
     }
 
     /// The unmatched bytes, unless the disk is short of space, or would be while the tables are rewritten.
-    pub fn bytes_that_can_wait(&self, sizes: &Sizes, space: &SpaceReport) -> Option<u64> {
+    pub fn bytes_that_can_wait(&self, sizes: &DatabaseSizes, space: &SpaceReport) -> Option<u64> {
         let free_bytes = space.free_bytes.saturating_sub(sizes.table_bytes);
         (!is_short(&SpaceReport { free_bytes, ..*space })).then(|| self.sum().unmatched_bytes)
     }
 
-    fn sum(&self) -> MutexGuard<'_, Sum> {
+    fn sum(&self) -> MutexGuard<'_, DeadSum> {
         lock(&self.sum)
     }
 }
@@ -217,10 +217,10 @@ mod tests {
 
     #[test]
     fn what_was_seen_and_then_deleted_or_replaced_counts_once() {
-        let dropped = Dropped::new();
-        let write = |key: &[u8], new_size| dropped.write(key, KeyHash::of(key), new_size);
+        let dead_bytes = DeadBytes::new();
+        let write = |key: &[u8], new_size| dead_bytes.write(key, KeyHash::of(key), new_size);
         for (key, size) in [("b", 5_000), ("a", 3_000), ("small", 20), ("stays", 9_000)] {
-            dropped.saw(KeyHash::of(key.as_bytes()), size);
+            dead_bytes.record_read(KeyHash::of(key.as_bytes()), size);
         }
         write(b"b", 0);
         write(b"a", 4_000);
@@ -230,22 +230,22 @@ mod tests {
         let range = Some((b"a".to_vec(), b"b".to_vec()));
         let (unmatched_bytes, unmatched_in_tables_bytes) = (5_000 - 4_000 + 3_000, 3_000);
         assert_eq!(
-            dropped.begin_compaction(),
-            Sum { bytes: 8_000, unmatched_bytes, unmatched_in_tables_bytes, range }
+            dead_bytes.begin_compaction(),
+            DeadSum { bytes: 8_000, unmatched_bytes, unmatched_in_tables_bytes, range }
         );
-        assert_eq!(dropped.begin_compaction(), Sum::default());
+        assert_eq!(dead_bytes.begin_compaction(), DeadSum::default());
         assert_eq!(
-            Note::decode(&dropped.note().encode()),
-            Note([8_000, 4_000, 3_000]),
+            StoredTotals::decode(&dead_bytes.totals().encode()),
+            StoredTotals([8_000, 4_000, 3_000]),
             "the compaction may fail"
         );
-        dropped.end_compaction();
-        assert_eq!(dropped.note(), Note::default());
+        dead_bytes.end_compaction();
+        assert_eq!(dead_bytes.totals(), StoredTotals::default());
     }
 
     #[test]
     fn compaction_threshold_depends_on_free_space() {
-        let sizes = Sizes {
+        let sizes = DatabaseSizes {
             table_bytes: 400 * MIB,
             value_bytes: 0,
             garbage_bytes: 0,
@@ -254,11 +254,11 @@ mod tests {
             compaction_max_bytes: 512 * MIB,
         };
         let any = |deleted_mib: u64, unmatched_mib: u64, in_tables_mib: u64, free_mib| {
-            let dropped = Dropped::new();
+            let dead_bytes = DeadBytes::new();
             let [bytes, unmatched_bytes, unmatched_in_tables_bytes] =
                 [deleted_mib, unmatched_mib, in_tables_mib].map(|mib| mib * MIB);
-            *dropped.sum() = Sum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range: None };
-            dropped.is_worth_compacting(&sizes, &space(free_mib))
+            *dead_bytes.sum() = DeadSum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range: None };
+            dead_bytes.is_worth_compacting(&sizes, &space(free_mib))
         };
         let worth =
             |deleted_mib, unmatched_mib, free_mib| any(deleted_mib, unmatched_mib, unmatched_mib, free_mib);
@@ -268,7 +268,7 @@ mod tests {
         assert!(worth(25, 0, 900) && !worth(24, 24, 900));
         assert!(!worth(400, 400, 500), "the compaction would not fit");
 
-        let can_wait = |free_mib| Dropped::new().bytes_that_can_wait(&sizes, &space(free_mib)).is_some();
+        let can_wait = |free_mib| DeadBytes::new().bytes_that_can_wait(&sizes, &space(free_mib)).is_some();
         assert!(can_wait(1_424) && !can_wait(1_423), "two low marks and the tables");
     }
 }

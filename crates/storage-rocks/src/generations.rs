@@ -37,22 +37,22 @@ const CHECKPOINT_INFIX: &str = ".checkpoint.";
 const DAMAGED: &str = "DAMAGED";
 const DISCARDED: &str = "DISCARDED";
 
-/// See [`StateHome`]. All clones share one home.
+/// See [`StateHome`]. All clones share the open generations.
 #[derive(Clone)]
-pub struct RocksHome(Arc<Home>);
+pub struct RocksHome(Arc<StateDirectory>);
 
-struct Home {
-    dir: PathBuf,
+struct StateDirectory {
+    path: PathBuf,
     tuning: RocksTuning,
-    open: Mutex<BTreeMap<u64, Weak<Open>>>,
+    open: Mutex<BTreeMap<u64, Weak<OpenGeneration>>>,
     closed: Condvar,
     next_checkpoint: AtomicU64,
     fallback: SharedFallback,
 }
 
 /// An open generation.
-struct Open {
-    home: Arc<Home>,
+struct OpenGeneration {
+    directory: Arc<StateDirectory>,
     generation: u64,
     staged: bool,
     /// Absent only while it is dropped.
@@ -61,7 +61,7 @@ struct Open {
 
 /// An open checkpoint.
 struct Checkpoint {
-    home: Arc<Home>,
+    directory: Arc<StateDirectory>,
     /// The generation that it was made from, with which it shares files.
     generation: u64,
     path: PathBuf,
@@ -74,58 +74,64 @@ struct Checkpoint {
 impl RocksHome {
     /// The states in `dir`, a node's data directory. Creates nothing yet.
     pub fn new(dir: &Path, tuning: RocksTuning) -> RocksHome {
-        let (open, closed, next_checkpoint) = (Mutex::default(), Condvar::new(), AtomicU64::new(0));
-        let fallback = SharedFallback::default();
-        RocksHome(Arc::new(Home { dir: dir.into(), tuning, open, closed, next_checkpoint, fallback }))
+        RocksHome(Arc::new(StateDirectory {
+            path: dir.into(),
+            tuning,
+            open: Mutex::default(),
+            closed: Condvar::new(),
+            next_checkpoint: AtomicU64::new(0),
+            fallback: SharedFallback::default(),
+        }))
     }
 
-    fn open_state(&self, generation: u64) -> Result<Arc<Open>, Error> {
-        let home = &self.0;
-        let mut open = home.open();
-        while let Some(given) = open.get(&generation) {
-            match given.upgrade() {
-                Some(given) => return Ok(given),
-                None => open = home.closed.wait(open).unwrap_or_else(PoisonError::into_inner),
+    fn open_state(&self, generation: u64) -> Result<Arc<OpenGeneration>, Error> {
+        let directory = &self.0;
+        let mut open = directory.open();
+        while let Some(handle) = open.get(&generation) {
+            match handle.upgrade() {
+                Some(handle) => return Ok(handle),
+                None => open = directory.closed.wait(open).unwrap_or_else(PoisonError::into_inner),
             }
         }
-        let path = state_path(&home.dir, generation);
+        let path = state_path(&directory.path, generation);
         if path.join(DISCARDED).exists() {
             // A crash may have interrupted that.
             remove_database_files(&path)?;
             let detail = "it was deleted to make space for a new copy".into();
             return Err(Error::DamagedTables { path, detail });
         }
-        if generation > 0 && !is_there(&path) {
-            return Err(missing_generation(&home.dir, generation));
+        if generation > 0 && !has_database(&path) {
+            return Err(missing_generation(&directory.path, generation));
         }
-        self.give(&mut open, generation, false)
+        self.open_and_register(&mut open, generation, false)
     }
 
-    fn give(
+    fn open_and_register(
         &self,
-        open: &mut BTreeMap<u64, Weak<Open>>,
+        open: &mut BTreeMap<u64, Weak<OpenGeneration>>,
         generation: u64,
         staged: bool,
-    ) -> Result<Arc<Open>, Error> {
-        let home = &self.0;
-        let path = state_path(&home.dir, generation);
+    ) -> Result<Arc<OpenGeneration>, Error> {
+        let directory = &self.0;
+        let path = state_path(&directory.path, generation);
         let damage = fs::read_to_string(path.join(DAMAGED)).unwrap_or_default();
         let has_corrupt_table = damage.starts_with("Corruption") && damage.contains(".sst");
-        let mut state = RocksState::open_with(&path, &home.tuning, !has_corrupt_table)?;
-        state.fallback = home.fallback.clone();
-        let given = Arc::new(Open { home: home.clone(), generation, staged, state: Some(state) });
-        open.insert(generation, Arc::downgrade(&given));
-        Ok(given)
+        let mut state = RocksState::open_with(&path, &directory.tuning, !has_corrupt_table)?;
+        state.fallback = directory.fallback.clone();
+        let handle =
+            Arc::new(OpenGeneration { directory: directory.clone(), generation, staged, state: Some(state) });
+        open.insert(generation, Arc::downgrade(&handle));
+        Ok(handle)
     }
 }
 
-impl Home {
-    fn open(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<Open>>> {
+impl StateDirectory {
+    fn open(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<OpenGeneration>>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Passes on what a call on a generation returned. If it found damage, this is noted on the disk first.
-    fn noting<T>(&self, generation: u64, returned: Result<T, Error>) -> Result<T, Error> {
+    /// Passes on what a call on a generation returned. If it found damage, this is recorded on the disk first.
+    fn record_damage<T>(&self, generation: u64, returned: Result<T, Error>) -> Result<T, Error> {
         if let Err(Error::DamagedTables { detail, .. }) = &returned {
             self.mark_damaged(generation, detail);
         }
@@ -133,7 +139,7 @@ impl Home {
     }
 
     fn mark_damaged(&self, generation: u64, detail: &str) {
-        let state = state_path(&self.dir, generation);
+        let state = state_path(&self.path, generation);
         let mark = state.join(DAMAGED);
         // A checkpoint may outlast the state that it was made from.
         if state.is_dir()
@@ -145,10 +151,10 @@ impl Home {
     }
 
     /// Waits until a generation whose last user has dropped it is closed.
-    fn until_closed(&self, generation: u64) -> MutexGuard<'_, BTreeMap<u64, Weak<Open>>> {
+    fn wait_until_closed(&self, generation: u64) -> MutexGuard<'_, BTreeMap<u64, Weak<OpenGeneration>>> {
         let mut open = self.open();
-        while let Some(given) = open.get(&generation) {
-            assert_eq!(given.strong_count(), 0, "generation {generation} goes while somebody has it open");
+        while let Some(handle) = open.get(&generation) {
+            assert_eq!(handle.strong_count(), 0, "generation {generation} goes while somebody has it open");
             open = self.closed.wait(open).unwrap_or_else(PoisonError::into_inner);
         }
         open
@@ -165,22 +171,22 @@ impl StateHome for RocksHome {
     }
 
     fn stage(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error> {
-        let mut open = self.0.until_closed(generation);
-        remove_dir(&state_path(&self.0.dir, generation))?;
-        Ok(self.give(&mut open, generation, true)?)
+        let mut open = self.0.wait_until_closed(generation);
+        remove_dir(&state_path(&self.0.path, generation))?;
+        Ok(self.open_and_register(&mut open, generation, true)?)
     }
 
     fn remove(&self, generation: u64) -> Result<(), Error> {
-        let _open = self.0.until_closed(generation);
-        remove_dir(&state_path(&self.0.dir, generation))?;
-        engine::sync_dir(&self.0.dir)
+        let _open = self.0.wait_until_closed(generation);
+        remove_dir(&state_path(&self.0.path, generation))?;
+        engine::sync_dir(&self.0.path)
     }
 
     fn keep_only(&self, generation: u64) -> Result<(), Error> {
-        let dir = &self.0.dir;
+        let dir = &self.0.path;
         let kept = state_path(dir, generation);
         // If this generation is lost, the others are the last remains of the state, so they are kept.
-        if generation > 0 && !is_there(&kept) {
+        if generation > 0 && !has_database(&kept) {
             return Err(missing_generation(dir, generation));
         }
         let mut removed = 0;
@@ -199,13 +205,13 @@ impl StateHome for RocksHome {
     }
 
     fn size_bytes(&self, generation: u64) -> u64 {
-        let files = fs::read_dir(state_path(&self.0.dir, generation)).into_iter().flatten().flatten();
+        let files = fs::read_dir(state_path(&self.0.path, generation)).into_iter().flatten().flatten();
         files.filter_map(|file| file.metadata().ok()).map(|meta| meta.len()).sum()
     }
 
     fn discard(&self, generation: u64) -> Result<(), Error> {
-        let _open = self.0.until_closed(generation);
-        let path = state_path(&self.0.dir, generation);
+        let _open = self.0.wait_until_closed(generation);
+        let path = state_path(&self.0.path, generation);
         engine::replace_file(&path.join(DISCARDED), b"")?;
         remove_database_files(&path)
     }
@@ -216,7 +222,7 @@ impl StateHome for RocksHome {
 }
 
 /// Whether `path` holds a database, or the mark of a discarded one. Opening an empty directory would create a new one.
-fn is_there(path: &Path) -> bool {
+fn has_database(path: &Path) -> bool {
     path.join("CURRENT").is_file() || path.join(DISCARDED).is_file()
 }
 
@@ -239,66 +245,71 @@ fn remove_dir(path: &Path) -> Result<(), Error> {
     }
 }
 
-impl Open {
+impl OpenGeneration {
     fn state(&self) -> &RocksState {
         self.state.as_ref().expect("only dropping takes it")
     }
 
     fn copy(&self, is_fork: bool) -> Result<Arc<dyn StateStore>, Error> {
-        let (home, generation) = (&self.home, self.generation);
-        let number = home.next_checkpoint.fetch_add(1, Ordering::Relaxed);
-        let path = home.dir.join(format!("{STATE_PREFIX}{generation}{CHECKPOINT_INFIX}{number}"));
+        let directory = &self.directory;
+        let generation = self.generation;
+        let number = directory.next_checkpoint.fetch_add(1, Ordering::Relaxed);
+        let path = directory.path.join(format!("{STATE_PREFIX}{generation}{CHECKPOINT_INFIX}{number}"));
         remove_dir(&path)?;
         let copy = if is_fork { RocksState::fork_to } else { RocksState::checkpoint };
-        match copy(self.state(), &path, &home.tuning) {
-            Ok(state) => {
-                Ok(Arc::new(Checkpoint { home: home.clone(), generation, path, is_fork, state: Some(state) }))
-            }
+        match copy(self.state(), &path, &directory.tuning) {
+            Ok(state) => Ok(Arc::new(Checkpoint {
+                directory: directory.clone(),
+                generation,
+                path,
+                is_fork,
+                state: Some(state),
+            })),
             Err(error) => {
                 let _ = remove_dir(&path);
-                home.noting(generation, Err(error))
+                directory.record_damage(generation, Err(error))
             }
         }
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenGeneration {
     fn drop(&mut self) {
         // Close the database before the waiting threads are notified, so that they do not find its files in
         // use.
         self.state = None;
-        self.home.open().remove(&self.generation);
-        self.home.closed.notify_all();
+        self.directory.open().remove(&self.generation);
+        self.directory.closed.notify_all();
     }
 }
 
-impl StateStore for Open {
+impl StateStore for OpenGeneration {
     fn applied(&self) -> Result<LogId, Error> {
-        self.home.noting(self.generation, self.state().applied())
+        self.directory.record_damage(self.generation, self.state().applied())
     }
 
     fn applied_durable(&self) -> Result<LogId, Error> {
-        self.home.noting(self.generation, self.state().applied_durable())
+        self.directory.record_damage(self.generation, self.state().applied_durable())
     }
 
-    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().with_value(key, look))
+    fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        self.directory.record_damage(self.generation, self.state().with_value(key, visit))
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
-        self.home.noting(self.generation, self.state().scan_joined(scan, rest))
+        self.directory.record_damage(self.generation, self.state().scan_joined(scan, rest))
     }
 
     fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
-        self.home.noting(self.generation, self.state().scan_reverse(scan))
+        self.directory.record_damage(self.generation, self.state().scan_reverse(scan))
     }
 
     fn write(&self, writes: &[Write], applied: LogId) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().write(writes, applied))
+        self.directory.record_damage(self.generation, self.state().write(writes, applied))
     }
 
     fn get_local(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-        self.home.noting(self.generation, self.state().get_local(key))
+        self.directory.record_damage(self.generation, self.state().get_local(key))
     }
 
     fn expect_delete(&self, key: &[u8], size: u64) {
@@ -307,7 +318,7 @@ impl StateStore for Open {
 
     fn flush(&self) -> Result<(), Error> {
         let flushed = if self.staged { self.state().flush_with_names() } else { self.state().flush() };
-        self.home.noting(self.generation, flushed)
+        self.directory.record_damage(self.generation, flushed)
     }
 
     fn freeze(&self) -> Result<Arc<dyn StateStore>, Error> {
@@ -319,17 +330,17 @@ impl StateStore for Open {
     }
 
     fn check(&self) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().check())
+        self.directory.record_damage(self.generation, self.state().check())
     }
 
     fn damage(&self) -> Option<String> {
-        fs::read(state_path(&self.home.dir, self.generation).join(DAMAGED))
+        fs::read(state_path(&self.directory.path, self.generation).join(DAMAGED))
             .ok()
             .map(|detail| String::from_utf8_lossy(&detail).into_owned())
     }
 
     fn mark_damaged(&self, detail: &str) {
-        self.home.mark_damaged(self.generation, detail);
+        self.directory.mark_damaged(self.generation, detail);
     }
 
     fn lost_files(&self) -> Vec<u64> {
@@ -337,9 +348,10 @@ impl StateStore for Open {
     }
 
     fn drop_caches(&self) {
-        self.home.tuning.empty_block_cache();
+        self.directory.tuning.empty_block_cache();
         // RocksDB may delete files at any time, and whoever reads the others meets their faults.
-        let files = fs::read_dir(state_path(&self.home.dir, self.generation)).into_iter().flatten().flatten();
+        let files =
+            fs::read_dir(state_path(&self.directory.path, self.generation)).into_iter().flatten().flatten();
         for file in files.filter_map(|item| fs::File::open(item.path()).ok()) {
             let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
         }
@@ -352,7 +364,7 @@ impl StateStore for Open {
     /// A checkpoint consists of hard links. A file is exclusive once all of its links are in checkpoints.
     fn frozen_size(&self) -> FrozenSize {
         let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
-        let checkpoints = entries(&self.home.dir)
+        let checkpoints = entries(&self.directory.path)
             .filter(|entry| entry.file_name().to_string_lossy().contains(CHECKPOINT_INFIX));
         let mut links_by_inode: BTreeMap<u64, u64> = BTreeMap::new();
         let mut size = FrozenSize::default();
@@ -378,7 +390,7 @@ impl StateStore for Open {
     }
 
     fn reclaim_space(&self, space: &SpaceReport) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().reclaim_space(space))
+        self.directory.record_damage(self.generation, self.state().reclaim_space(space))
     }
 }
 
@@ -400,23 +412,23 @@ impl Drop for Checkpoint {
 
 impl StateStore for Checkpoint {
     fn applied(&self) -> Result<LogId, Error> {
-        self.home.noting(self.generation, self.state().applied())
+        self.directory.record_damage(self.generation, self.state().applied())
     }
 
     fn applied_durable(&self) -> Result<LogId, Error> {
-        self.home.noting(self.generation, self.state().applied_durable())
+        self.directory.record_damage(self.generation, self.state().applied_durable())
     }
 
-    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().with_value(key, look))
+    fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        self.directory.record_damage(self.generation, self.state().with_value(key, visit))
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
-        self.home.noting(self.generation, self.state().scan_joined(scan, rest))
+        self.directory.record_damage(self.generation, self.state().scan_joined(scan, rest))
     }
 
     fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
-        self.home.noting(self.generation, self.state().scan_reverse(scan))
+        self.directory.record_damage(self.generation, self.state().scan_reverse(scan))
     }
 
     fn write(&self, writes: &[Write], applied: LogId) -> Result<(), Error> {
@@ -429,6 +441,6 @@ impl StateStore for Checkpoint {
     }
 
     fn check(&self) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().check())
+        self.directory.record_damage(self.generation, self.state().check())
     }
 }

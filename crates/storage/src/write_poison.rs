@@ -9,9 +9,9 @@ use std::sync::OnceLock;
 use crate::Error;
 
 #[derive(Debug, Default)]
-pub struct Latch(OnceLock<String>);
+pub struct WritePoison(OnceLock<String>);
 
-impl Latch {
+impl WritePoison {
     /// Returns an error if any write has failed.
     pub fn check(&self) -> Result<(), Error> {
         match self.0.get() {

@@ -43,7 +43,8 @@ pub enum Suspicion {
 /// The loss that `anchor` and the state prove, if any.
 pub fn suspicion(anchor: &AnchorRecord, image: &LogImage, applied: LogId) -> Option<Suspicion> {
     let LogImage { hard, mark, last, .. } = image;
-    let (known, reached) = (anchor.hard, anchor.reached);
+    let known = anchor.hard;
+    let reached = anchor.reached;
     let forgotten_vote = || known.vote.filter(|vote| known.term == hard.term && hard.vote != Some(*vote));
     if reached.index > last.index {
         Some(Suspicion::LogTooShort { reached, last: *last })

@@ -23,7 +23,7 @@ use storage::Error;
 
 use crate::{Database, KeyHash, engine_error, separate};
 
-/// The bits of a key lie together, so that a look at them is one access to memory.
+/// The bits of a key lie together, so that checking them is one access to memory.
 const BLOCK_WORDS: usize = 8;
 const BLOCK_INDEX_BITS: u32 = (BLOCK_WORDS as u32 * u64::BITS).trailing_zeros();
 const BITS_PER_KEY: u32 = 5;
@@ -38,18 +38,18 @@ const BYTES_PER_WRITE: u64 = 1 << 10;
 /// The tables are read in steps with a pause after each, at 20 MB/s at most: a node that starts has better uses
 /// for its disk.
 const STEP_BYTES: usize = 1 << 20;
-const PAUSE_MS: u64 = 50;
+const STEP_PAUSE: Duration = Duration::from_millis(50);
 
 /// The keys of a database that is written. Dropping it ends the thread.
-pub(super) struct KnownKeys {
-    shared: Arc<Shared>,
+pub(super) struct KeyFilter {
+    state: Arc<FilterState>,
     reader: Option<JoinHandle<()>>,
 }
 
 #[derive(Default)]
-struct Shared {
+struct FilterState {
     filters: RwLock<Filters>,
-    stops: AtomicBool,
+    is_stopping: AtomicBool,
     /// Keys that have to be written before the first filter is made.
     writes_left: AtomicU64,
 }
@@ -57,12 +57,12 @@ struct Shared {
 #[derive(Default)]
 pub(super) struct Filters {
     /// Has all keys.
-    complete: Option<Filter>,
+    complete: Option<BloomFilter>,
     /// Does not have all keys yet.
-    growing: Option<Filter>,
+    growing: Option<BloomFilter>,
 }
 
-struct Filter {
+struct BloomFilter {
     blocks: Box<[Block]>,
     /// Different keys added so far.
     keys: AtomicU64,
@@ -75,45 +75,45 @@ struct Filter {
 #[repr(align(64))]
 struct Block([AtomicU64; BLOCK_WORDS]);
 
-impl KnownKeys {
-    pub fn of(database: Arc<Database>) -> KnownKeys {
+impl KeyFilter {
+    pub fn of(database: Arc<Database>) -> KeyFilter {
         let writes_left = AtomicU64::new(database.bytes_of(TOTAL_SST_FILES_SIZE) / BYTES_PER_WRITE);
-        let shared = Arc::new(Shared { writes_left, ..Shared::default() });
+        let state = Arc::new(FilterState { writes_left, ..FilterState::default() });
         let work = {
-            let shared = shared.clone();
-            move || shared.keep(&database)
+            let state = state.clone();
+            move || state.maintain(&database)
         };
         let reader = thread::Builder::new().name("known keys".into()).spawn(work);
-        KnownKeys { shared, reader: Some(reader.expect("the system has threads left")) }
+        KeyFilter { state, reader: Some(reader.expect("the system has threads left")) }
     }
 
     /// Whoever adds keys holds these until the keys are in the database.
     pub fn filters(&self) -> RwLockReadGuard<'_, Filters> {
-        self.shared.filters()
+        self.state.filters()
     }
 
     /// Whether the database surely lacks this key. It never waits for a write that takes long.
     pub fn rule_out(&self, key: KeyHash) -> bool {
-        self.shared.filters.try_read().is_ok_and(|filters| filters.rule_out(key))
+        self.state.filters.try_read().is_ok_and(|filters| filters.rule_out(key))
     }
 
     /// Counts keys that were written. Has a filter made if the first one is due, or if this one is full of keys that
     /// are gone.
-    pub fn wrote(&self, keys: u64) {
+    pub fn count_writes(&self, keys: u64) {
         let count = |left: u64| (left > 0).then(|| left.saturating_sub(keys));
         let is_due =
-            self.shared.writes_left.fetch_update(Relaxed, Relaxed, count).is_ok_and(|left| left <= keys);
+            self.state.writes_left.fetch_update(Relaxed, Relaxed, count).is_ok_and(|left| left <= keys);
         if let Some(reader) = &self.reader
-            && (is_due || self.filters().are_worn())
+            && (is_due || self.filters().need_rebuild())
         {
             reader.thread().unpark();
         }
     }
 }
 
-impl Drop for KnownKeys {
+impl Drop for KeyFilter {
     fn drop(&mut self) {
-        self.shared.stops.store(true, Relaxed);
+        self.state.is_stopping.store(true, Relaxed);
         if let Some(reader) = self.reader.take() {
             reader.thread().unpark();
             // A panic there has no consequence but a slower database, and this one is about to be closed.
@@ -133,29 +133,29 @@ impl Filters {
         self.complete.as_ref().is_some_and(|filter| !filter.may_have(key))
     }
 
-    fn are_worn(&self) -> bool {
-        self.growing.is_none() && self.complete.as_ref().is_some_and(Filter::is_worn)
+    fn need_rebuild(&self) -> bool {
+        self.growing.is_none() && self.complete.as_ref().is_some_and(BloomFilter::is_saturated)
     }
 }
 
-impl Shared {
+impl FilterState {
     fn filters(&self) -> RwLockReadGuard<'_, Filters> {
         self.filters.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn filters_to_change(&self) -> RwLockWriteGuard<'_, Filters> {
+    fn filters_mut(&self) -> RwLockWriteGuard<'_, Filters> {
         self.filters.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes a filter, and another whenever one is worn.
-    fn keep(&self, database: &Database) {
-        while !self.stops.load(Relaxed) && self.writes_left.load(Relaxed) > 0 {
+    /// Makes a filter, and another whenever one is saturated.
+    fn maintain(&self, database: &Database) {
+        while !self.is_stopping.load(Relaxed) && self.writes_left.load(Relaxed) > 0 {
             thread::park();
         }
-        while !self.stops.load(Relaxed) {
-            self.filters_to_change().growing = Some(Filter::new());
+        while !self.is_stopping.load(Relaxed) {
+            self.filters_mut().growing = Some(BloomFilter::new());
             let read = self.read_all(database);
-            let mut filters = self.filters_to_change();
+            let mut filters = self.filters_mut();
             match (read, filters.growing.take()) {
                 (Ok(true), Some(mut filter)) => {
                     filter.found = filter.keys.load(Relaxed);
@@ -165,7 +165,7 @@ impl Shared {
                 _ => return,
             }
             drop(filters);
-            while !self.stops.load(Relaxed) && !self.filters().are_worn() {
+            while !self.is_stopping.load(Relaxed) && !self.filters().need_rebuild() {
                 thread::park();
             }
         }
@@ -176,12 +176,12 @@ impl Shared {
     fn read_all(&self, database: &Database) -> Result<bool, Error> {
         let mut next = Some(Vec::new());
         while let Some(from) = next {
-            if self.stops.load(Relaxed) || !is_worth_reading(database) {
+            if self.is_stopping.load(Relaxed) || !is_worth_reading(database) {
                 return Ok(false);
             }
             next = self.read_step(database, &from)?;
             if next.is_some() {
-                thread::park_timeout(Duration::from_millis(PAUSE_MS));
+                thread::park_timeout(STEP_PAUSE);
             }
         }
         Ok(true)
@@ -209,17 +209,18 @@ impl Shared {
     }
 }
 
-/// Who reads a key reads its value. Where most values lie outside of the tables, there are few tables, and
+/// Reading a key also reads its value. Where most values lie outside of the tables, there are few tables, and
 /// RocksDB answers fast enough.
 fn is_worth_reading(database: &Database) -> bool {
-    let (tables, values) = (database.bytes_of(TOTAL_SST_FILES_SIZE), database.bytes_of(separate::FILE_BYTES));
+    let tables = database.bytes_of(TOTAL_SST_FILES_SIZE);
+    let values = database.bytes_of(separate::FILE_BYTES);
     values <= tables && tables + values <= READ_MAX_BYTES
 }
 
-impl Filter {
-    fn new() -> Filter {
+impl BloomFilter {
+    fn new() -> BloomFilter {
         let blocks = (0..1 << BLOCKS_BITS).map(|_| Default::default()).collect();
-        Filter { blocks, keys: AtomicU64::new(0), found: 0 }
+        BloomFilter { blocks, keys: AtomicU64::new(0), found: 0 }
     }
 
     fn add(&self, key: KeyHash) {
@@ -249,7 +250,7 @@ impl Filter {
     }
 
     /// Whether it is full, and a new one would be half as full at most.
-    fn is_worn(&self) -> bool {
+    fn is_saturated(&self) -> bool {
         self.keys.load(Relaxed) > KEYS_MAX.max(2 * self.found)
     }
 }
@@ -272,7 +273,7 @@ mod tests {
         Arc::new(Database::open(&options, scratch).unwrap())
     }
 
-    fn write(known: &KnownKeys, database: &Database, keys: impl Iterator<Item = u32>) {
+    fn write(known: &KeyFilter, database: &Database, keys: impl Iterator<Item = u32>) {
         let mut batch = WriteBatch::default();
         let filters = known.filters();
         for key in keys {
@@ -282,7 +283,7 @@ mod tests {
         let keys = batch.len() as u64;
         database.write(batch, &WriteOptions::default()).unwrap();
         drop(filters);
-        known.wrote(keys);
+        known.count_writes(keys);
     }
 
     fn wait_until(done: impl Fn() -> bool) {
@@ -298,10 +299,10 @@ mod tests {
     fn no_key_is_ever_missed() {
         let scratch = Scratch::create();
         let database = database(&scratch);
-        write(&KnownKeys::of(database.clone()), &database, 0..5_000);
+        write(&KeyFilter::of(database.clone()), &database, 0..5_000);
         database.flush().unwrap();
 
-        let known = KnownKeys::of(database.clone());
+        let known = KeyFilter::of(database.clone());
         let lacks = |key: u32| known.filters().rule_out(KeyHash::of(&key.to_be_bytes()));
         let scattered = |key: u32| key.wrapping_mul(0x9E37_79B1) | 1 << 31;
         let mut end: u32 = 5_000;
@@ -324,14 +325,14 @@ mod tests {
     fn tables_are_read_only_after_enough_writes() {
         let scratch = Scratch::create();
         let database = database(&scratch);
-        write(&KnownKeys::of(database.clone()), &database, 0..500);
+        write(&KeyFilter::of(database.clone()), &database, 0..500);
         database.flush().unwrap();
-        let known = KnownKeys::of(database.clone());
-        known.wrote(database.bytes_of(TOTAL_SST_FILES_SIZE) / BYTES_PER_WRITE - 1);
+        let known = KeyFilter::of(database.clone());
+        known.count_writes(database.bytes_of(TOTAL_SST_FILES_SIZE) / BYTES_PER_WRITE - 1);
         thread::sleep(Duration::from_millis(100));
         assert!(known.filters().complete.is_none());
         assert!(known.filters().growing.is_none());
-        known.wrote(1);
+        known.count_writes(1);
         wait_until(|| known.filters().complete.is_some());
     }
 
@@ -343,8 +344,8 @@ mod tests {
         (0..100_u32).for_each(|key| batch.put(key.to_be_bytes(), [7; 20 << 10]));
         database.write(batch, &WriteOptions::default()).unwrap();
         database.flush().unwrap();
-        let known = KnownKeys::of(database);
-        known.wrote(u64::MAX);
+        let known = KeyFilter::of(database);
+        known.count_writes(u64::MAX);
         wait_until(|| known.reader.as_ref().is_some_and(JoinHandle::is_finished));
         assert!(known.filters().complete.is_none() && known.filters().growing.is_none());
     }
@@ -354,16 +355,16 @@ mod tests {
     fn saturated_filter_is_rebuilt() {
         let scratch = Scratch::create();
         let database = database(&scratch);
-        let known = KnownKeys::of(database.clone());
+        let known = KeyFilter::of(database.clone());
         write(&known, &database, 0..10);
         wait_until(|| known.filters().complete.is_some());
         // They are in no database, as if they had been deleted.
         let gone = |number: u64| KeyHash(number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         (0..KEYS_MAX).for_each(|number| known.filters().add(gone(number)));
-        known.wrote(0);
+        known.count_writes(0);
         assert!(!known.filters().rule_out(gone(1)));
         (KEYS_MAX..KEYS_MAX * 5 / 4).for_each(|number| known.filters().add(gone(number)));
-        known.wrote(0);
+        known.count_writes(0);
         wait_until(|| known.filters().rule_out(gone(1)));
         assert!((0..10u32).all(|key| !known.filters().rule_out(KeyHash::of(&key.to_be_bytes()))));
     }
