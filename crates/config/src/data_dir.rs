@@ -7,9 +7,10 @@ use super::Surroundings;
 
 /// The directory that systemd provides, otherwise one for each port in the user's state directory. `None` if
 /// the user has no home.
-pub fn default(port: u16, around: &Surroundings) -> Option<PathBuf> {
-    let var =
-        |name: &str| around.vars.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_os_str());
+pub fn default(port: u16, host_env: &Surroundings) -> Option<PathBuf> {
+    let var = |name: &str| {
+        host_env.vars.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_os_str())
+    };
     // systemd separates several directories with colons; the first is ours.
     let given = var("STATE_DIRECTORY")
         .and_then(|list| list.to_str())
@@ -44,8 +45,8 @@ mod tests {
             (&[("HOME", "")], None),
             (&[], None),
         ] {
-            let around = Surroundings::with_vars(vars);
-            assert_eq!(default(50052, &around), found.map(PathBuf::from), "{vars:?}");
+            let host_env = Surroundings::with_vars(vars);
+            assert_eq!(default(50052, &host_env), found.map(PathBuf::from), "{vars:?}");
         }
     }
 }

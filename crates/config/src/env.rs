@@ -2,8 +2,8 @@
 
 use std::ffi::OsString;
 
-use super::fault::Source;
-use super::nearest;
+use super::did_you_mean;
+use super::error::Source;
 use super::options::{KEYS, SECTIONS};
 use super::settings::Settings;
 
@@ -17,7 +17,7 @@ pub fn read(vars: &[(OsString, OsString)], settings: &mut Settings) {
     for (name, value) in ours {
         let source = Source::Env(name.to_owned());
         let Some(key) = KEYS.into_iter().find(|key| key.env() == name) else {
-            let meant = nearest::env(name);
+            let meant = did_you_mean::env(name);
             let has_section = SECTIONS
                 .iter()
                 .any(|(section, _)| name.starts_with(&format!("RUSTY_KV_{}_", section.to_uppercase())));
@@ -26,7 +26,7 @@ pub fn read(vars: &[(OsString, OsString)], settings: &mut Settings) {
                     || "variables are RUSTY_KV_SECTION_KEY, as RUSTY_KV_NODE_PORT for node.port".to_owned(),
                     |key| format!("did you mean {}?", key.env()),
                 );
-                settings.fault(source, "unknown key", advice);
+                settings.add_error(source, "unknown key", advice);
             }
             continue;
         };

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
-use super::fault::{Source, is_invisible, quoted};
-use super::nearest;
+use super::did_you_mean;
+use super::error::{Source, is_invisible, quoted};
 use super::options::{self, SECTIONS};
 use super::settings::Settings;
 
@@ -37,7 +37,7 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
                 }
             }
         }
-        Err(error) => settings.fault(
+        Err(error) => settings.add_error(
             whole_file(&folder),
             format!("cannot be listed: {error}"),
             "make it readable for this user",
@@ -46,9 +46,9 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
     for file in &files {
         match text_of(file) {
             Ok(text) => {
-                settings.in_line_order(|settings| Reader { path: file, text: &text, settings }.document())
+                settings.in_line_order(|settings| FileReader { path: file, text: &text, settings }.document())
             }
-            Err(Unreadable { problem, advice }) => settings.fault(whole_file(file), problem, advice),
+            Err(UnreadableFile { problem, advice }) => settings.add_error(whole_file(file), problem, advice),
         }
     }
     (files, ignored)
@@ -75,38 +75,38 @@ fn drop_ins(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Why a file cannot be read as text, and what to do.
 #[derive(Debug, PartialEq, Eq)]
-struct Unreadable {
+struct UnreadableFile {
     problem: String,
     advice: &'static str,
 }
 
-fn text_of(path: &Path) -> Result<String, Unreadable> {
+fn text_of(path: &Path) -> Result<String, UnreadableFile> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(CONFIG_FILE_MAX_BYTES + 1).read_to_end(&mut bytes));
-    read.map_err(|error| Unreadable {
+    read.map_err(|error| UnreadableFile {
         problem: format!("cannot be read: {error}"),
         advice: "name an existing, readable TOML file",
     })?;
     if bytes.len() as u64 > CONFIG_FILE_MAX_BYTES {
         let problem = format!("cannot be read: it is larger than {CONFIG_FILE_MAX_BYTES} bytes");
-        return Err(Unreadable { problem, advice: "name a TOML file with the keys of a node" });
+        return Err(UnreadableFile { problem, advice: "name a TOML file with the keys of a node" });
     }
     decoded(bytes)
 }
 
 /// Decodes UTF-8. The parser accepts the byte order mark that some editors put in front.
-fn decoded(bytes: Vec<u8>) -> Result<String, Unreadable> {
+fn decoded(bytes: Vec<u8>) -> Result<String, UnreadableFile> {
     // UTF-16 without a byte order mark is recognized by the zero bytes between the letters.
     let is_utf16 = bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") || bytes.contains(&0);
     if is_utf16 {
         let advice = "save it as UTF-8: in Notepad by \"Save as\", where \"Encoding\" stands below the name";
-        return Err(Unreadable { problem: "is saved as UTF-16, and TOML is UTF-8".into(), advice });
+        return Err(UnreadableFile { problem: "is saved as UTF-16, and TOML is UTF-8".into(), advice });
     }
     String::from_utf8(bytes).map_err(|error| {
         let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
         let problem = format!("is not UTF-8: line {line} has a letter in another encoding");
-        Unreadable { problem, advice: "save it as UTF-8, or write that line without the letter" }
+        UnreadableFile { problem, advice: "save it as UTF-8, or write that line without the letter" }
     })
 }
 
@@ -128,13 +128,13 @@ fn whole_file(path: &Path) -> Source {
 }
 
 /// Reads one file and checks it against the table of keys.
-struct Reader<'a> {
+struct FileReader<'a> {
     path: &'a Path,
     text: &'a str,
     settings: &'a mut Settings,
 }
 
-impl Reader<'_> {
+impl FileReader<'_> {
     fn document(mut self) {
         let (table, errors) = DeTable::parse_recoverable(self.text);
         let mut last = None;
@@ -145,7 +145,7 @@ impl Reader<'_> {
             if cause.is_some() && last.replace((source.clone(), cause)) == Some((source.clone(), cause)) {
                 continue;
             }
-            self.settings.fault(
+            self.settings.add_error(
                 source,
                 format!("is not TOML: {}", quoted(cause.unwrap_or(error.message()))),
                 match cause {
@@ -173,29 +173,29 @@ impl Reader<'_> {
                 }
             }
             DeValue::Table(_) => {
-                let advice = match nearest::section(section) {
+                let advice = match did_you_mean::section(section) {
                     Some(meant) => format!("did you mean [{meant}]?"),
                     None => format!("sections: {}", SECTIONS.map(|(known, _)| known).join(", ")),
                 };
-                self.settings.fault(source, format!("unknown section [{}]", quoted(section)), advice);
+                self.settings.add_error(source, format!("unknown section [{}]", quoted(section)), advice);
             }
             _ if is_known => {
                 let advice = format!("write [{section}] on a line of its own, once, and its keys below");
-                self.settings.fault(
+                self.settings.add_error(
                     source,
                     format!("{section} is a section and has no value itself"),
                     advice,
                 );
             }
             _ => {
-                let advice = match nearest::key("", section) {
+                let advice = match did_you_mean::key("", section) {
                     Some(meant) => format!("did you mean {} under [{}]?", meant.name(), meant.section()),
                     None => format!(
                         "every key must be under one of the sections {}",
                         SECTIONS.map(|(known, _)| known).join(", ")
                     ),
                 };
-                self.settings.fault(
+                self.settings.add_error(
                     source,
                     format!("unknown key {} outside of every section", quoted(section)),
                     advice,
@@ -214,13 +214,17 @@ impl Reader<'_> {
     ) {
         let Some(key) = options::find(&format!("{section}.{name}")) else {
             let known: Vec<&str> = options::in_section(section).map(|key| key.name()).collect();
-            let advice = match nearest::key(section, name) {
+            let advice = match did_you_mean::key(section, name) {
                 Some(meant) if meant.section() == section => format!("did you mean {}?", meant.name()),
                 Some(meant) => format!("did you mean {} under [{}]?", meant.name(), meant.section()),
                 None => format!("keys of [{section}]: {}", known.join(", ")),
             };
             let source = self.source(name_span);
-            return self.settings.fault(source, format!("unknown key {section}.{}", quoted(name)), advice);
+            return self.settings.add_error(
+                source,
+                format!("unknown key {section}.{}", quoted(name)),
+                advice,
+            );
         };
         let source = self.source(value_span);
         match key.kind.from_toml(value) {

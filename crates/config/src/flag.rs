@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use super::fault::Source;
+use super::error::Source;
 use super::options::{Key, keys_of_flag};
 use super::settings::Settings;
 

@@ -43,7 +43,7 @@ pub fn formation(settings: &mut Settings, port: Option<u16>) -> Option<Formation
                     MDNS.path,
                     settings.source(&MDNS)
                 );
-                settings.fault(
+                settings.add_error(
                     settings.source(&EXPECT),
                     problem,
                     "set network.mdns = true, or name the other nodes with peers",
@@ -59,7 +59,7 @@ pub fn formation(settings: &mut Settings, port: Option<u16>) -> Option<Formation
                 PEERS.path,
                 settings.source(&PEERS)
             );
-            settings.fault(
+            settings.add_error(
                 settings.source(&EXPECT),
                 problem,
                 "they are two ways to form a cluster: keep peers or expect, take the other out",
@@ -90,7 +90,7 @@ fn peers(settings: &mut Settings, port: Option<u16>) -> Option<Vec<Peer>> {
     }
     if written.len() >= CLUSTER_MAX_NODES {
         let problem = format!("{} names {} nodes", PEERS.path, written.len());
-        settings.fault(
+        settings.add_error(
             source,
             problem,
             format!("allowed: at most {}, for a cluster of {CLUSTER_MAX_NODES}", CLUSTER_MAX_NODES - 1),

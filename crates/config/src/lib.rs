@@ -13,18 +13,18 @@
 //! such as whether an interface exists.
 
 mod data_dir;
+mod did_you_mean;
 mod env;
-mod fault;
+mod error;
+mod failover;
 mod file;
 mod flag;
 mod formation;
-mod nearest;
+mod host_env;
 mod network;
 mod options;
 mod settings;
-mod shared;
 mod socket;
-mod surroundings;
 mod timing;
 mod value;
 
@@ -33,13 +33,13 @@ use std::{path::PathBuf, time::Duration};
 use discovery::{ClusterName, NodeName};
 use log::LevelFilter;
 
-pub use fault::{ConfigError, Fault, Source};
+pub use error::{ConfigError, SettingError, Source};
+pub use failover::{Shared, TurnedOff};
 pub use flag::GivenFlag;
 pub use formation::Formation;
+pub use host_env::Surroundings;
 pub use network::{HttpsFiles, Listen, Network};
 pub use options::{Default, Flag, KEYS, Key, SECTIONS, is_shared_address, is_shared_name, keys_of_flag};
-pub use shared::{Shared, TurnedOff};
-pub use surroundings::Surroundings;
 pub use timing::Timing;
 pub use value::{Kind, Rule, Value};
 
@@ -78,7 +78,7 @@ impl Config {
         self.ignored_files.iter().map(|file| {
             format!(
                 "{} is ignored: the name of a configuration file must end in .toml and not begin with a dot",
-                fault::visible(&file.to_string_lossy())
+                error::visible(&file.to_string_lossy())
             )
         })
     }
@@ -131,39 +131,39 @@ pub struct Request {
 }
 
 /// Reads all layers.
-pub fn load(request: &Request, around: &Surroundings) -> Result<Config, ConfigError> {
+pub fn load(request: &Request, host_env: &Surroundings) -> Result<Config, ConfigError> {
     let mut settings = Settings::defaults();
-    let file = request.file.as_ref().unwrap_or(&around.default_file);
+    let file = request.file.as_ref().unwrap_or(&host_env.default_file);
     let (files, ignored_files) = file::read(file, request.file.is_some(), &mut settings);
-    env::read(&around.vars, &mut settings);
+    env::read(&host_env.vars, &mut settings);
     flag::read(&request.flags, &mut settings);
-    let config = typed(&mut settings, files, ignored_files, around);
-    let faults = settings.into_faults();
+    let config = build_config(&mut settings, files, ignored_files, host_env);
+    let errors = settings.into_errors();
     match config {
-        Some(config) if faults.is_empty() => Ok(config),
+        Some(config) if errors.is_empty() => Ok(config),
         _ => {
-            assert!(!faults.is_empty(), "a configuration without a fault is a configuration");
-            Err(ConfigError { faults })
+            assert!(!errors.is_empty(), "a configuration without a fault is a configuration");
+            Err(ConfigError { errors })
         }
     }
 }
 
 /// Checks every part before it gives up because of a missing one, so that all errors are found.
-fn typed(
+fn build_config(
     settings: &mut Settings,
     files: Vec<PathBuf>,
     ignored_files: Vec<PathBuf>,
-    around: &Surroundings,
+    host_env: &Surroundings,
 ) -> Option<Config> {
     let port =
         settings.integer(&options::PORT).map(|port| u16::try_from(port).expect("a port is at most 65535"));
     let formation = formation::formation(settings, port);
     let network = network::network(settings, formation.as_ref());
     let timing = timing::timing(settings);
-    let data_dir = data_dir(settings, port, around);
+    let data_dir = data_dir(settings, port, host_env);
     let node_name = match settings.optional(&options::NODE_NAME, Settings::text) {
         Setting::Unset => {
-            NodeName::from_hostname(around.hostname.trim().split('.').next().unwrap_or_default())
+            NodeName::from_hostname(host_env.hostname.trim().split('.').next().unwrap_or_default())
         }
         Setting::Set(text) => text.parse().expect("an allowed name is a name"),
         Setting::Broken => return None,
@@ -179,13 +179,13 @@ fn typed(
         board,
         replace_after: (replace_after > 0).then(|| Duration::from_secs(replace_after)),
         port: port?,
-        socket: socket::socket(data_dir.as_ref()?, around),
+        socket: socket::socket(data_dir.as_ref()?, host_env),
         data_dir: data_dir?,
         cluster_name: settings.text(&options::CLUSTER_NAME)?.parse().expect("an allowed name is a name"),
         formation: formation?,
         network: network?,
         timing: timing?,
-        storage: storage(settings, around)?,
+        storage: storage(settings, host_env)?,
         limits: limits(settings)?,
         log_level: settings.text(&options::LOG_LEVEL)?.parse().expect("every allowed level is one of log's"),
         files,
@@ -193,23 +193,23 @@ fn typed(
     })
 }
 
-fn data_dir(settings: &mut Settings, port: Option<u16>, around: &Surroundings) -> Option<PathBuf> {
+fn data_dir(settings: &mut Settings, port: Option<u16>, host_env: &Surroundings) -> Option<PathBuf> {
     match settings.optional(&options::DATA_DIR, Settings::text) {
         Setting::Set(path) => Some(PathBuf::from(path)),
         Setting::Broken => None,
         Setting::Unset => {
-            let found = data_dir::default(port?, around);
+            let found = data_dir::default(port?, host_env);
             if found.is_none() {
                 let problem =
                     format!("{} is not set, and without HOME there is no default", options::DATA_DIR.path);
-                settings.fault(Source::Default, problem, "set node.data_dir in the file, or --data-dir");
+                settings.add_error(Source::Default, problem, "set node.data_dir in the file, or --data-dir");
             }
             found
         }
     }
 }
 
-fn storage(settings: &Settings, around: &Surroundings) -> Option<Storage> {
+fn storage(settings: &Settings, host_env: &Surroundings) -> Option<Storage> {
     let bytes = |mib: u64| mib << 20;
     let size = |key| {
         Some(usize::try_from(bytes(settings.integer(key)?)).expect("memory sizes fit a 64-bit machine"))
@@ -217,7 +217,7 @@ fn storage(settings: &Settings, around: &Surroundings) -> Option<Storage> {
     let low_mark = settings.integer(&options::LOW_MARK_MIB)?;
     let in_memory = match settings.switch(&options::ALLOW_MEMORY)? {
         true => InMemory::Allowed,
-        false if around.is_packaged_service() => InMemory::Refused,
+        false if host_env.is_packaged_service() => InMemory::Refused,
         false => InMemory::Alert,
     };
     Some(Storage {

@@ -11,14 +11,14 @@ use std::path::PathBuf;
 
 use discovery::Scope;
 
-use super::fault::Source;
+use super::error::Source;
+use super::failover::{self, Shared, TurnedOff, turned_off};
 use super::formation::{Formation, is_loopback};
 use super::options::{
     EXPECT, FTP, FTP_PASSIVE_PORTS, HTTP, HTTPS_CERTIFICATE, HTTPS_KEY, INSECURE, INTERFACES, MDNS, METRICS,
     PEERS, ports,
 };
 use super::settings::Settings;
-use super::shared::{Shared, TurnedOff, shared, turned_off};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
@@ -74,7 +74,7 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
             INTERFACES.path,
             settings.source(&INTERFACES)
         );
-        settings.fault(source, problem, advice);
+        settings.add_error(source, problem, advice);
         return None;
     }
     let listen = match (settings.switch(&INSECURE)?, beyond) {
@@ -85,7 +85,7 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
                           or --interface lo, to stay on this \
                           machine; or --insecure (security.insecure = true), on a network where everybody \
                           may read and change the data";
-            settings.fault(source, problem, advice);
+            settings.add_error(source, problem, advice);
             return None;
         }
         (false, None) => Listen::Loopback,
@@ -110,7 +110,7 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
         https_files: https_files(settings)?,
         ftp,
         ftp_passive_ports,
-        shared: shared(settings, formation)?,
+        shared: failover::read(settings, formation)?,
         turned_off: turned_off(settings),
     })
 }
@@ -121,7 +121,7 @@ fn https_files(settings: &mut Settings) -> Option<Option<HttpsFiles>> {
         ("", "") => return Some(None),
         ("", _) => {
             let problem = format!("{} is set without a certificate", HTTPS_KEY.path);
-            settings.fault(
+            settings.add_error(
                 settings.source(&HTTPS_KEY),
                 problem,
                 format!("set {} too", HTTPS_CERTIFICATE.path),

@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 
 use toml::de::DeValue;
 
-use super::fault::{Fault, Source, quoted};
+use super::error::{SettingError, Source, quoted};
 use super::options::{Default, KEYS, Key};
 use super::value::Value;
 
@@ -13,14 +13,14 @@ use super::value::Value;
 pub struct Settings {
     given: BTreeMap<&'static str, (Value, Source)>,
     broken: BTreeSet<&'static str>,
-    faults: Vec<Fault>,
+    errors: Vec<SettingError>,
 }
 
 /// The value of a key that need not be set.
 pub enum Setting<T> {
     Unset,
     Set(T),
-    /// The given value is wrong, which is already recorded as a fault.
+    /// The given value is wrong, which is already recorded as an error.
     Broken,
 }
 
@@ -35,7 +35,7 @@ impl Settings {
                 given.insert(key.path, (value.expect("a default is allowed for its key"), Source::Default));
             }
         }
-        Settings { given, broken: BTreeSet::new(), faults: Vec::new() }
+        Settings { given, broken: BTreeSet::new(), errors: Vec::new() }
     }
 
     /// Sets a value, which overrides earlier ones.
@@ -56,55 +56,55 @@ impl Settings {
     /// Records that `written` is not allowed for `key`. Checks across keys then leave the key out.
     pub fn reject(&mut self, key: &'static Key, written: &str, source: Source, allowed: String) {
         self.broken.insert(key.path);
-        self.fault(
+        self.add_error(
             source,
             format!("{} = {} is not allowed", key.path, quoted(written)),
             format!("allowed: {allowed}"),
         );
     }
 
-    pub fn fault(&mut self, source: Source, problem: impl Into<String>, advice: impl Into<String>) {
-        self.faults.push(Fault { source, problem: problem.into(), advice: advice.into() });
+    pub fn add_error(&mut self, source: Source, problem: impl Into<String>, advice: impl Into<String>) {
+        self.errors.push(SettingError { source, problem: problem.into(), advice: advice.into() });
     }
 
-    /// Runs `read`, then sorts the faults that it found by line, because the parser yields keys by name.
+    /// Runs `read`, then sorts the errors that it found by line, because the parser yields keys by name.
     pub fn in_line_order(&mut self, read: impl FnOnce(&mut Settings)) {
-        let before = self.faults.len();
+        let before = self.errors.len();
         read(self);
-        self.faults[before..].sort_by_key(|fault| match fault.source {
+        self.errors[before..].sort_by_key(|error| match error.source {
             Source::File { line, .. } => line,
             _ => 0,
         });
     }
 
-    pub fn into_faults(self) -> Vec<Fault> {
-        self.faults
+    pub fn into_errors(self) -> Vec<SettingError> {
+        self.errors
     }
 
     /// A number that is given or has a default; `None` if the given value is wrong.
     pub fn integer(&self, key: &'static Key) -> Option<u64> {
-        match self.sound(key)? {
+        match self.valid_value(key)? {
             Value::Integer(number) => Some(*number),
             _ => unreachable!("{} is a number", key.path),
         }
     }
 
     pub fn switch(&self, key: &'static Key) -> Option<bool> {
-        match self.sound(key)? {
+        match self.valid_value(key)? {
             Value::Switch(on) => Some(*on),
             _ => unreachable!("{} is a switch", key.path),
         }
     }
 
     pub fn text(&self, key: &'static Key) -> Option<&str> {
-        match self.sound(key)? {
+        match self.valid_value(key)? {
             Value::Text(text) => Some(text),
             _ => unreachable!("{} is a text", key.path),
         }
     }
 
     pub fn list(&self, key: &'static Key) -> Option<&[String]> {
-        match self.sound(key)? {
+        match self.valid_value(key)? {
             Value::List(items) => Some(items),
             _ => unreachable!("{} is a list", key.path),
         }
@@ -137,7 +137,7 @@ impl Settings {
         }
     }
 
-    fn sound(&self, key: &'static Key) -> Option<&Value> {
+    fn valid_value(&self, key: &'static Key) -> Option<&Value> {
         if self.broken.contains(key.path) {
             return None;
         }

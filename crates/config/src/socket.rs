@@ -7,8 +7,8 @@ use super::Surroundings;
 const NAME: &str = "control.sock";
 
 /// In the runtime directory that systemd provides, otherwise in the data directory.
-pub fn socket(data_dir: &Path, around: &Surroundings) -> PathBuf {
-    let given = around
+pub fn socket(data_dir: &Path, host_env: &Surroundings) -> PathBuf {
+    let given = host_env
         .vars
         .iter()
         .find(|(name, _)| name == "RUNTIME_DIRECTORY")

@@ -38,7 +38,7 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
             2 * heartbeat,
             min / 2
         );
-        settings.fault(settings.nearer_source(&ELECTION_MIN_MS, &HEARTBEAT_MS), problem, advice);
+        settings.add_error(settings.nearer_source(&ELECTION_MIN_MS, &HEARTBEAT_MS), problem, advice);
         is_sound = false;
     }
     if let (Some(min), Some(max)) = (election_min, election_max)
@@ -53,7 +53,7 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
             "nodes would ask for votes at the same time: allowed is election_max_ms >= {}",
             (12 * min).div_ceil(10)
         );
-        settings.fault(settings.nearer_source(&ELECTION_MAX_MS, &ELECTION_MIN_MS), problem, advice);
+        settings.add_error(settings.nearer_source(&ELECTION_MAX_MS, &ELECTION_MIN_MS), problem, advice);
         is_sound = false;
     }
     let timing = Timing {

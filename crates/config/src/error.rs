@@ -20,7 +20,7 @@ pub enum Source {
 
 /// One error to correct.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct SettingError {
     pub source: Source,
     /// Names the key and the value.
     pub problem: String,
@@ -31,7 +31,7 @@ pub struct Fault {
 /// All errors of a configuration, in the order of the layers. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    pub faults: Vec<Fault>,
+    pub errors: Vec<SettingError>,
 }
 
 impl fmt::Display for Source {
@@ -46,7 +46,7 @@ impl fmt::Display for Source {
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for SettingError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}\n    {}", self.source, self.problem, self.advice)
     }
@@ -54,11 +54,11 @@ impl fmt::Display for Fault {
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.faults.len() {
+        match self.errors.len() {
             1 => write!(f, "1 error in the configuration")?,
             n => write!(f, "{n} errors in the configuration")?,
         }
-        self.faults.iter().try_for_each(|fault| write!(f, "\n  {}", fault.to_string().replace('\n', "\n  ")))
+        self.errors.iter().try_for_each(|error| write!(f, "\n  {}", error.to_string().replace('\n', "\n  ")))
     }
 }
 

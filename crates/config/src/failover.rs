@@ -5,7 +5,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use super::fault::Source;
+use super::error::Source;
 use super::formation::Formation;
 use super::options::{FTP, HTTP, PEERS, SHARED_ADDRESS, SHARED_NAME, SHARED_ROUTER_ID};
 use super::settings::Settings;
@@ -44,7 +44,7 @@ pub fn turned_off(settings: &Settings) -> TurnedOff {
     TurnedOff { address: is_off(&SHARED_ADDRESS), name: is_off(&SHARED_NAME), ftp: is_off(&FTP) }
 }
 
-pub fn shared(settings: &mut Settings, formation: &Formation) -> Option<Shared> {
+pub fn read(settings: &mut Settings, formation: &Formation) -> Option<Shared> {
     let name = Some(settings.text(&SHARED_NAME)?).filter(|name| !name.is_empty()).map(str::to_owned);
     let address: Option<Ipv4Addr> = settings.text(&SHARED_ADDRESS)?.parse().ok();
     let router_id = u8::try_from(settings.integer(&SHARED_ROUTER_ID)?).ok().filter(|id| *id > 0);
@@ -66,7 +66,7 @@ fn check_listeners(settings: &mut Settings, shared: Ipv4Addr) {
                 settings.source(&SHARED_ADDRESS)
             );
             let advice = format!("set {} = \"0.0.0.0:{}\"", key.path, listener.port());
-            settings.fault(settings.source(key), problem, advice);
+            settings.add_error(settings.source(key), problem, advice);
         }
     }
 }
@@ -76,6 +76,6 @@ fn check_peers(settings: &mut Settings, formation: &Formation, shared: Ipv4Addr)
     if let Some(peer) = peers.iter().find(|peer| peer.to_string().starts_with(&format!("{shared}:"))) {
         let problem = format!("{} names {peer}, which is {}", PEERS.path, SHARED_ADDRESS.path);
         let advice = "name each board by its own address, and share one that no board has";
-        settings.fault(settings.source(&PEERS), problem, advice);
+        settings.add_error(settings.source(&PEERS), problem, advice);
     }
 }
