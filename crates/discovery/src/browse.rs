@@ -21,8 +21,8 @@ use mdns_sd::{Receiver, ServiceEvent};
 use tokio::time::Instant;
 
 use crate::announce::{SERVICE_TYPE, instance_name};
+use crate::mdns_state::MdnsState;
 use crate::record::hex;
-use crate::shared::Shared;
 use crate::sighting::{Refusal, Sighting};
 
 /// Most nodes known at a time. A LAN has a handful; the bound is against floods.
@@ -30,10 +30,10 @@ const KNOWN_LIMIT: usize = 256;
 /// Most refusals that are logged in one run: a faulty or hostile sender can cause a hundred of them a second.
 const REFUSALS_LOGGED_MAX: usize = 64;
 /// Pauses before a closed browse is opened again. They double up to the longest.
-const REOPEN_FIRST_MS: u64 = 100;
-const REOPEN_LONGEST_MS: u64 = 10_000;
+const REOPEN_PAUSE_MIN: Duration = Duration::from_millis(100);
+const REOPEN_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A node that is out of sight is queried for at least this often.
-const ASK_AGAIN_S: u64 = 60;
+const QUERY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A change among the nodes in sight.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -47,28 +47,28 @@ pub enum Event {
 
 /// The open browse of a [`Discovery`](crate::Discovery).
 pub struct Browser {
-    shared: Arc<Shared>,
+    mdns: Arc<MdnsState>,
     channel: Option<Receiver<ServiceEvent>>,
     /// The channel of the repeated query. It is read once `channel` has been emptied and closed, so that no
     /// departure is lost between the two.
     successor: Option<Receiver<ServiceEvent>>,
-    ask_again_at: Instant,
+    requery_at: Instant,
     reopen_at: Instant,
     reopen_pause: Duration,
-    known: Known,
+    known: KnownNodes,
     includes_own_id: bool,
 }
 
 impl Browser {
-    pub(crate) fn new(shared: Arc<Shared>) -> Browser {
+    pub(crate) fn new(mdns: Arc<MdnsState>) -> Browser {
         let mut browser = Browser {
-            shared,
+            mdns,
             channel: None,
             successor: None,
-            ask_again_at: Instant::now(),
+            requery_at: Instant::now(),
             reopen_at: Instant::now(),
-            reopen_pause: Duration::from_millis(REOPEN_FIRST_MS),
-            known: Known::default(),
+            reopen_pause: REOPEN_PAUSE_MIN,
+            known: KnownNodes::default(),
             includes_own_id: false,
         };
         // The query is sent before the first `next`, so that a node that browses and then announces misses no
@@ -96,8 +96,8 @@ impl Browser {
             let received = tokio::select! {
                 biased;
                 received = channel.recv_async() => received,
-                () = tokio::time::sleep_until(self.ask_again_at) => {
-                    self.successor = self.ask().ok();
+                () = tokio::time::sleep_until(self.requery_at) => {
+                    self.successor = self.query().ok();
                     continue;
                 }
             };
@@ -113,34 +113,34 @@ impl Browser {
     }
 
     fn open(&mut self) -> Option<()> {
-        match self.ask() {
+        match self.query() {
             Ok(channel) => self.channel = Some(channel),
             Err(mdns_sd::Error::DaemonShutdown) => return None,
             Err(why) => log::warn!(why:%; "mDNS browse did not open; trying again"),
         }
         self.reopen_at = Instant::now() + self.reopen_pause;
-        self.reopen_pause = (self.reopen_pause * 2).min(Duration::from_millis(REOPEN_LONGEST_MS));
+        self.reopen_pause = (self.reopen_pause * 2).min(REOPEN_PAUSE_MAX);
         Some(())
     }
 
     /// Queries the network and has the engine repeat what it knows. This closes the channel opened before.
-    fn ask(&mut self) -> mdns_sd::Result<Receiver<ServiceEvent>> {
-        self.ask_again_at = Instant::now() + Duration::from_secs(ASK_AGAIN_S);
-        self.shared.engine.browse(SERVICE_TYPE)
+    fn query(&mut self) -> mdns_sd::Result<Receiver<ServiceEvent>> {
+        self.requery_at = Instant::now() + QUERY_INTERVAL;
+        self.mdns.engine.browse(SERVICE_TYPE)
     }
 
     fn handle(&mut self, event: ServiceEvent) -> Option<Event> {
         match event {
             ServiceEvent::ServiceResolved(service) => {
-                self.reopen_pause = Duration::from_millis(REOPEN_FIRST_MS);
+                self.reopen_pause = REOPEN_PAUSE_MIN;
                 let instance = instance_of(&service.fullname);
-                let reading = Sighting::read(&self.shared.scope, instance, &service);
-                if self.shared.own_id().is_some_and(|own| instance == instance_name(own)) {
+                let reading = Sighting::read(&self.mdns.scope, instance, &service);
+                if self.mdns.own_id().is_some_and(|own| instance == instance_name(own)) {
                     return reading.ok().filter(|_| self.includes_own_id).map(Event::Seen);
                 }
-                self.known.heard(instance, reading)
+                self.known.record_announcement(instance, reading)
             }
-            ServiceEvent::ServiceRemoved(_, fullname) => self.known.left(instance_of(&fullname)),
+            ServiceEvent::ServiceRemoved(_, fullname) => self.known.record_departure(instance_of(&fullname)),
             _ => None,
         }
     }
@@ -148,8 +148,8 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        let _ended_already_or_busy = self.shared.engine.stop_browse(SERVICE_TYPE);
-        self.shared.browsing.store(false, Ordering::SeqCst);
+        let _ended_already_or_busy = self.mdns.engine.stop_browse(SERVICE_TYPE);
+        self.mdns.browsing.store(false, Ordering::SeqCst);
     }
 }
 
@@ -159,14 +159,14 @@ fn instance_of(fullname: &str) -> &str {
 
 /// What has been reported, by instance name.
 #[derive(Default)]
-struct Known {
+struct KnownNodes {
     nodes: BTreeMap<String, Result<Sighting, Refusal>>,
     logged_full: bool,
     refusals_logged: usize,
 }
 
-impl Known {
-    fn heard(&mut self, instance: &str, reading: Result<Sighting, Refusal>) -> Option<Event> {
+impl KnownNodes {
+    fn record_announcement(&mut self, instance: &str, reading: Result<Sighting, Refusal>) -> Option<Event> {
         let before = self.nodes.get(instance);
         if before == Some(&reading) {
             return None;
@@ -191,7 +191,7 @@ impl Known {
         }
     }
 
-    fn left(&mut self, instance: &str) -> Option<Event> {
+    fn record_departure(&mut self, instance: &str) -> Option<Event> {
         let reading = self.nodes.remove(instance)?;
         let node_id = hex(instance, 16)? as u64;
         reading.ok().map(|_| Event::Gone(node_id))
@@ -220,48 +220,53 @@ mod tests {
 
     #[test]
     fn only_changes_are_reported() {
-        let mut known = Known::default();
+        let mut known = KnownNodes::default();
         let (blank, formed) = (sighting(7, State::Blank), sighting(7, State::Formed));
         let name = instance_name(7);
-        assert_eq!(known.heard(&name, Ok(blank.clone())), Some(Event::Seen(blank.clone())));
-        assert_eq!(known.heard(&name, Ok(blank)), None);
-        assert_eq!(known.heard(&name, Ok(formed.clone())), Some(Event::Seen(formed.clone())));
-        assert_eq!(known.heard(&name, Err(Refusal::Unreachable)), Some(Event::Gone(7)));
-        assert_eq!(known.heard(&name, Err(Refusal::Unreachable)), None);
-        assert_eq!(known.left(&name), None, "it was reported as gone");
-        assert_eq!(known.heard(&name, Ok(formed.clone())), Some(Event::Seen(formed)));
-        assert_eq!(known.left(&name), Some(Event::Gone(7)));
-        assert_eq!(known.left(&name), None);
+        assert_eq!(known.record_announcement(&name, Ok(blank.clone())), Some(Event::Seen(blank.clone())));
+        assert_eq!(known.record_announcement(&name, Ok(blank)), None);
+        assert_eq!(known.record_announcement(&name, Ok(formed.clone())), Some(Event::Seen(formed.clone())));
+        assert_eq!(known.record_announcement(&name, Err(Refusal::Unreachable)), Some(Event::Gone(7)));
+        assert_eq!(known.record_announcement(&name, Err(Refusal::Unreachable)), None);
+        assert_eq!(known.record_departure(&name), None, "it was reported as gone");
+        assert_eq!(known.record_announcement(&name, Ok(formed.clone())), Some(Event::Seen(formed)));
+        assert_eq!(known.record_departure(&name), Some(Event::Gone(7)));
+        assert_eq!(known.record_departure(&name), None);
     }
 
     #[test]
     fn known_nodes_are_bounded() {
-        let mut known = Known::default();
+        let mut known = KnownNodes::default();
         let seen = (0..10_000)
-            .filter(|id| known.heard(&instance_name(*id), Ok(sighting(*id, State::Blank))).is_some())
+            .filter(|id| {
+                known.record_announcement(&instance_name(*id), Ok(sighting(*id, State::Blank))).is_some()
+            })
             .count();
         assert_eq!(seen, KNOWN_LIMIT);
         assert!(
-            known.heard(&instance_name(0), Ok(sighting(0, State::Formed))).is_some(),
+            known.record_announcement(&instance_name(0), Ok(sighting(0, State::Formed))).is_some(),
             "a known node's changes are still seen"
         );
-        assert!(known.left(&instance_name(0)).is_some());
+        assert!(known.record_departure(&instance_name(0)).is_some());
         assert!(
-            known.heard(&instance_name(9_999), Ok(sighting(9_999, State::Blank))).is_some(),
+            known.record_announcement(&instance_name(9_999), Ok(sighting(9_999, State::Blank))).is_some(),
             "a slot is free again"
         );
     }
 
     #[test]
     fn logged_refusals_are_bounded() {
-        let mut known = Known::default();
+        let mut known = KnownNodes::default();
         for lie in 0..10_000 {
             let name = instance_name(lie % 500);
             assert_eq!(
-                known.heard(&name, Err(if lie % 3 == 0 { Refusal::Unreachable } else { Refusal::Port })),
+                known.record_announcement(
+                    &name,
+                    Err(if lie % 3 == 0 { Refusal::Unreachable } else { Refusal::Port })
+                ),
                 None
             );
-            known.left(&name);
+            known.record_departure(&name);
         }
         assert_eq!(known.refusals_logged, REFUSALS_LOGGED_MAX);
     }
@@ -291,7 +296,7 @@ mod tests {
     async fn a_closed_browse_opens_again_and_none_follows_the_end() {
         let discovery = Discovery::start(Scope::Loopback).unwrap();
         let mut browser = discovery.browse();
-        discovery.shared.engine.stop_browse(SERVICE_TYPE).unwrap();
+        discovery.mdns.engine.stop_browse(SERVICE_TYPE).unwrap();
         let (_other, record) = newcomer(0x7e57);
         timeout(TIMEOUT, next_about(&mut browser, record.node_id)).await.expect("the newcomer is seen");
 
@@ -309,12 +314,12 @@ mod tests {
 
         for _ in 0..3 {
             let now = Instant::now();
-            browser.ask_again_at = now;
+            browser.requery_at = now;
             loop {
                 let repeated =
                     timeout(Duration::from_millis(500), next_about(&mut browser, record.node_id)).await;
                 assert!(repeated.is_err(), "{repeated:?}");
-                if browser.ask_again_at > now && browser.successor.is_none() {
+                if browser.requery_at > now && browser.successor.is_none() {
                     break;
                 }
                 assert!(now.elapsed() < TIMEOUT, "it does not ask, or does not read the new answers");

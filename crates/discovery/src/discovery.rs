@@ -21,17 +21,17 @@ use crate::announce::service_info;
 use crate::browse::Browser;
 use crate::error::Error;
 use crate::interfaces::Scope;
+use crate::mdns_state::{MdnsState, OwnAnnouncement};
 use crate::record::Record;
-use crate::shared::{Announced, Shared};
 
 /// How long `shutdown` waits for the goodbye.
-const GOODBYE_TIMEOUT_MS: u64 = 1_000;
+const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause before asking a busy engine again.
-const BUSY_PAUSE_MS: u64 = 10;
+const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
 /// A running mDNS engine.
 pub struct Discovery {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) mdns: Arc<MdnsState>,
 }
 
 impl Discovery {
@@ -43,7 +43,7 @@ impl Discovery {
     /// The same, but `borrowed` never counts as this machine's address, because it moves between machines.
     pub fn start_without(scope: Scope, borrowed: Option<IpAddr>) -> Result<Discovery, Error> {
         let discovery = Discovery::open(scope, borrowed)?;
-        log::info!(interfaces = discovery.shared.scope.interfaces().as_str(); "mDNS started");
+        log::info!(interfaces = discovery.mdns.scope.interfaces().as_str(); "mDNS started");
         Ok(discovery)
     }
 
@@ -58,8 +58,8 @@ impl Discovery {
             .disable_interface(IfKind::All)
             .and_then(|()| engine.enable_interface(IfKind::Predicate(admitted)))
             .map_err(|why| engine_error(&scope, why))?;
-        let shared = Shared { engine, scope, browsing: AtomicBool::new(false), announced: Mutex::new(None) };
-        Ok(Discovery { shared: Arc::new(shared) })
+        let mdns = MdnsState { engine, scope, browsing: AtomicBool::new(false), announced: Mutex::new(None) };
+        Ok(Discovery { mdns: Arc::new(mdns) })
     }
 
     /// Announces this node, whose listener is bound to `listen`. `0.0.0.0` claims every IPv4 address of the
@@ -70,13 +70,13 @@ impl Discovery {
     /// s after the first (RFC 6762, section 6).
     pub fn announce(&self, record: &Record, listen: SocketAddr) -> Result<(), Error> {
         assert_ne!(listen.port(), 0, "a node announces the port it is bound to");
-        *self.shared.announced.lock().unwrap() = Some(Announced { node_id: record.node_id, listen });
+        *self.mdns.announced.lock().unwrap() = Some(OwnAnnouncement { node_id: record.node_id, listen });
         self.register(record, listen)
     }
 
     /// Announces a changed record of the same node. Other nodes see it at once.
     pub fn update(&self, record: &Record) -> Result<(), Error> {
-        let listen = match &*self.shared.announced.lock().unwrap() {
+        let listen = match &*self.mdns.announced.lock().unwrap() {
             Some(announced) if announced.node_id == record.node_id => announced.listen,
             _ => panic!("update of a node that is not announced"),
         };
@@ -85,9 +85,9 @@ impl Discovery {
 
     /// Opens the browse. The previous one must have been dropped.
     pub fn browse(&self) -> Browser {
-        let open = self.shared.browsing.swap(true, Ordering::SeqCst);
+        let open = self.mdns.browsing.swap(true, Ordering::SeqCst);
         assert!(!open, "a second browse would silence the first");
-        Browser::new(self.shared.clone())
+        Browser::new(self.mdns.clone())
     }
 
     /// Sends a goodbye and ends the engine, within a second. Peers report the node as gone, but it stays a
@@ -95,30 +95,28 @@ impl Discovery {
     pub async fn shutdown(&self) {
         let goodbye = async {
             loop {
-                match self.shared.engine.shutdown() {
+                match self.mdns.engine.shutdown() {
                     Ok(done) => return drop(done.recv_async().await),
-                    Err(mdns_sd::Error::Again) => {
-                        tokio::time::sleep(Duration::from_millis(BUSY_PAUSE_MS)).await
-                    }
+                    Err(mdns_sd::Error::Again) => tokio::time::sleep(BUSY_PAUSE).await,
                     Err(_) => return,
                 }
             }
         };
-        if tokio::time::timeout(Duration::from_millis(GOODBYE_TIMEOUT_MS), goodbye).await.is_err() {
+        if tokio::time::timeout(GOODBYE_TIMEOUT, goodbye).await.is_err() {
             log::warn!("mDNS did not stop in time; peers may not have heard the goodbye");
         }
     }
 
     fn register(&self, record: &Record, listen: SocketAddr) -> Result<(), Error> {
         service_info(record, listen)
-            .and_then(|info| self.shared.engine.register(info))
-            .map_err(|why| engine_error(&self.shared.scope, why))
+            .and_then(|info| self.mdns.engine.register(info))
+            .map_err(|why| engine_error(&self.mdns.scope, why))
     }
 }
 
 impl Drop for Discovery {
     fn drop(&mut self) {
-        let _ended_already_or_busy = self.shared.engine.shutdown();
+        let _ended_already_or_busy = self.mdns.engine.shutdown();
     }
 }
 

@@ -16,7 +16,7 @@ use crate::announce::instance_name;
 use crate::discovery::{Discovery, engine_error};
 use crate::error::Error;
 use crate::interfaces::Scope;
-use crate::shared::Shared;
+use crate::mdns_state::MdnsState;
 
 /// The engine announces host names only as part of a service.
 const SERVICE_TYPE: &str = "_rusty-kv-name._tcp.local.";
@@ -25,7 +25,7 @@ const RESOLVED_MAX: usize = 64;
 
 /// This node's announcement of a name. Drop it before [`Discovery::shutdown`], which would send a goodbye.
 pub struct HostName {
-    shared: Arc<Shared>,
+    mdns: Arc<MdnsState>,
     host: String,
     instance: String,
     port: u16,
@@ -34,12 +34,7 @@ pub struct HostName {
 impl HostName {
     /// Prepares `label`.local for the node that listens on `port`. Nothing is sent yet.
     pub fn new(discovery: &Discovery, label: &str, node_id: u64, port: u16) -> HostName {
-        HostName {
-            shared: discovery.shared.clone(),
-            host: host(label),
-            instance: instance_name(node_id),
-            port,
-        }
+        HostName { mdns: discovery.mdns.clone(), host: host(label), instance: instance_name(node_id), port }
     }
 
     /// Announces the name now and a second later, and answers queries from then on. Each address is used on
@@ -49,9 +44,9 @@ impl HostName {
         ServiceInfo::new(SERVICE_TYPE, &self.instance, &self.host, addresses, self.port, no_text)
             .and_then(|mut info| {
                 info.set_requires_probe(false);
-                self.shared.engine.register(info)
+                self.mdns.engine.register(info)
             })
-            .map_err(|why| engine_error(&self.shared.scope, why))
+            .map_err(|why| engine_error(&self.mdns.scope, why))
     }
 }
 
@@ -66,7 +61,7 @@ pub async fn resolve(scope: Scope, label: &str, time: Duration) -> Result<BTreeS
     // A new engine has no cache, so only hosts that answer now count.
     let discovery = Discovery::open(scope.clone(), None)?;
     let failed = |why| engine_error(&scope, why);
-    let events = discovery.shared.engine.resolve_hostname(&host(label), None).map_err(failed)?;
+    let events = discovery.mdns.engine.resolve_hostname(&host(label), None).map_err(failed)?;
     let mut found = BTreeSet::new();
     let collect = async {
         while let Ok(event) = events.recv_async().await {

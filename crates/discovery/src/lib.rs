@@ -21,9 +21,9 @@ mod find;
 mod fixed;
 mod host_name;
 mod interfaces;
+mod mdns_state;
 mod name;
 mod record;
-mod shared;
 mod sighting;
 
 pub use browse::{Browser, Event};

@@ -33,7 +33,7 @@ pub(crate) enum Refusal {
 
 /// An address, and the name and index of the interface on which it was heard.
 #[derive(Clone, Debug)]
-pub(crate) struct Heard {
+pub(crate) struct ScopedAddress {
     pub ip: IpAddr,
     pub interface: String,
     pub index: u32,
@@ -55,29 +55,29 @@ impl Sighting {
         if service.port == 0 {
             return Err(Refusal::Port);
         }
-        let addresses = usable(scope, service.port, service.addresses.iter().flat_map(heard));
+        let addresses = usable(scope, service.port, service.addresses.iter().flat_map(scoped));
         if addresses.is_empty() { Err(Refusal::Unreachable) } else { Ok(Sighting { record, addresses }) }
     }
 }
 
-fn heard(address: &ScopedIp) -> Vec<Heard> {
+fn scoped(address: &ScopedIp) -> Vec<ScopedAddress> {
     let ip = address.to_ip_addr();
     let on = match address {
         ScopedIp::V4(v4) => v4.interface_ids(),
         ScopedIp::V6(v6) => std::slice::from_ref(v6.scope_id()),
         _ => &[],
     };
-    on.iter().map(|id| Heard { ip, interface: id.name.clone(), index: id.index }).collect()
+    on.iter().map(|id| ScopedAddress { ip, interface: id.name.clone(), index: id.index }).collect()
 }
 
-fn usable(scope: &Scope, port: u16, heard: impl Iterator<Item = Heard>) -> Vec<SocketAddr> {
-    let mut addresses: Vec<SocketAddr> = heard
-        .filter(|heard| scope.admits(&heard.interface, heard.ip))
-        .filter_map(|heard| match heard.ip {
+fn usable(scope: &Scope, port: u16, scoped: impl Iterator<Item = ScopedAddress>) -> Vec<SocketAddr> {
+    let mut addresses: Vec<SocketAddr> = scoped
+        .filter(|scoped| scope.admits(&scoped.interface, scoped.ip))
+        .filter_map(|scoped| match scoped.ip {
             IpAddr::V4(ip) => Some((ip, port).into()),
             // A link-local address is only meaningful together with its interface.
             IpAddr::V6(ip) if ip.is_unicast_link_local() => {
-                (heard.index != 0).then(|| SocketAddrV6::new(ip, port, 0, heard.index).into())
+                (scoped.index != 0).then(|| SocketAddrV6::new(ip, port, 0, scoped.index).into())
             }
             IpAddr::V6(ip) => Some((ip, port).into()),
         })
@@ -100,18 +100,18 @@ fn rank(ip: IpAddr) -> u8 {
 mod tests {
     use super::*;
 
-    fn addresses(scope: Scope, heard: &[(&str, u32, &str)]) -> Vec<String> {
-        let heard = heard.iter().map(|(interface, index, ip)| Heard {
+    fn addresses(scope: Scope, scoped: &[(&str, u32, &str)]) -> Vec<String> {
+        let scoped = scoped.iter().map(|(interface, index, ip)| ScopedAddress {
             ip: ip.parse().unwrap(),
             interface: interface.to_string(),
             index: *index,
         });
-        usable(&scope, 50051, heard).iter().map(SocketAddr::to_string).collect()
+        usable(&scope, 50051, scoped).iter().map(SocketAddr::to_string).collect()
     }
 
     #[test]
     fn ipv4_first_link_local_last_and_only_with_its_interface() {
-        let heard = [
+        let scoped = [
             ("wlan0", 3, "fe80::7"),
             ("wlan0", 0, "fe80::8"),
             ("wlan0", 3, "fd00::7"),
@@ -119,28 +119,28 @@ mod tests {
             ("eth0", 2, "192.168.1.7"),
         ];
         assert_eq!(
-            addresses(Scope::Lan, &heard),
+            addresses(Scope::Lan, &scoped),
             ["192.168.1.7:50051", "[fd00::7]:50051", "[fe80::7%3]:50051"]
         );
     }
 
     #[test]
     fn spoofed_local_addresses_are_dropped() {
-        let heard = [
+        let scoped = [
             ("eth0", 2, "127.0.0.1"),
             ("eth0", 2, "::1"),
             ("eth0", 2, "0.0.0.0"),
             ("eth0", 2, "224.0.0.251"),
         ];
         for scope in [Scope::Lan, Scope::Loopback, Scope::Everywhere, Scope::Named(vec!["eth0".into()])] {
-            assert!(addresses(scope.clone(), &heard).is_empty(), "{scope:?}");
+            assert!(addresses(scope.clone(), &scoped).is_empty(), "{scope:?}");
         }
     }
 
     #[test]
     fn addresses_per_node_are_bounded() {
         let ips: Vec<String> = (1..=200).map(|n| format!("192.168.1.{n}")).collect();
-        let heard: Vec<(&str, u32, &str)> = ips.iter().map(|ip| ("eth0", 2, ip.as_str())).collect();
-        assert_eq!(addresses(Scope::Lan, &heard).len(), ADDRESSES_LIMIT);
+        let scoped: Vec<(&str, u32, &str)> = ips.iter().map(|ip| ("eth0", 2, ip.as_str())).collect();
+        assert_eq!(addresses(Scope::Lan, &scoped).len(), ADDRESSES_LIMIT);
     }
 }

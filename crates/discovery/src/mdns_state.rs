@@ -8,19 +8,19 @@ use mdns_sd::ServiceDaemon;
 
 use crate::interfaces::Scope;
 
-pub(crate) struct Shared {
+pub(crate) struct MdnsState {
     pub engine: ServiceDaemon,
     pub scope: Scope,
     pub browsing: AtomicBool,
-    pub announced: Mutex<Option<Announced>>,
+    pub announced: Mutex<Option<OwnAnnouncement>>,
 }
 
-pub(crate) struct Announced {
+pub(crate) struct OwnAnnouncement {
     pub node_id: u64,
     pub listen: SocketAddr,
 }
 
-impl Shared {
+impl MdnsState {
     /// The id of the node announced here.
     pub fn own_id(&self) -> Option<u64> {
         self.announced.lock().unwrap().as_ref().map(|announced| announced.node_id)
