@@ -17,7 +17,7 @@ use crate::{Clock, Credentials, Error, tls};
 /// in each handshake. Changed credentials need a new configuration.
 pub fn client_config(credentials: &Credentials, clock: Clock) -> Result<Arc<ClientConfig>, Error> {
     let servers =
-        Arc::new(Servers(Verifier::new(credentials.subject()?.cluster_id, &credentials.authorities)?));
+        Arc::new(ServerVerifier(Verifier::new(credentials.subject()?.cluster_id, &credentials.authorities)?));
     let config = ClientConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(clock)))
         .with_protocol_versions(tls::VERSIONS)
         .expect("ring speaks TLS 1.3")
@@ -39,9 +39,9 @@ pub(crate) fn hardened(mut config: ClientConfig) -> ClientConfig {
 }
 
 #[derive(Debug)]
-struct Servers(Verifier);
+struct ServerVerifier(Verifier);
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,

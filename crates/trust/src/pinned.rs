@@ -30,7 +30,7 @@ pub fn pinned_config(ca_hash: [u8; 32]) -> Arc<ClientConfig> {
             .with_protocol_versions(tls::VERSIONS)
             .expect("ring speaks TLS 1.3")
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Pinned { ca_hash }))
+            .with_custom_certificate_verifier(Arc::new(PinnedVerifier { ca_hash }))
             .with_no_client_auth();
     Arc::new(hardened(config))
 }
@@ -39,11 +39,11 @@ pub fn pinned_config(ca_hash: [u8; 32]) -> Arc<ClientConfig> {
 const CHAIN_MAX: usize = 4;
 
 #[derive(Debug)]
-struct Pinned {
+struct PinnedVerifier {
     ca_hash: [u8; 32],
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,

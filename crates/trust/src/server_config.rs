@@ -23,7 +23,7 @@ pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Serv
     if !matches!(subject.who, Who::Node(_)) {
         return Err(Error::NotANode);
     }
-    let callers = Arc::new(Callers(Verifier::new(subject.cluster_id, &credentials.authorities)?));
+    let callers = Arc::new(CallerVerifier(Verifier::new(subject.cluster_id, &credentials.authorities)?));
     let mut config = ServerConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(clock)))
         .with_protocol_versions(tls::VERSIONS)
         .expect("ring speaks TLS 1.3")
@@ -39,9 +39,9 @@ pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Serv
 }
 
 #[derive(Debug)]
-struct Callers(Verifier);
+struct CallerVerifier(Verifier);
 
-impl ClientCertVerifier for Callers {
+impl ClientCertVerifier for CallerVerifier {
     fn client_auth_mandatory(&self) -> bool {
         false
     }

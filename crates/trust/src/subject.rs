@@ -42,15 +42,15 @@ impl FromStr for Subject {
 
     fn from_str(uri: &str) -> Result<Subject, Error> {
         Error::unless_within("subject", uri.len(), URI_MAX_BYTES)?;
-        let rest = uri.strip_prefix(SCHEME).ok_or_else(|| wrong("it does not begin with rusty-kv://"))?;
-        let (cluster, who) = rest.split_at_checked(CLUSTER_DIGITS).ok_or_else(|| wrong(CLUSTER_FORM))?;
-        let cluster_id = decode_hex(cluster).ok_or_else(|| wrong(CLUSTER_FORM))?;
+        let rest = uri.strip_prefix(SCHEME).ok_or_else(|| malformed("it does not begin with rusty-kv://"))?;
+        let (cluster, who) = rest.split_at_checked(CLUSTER_DIGITS).ok_or_else(|| malformed(CLUSTER_FORM))?;
+        let cluster_id = decode_hex(cluster).ok_or_else(|| malformed(CLUSTER_FORM))?;
         let who = if let Some(id) = who.strip_prefix(NODE) {
             Who::Node(read_id(id)?)
         } else if let Some(client) = who.strip_prefix(CLIENT) {
             read_client(client)?
         } else {
-            return Err(wrong("it is neither a node nor a client"));
+            return Err(malformed("it is neither a node nor a client"));
         };
         Ok(Subject { cluster_id, who })
     }
@@ -67,15 +67,17 @@ const CLUSTER_FORM: &str = "the cluster id is not 32 lower-case hex digits";
 const URI_MAX_BYTES: usize = 128 + 2 * PREFIX_MAX_BYTES;
 
 fn read_client(text: &str) -> Result<Who, Error> {
-    let (id, rest) = text.split_once(ROLE).ok_or_else(|| wrong("it names no role"))?;
-    let (role, prefix) = rest.split_once(PREFIX).ok_or_else(|| wrong("it names no prefix"))?;
+    let (id, rest) = text.split_once(ROLE).ok_or_else(|| malformed("it names no role"))?;
+    let (role, prefix) = rest.split_once(PREFIX).ok_or_else(|| malformed("it names no prefix"))?;
     Error::unless_within("prefix", prefix.len() / 2, PREFIX_MAX_BYTES)?;
-    let prefix = decode_hex(prefix).ok_or_else(|| wrong("the prefix is not lower-case hex"))?;
+    let prefix = decode_hex(prefix).ok_or_else(|| malformed("the prefix is not lower-case hex"))?;
     Ok(Who::Client { id: read_id(id)?, grant: Grant { role: role.parse()?, prefix } })
 }
 
 fn read_id(text: &str) -> Result<u64, Error> {
-    decode_hex(text).map(u64::from_be_bytes).ok_or_else(|| wrong("the id is not 16 lower-case hex digits"))
+    decode_hex(text)
+        .map(u64::from_be_bytes)
+        .ok_or_else(|| malformed("the id is not 16 lower-case hex digits"))
 }
 
 /// Accepts only lower-case digits, so that each value has exactly one spelling.
@@ -84,6 +86,6 @@ pub(crate) fn decode_hex<T: hex::FromHex>(text: &str) -> Option<T> {
     T::from_hex(text).ok().filter(|_| is_lower_case)
 }
 
-fn wrong(why: &'static str) -> Error {
+fn malformed(why: &'static str) -> Error {
     Error::malformed("subject", why)
 }

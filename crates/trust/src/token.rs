@@ -51,10 +51,10 @@ impl FromStr for Token {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Token, Error> {
-        let rest = text.strip_prefix(MARK).ok_or_else(|| wrong("it does not begin with rkv1."))?;
-        let (hash, secret) = rest.split_once('.').ok_or_else(|| wrong("it has no second part"))?;
+        let rest = text.strip_prefix(MARK).ok_or_else(|| malformed("it does not begin with rkv1."))?;
+        let (hash, secret) = rest.split_once('.').ok_or_else(|| malformed("it has no second part"))?;
         if (hash.len(), secret.len()) != (HASH_CHARS, SECRET_CHARS) {
-            return Err(wrong("it is not of the right length; was it copied in full?"));
+            return Err(malformed("it is not of the right length; was it copied in full?"));
         }
         let secret: [u8; ID_BYTES + SECRET_BYTES] = decode(secret)?;
         let (id, secret) = secret.split_at(ID_BYTES);
@@ -80,10 +80,10 @@ const SECRET_CHARS: usize = 32;
 
 fn decode<const N: usize>(text: &str) -> Result<[u8; N], Error> {
     // The error does not repeat the text, which may be a secret with one mistyped character.
-    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| wrong("a part of it is not base64url"))?;
-    bytes.try_into().map_err(|_| wrong("a part of it is not of the right length"))
+    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| malformed("a part of it is not base64url"))?;
+    bytes.try_into().map_err(|_| malformed("a part of it is not of the right length"))
 }
 
-fn wrong(why: &'static str) -> Error {
+fn malformed(why: &'static str) -> Error {
     Error::malformed("token", why)
 }
