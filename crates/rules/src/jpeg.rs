@@ -17,12 +17,12 @@ pub fn lacks_end(file: &[u8]) -> bool {
 /// Follows the segments of a file while it arrives.
 #[derive(Default)]
 pub struct EndFinder {
-    state: State,
+    state: ParserState,
     has_scan: bool,
 }
 
 #[derive(Clone, Copy)]
-enum State {
+enum ParserState {
     /// So many bytes of the signature have matched.
     Signature(usize),
     /// In entropy-coded data, or between segments.
@@ -37,9 +37,9 @@ enum State {
     },
 }
 
-impl Default for State {
-    fn default() -> State {
-        State::Signature(0)
+impl Default for ParserState {
+    fn default() -> ParserState {
+        ParserState::Signature(0)
     }
 }
 
@@ -48,44 +48,46 @@ impl EndFinder {
         while let Some(&byte) = bytes.first() {
             let used;
             (self.state, used) = match self.state {
-                State::Done { .. } => return,
-                State::Signature(at) if byte != SIGNATURE[at] => (State::Done { lacks_end: false }, 1),
-                State::Signature(at) if at + 1 < SIGNATURE.len() => (State::Signature(at + 1), 1),
-                State::Signature(_) => (State::Marker, 1),
-                State::Data => match bytes.iter().position(|byte| *byte == 0xFF) {
-                    Some(at) => (State::Marker, at + 1),
+                ParserState::Done { .. } => return,
+                ParserState::Signature(at) if byte != SIGNATURE[at] => {
+                    (ParserState::Done { lacks_end: false }, 1)
+                }
+                ParserState::Signature(at) if at + 1 < SIGNATURE.len() => (ParserState::Signature(at + 1), 1),
+                ParserState::Signature(_) => (ParserState::Marker, 1),
+                ParserState::Data => match bytes.iter().position(|byte| *byte == 0xFF) {
+                    Some(at) => (ParserState::Marker, at + 1),
                     None => return,
                 },
-                State::Marker => (self.after_marker(byte), 1),
-                State::LengthHigh => (State::LengthLow(byte), 1),
-                State::LengthLow(high) => {
-                    (State::Segment(usize::from(u16::from_be_bytes([high, byte])).saturating_sub(2)), 1)
+                ParserState::Marker => (self.after_marker(byte), 1),
+                ParserState::LengthHigh => (ParserState::LengthLow(byte), 1),
+                ParserState::LengthLow(high) => {
+                    (ParserState::Segment(usize::from(u16::from_be_bytes([high, byte])).saturating_sub(2)), 1)
                 }
-                State::Segment(left) if left > bytes.len() => {
-                    (State::Segment(left - bytes.len()), bytes.len())
+                ParserState::Segment(left) if left > bytes.len() => {
+                    (ParserState::Segment(left - bytes.len()), bytes.len())
                 }
-                State::Segment(left) => (State::Data, left),
+                ParserState::Segment(left) => (ParserState::Data, left),
             };
             bytes = &bytes[used..];
         }
     }
 
-    fn after_marker(&mut self, marker: u8) -> State {
+    fn after_marker(&mut self, marker: u8) -> ParserState {
         self.has_scan |= marker == SCAN;
         match marker {
-            0xFF => State::Marker,
-            END if self.has_scan => State::Done { lacks_end: false },
+            0xFF => ParserState::Marker,
+            END if self.has_scan => ParserState::Done { lacks_end: false },
             // The next frame of a stream has begun.
-            START if self.has_scan => State::Done { lacks_end: true },
+            START if self.has_scan => ParserState::Done { lacks_end: true },
             // An escaped byte, or a marker without a length.
-            0x00..=0xBF | 0xD0..=END => State::Data,
-            _ => State::LengthHigh,
+            0x00..=0xBF | 0xD0..=END => ParserState::Data,
+            _ => ParserState::LengthHigh,
         }
     }
 
     /// False for anything but a JPEG.
     pub fn lacks_end(&self) -> bool {
-        !matches!(self.state, State::Signature(0 | 1) | State::Done { lacks_end: false })
+        !matches!(self.state, ParserState::Signature(0 | 1) | ParserState::Done { lacks_end: false })
     }
 }
 

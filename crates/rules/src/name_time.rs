@@ -56,11 +56,11 @@ impl NameTime {
 }
 
 /// The midnight of each date in a name, and what follows it.
-fn dates(name: &str, years: RangeInclusive<i64>) -> impl Iterator<Item = (i64, Cursor<'_>)> {
+fn dates(name: &str, years: RangeInclusive<i64>) -> impl Iterator<Item = (i64, NameParser<'_>)> {
     let name = name.as_bytes();
     let starts = (0..name.len()).filter(|at| *at == 0 || !name[at - 1].is_ascii_digit());
     starts.filter_map(move |at| {
-        let mut rest = Cursor(&name[at..]);
+        let mut rest = NameParser(&name[at..]);
         Some((rest.date(&years)?, rest))
     })
 }
@@ -68,15 +68,15 @@ fn dates(name: &str, years: RangeInclusive<i64>) -> impl Iterator<Item = (i64, C
 /// Whether a path begins with folders that are exactly one date, such as `2026-12-20/` or `2026/12/20/`. The years
 /// include those of a clock that was reset.
 pub fn starts_with_date_folder(path: &str) -> bool {
-    let mut rest = Cursor(path.as_bytes());
+    let mut rest = NameParser(path.as_bytes());
     rest.date(&(1_969..=2_099)).is_some() && rest.0.starts_with(b"/")
 }
 
 /// What is left of a name.
 #[derive(Clone, Copy)]
-struct Cursor<'a>(&'a [u8]);
+struct NameParser<'a>(&'a [u8]);
 
-impl Cursor<'_> {
+impl NameParser<'_> {
     /// Its midnight. `2026-12/20` and `202612/20` are dates, but `2026-12_20` is not.
     fn date(&mut self, years: &RangeInclusive<i64>) -> Option<i64> {
         let year = self.number(4).filter(|year| years.contains(year))?;
@@ -115,7 +115,7 @@ impl Cursor<'_> {
         let flags = self.0.iter().position(|byte| *byte == b'[').filter(|_| self.0.starts_with(b"/"))?;
         let file = self.0[..flags].iter().rposition(|byte| *byte == b'/')? + 1;
         let start = file.min(flags.checked_sub("21/21/26".len())?);
-        self.0[..start].ends_with(b"/").then(|| Cursor(&self.0[start..flags]).time_of_day())?
+        self.0[..start].ends_with(b"/").then(|| NameParser(&self.0[start..flags]).time_of_day())?
     }
 
     fn number(&mut self, digits: usize) -> Option<i64> {
