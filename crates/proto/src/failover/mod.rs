@@ -40,7 +40,7 @@ pub struct Unable {
 
 /// Values that only boards had which are gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Forgotten {
+pub struct LostSettings {
     /// Contains the command that brings them back.
     pub message: String,
     pub advice: String,
@@ -53,16 +53,16 @@ impl<'a> Failover<'a> {
         let cluster = boards.first().map(|board| board.shared.of_cluster()).unwrap_or_default();
         let voters = || boards.iter().filter(|board| board.is_voter).map(|board| board.shared);
         let address =
-            cluster.address.clone().or_else(|| commonest(voters().map(|shared| shared.address.clone())));
+            cluster.address.clone().or_else(|| most_common(voters().map(|shared| shared.address.clone())));
         // The router id is usually derived from the address, so that of another address says nothing.
         let with_address = voters().filter(|shared| address.as_ref() == Some(&shared.address));
         let usual = SharedSettings {
             address: address.clone(),
-            name: commonest(voters().map(|shared| shared.name.clone())),
-            ftp_port: commonest(voters().map(|shared| shared.ftp_port)),
-            router_id: commonest(with_address.map(|shared| shared.router_id)),
+            name: most_common(voters().map(|shared| shared.name.clone())),
+            ftp_port: most_common(voters().map(|shared| shared.ftp_port)),
+            router_id: most_common(with_address.map(|shared| shared.router_id)),
         };
-        let http_port = commonest(voters().map(|shared| shared.http_port));
+        let http_port = most_common(voters().map(|shared| shared.http_port));
         Failover { expected: cluster.clone().or(usual), cluster, http_port, boards }
     }
 
@@ -79,7 +79,7 @@ impl<'a> Failover<'a> {
     /// The voters that could not take the cameras over. Without an address there are none.
     pub fn unable(&self) -> Vec<Unable> {
         let voters = self.boards.iter().filter(|board| board.is_voter);
-        by_name(voters.filter_map(|board| self.lack_of(board)))
+        sorted_by_name(voters.filter_map(|board| self.first_problem(board)))
     }
 
     /// Those of the unable voters that have no address service or no keepalived. Waiting does not help them.
@@ -89,7 +89,7 @@ impl<'a> Failover<'a> {
             let is_needed = board.is_voter && self.address().is_some();
             is_needed && matches!(service, Some(AddressService::Absent | AddressService::NoKeepalived))
         });
-        by_name(lacking.filter_map(Board::service))
+        sorted_by_name(lacking.filter_map(Board::service))
     }
 
     /// Whether cameras would fail at this member even if it held the address.
@@ -102,17 +102,17 @@ impl<'a> Failover<'a> {
     /// it has the address in its settings.
     pub fn is_last_able(&self, node_id: u64) -> bool {
         let with_address = self.boards.iter().filter(|board| self.address() == Some(&board.shared.address));
-        let able = with_address.filter(|board| self.lack_of(board).is_none());
+        let able = with_address.filter(|board| self.first_problem(board).is_none());
         able.map(|board| board.status.node_id).eq([node_id])
     }
 
     /// The voters that cannot use one of their values. A learner may be at another site, where no camera needs it.
     pub fn bad_values(&self) -> Vec<Unable> {
-        by_name(self.boards.iter().filter(|board| board.is_voter).filter_map(Board::problems))
+        sorted_by_name(self.boards.iter().filter(|board| board.is_voter).filter_map(Board::problems))
     }
 
     /// The values from the files of absent boards that neither the cluster nor any of these boards has.
-    pub fn forgotten(&self) -> Option<Forgotten> {
+    pub fn forgotten(&self) -> Option<LostSettings> {
         let remembered = &self.boards.first()?.shared.settings.as_ref()?.remembered;
         let absent = remembered.iter().filter(|known| self.is_missed(known));
         let values = absent.filter_map(|known| known.settings.clone()).reduce(SharedSettings::or)?;
@@ -123,7 +123,7 @@ impl<'a> Failover<'a> {
         }
         let command = lost.command()?;
         let off: String = lost.flags().iter().map(|(flag, _)| format!(" {flag} off")).collect();
-        Some(Forgotten {
+        Some(LostSettings {
             message: format!(
                 "settings for the cameras were only on boards that are down or gone; `{command}` brings them back"
             ),
@@ -139,7 +139,7 @@ impl<'a> Failover<'a> {
         !has_responded && (had_address || !is_member)
     }
 
-    fn lack_of(&self, board: &Board) -> Option<Unable> {
+    fn first_problem(&self, board: &Board) -> Option<Unable> {
         self.address()?;
         board.shared.settings.as_ref()?;
         self.difference(board).or_else(|| board.problems()).or_else(|| board.service())
@@ -203,14 +203,14 @@ impl<'a> Board<'a> {
     }
 }
 
-fn by_name(boards: impl Iterator<Item = Unable>) -> Vec<Unable> {
+fn sorted_by_name(boards: impl Iterator<Item = Unable>) -> Vec<Unable> {
     let mut boards: Vec<Unable> = boards.collect();
     boards.sort_by(|one, other| one.name.cmp(&other.name));
     boards
 }
 
 /// The most frequent value other than off. The lowest one wins a tie, so that all boards choose the same.
-fn commonest<T: Ord + Clone + Default>(values: impl Iterator<Item = T>) -> Option<T> {
+fn most_common<T: Ord + Clone + Default>(values: impl Iterator<Item = T>) -> Option<T> {
     let values: Vec<T> = values.filter(|value| *value != T::default()).collect();
     let count = |value: &T| values.iter().filter(|other| *other == value).count();
     values.iter().min_by_key(|value| (Reverse(count(value)), *value)).cloned()
