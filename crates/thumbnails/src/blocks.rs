@@ -32,7 +32,9 @@ fn skip_picture(file: &[u8]) -> Option<()> {
             BASELINE_FRAME | EXTENDED_FRAME => frame = Some(segment.body),
             HUFFMAN_TABLES => read_tables(segment.body, &mut tables)?,
             RESTART_INTERVAL => interval = u16::from_be_bytes(*segment.body.first_chunk()?).into(),
-            SCAN => return Layout::new(frame?, segment.body, &tables)?.skip_scan(segment.coded, interval),
+            SCAN => {
+                return ScanLayout::new(frame?, segment.body, &tables)?.skip_scan(segment.coded, interval);
+            }
             _ => {}
         }
     }
@@ -40,31 +42,31 @@ fn skip_picture(file: &[u8]) -> Option<()> {
 }
 
 #[derive(Clone, Copy)]
-struct Table<'a> {
+struct HuffmanTable<'a> {
     /// How many codes have each length from 1 to 16 bits.
     counts: &'a [u8; 16],
     symbols: &'a [u8],
 }
 
-fn read_tables<'a>(mut body: &'a [u8], tables: &mut HashMap<u8, Table<'a>>) -> Option<()> {
+fn read_tables<'a>(mut body: &'a [u8], tables: &mut HashMap<u8, HuffmanTable<'a>>) -> Option<()> {
     while let Some((id, rest)) = body.split_first() {
         let (counts, rest) = rest.split_first_chunk()?;
         let (symbols, rest) = rest.split_at_checked(counts.iter().copied().map(usize::from).sum())?;
-        tables.insert(*id, Table { counts, symbols });
+        tables.insert(*id, HuffmanTable { counts, symbols });
         body = rest;
     }
     Some(())
 }
 
 /// A scan consists of minimum coded units, which all have the same blocks.
-struct Layout<'a> {
+struct ScanLayout<'a> {
     units: usize,
     /// The DC and the AC table of each block of a unit.
-    blocks: Vec<(Table<'a>, Table<'a>)>,
+    blocks: Vec<(HuffmanTable<'a>, HuffmanTable<'a>)>,
 }
 
-impl<'a> Layout<'a> {
-    fn new(frame: &[u8], scan: &[u8], tables: &HashMap<u8, Table<'a>>) -> Option<Layout<'a>> {
+impl<'a> ScanLayout<'a> {
+    fn new(frame: &[u8], scan: &[u8], tables: &HashMap<u8, HuffmanTable<'a>>) -> Option<ScanLayout<'a>> {
         let (&[_, height_high, height_low, width_high, width_low, count], components) =
             frame.split_first_chunk()?;
         if !(1..=4).contains(&count) || scan.first() != Some(&count) {
@@ -75,7 +77,8 @@ impl<'a> Layout<'a> {
         for component in 0..usize::from(count) {
             // A single component is not interleaved, whatever its sampling factors are.
             let sampling = if count == 1 { 0x11 } else { usize::from(*components.get(3 * component + 1)?) };
-            let (columns, rows) = (sampling >> 4, sampling & 0xF);
+            let columns = sampling >> 4;
+            let rows = sampling & 0xF;
             let selectors = scan.get(2 * component + 2)?;
             let dc = *tables.get(&(selectors >> 4))?;
             let ac = *tables.get(&(AC_CLASS | (selectors & 0xF)))?;
@@ -87,12 +90,12 @@ impl<'a> Layout<'a> {
         let height = usize::from(u16::from_be_bytes([height_high, height_low]));
         let units =
             width.div_ceil(BLOCK_SIDE_PIXELS * unit_columns) * height.div_ceil(BLOCK_SIDE_PIXELS * unit_rows);
-        (units > 0 && !blocks.is_empty()).then_some(Layout { units, blocks })
+        (units > 0 && !blocks.is_empty()).then_some(ScanLayout { units, blocks })
     }
 
     /// `interval`: the units between two restart markers, or 0 if there are none.
     fn skip_scan(&self, coded: &[u8], interval: usize) -> Option<()> {
-        let mut bits = Bits { rest: coded, byte: 0, unread: 0 };
+        let mut bits = BitReader { rest: coded, byte: 0, unread: 0 };
         for unit in 0..self.units {
             if unit > 0 && unit.is_multiple_of(interval) {
                 bits.skip_restart_marker()?;
@@ -110,14 +113,14 @@ impl<'a> Layout<'a> {
 }
 
 /// Reads entropy-coded data. Each method returns `None` if the data ends or is invalid.
-struct Bits<'a> {
+struct BitReader<'a> {
     rest: &'a [u8],
     byte: u8,
     /// The bits that are left in `byte`.
     unread: u8,
 }
 
-impl Bits<'_> {
+impl BitReader<'_> {
     fn bit(&mut self) -> Option<usize> {
         if self.unread == 0 {
             (self.byte, self.rest) = match self.rest {
@@ -135,7 +138,7 @@ impl Bits<'_> {
         (0..bits).try_for_each(|_| self.bit().map(drop))
     }
 
-    fn symbol(&mut self, table: Table<'_>) -> Option<u8> {
+    fn symbol(&mut self, table: HuffmanTable<'_>) -> Option<u8> {
         // Codes of one length are consecutive numbers, so `rank` counts from the first of them.
         let mut rank = 0;
         let mut shorter_codes = 0;
@@ -150,7 +153,7 @@ impl Bits<'_> {
         None
     }
 
-    fn skip_block(&mut self, dc: Table<'_>, ac: Table<'_>) -> Option<()> {
+    fn skip_block(&mut self, dc: HuffmanTable<'_>, ac: HuffmanTable<'_>) -> Option<()> {
         const END_OF_BLOCK: u8 = 0;
         let size = self.symbol(dc)?;
         self.skip(size)?;
@@ -160,7 +163,8 @@ impl Bits<'_> {
             if symbol == END_OF_BLOCK {
                 break;
             }
-            let (zeros, size) = (symbol >> 4, symbol & 0xF);
+            let zeros = symbol >> 4;
+            let size = symbol & 0xF;
             self.skip(size)?;
             coefficients += usize::from(zeros) + 1;
         }

@@ -58,7 +58,7 @@ pub fn thumbnail(picture: &[u8], size: Size) -> Result<Vec<u8>, Error> {
         return Err(Error::TooLarge);
     }
     let draw = formats::decoder(picture).ok_or(Error::NoPicture)?;
-    let formats::Decoded { small, exif, profile } = draw(picture, size)?;
+    let formats::DecodedPicture { small, exif, profile } = draw(picture, size)?;
     let small = orientation::upright(small, orientation::of(&exif));
     let profile = profile::Profile::fitting(&profile, &small.pixels, size);
     Ok(encoder::encode_within(small.width, &small.pixels, profile, size.max_bytes()))

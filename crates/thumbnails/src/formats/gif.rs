@@ -2,7 +2,7 @@
 
 use gif::{ColorOutput, DecodeOptions};
 
-use super::{Decoded, Drawn};
+use super::{DecodedPicture, DrawResult};
 use crate::{Error, admit, canvas::Canvas, size::Size};
 
 /// This is a matter of time: only one row is in memory.
@@ -11,14 +11,16 @@ const PIXELS_MAX: u64 = 50_000_000;
 /// The first row and the step between rows of the passes of an interlaced frame.
 const PASSES: [(u32, usize); 4] = [(0, 8), (4, 8), (2, 4), (1, 2)];
 
-pub fn draw(picture: &[u8], size: Size) -> Drawn {
+pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     let damaged = |_| Error::Damaged;
     let mut options = DecodeOptions::new();
     options.set_color_output(ColorOutput::RGBA);
     let mut decoder = options.read_info(picture).map_err(damaged)?;
     let frame = decoder.next_frame_info().map_err(damaged)?.ok_or(Error::Damaged)?;
-    let (left, top) = (usize::from(frame.left), u32::from(frame.top));
-    let (frame_width, frame_height) = (u32::from(frame.width), u32::from(frame.height));
+    let left = usize::from(frame.left);
+    let top = u32::from(frame.top);
+    let frame_width = u32::from(frame.width);
+    let frame_height = u32::from(frame.height);
     let passes = if frame.interlaced { &PASSES[..] } else { &[(0, 1)] };
     // Some programs write a frame that is larger than the picture, or a picture without a size.
     let width = u32::from(decoder.width()).max(left as u32 + frame_width);
@@ -35,5 +37,5 @@ pub fn draw(picture: &[u8], size: Size) -> Drawn {
             _ => break,
         }
     }
-    Ok(Decoded { small: canvas.finish(), exif: Vec::new(), profile: Vec::new() })
+    Ok(DecodedPicture { small: canvas.finish(), exif: Vec::new(), profile: Vec::new() })
 }

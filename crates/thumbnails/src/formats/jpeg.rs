@@ -7,7 +7,7 @@ use std::{
 
 use mozjpeg::{ColorSpace, Decompress};
 
-use super::{Decoded, Drawn};
+use super::{DecodedPicture, DrawResult};
 use crate::{
     Error, admit,
     canvas::{Bitmap, Canvas},
@@ -25,14 +25,14 @@ const PROGRESSIVE_SAMPLES_MAX: u64 = 48_000_000;
 /// Some cameras leave out the marker at the end.
 const END: [u8; 2] = [0xFF, 0xD9];
 
-pub fn draw(picture: &[u8], size: Size) -> Drawn {
+pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     let eighths = eighths_for(admitted_side(picture)?, size);
     // The library reports errors by unwinding.
     let decoded = catch_unwind(|| decode(without_trailer(picture), eighths, size));
     let (small, is_cmyk) = decoded.ok().and_then(Result::ok).ok_or(Error::Damaged)?;
     let exif = exif::of_jpeg(picture).unwrap_or_default().to_vec();
     let profile = if is_cmyk { Vec::new() } else { profile::of_jpeg(picture) };
-    Ok(Decoded { small, exif, profile })
+    Ok(DecodedPicture { small, exif, profile })
 }
 
 /// Checks the headers, and returns the longer side.

@@ -7,7 +7,7 @@ mod webp;
 
 use crate::{Error, canvas::Bitmap, size::Size};
 
-pub struct Decoded {
+pub struct DecodedPicture {
     /// The thumbnail, not turned yet.
     pub small: Bitmap,
     /// Empty if the picture has none.
@@ -16,10 +16,10 @@ pub struct Decoded {
     pub profile: Vec<u8>,
 }
 
-type Drawn = Result<Decoded, Error>;
+type DrawResult = Result<DecodedPicture, Error>;
 
 /// The decoder for a picture that begins with these bytes.
-pub fn decoder(beginning: &[u8]) -> Option<fn(&[u8], Size) -> Drawn> {
+pub fn decoder(beginning: &[u8]) -> Option<fn(&[u8], Size) -> DrawResult> {
     match rules::media::sniff(beginning)? {
         "jpg" => Some(jpeg::draw),
         "png" => Some(png::draw),

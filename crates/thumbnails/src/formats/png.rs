@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use png::{ColorType, Decoder, DecodingError, Limits, Transformations};
 
-use super::{Decoded, Drawn};
+use super::{DecodedPicture, DrawResult};
 use crate::{
     Error, admit,
     canvas::{Canvas, Pixel},
@@ -20,7 +20,7 @@ const DECODER_MAX_BYTES: usize = 16 << 20;
 const PASSES: [(usize, u32, usize, u32); 7] =
     [(0, 0, 8, 8), (4, 0, 8, 8), (0, 4, 4, 8), (2, 0, 4, 4), (0, 2, 2, 4), (1, 0, 2, 2), (0, 1, 1, 2)];
 
-pub fn draw(picture: &[u8], size: Size) -> Drawn {
+pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     let mut decoder = Decoder::new_with_limits(Cursor::new(picture), Limits { bytes: DECODER_MAX_BYTES });
     decoder.set_transformations(Transformations::normalize_to_color8());
     decoder.set_ignore_text_chunk(true);
@@ -50,7 +50,7 @@ pub fn draw(picture: &[u8], size: Size) -> Drawn {
     }
     let exif = reader.info().exif_metadata.as_deref().unwrap_or_default().to_vec();
     let profile = reader.info().icc_profile.as_deref().unwrap_or_default().to_vec();
-    Ok(Decoded { small: canvas.finish(), exif, profile })
+    Ok(DecodedPicture { small: canvas.finish(), exif, profile })
 }
 
 fn classify(error: DecodingError) -> Error {

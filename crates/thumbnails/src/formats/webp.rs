@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use image_webp::{DecodingError, WebPDecoder};
 
-use super::{Decoded, Drawn};
+use super::{DecodedPicture, DrawResult};
 use crate::{Error, admit, canvas::Canvas, size::Size};
 
 /// Seven bytes each: four while the picture is decoded, three when it is done.
@@ -12,7 +12,7 @@ const PIXELS_MAX: u64 = 13_000_000;
 /// Sixteen bytes each: the frame, the canvas that it is laid on, and the result.
 const ANIMATED_PIXELS_MAX: u64 = 6_000_000;
 
-pub fn draw(picture: &[u8], size: Size) -> Drawn {
+pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     let mut decoder = WebPDecoder::new(Cursor::new(picture)).map_err(classify)?;
     decoder.set_memory_limit(picture.len());
     let (width, height) = decoder.dimensions();
@@ -29,7 +29,7 @@ pub fn draw(picture: &[u8], size: Size) -> Drawn {
     // The profile may be as large as the file.
     drop(pixels);
     let profile = decoder.icc_profile().ok().flatten().unwrap_or_default();
-    Ok(Decoded { small: canvas.finish(), exif, profile })
+    Ok(DecodedPicture { small: canvas.finish(), exif, profile })
 }
 
 fn classify(error: DecodingError) -> Error {
