@@ -11,7 +11,7 @@ use std::{
 };
 
 use crate::{
-    properties::{Broken, Property},
+    properties::{Property, Violation},
     run::{Plan, Report, World},
 };
 
@@ -21,9 +21,9 @@ thread_local! {
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended {
+pub struct RunOutcome {
     pub report: Report,
-    pub broken: Option<Broken>,
+    pub broken: Option<Violation>,
 }
 
 /// Records panics of the code under test instead of printing them. Each one counts as the violated property
@@ -38,14 +38,14 @@ pub fn catch_panics() {
 }
 
 /// Runs one plan. The same plan always has the same result.
-pub fn run(plan: Plan) -> Ended {
+pub fn run(plan: Plan) -> RunOutcome {
     let mut world = World::new(plan);
     match catch_unwind(AssertUnwindSafe(|| world.run())) {
-        Ok(Ok(report)) => Ended { report, broken: None },
-        Ok(Err(broken)) => Ended { report: world.report(), broken: Some(broken) },
+        Ok(Ok(report)) => RunOutcome { report, broken: None },
+        Ok(Err(broken)) => RunOutcome { report: world.report(), broken: Some(broken) },
         Err(_) => {
             let what = PANIC.take().unwrap_or_else(|| "panicked".into());
-            Ended { report: world.report(), broken: Some(Property::Asserts.broken(what)) }
+            RunOutcome { report: world.report(), broken: Some(Property::Asserts.broken(what)) }
         }
     }
 }
@@ -62,7 +62,7 @@ pub fn run_many(
     threads: usize,
     plan_of: impl Fn(u64) -> Plan + Sync,
     on_start: impl Fn() + Sync,
-    each: impl FnMut(u64, Ended) -> bool + Send,
+    each: impl FnMut(u64, RunOutcome) -> bool + Send,
 ) {
     let next = AtomicU64::new(seeds.start);
     let enough = AtomicBool::new(false);

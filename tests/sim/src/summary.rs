@@ -4,7 +4,7 @@ use crate::run::Plan;
 use crate::{
     properties::{self, Property},
     run::{Report, fault},
-    runner::Ended,
+    runner::RunOutcome,
     shrink::{replay_line, shrink},
 };
 
@@ -27,7 +27,7 @@ pub struct Summary {
 
 impl Summary {
     /// Adds a run. A failed one is simplified and shown.
-    pub fn take(&mut self, plan: Plan, ended: &Ended) {
+    pub fn take(&mut self, plan: Plan, ended: &RunOutcome) {
         self.seeds += 1;
         self.count(&ended.report);
         let Some(broken) = &ended.broken else { return };

@@ -18,7 +18,7 @@ fn each_board_starts_or_explains_why_not() {
         let mut rng = Rng::new(seed);
         let mut scenario = Scenario::any(&mut rng);
         // A board with another plan may not ask the nodes any more to which it has made its promise.
-        scenario.weather.replan = 0;
+        scenario.fault_rates.replan = 0;
         let mut world = World::new(scenario, rng);
         world.run(STORM_TICKS)?;
         world.calm_down();

@@ -26,8 +26,8 @@ pub fn table() -> String {
     ];
     for sync_ms in SYNCS_MS {
         let speed = Speed { least_ms: sync_ms * 3 / 4, most_ms: sync_ms * 5 / 4 };
-        let runs: Vec<Run> = (0..RUNS).map(|seed| Run::of(seed, speed)).collect();
-        let mean = |value: fn(&Run) -> u64| runs.iter().map(value).sum::<u64>() as f64 / RUNS as f64;
+        let runs: Vec<ScenarioRun> = (0..RUNS).map(|seed| ScenarioRun::of(seed, speed)).collect();
+        let mean = |value: fn(&ScenarioRun) -> u64| runs.iter().map(value).sum::<u64>() as f64 / RUNS as f64;
         lines.push(format!(
             "| {} ms | {:.0} of {} | {:.1} | {:.1} s | {:.1} s |",
             sync_ms,
@@ -41,21 +41,23 @@ pub fn table() -> String {
     lines.join("\n")
 }
 
-struct Run {
+struct ScenarioRun {
     written: u64,
     terms: u64,
     gap_ms: u64,
     failover_ms: u64,
 }
 
-impl Run {
-    fn of(seed: u64, speed: Speed) -> Run {
+impl ScenarioRun {
+    fn of(seed: u64, speed: Speed) -> ScenarioRun {
         let mut world = World::new(seed, Timing::Packaged, 3, speed, &[]);
         world.settle(TIMEOUT_MS);
-        let (began, term) = (world.now, world.term());
+        let began = world.now;
+        let term = world.term();
         world.write_every_ms = Some(WRITE_EVERY_MS);
         world.run(WATCHED_MS);
-        let (terms, gap_ms) = (world.term() - term, world.longest_gap(began, world.now));
+        let terms = world.term() - term;
+        let gap_ms = world.longest_gap(began, world.now);
         world.write_every_ms = None;
         world.run(WRITE_TIMEOUT_MS);
         let written = world.answered.len() as u64;
@@ -64,6 +66,6 @@ impl Run {
         let dead: Option<NodeId> = world.leader();
         dead.into_iter().for_each(|id| world.switch_off(id));
         let failover_ms = world.until(TIMEOUT_MS, |world| world.leader().is_some()).unwrap_or(TIMEOUT_MS);
-        Run { written, terms, gap_ms, failover_ms }
+        ScenarioRun { written, terms, gap_ms, failover_ms }
     }
 }

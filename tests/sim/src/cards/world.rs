@@ -47,12 +47,12 @@ struct Board {
     /// The end of the sync in progress, and the newest batch in it.
     syncing: Option<(u64, Seq)>,
     synced: Seq,
-    mail: VecDeque<(u64, Envelope)>,
+    inbox: VecDeque<(u64, Envelope)>,
     applied: Index,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Written {
+struct PendingWrite {
     by: NodeId,
     id: LogId,
     at: u64,
@@ -69,7 +69,7 @@ pub struct World {
     pub cut: Option<(NodeId, NodeId)>,
     /// The time between two writes; `None` while the client does not write.
     pub write_every_ms: Option<u64>,
-    in_flight: Vec<Written>,
+    in_flight: Vec<PendingWrite>,
     pub tried: u64,
     /// The times at which writes were acknowledged, in order.
     pub answered: Vec<u64>,
@@ -114,9 +114,10 @@ impl World {
         };
         let mut node = Node::new(config, found);
         node.set_disk_space(DiskSpace::Enough);
-        let (waiting, mail) = (Vec::new(), VecDeque::new());
+        let waiting = Vec::new();
+        let inbox = VecDeque::new();
         let board =
-            Board { node, speed, hangs: false, waiting, syncing: None, synced: Seq(0), mail, applied: 0 };
+            Board { node, speed, hangs: false, waiting, syncing: None, synced: Seq(0), inbox, applied: 0 };
         self.boards.insert(id, board);
     }
 
@@ -182,7 +183,8 @@ impl World {
     pub fn settle(&mut self, most_ms: u64) -> Option<NodeId> {
         let until = self.now + most_ms;
         while self.now < until {
-            let (leader, term) = (self.settled_leader(), self.term());
+            let leader = self.settled_leader();
+            let term = self.term();
             self.run(SETTLED_MS);
             if leader.is_some() && (self.settled_leader(), self.term()) == (leader, term) {
                 return leader;
@@ -208,7 +210,7 @@ impl World {
         }
         let mut sent = Vec::new();
         for (id, board) in &mut self.boards {
-            let mut awake = board.take_mail(now);
+            let mut awake = board.deliver_messages(now);
             if (now + id.0).is_multiple_of(TICK_MS) {
                 board.node.tick();
                 awake = true;
@@ -220,7 +222,7 @@ impl World {
         for envelope in sent {
             let ends = (envelope.from.min(envelope.to), envelope.from.max(envelope.to));
             if let Some(board) = self.boards.get_mut(&envelope.to).filter(|_| self.cut != Some(ends)) {
-                board.mail.push_back((now + NETWORK_MS, envelope));
+                board.inbox.push_back((now + NETWORK_MS, envelope));
             }
         }
         self.settle_writes();
@@ -233,12 +235,14 @@ impl World {
         let Some(by) = self.leader() else { return };
         let board = self.boards.get_mut(&by).expect("it leads");
         if let Ok(id) = board.node.propose(b"x"[..].into()) {
-            self.in_flight.push(Written { by, id, at: self.now });
+            self.in_flight.push(PendingWrite { by, id, at: self.now });
         }
     }
 
     fn settle_writes(&mut self) {
-        let (now, boards, answered) = (self.now, &self.boards, &mut self.answered);
+        let now = self.now;
+        let boards = &self.boards;
+        let answered = &mut self.answered;
         self.in_flight.retain(|write| {
             let Some(board) = boards.get(&write.by).filter(|_| now - write.at < WRITE_TIMEOUT_MS) else {
                 return false;
@@ -256,7 +260,7 @@ impl World {
 
 impl Board {
     /// Processes received messages and the end of a sync. Returns false if there was nothing to process.
-    fn take_mail(&mut self, now: u64) -> bool {
+    fn deliver_messages(&mut self, now: u64) -> bool {
         let mut awake = false;
         if let Some((_, newest)) = self.syncing.filter(|(ends, _)| *ends <= now && !self.hangs) {
             self.syncing = None;
@@ -266,8 +270,8 @@ impl Board {
             }
             awake = true;
         }
-        while self.mail.front().is_some_and(|(due, _)| *due <= now) {
-            let (_, envelope) = self.mail.pop_front().expect("just seen");
+        while self.inbox.front().is_some_and(|(due, _)| *due <= now) {
+            let (_, envelope) = self.inbox.pop_front().expect("just seen");
             self.node.receive(envelope);
             awake = true;
         }

@@ -16,5 +16,5 @@ mod world;
 
 pub use board::{Board, Flaw};
 pub use ledger::Ledger;
-pub use scenario::{Scenario, Setup, Weather};
+pub use scenario::{FaultRates, Scenario, Setup};
 pub use world::{World, is_noticed};

@@ -11,7 +11,7 @@ const BOARDS_MAX: u64 = 7;
 #[derive(Clone, Debug)]
 pub struct Scenario {
     pub boards: Vec<Setup>,
-    pub weather: Weather,
+    pub fault_rates: FaultRates,
     /// The same intentional bug in all boards, to see whether the checks detect it.
     pub flaw: Option<Flaw>,
 }
@@ -27,7 +27,7 @@ pub struct Setup {
 
 /// Frequencies of faults, per mille: for the network per message, for the others per board and tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Weather {
+pub struct FaultRates {
     pub lost: u64,
     pub doubled: u64,
     pub delay_max_ticks: u64,
@@ -40,8 +40,8 @@ pub struct Weather {
     pub replan: u64,
 }
 
-impl Weather {
-    pub const CALM: Weather = Weather {
+impl FaultRates {
+    pub const CALM: FaultRates = FaultRates {
         lost: 0,
         doubled: 0,
         delay_max_ticks: 2,
@@ -53,15 +53,15 @@ impl Weather {
     };
 
     /// Random faults of any strength, none of which makes a board lose its data.
-    pub fn any(rng: &mut Rng) -> Weather {
-        Weather {
+    pub fn any(rng: &mut Rng) -> FaultRates {
+        FaultRates {
             lost: rng.between(0, 600),
             doubled: rng.between(0, 200),
             delay_max_ticks: rng.between(1, 60),
             write_max_ticks: rng.between(1, 40),
             crash: rng.between(0, 20),
             cut: rng.between(0, 20),
-            ..Weather::CALM
+            ..FaultRates::CALM
         }
     }
 }
@@ -72,13 +72,13 @@ impl Scenario {
     pub fn exact(rng: &mut Rng) -> Scenario {
         let count = rng.between(2, BOARDS_MAX) as usize;
         let boards = (0..count).map(|me| Setup::new(rng, me, count, count, "home")).collect();
-        Scenario { boards, weather: Weather::any(rng), flaw: None }
+        Scenario { boards, fault_rates: FaultRates::any(rng), flaw: None }
     }
 
     /// Like [`Scenario::exact`], but boards may be wiped.
     pub fn exact_with_wipes(rng: &mut Rng) -> Scenario {
         let mut scenario = Scenario::exact(rng);
-        scenario.weather.wipe = rng.between(1, 8);
+        scenario.fault_rates.wipe = rng.between(1, 8);
         scenario
     }
 
@@ -96,10 +96,10 @@ impl Scenario {
             Setup::new(rng, me, count, wanted, name)
         });
         let boards = boards.collect();
-        let mut weather = Weather::any(rng);
-        weather.wipe = if rng.chance(500) { rng.between(0, 10) } else { 0 };
-        weather.replan = if rng.chance(200) { rng.between(0, 10) } else { 0 };
-        Scenario { boards, weather, flaw: None }
+        let mut fault_rates = FaultRates::any(rng);
+        fault_rates.wipe = if rng.chance(500) { rng.between(0, 10) } else { 0 };
+        fault_rates.replan = if rng.chance(200) { rng.between(0, 10) } else { 0 };
+        Scenario { boards, fault_rates, flaw: None }
     }
 }
 

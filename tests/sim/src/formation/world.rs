@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::NodeId;
 use replica::Sighting;
 
-use super::{Board, Flaw, Ledger, Scenario, Setup, Weather};
+use super::{Board, FaultRates, Flaw, Ledger, Scenario, Setup};
 use crate::Rng;
 
 /// How often a board asks all others who they are.
@@ -18,7 +18,7 @@ const DOWN_MAX_TICKS: u64 = 60;
 pub struct World {
     pub boards: Vec<Board>,
     pub ledger: Ledger,
-    pub weather: Weather,
+    pub fault_rates: FaultRates,
     /// The number of nodes that ever existed, by cluster name. Every wipe adds one.
     identities: BTreeMap<String, usize>,
     /// The smallest cluster that any board was ever configured to form, by cluster name.
@@ -26,21 +26,21 @@ pub struct World {
     rng: Rng,
     now: u64,
     back_at: Vec<u64>,
-    mail: BTreeMap<(u64, u64), Mail>,
+    mail: BTreeMap<(u64, u64), Delivery>,
     posted: u64,
     /// `(a, b)`: no message from `a` reaches `b`.
     cuts: BTreeSet<(usize, usize)>,
 }
 
 #[derive(Clone, Debug)]
-struct Mail {
+struct Delivery {
     from: usize,
     to: usize,
-    letter: Letter,
+    packet: Packet,
 }
 
 #[derive(Clone, Debug)]
-enum Letter {
+enum Packet {
     WhoAreYou,
     IAm(Sighting),
     /// Addressed to this node id. A board that has another id by now ignores it.
@@ -57,7 +57,7 @@ impl World {
         let mut world = World {
             boards: Vec::new(),
             ledger: Ledger::default(),
-            weather: scenario.weather,
+            fault_rates: scenario.fault_rates,
             identities: BTreeMap::new(),
             smallest: BTreeMap::new(),
             rng,
@@ -87,7 +87,7 @@ impl World {
 
     /// From now on there are no faults, and every board is running.
     pub fn calm_down(&mut self) {
-        self.weather = Weather::CALM;
+        self.fault_rates = FaultRates::CALM;
         self.cuts.clear();
         self.back_at.fill(self.now);
     }
@@ -117,26 +117,26 @@ impl World {
             let done = self.write_done();
             self.boards[board].tick(self.now, done, &mut self.ledger)?;
             self.speak(board);
-            self.strike(board)?;
+            self.inject_fault(board)?;
         }
         self.check_count()
     }
 
-    fn deliver(&mut self, mail: Mail) -> Result<(), String> {
-        let Mail { from, to, letter } = mail;
-        match letter {
-            Letter::WhoAreYou => {
+    fn deliver(&mut self, mail: Delivery) -> Result<(), String> {
+        let Delivery { from, to, packet } = mail;
+        match packet {
+            Packet::WhoAreYou => {
                 if let Some(sighting) = self.boards[to].identify() {
                     self.ledger.check_sighting(&sighting, self.boards[to].disk())?;
-                    self.post(to, from, Letter::IAm(sighting));
+                    self.post(to, from, Packet::IAm(sighting));
                 }
             }
-            Letter::IAm(sighting) => self.boards[to].sees(sighting, self.now),
-            Letter::Hello { to: id, from, cluster_id, cluster_name } if id == self.boards[to].id() => {
+            Packet::IAm(sighting) => self.boards[to].sees(sighting, self.now),
+            Packet::Hello { to: id, from, cluster_id, cluster_name } if id == self.boards[to].id() => {
                 let done = self.write_done();
                 self.boards[to].hears_started(from, cluster_id, &cluster_name, done);
             }
-            Letter::Hello { .. } => {}
+            Packet::Hello { .. } => {}
         }
         Ok(())
     }
@@ -144,7 +144,7 @@ impl World {
     fn speak(&mut self, board: usize) {
         if self.boards[board].is_running() && (self.now + board as u64).is_multiple_of(ASK_EVERY_TICKS) {
             for other in self.boards[board].setup.asks.clone() {
-                self.post(board, other, Letter::WhoAreYou);
+                self.post(board, other, Packet::WhoAreYou);
             }
         }
         let Some(record) = self.boards[board].started().cloned() else { return };
@@ -153,32 +153,33 @@ impl World {
             let to = self.boards[other].id();
             if other != board && started.membership.contains(to) && self.rng.chance(1000 / HELLO_EVERY_TICKS)
             {
-                let (cluster_id, cluster_name) = (started.cluster_id, record.cluster_name.clone());
-                self.post(board, other, Letter::Hello { to, from: record.node, cluster_id, cluster_name });
+                let cluster_id = started.cluster_id;
+                let cluster_name = record.cluster_name.clone();
+                self.post(board, other, Packet::Hello { to, from: record.node, cluster_id, cluster_name });
             }
         }
     }
 
-    fn strike(&mut self, board: usize) -> Result<(), String> {
-        if self.rng.chance(self.weather.cut) {
+    fn inject_fault(&mut self, board: usize) -> Result<(), String> {
+        if self.rng.chance(self.fault_rates.cut) {
             let pair = (board, self.rng.index(self.boards.len()));
             if !self.cuts.remove(&pair) {
                 self.cuts.insert(pair);
             }
         }
-        if self.rng.chance(self.weather.crash) {
+        if self.rng.chance(self.fault_rates.crash) {
             self.crash(board)?;
         }
-        if self.rng.chance(self.weather.wipe) {
+        if self.rng.chance(self.fault_rates.wipe) {
             self.wipe(board);
         }
-        if self.rng.chance(self.weather.replan) {
+        if self.rng.chance(self.fault_rates.replan) {
             self.crash(board)?;
             let count = self.boards.len();
             let wanted = self.rng.between(1, count as u64) as usize;
             let Setup { cluster_name, .. } = &self.boards[board].setup;
             let setup = Setup::new(&mut self.rng, board, count, wanted, &cluster_name.clone());
-            self.note_plan(&setup);
+            self.record_plan(&setup);
             self.boards[board].replan(setup.plan, setup.asks);
         }
         Ok(())
@@ -191,29 +192,29 @@ impl World {
         Ok(())
     }
 
-    fn post(&mut self, from: usize, to: usize, letter: Letter) {
-        if self.cuts.contains(&(from, to)) || self.rng.chance(self.weather.lost) {
+    fn post(&mut self, from: usize, to: usize, packet: Packet) {
+        if self.cuts.contains(&(from, to)) || self.rng.chance(self.fault_rates.lost) {
             return;
         }
-        let copies = if self.rng.chance(self.weather.doubled) { 2 } else { 1 };
+        let copies = if self.rng.chance(self.fault_rates.doubled) { 2 } else { 1 };
         for _ in 0..copies {
-            let due = self.now + self.rng.between(1, self.weather.delay_max_ticks);
+            let due = self.now + self.rng.between(1, self.fault_rates.delay_max_ticks);
             self.posted += 1;
-            self.mail.insert((due, self.posted), Mail { from, to, letter: letter.clone() });
+            self.mail.insert((due, self.posted), Delivery { from, to, packet: packet.clone() });
         }
     }
 
     fn write_done(&mut self) -> u64 {
-        self.now + self.rng.between(1, self.weather.write_max_ticks)
+        self.now + self.rng.between(1, self.fault_rates.write_max_ticks)
     }
 
     fn new_id(&mut self, setup: &Setup) -> NodeId {
         *self.identities.entry(setup.cluster_name.clone()).or_default() += 1;
-        self.note_plan(setup);
+        self.record_plan(setup);
         NodeId(self.rng.draw())
     }
 
-    fn note_plan(&mut self, setup: &Setup) {
+    fn record_plan(&mut self, setup: &Setup) {
         let smallest = self.smallest.entry(setup.cluster_name.clone()).or_insert(usize::MAX);
         *smallest = (*smallest).min(setup.wanted());
     }

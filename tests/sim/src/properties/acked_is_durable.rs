@@ -8,16 +8,16 @@ use crate::log_model::LogModel;
 
 /// Entries that a node has acknowledged in a term are not removed in the same term.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Acked {
+pub struct AckedEntries {
     term: Term,
     durable: Index,
 }
 
-impl Acked {
-    pub fn says(&mut self, envelope: &Envelope) {
+impl AckedEntries {
+    pub fn record_sent(&mut self, envelope: &Envelope) {
         if let Message::Accepted { durable, .. } = &envelope.message {
             let before = if self.term == envelope.term { self.durable } else { 0 };
-            *self = Acked { term: envelope.term, durable: before.max(*durable) };
+            *self = AckedEntries { term: envelope.term, durable: before.max(*durable) };
         }
     }
 
@@ -31,7 +31,9 @@ impl Acked {
 
 /// `view` is the log as the sender's process sees it; `disk` is what would remain after a power cut.
 pub fn acked_is_durable(envelope: &Envelope, view: &LogModel, disk: &LogModel) -> Verdict {
-    let (me, term, hard) = (envelope.from, envelope.term, disk.hard);
+    let me = envelope.from;
+    let term = envelope.term;
+    let hard = disk.hard;
     let voted_for = |id| hard.term > term || hard == HardState { term, vote: Some(id) };
     let said = match &envelope.message {
         Message::RequestVoteReply { granted: true } => voted_for(envelope.to),

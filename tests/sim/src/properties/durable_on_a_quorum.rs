@@ -14,7 +14,7 @@ impl DurableOnAQuorum {
         entry: LogId,
         membership: &Membership,
         on_disk: impl Fn(NodeId) -> bool,
-    ) -> Result<Vec<NodeId>, super::Broken> {
+    ) -> Result<Vec<NodeId>, super::Violation> {
         let holders: Vec<NodeId> = membership.members().filter(|id| on_disk(*id)).collect();
         let is_majority = |half: &std::collections::BTreeSet<NodeId>| {
             holders.iter().filter(|id| half.contains(id)).count() * 2 > half.len()

@@ -7,7 +7,7 @@ use raft::LogId;
 
 use super::{
     Hash, Locks, Property, Retention, Tokens, Trash, Uploads, Verdict, reference::Reference,
-    retention::is_in_bucket, trash::Trashed,
+    retention::is_in_bucket, trash::TrashedValue,
 };
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Value,
@@ -278,14 +278,14 @@ impl ExactlyOnce {
             }
             Operation::Bucket(change) => {
                 if let BucketChange::SetRules { rules, .. } = change {
-                    self.trash.note_rules(index, *rules, self.origin.is_admin);
+                    self.trash.record_rules(index, *rules, self.origin.is_admin);
                 }
                 let outcome = Retention::change(&mut self.retention, index, change, &self.now);
                 return Outcome::Object(outcome);
             }
             Operation::Clock { at } => {
                 self.expiry_time = self.expiry_time.max(*at);
-                self.trash.note_time(index, self.expiry_time);
+                self.trash.record_time(index, self.expiry_time);
                 let is_over = |record: &Record| record.expires.is_some_and(|end| end <= self.expiry_time);
                 let gone = self.now.iter().filter(|(_, record)| is_over(record));
                 let gone = gone.map(|(key, _)| key.clone()).collect();
@@ -354,7 +354,7 @@ impl ExactlyOnce {
             Operation::Move { from, .. } => {
                 let arrival = self.exact_arrival(&self.now[from.as_bytes()]);
                 self.end(index, vec![from.as_bytes().to_vec()], Why::Asked);
-                self.trash.note_move(index);
+                self.trash.record_move(index);
                 Some(arrival)
             }
             Operation::Undelete { id, .. } => {
@@ -386,7 +386,8 @@ impl ExactlyOnce {
         for ((key, write), ordinal) in transaction.writes().iter().zip(1..) {
             let created = then.remove(key.as_bytes()).map_or(index, |old| old.created);
             if let TransactionWrite::Put { value, expires } = write {
-                let (value, about) = (Value::Inline(value.clone()), Some(transaction.about().clone()));
+                let value = Value::Inline(value.clone());
+                let about = Some(transaction.about().clone());
                 let record = Record { created, modified: index, expires: *expires, value, about, ordinal };
                 then.insert(key.as_bytes().to_vec(), record);
             }
@@ -423,8 +424,9 @@ impl ExactlyOnce {
         };
         if let Some(old) = old {
             let why = self.reasons.get(&index).copied().unwrap_or(Why::Asked);
-            let (origin, arrival) = (self.origin.clone(), self.exact_arrival(&old));
-            let entry = Trashed {
+            let origin = self.origin.clone();
+            let arrival = self.exact_arrival(&old);
+            let entry = TrashedValue {
                 key: key.clone(),
                 record: old.clone(),
                 origin,

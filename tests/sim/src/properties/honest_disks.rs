@@ -6,7 +6,7 @@ use raft::NodeId;
 use super::{Property, Verdict};
 
 /// A node whose disk has lost data must not send messages any more.
-pub fn speaks(id: NodeId, forgot: bool) -> Verdict {
+pub fn check_may_send(id: NodeId, forgot: bool) -> Verdict {
     Property::HonestDisks
         .holds(!forgot, || format!("{id:?} speaks on although its disk has forgotten a part of the log"))
 }

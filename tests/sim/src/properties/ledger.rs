@@ -5,12 +5,12 @@ use replica::state::Outcome;
 
 #[derive(Debug, Default)]
 pub struct Ledger {
-    entries: Vec<Committed>,
+    entries: Vec<CommittedEntry>,
     memberships: Vec<(Index, Membership)>,
 }
 
 #[derive(Debug)]
-pub struct Committed {
+pub struct CommittedEntry {
     pub id: LogId,
     pub digest: u64,
     /// The term of the member that committed it.
@@ -30,11 +30,11 @@ impl Ledger {
         self.entries.len() as Index
     }
 
-    pub fn at(&self, index: Index) -> Option<&Committed> {
+    pub fn at(&self, index: Index) -> Option<&CommittedEntry> {
         self.entries.get(index.checked_sub(1)? as usize)
     }
 
-    pub fn all(&self) -> &[Committed] {
+    pub fn all(&self) -> &[CommittedEntry] {
         &self.entries
     }
 
@@ -47,7 +47,7 @@ impl Ledger {
         &self.memberships.last().expect("there is one from the start").1
     }
 
-    pub fn push(&mut self, entry: &Entry, committed: Committed) {
+    pub fn push(&mut self, entry: &Entry, committed: CommittedEntry) {
         assert_eq!(entry.id.index, self.end() + 1, "entries are committed in order");
         if let Payload::Membership(membership) = &entry.payload {
             self.memberships.push((entry.id.index, membership.clone()));

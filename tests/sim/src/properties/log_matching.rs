@@ -10,11 +10,11 @@ use super::{Property, Verdict, digest};
 #[derive(Debug, Default)]
 pub struct LogMatching {
     /// All entries that any log ever contained, by index.
-    seen: Vec<Vec<Seen>>,
+    seen: Vec<Vec<SeenEntry>>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Seen {
+struct SeenEntry {
     term: Term,
     before: Term,
     digest: u64,
@@ -22,14 +22,15 @@ struct Seen {
 
 impl LogMatching {
     pub fn appended(&mut self, entry: &Entry, before: Term) -> Verdict {
-        let (index, term) = (entry.id.index as usize, entry.id.term);
+        let index = entry.id.index as usize;
+        let term = entry.id.term;
         if self.seen.len() <= index {
             self.seen.resize_with(index + 1, Vec::new);
         }
         let digest = digest(entry);
         match self.seen[index].iter().find(|seen| seen.term == term) {
             None => {
-                self.seen[index].push(Seen { term, before, digest });
+                self.seen[index].push(SeenEntry { term, before, digest });
                 Ok(())
             }
             Some(seen) => Property::LogMatching.holds(seen.before == before && seen.digest == digest, || {

@@ -33,7 +33,7 @@ pub use committed_is_immutable::CommittedIsImmutable;
 pub use durable_on_a_quorum::DurableOnAQuorum;
 pub use election_safety::ElectionSafety;
 pub use exactly_once::{BUCKET, ExactlyOnce};
-pub use ledger::{Committed, Ledger, digest};
+pub use ledger::{CommittedEntry, Ledger, digest};
 pub use linearizability::Linearizability;
 pub use locks::Locks;
 pub use log_matching::LogMatching;
@@ -45,8 +45,8 @@ pub use tokens::Tokens;
 pub use trash::Trash;
 pub use uploads::{Uploads, joined};
 pub use {
-    acked_is_durable::{Acked, acked_is_durable, acked_is_the_leaders},
-    honest_disks::{speaks, suspected},
+    acked_is_durable::{AckedEntries, acked_is_durable, acked_is_the_leaders},
+    honest_disks::{check_may_send, suspected},
     leader_append_only::leader_append_only,
     leader_completeness::LeaderCompleteness,
     quorum_overlap::{active_configuration, caught_up, quorum_overlap},
@@ -112,16 +112,16 @@ pub const ALL: [Property; 21] = [
 
 /// The number of times that each property was checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Checks([u64; ALL.len()]);
+pub struct CheckCounts([u64; ALL.len()]);
 
 /// A violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct Violation {
     pub property: Property,
     pub what: String,
 }
 
-pub type Verdict = Result<(), Broken>;
+pub type Verdict = Result<(), Violation>;
 
 impl Property {
     /// Fails with `what` unless `holds`.
@@ -129,13 +129,13 @@ impl Property {
         if holds { Ok(()) } else { Err(self.broken(what())) }
     }
 
-    pub fn broken(self, what: impl Into<String>) -> Broken {
-        Broken { property: self, what: what.into() }
+    pub fn broken(self, what: impl Into<String>) -> Violation {
+        Violation { property: self, what: what.into() }
     }
 }
 
-impl Checks {
-    pub fn note(&mut self, property: Property) {
+impl CheckCounts {
+    pub fn increment(&mut self, property: Property) {
         self.0[property as usize] += 1;
     }
 
@@ -144,7 +144,7 @@ impl Checks {
     }
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}: {}", self.property, self.what)
     }

@@ -9,11 +9,11 @@ use super::{Property, Verdict};
 
 #[derive(Debug, Default)]
 pub struct Monotonic {
-    members: BTreeMap<NodeId, Seen>,
+    members: BTreeMap<NodeId, SeenProgress>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Seen {
+struct SeenProgress {
     /// The newest term that the member has sent to others.
     sent: Term,
     boot: u64,
@@ -23,11 +23,18 @@ struct Seen {
 }
 
 impl Monotonic {
-    pub fn stands(&mut self, id: NodeId, boot: u64, term: Term, commit: Index, applied: Index) -> Verdict {
+    pub fn check_progress(
+        &mut self,
+        id: NodeId,
+        boot: u64,
+        term: Term,
+        commit: Index,
+        applied: Index,
+    ) -> Verdict {
         let seen = self.members.entry(id).or_default();
         let before = *seen;
         let sent = before.sent;
-        *seen = Seen { sent, boot, term, commit, applied };
+        *seen = SeenProgress { sent, boot, term, commit, applied };
         let same_run = before.boot == boot;
         let forward =
             !same_run || (term >= before.term && commit >= before.commit && applied >= before.applied);

@@ -20,7 +20,7 @@ pub struct Trash {
     /// `None` while it is off and empty.
     settings: Option<Settings>,
     /// By id, including the purged ones.
-    entries: BTreeMap<u64, Trashed>,
+    entries: BTreeMap<u64, TrashedValue>,
     /// The bucket's rules, and the index of its first ones. Older values count as written then.
     rules: BucketRules,
     ruled: Option<u64>,
@@ -37,7 +37,7 @@ struct Settings {
 }
 
 #[derive(Clone, Debug)]
-pub struct Trashed {
+pub struct TrashedValue {
     pub key: Vec<u8>,
     pub record: Record,
     pub origin: Origin,
@@ -54,12 +54,12 @@ impl Trash {
         self.settings.as_ref().is_some_and(|settings| settings.keep_s > 0)
     }
 
-    pub fn get(&self, id: u64) -> Option<&Trashed> {
+    pub fn get(&self, id: u64) -> Option<&TrashedValue> {
         self.entries.get(&id).filter(|entry| entry.purged.is_none())
     }
 
     /// The entries, by id, when `index` was the last applied index.
-    pub fn at(&self, index: u64) -> impl Iterator<Item = (&u64, &Trashed)> {
+    pub fn at(&self, index: u64) -> impl Iterator<Item = (&u64, &TrashedValue)> {
         let entered = self.entries.iter().take_while(move |(id, _)| **id / IDS_PER_INDEX <= index);
         entered.filter(move |(_, entry)| entry.purged.is_none_or(|purged| purged > index))
     }
@@ -87,12 +87,12 @@ impl Trash {
         if changes { ObjectOutcome::Changed } else { ObjectOutcome::Unchanged }
     }
 
-    pub(super) fn note_time(&mut self, index: u64, time: u64) {
+    pub(super) fn record_time(&mut self, index: u64, time: u64) {
         self.times.insert(index, time);
     }
 
     /// An admin answers for the age and for the size, each if it changes.
-    pub(super) fn note_rules(&mut self, index: u64, new: BucketRules, is_admin: bool) {
+    pub(super) fn record_rules(&mut self, index: u64, new: BucketRules, is_admin: bool) {
         let old = std::mem::replace(&mut self.rules, new);
         if old != new {
             self.ruled.get_or_insert(index);
@@ -107,10 +107,12 @@ impl Trash {
     }
 
     /// Returns whether the trash takes this value.
-    pub(super) fn offer(&mut self, index: u64, entry: Trashed, why: Why) -> bool {
-        let (rules, is_too_old) = (self.rules, self.is_older(&entry, self.rules.keep_s));
+    pub(super) fn offer(&mut self, index: u64, entry: TrashedValue, why: Why) -> bool {
+        let rules = self.rules;
+        let is_too_old = self.is_older(&entry, self.rules.keep_s);
         let Some(settings) = &mut self.settings else { return false };
-        let (admin, evicts) = (settings.admin_rules, rules.when_full == WhenFull::DeleteOldest);
+        let admin = settings.admin_rules;
+        let evicts = rules.when_full == WhenFull::DeleteOldest;
         let are_admins = (rules.keep_s.is_none() || rules.keep_s == admin.keep_s)
             && (!evicts || size_rule(rules) == size_rule(admin));
         if why == Why::Rule && (are_admins || settings.keep_s == 0) && (evicts || is_too_old) {
@@ -127,13 +129,14 @@ impl Trash {
     }
 
     /// The first value that went at this index was moved.
-    pub(super) fn note_move(&mut self, index: u64) {
+    pub(super) fn record_move(&mut self, index: u64) {
         self.entries.entry(index * IDS_PER_INDEX).and_modify(|entry| entry.is_succeeded = true);
     }
 
     /// Returns the arrival that the restored value takes over, if any.
     pub(super) fn restore(&mut self, id: u64) -> Option<(u64, u16)> {
-        let (entry, settings) = (self.entries.get_mut(&id)?, self.settings.as_ref()?);
+        let entry = self.entries.get_mut(&id)?;
+        let settings = self.settings.as_ref()?;
         let is_taken = std::mem::replace(&mut entry.is_succeeded, true);
         (!is_taken && entry.arrival.0 > settings.evicted).then_some(entry.arrival)
     }
@@ -156,7 +159,7 @@ impl Trash {
         gone
     }
 
-    fn is_due(&self, id: u64, entry: &Trashed) -> bool {
+    fn is_due(&self, id: u64, entry: &TrashedValue) -> bool {
         let settings = self.settings.as_ref().expect("it has an entry");
         let admin_s = settings.admin_rules.keep_s;
         let age_max_s = admin_s.filter(|admin_s| self.rules.keep_s.is_some_and(|keep_s| keep_s <= *admin_s));
@@ -165,7 +168,7 @@ impl Trash {
             || self.is_older(entry, age_max_s)
     }
 
-    fn is_short_lived(&self, id: u64, entry: &Trashed) -> bool {
+    fn is_short_lived(&self, id: u64, entry: &TrashedValue) -> bool {
         let versions: Vec<u64> =
             self.at(u64::MAX).filter(|(_, other)| other.key == entry.key).map(|(id, _)| *id).collect();
         let is_between = versions.first() != Some(&id) && versions.last() != Some(&id);
@@ -174,7 +177,7 @@ impl Trash {
         is_between && written_ms > 0 && replaced_ms > 0 && replaced_ms.abs_diff(written_ms) < HOUR_MS
     }
 
-    fn is_older(&self, entry: &Trashed, age_s: Option<u64>) -> bool {
+    fn is_older(&self, entry: &TrashedValue, age_s: Option<u64>) -> bool {
         self.ruled
             .zip(age_s)
             .is_some_and(|(ruled, age_s)| self.elapsed_s(entry.arrival.0.max(ruled)) >= age_s)

@@ -15,7 +15,7 @@ pub type List = BTreeMap<u16, Hash>;
 
 #[derive(Clone, Debug, Default)]
 pub struct Uploads {
-    open: BTreeMap<u64, Open>,
+    open: BTreeMap<u64, OpenUpload>,
     /// For each list: the index of every change, in ascending order, and the parts from then on. Lists that
     /// nothing has any more are empty.
     lists: BTreeMap<u64, Vec<(u64, List)>>,
@@ -23,7 +23,7 @@ pub struct Uploads {
 
 /// An upload that is neither completed nor aborted.
 #[derive(Clone, Debug)]
-pub struct Open {
+pub struct OpenUpload {
     pub key: Key,
     pub about: Metadata,
     /// Index of the entry that changed it last.
@@ -36,7 +36,7 @@ impl Uploads {
         self.open.keys().copied()
     }
 
-    pub fn get(&self, upload: u64) -> Option<&Open> {
+    pub fn get(&self, upload: u64) -> Option<&OpenUpload> {
         self.open.get(&upload)
     }
 
@@ -56,7 +56,8 @@ impl Uploads {
     pub(super) fn change(&mut self, index: u64, change: &UploadChange) -> ObjectOutcome {
         match change {
             UploadChange::Begin { key, about } => {
-                self.open.insert(index, Open { key: key.clone(), about: about.clone(), changed: index });
+                self.open
+                    .insert(index, OpenUpload { key: key.clone(), about: about.clone(), changed: index });
                 self.set(index, index, List::new());
                 ObjectOutcome::Begun { upload: index }
             }

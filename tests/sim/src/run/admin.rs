@@ -7,10 +7,10 @@ use raft::{Change, Intent, Membership, NodeId};
 use replica::{Input, LEVEL, Reply};
 
 use super::{
-    clients::Owner,
+    clients::TicketOwner,
     fault::Fault,
+    inject_faults::all_that_follow,
     plan::TICK,
-    trouble::all_that_follow,
     world::{Event, Phase, World},
 };
 use crate::properties::Verdict;
@@ -31,14 +31,14 @@ impl World {
         if self.phase != Phase::Safety {
             return Ok(());
         }
-        let pause = self.trouble_rng.between(5, PAUSE_MAX_TICKS) * TICK;
+        let pause = self.fault_rng.between(5, PAUSE_MAX_TICKS) * TICK;
         self.queue.post(self.now + pause, Event::Admin);
-        let draw = self.trouble_rng.draw();
+        let draw = self.fault_rng.draw();
         let Some(leader) = self.boards.iter().position(|board| board.leads()) else { return Ok(()) };
         if self.plan.has(Fault::Compact) && draw.is_multiple_of(3) {
             let board = draw as usize / 3 % self.boards.len();
             if self.boards[board].member().is_some() {
-                let ticket = self.ticket(Owner::Admin, board);
+                let ticket = self.ticket(TicketOwner::Admin, board);
                 self.count(8, board as u64);
                 self.feed(board, Input::Compact { ticket })?;
             }
@@ -46,17 +46,17 @@ impl World {
         if self.plan.objects && draw % 7 == 2 {
             self.feed(leader, Input::CollectSoon)?;
         }
-        if self.plan.deals && self.model.level >= LEVEL && draw % 11 < 5 {
+        if self.plan.transactions && self.model.level >= LEVEL && draw % 11 < 5 {
             self.advance_clock(leader)?;
         }
         if self.plan.objects && draw % 13 < 4 {
             self.propose_samples(leader, draw)?;
         }
         if self.plan.has(Fault::Transfer) && draw % 5 == 1 {
-            self.acts.note(Fault::Transfer);
+            self.fault_counts.increment(Fault::Transfer);
             let voters: Vec<NodeId> = self.ledger.membership().voters.iter().copied().collect();
             let to = (draw & 1 << 30 != 0).then(|| voters[draw as usize / 8 % voters.len()]);
-            let ticket = self.ticket(Owner::Admin, leader);
+            let ticket = self.ticket(TicketOwner::Admin, leader);
             self.count(8, leader as u64);
             self.feed(leader, Input::Transfer { ticket, to })?;
         }
@@ -64,7 +64,7 @@ impl World {
         if self.plan.has(Fault::Membership) && idle && self.boards[leader].leads() {
             let Some(change) = self.sensible_change(draw >> 20) else { return Ok(()) };
             self.admin.waiting_since = Some(self.now);
-            let ticket = self.ticket(Owner::Change, leader);
+            let ticket = self.ticket(TicketOwner::Change, leader);
             self.count(8, leader as u64);
             self.feed(leader, Input::Change { ticket, change })?;
         }
@@ -74,7 +74,7 @@ impl World {
     pub(super) fn change_answered(&mut self, reply: &Reply) {
         self.admin.waiting_since = None;
         if matches!(reply, Reply::Changed(_)) {
-            self.acts.note(Fault::Membership);
+            self.fault_counts.increment(Fault::Membership);
             self.answers.changed += 1;
         }
     }

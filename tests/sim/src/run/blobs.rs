@@ -47,7 +47,8 @@ pub struct Inventory {
 impl Inventory {
     /// Continues from what a clean stop has left on the card.
     pub fn open(card: &mut Card, position: &Position, seed: u64) -> Inventory {
-        let (limit, applied) = (LIMITS_BLOBS[seed as usize % LIMITS_BLOBS.len()], position.applied.index);
+        let limit = LIMITS_BLOBS[seed as usize % LIMITS_BLOBS.len()];
+        let applied = position.applied.index;
         let complete = card.complete.take().filter(|(hash, _)| *hash == position.hash);
         let mut garbage = Garbage::new(limit, applied);
         garbage.add_all(card.released.clone());
@@ -71,7 +72,8 @@ impl World {
         let one = &mut self.boards[board];
         let boot = one.boots;
         let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
-        let (blobs, files) = (&mut member.blobs, &one.card.blobs);
+        let blobs = &mut member.blobs;
+        let files = &one.card.blobs;
         for blob in blobs.missing.take_named().into_iter().filter(|blob| !files.contains(&blob.hash)) {
             blobs.missing.lacks(blob, 0);
         }
@@ -79,7 +81,8 @@ impl World {
         if (has_work || blobs.garbage.has_arrivals()) && !std::mem::replace(&mut blobs.pulling, true) {
             self.queue.post(now + PULL_TICKS * TICK, Event::Done { board, boot, job: Job::Pull });
         }
-        let (garbage, complete) = (blobs.garbage.exists(), blobs.missing.complete_through());
+        let garbage = blobs.garbage.exists();
+        let complete = blobs.missing.complete_through();
         let changed = std::mem::replace(&mut blobs.reported_garbage, garbage) != garbage;
         if std::mem::replace(&mut blobs.reported_complete, complete) != complete {
             BlobsAreHeld::complete(one.id, complete, &references(&member.state), files)?;
@@ -184,7 +187,7 @@ impl World {
 
     /// Checks that every blob to which the newest state refers is on the board of a current member.
     pub(super) fn check_all_blobs(&mut self) -> Verdict {
-        self.note(Property::BlobsAreHeld);
+        self.count_check(Property::BlobsAreHeld);
         let membership = self.ledger.membership();
         BlobsAreHeld::recount(&self.model.blobs_at(self.ledger.end()), |hash| {
             self.boards.iter().any(|one| membership.contains(one.id) && one.card.blobs.contains(hash))

@@ -11,12 +11,12 @@ use storage::MemState;
 
 use super::{
     blobs::Inventory,
-    card::{Card, Frozen},
+    card::{Card, FrozenState},
     forming::Forming,
     plan::{Settings, TICK},
-    watchers::Heard,
+    watchers::ChangeHistory,
 };
-use crate::{log_model::LogModel, properties::Acked};
+use crate::{log_model::LogModel, properties::AckedEntries};
 
 /// The ids of successive nodes on one board differ by this number, so that an id identifies its board.
 const INCARNATION: u64 = 64;
@@ -37,7 +37,7 @@ pub struct Board {
     pub next_sync: NextSync,
     pub disk_space: DiskSpace,
     /// How many more times the board crashes soon after a start.
-    pub dies_again: u64,
+    pub crashes_left: u64,
     /// The board is waiting to be added to the cluster.
     pub is_newcomer: bool,
 }
@@ -66,24 +66,24 @@ pub struct Member {
     /// The log as this process sees it: the entries on the disk, and those that it has handed out for writing
     /// since.
     pub view: LogModel,
-    pub handed: VecDeque<Handed>,
+    pub handed: VecDeque<PendingBatch>,
     pub groups: u64,
     pub in_flight: usize,
     pub applying: Option<ApplyJob>,
     /// The changes that it can report to watchers.
-    pub heard: Heard,
+    pub change_history: ChangeHistory,
     pub staged: Option<(u64, Option<(Index, raft::Membership)>)>,
     pub fetching: Option<Fetch>,
-    pub seen: Seen,
+    pub seen: ObservedStatus,
     pub blobs: Inventory,
-    pub acked: Acked,
+    pub acked: AckedEntries,
     /// The state at the last flush, which a planted bug uses.
-    pub flushed: Option<Frozen>,
+    pub flushed: Option<FrozenState>,
 }
 
 /// The values of this process at the last check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct ObservedStatus {
     pub term: Term,
     pub leads: bool,
     pub commit: Index,
@@ -92,7 +92,7 @@ pub struct Seen {
 
 /// A batch that is not yet known to be on the disk.
 #[derive(Debug)]
-pub struct Handed {
+pub struct PendingBatch {
     pub seq: Seq,
     pub batch: Batch,
     /// The sync that writes the batch, once it has begun.
@@ -114,7 +114,7 @@ impl Board {
             slow_until: 0,
             next_sync: NextSync::Fine,
             disk_space: DiskSpace::Enough,
-            dies_again: 0,
+            crashes_left: 0,
             is_newcomer: false,
         }
     }

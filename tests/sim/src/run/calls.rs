@@ -7,7 +7,9 @@ use replica::{
     state::{self, BucketChange, BucketRules, Lock, LockChange, PurgeCause, UploadChange, WhenFull},
 };
 
-use super::{answers::number_of, card::Hash, clients::Doing, plan::TICK, transactions::LOCK, world::World};
+use super::{
+    card::Hash, client_history::number_of, clients::PendingCall, plan::TICK, transactions::LOCK, world::World,
+};
 use crate::{
     Rng,
     properties::{BUCKET, ExactlyOnce, Tokens, is_in_bucket},
@@ -38,7 +40,7 @@ const BLOB_BYTES: u64 = 1 << 20;
 const SMALL_BYTES: u64 = 30;
 
 #[derive(Clone, Copy, Debug)]
-pub enum What {
+pub enum CallKind {
     Read,
     Put {
         condition: Condition,
@@ -114,24 +116,27 @@ pub enum What {
     },
 }
 
-impl What {
+impl CallKind {
     /// Whether the effect belongs to the history of a key.
     pub fn concerns_a_key(self) -> bool {
-        self.writes_a_value() || matches!(self, What::Read | What::Delete { .. } | What::Transact)
+        self.writes_a_value() || matches!(self, CallKind::Read | CallKind::Delete { .. } | CallKind::Transact)
     }
 
     /// Whether it gives one key a value.
     pub fn writes_a_value(self) -> bool {
         matches!(
             self,
-            What::Put { .. } | What::Copy { .. } | What::CompleteUpload { .. } | What::Undelete { .. }
+            CallKind::Put { .. }
+                | CallKind::Copy { .. }
+                | CallKind::CompleteUpload { .. }
+                | CallKind::Undelete { .. }
         )
     }
 }
 
 impl World {
     /// The next call of a client, and the key that it concerns.
-    pub(super) fn next_call(&mut self) -> (usize, What) {
+    pub(super) fn next_call(&mut self) -> (usize, CallKind) {
         let rng = &mut self.client_rng;
         let key = rng.index(self.plan.keys);
         let condition = match rng.index(5) {
@@ -142,22 +147,22 @@ impl World {
             }
             _ => Condition::Always,
         };
-        let what = match rng.index(12) {
-            0..4 => What::Read,
-            4 => What::Delete { condition },
-            5 | 6 => What::Put { condition, blob: true, bytes: 0, expires: None },
+        let kind = match rng.index(12) {
+            0..4 => CallKind::Read,
+            4 => CallKind::Delete { condition },
+            5 | 6 => CallKind::Put { condition, blob: true, bytes: 0, expires: None },
             _ => {
                 let bytes = rng.between(8, 120) as usize;
-                What::Put { condition, blob: false, bytes, expires: None }
+                CallKind::Put { condition, blob: false, bytes, expires: None }
             }
         };
-        let what = match self.plan.tokens && rng.chance(TRUST_PERMILLE) {
+        let kind = match self.plan.tokens && rng.chance(TRUST_PERMILLE) {
             true => trust_call(rng, &self.model.tokens, self.now),
-            false => what,
+            false => kind,
         };
-        let what = match self.plan.objects {
-            true => object_call(rng, what, key, self.plan.keys, &self.model),
-            false => what,
+        let kind = match self.plan.objects {
+            true => object_call(rng, kind, key, self.plan.keys, &self.model),
+            false => kind,
         };
         if self.plan.objects && self.model.has_bucket && self.client_rng.chance(RETENTION_PERMILLE) {
             return self.retention_call(key);
@@ -165,31 +170,31 @@ impl World {
         if self.has_trash_calls() && self.client_rng.chance(TRASH_PERMILLE) {
             return self.trash_call();
         }
-        let what = if self.plan.deals { self.deal(what) } else { what };
-        (if matches!(what, What::CompleteUpload { .. }) { UPLOADED } else { key }, what)
+        let kind = if self.plan.transactions { self.transaction_call(kind) } else { kind };
+        (if matches!(kind, CallKind::CompleteUpload { .. }) { UPLOADED } else { key }, kind)
     }
 
     /// Changes the rules of the bucket, or does what a leader does because of them. The state that it goes by
     /// may be old.
-    fn retention_call(&mut self, key: usize) -> (usize, What) {
+    fn retention_call(&mut self, key: usize) -> (usize, CallKind) {
         let reader = self.any_member().and_then(|board| self.boards[board].member());
         let aged = reader.map(|member| state::aged(&member.state, BUCKET, 0, KEYS.len()));
         let aged = aged.and_then(Result::ok).unwrap_or_default();
         let rng = &mut self.client_rng;
         match rng.index(6) {
             0 | 1 => {
-                let unit = if self.plan.deals && rng.chance(300) { SMALL_BYTES } else { BLOB_BYTES };
+                let unit = if self.plan.transactions && rng.chance(300) { SMALL_BYTES } else { BLOB_BYTES };
                 let most = rng.between(1, BUCKET_BLOBS_MAX) * unit;
                 let when_full = if rng.chance(400) { WhenFull::Refuse } else { WhenFull::DeleteOldest };
                 let rules = BucketRules { keep_s: Some(1), max_bytes: Some(most), when_full };
-                (key, What::SetRules(if rng.chance(200) { BucketRules::default() } else { rules }))
+                (key, CallKind::SetRules(if rng.chance(200) { BucketRules::default() } else { rules }))
             }
-            2 => (key, What::ListOlder),
-            5 if aged.is_empty() => (key, What::IndexPictures),
-            _ if aged.is_empty() => (key, What::ListOlder),
+            2 => (key, CallKind::ListOlder),
+            5 if aged.is_empty() => (key, CallKind::IndexPictures),
+            _ if aged.is_empty() => (key, CallKind::ListOlder),
             _ => {
                 let oldest = &aged[rng.index(aged.len())];
-                (number_of(&oldest.key), What::Retire { revision: oldest.revision })
+                (number_of(&oldest.key), CallKind::Retire { revision: oldest.revision })
             }
         }
     }
@@ -199,24 +204,24 @@ impl World {
         let applied = self.boards[board].member().map_or(0, |member| member.seen.applied);
         let session = self.client_rng.draw();
         let one = &mut self.clients[client];
-        let doing = one.doing.as_mut().expect("it asks for something");
-        let operation = doing.operation()?;
-        let stamp = *doing.stamp.get_or_insert_with(|| {
+        let pending = one.pending.as_mut().expect("it asks for something");
+        let operation = pending.operation()?;
+        let stamp = *pending.stamp.get_or_insert_with(|| {
             let (session, opened): (u64, Index) = *one.session.get_or_insert((session, applied));
             Stamp { session, opened, serial: one.serial }
         });
-        Some(Command { session: Some(stamp), operation, origin: doing.origin.clone() })
+        Some(Command { session: Some(stamp), operation, origin: pending.origin.clone() })
     }
 }
 
-impl Doing {
+impl PendingCall {
     fn operation(&self) -> Option<Operation> {
         let key = Key::new(KEYS[self.key]).expect("a short key");
         let at = WallTime { ms: self.value, is_certain: true };
         let about = Metadata::written(at);
-        Some(match self.what {
-            What::Read => return None,
-            What::Put { condition, blob, bytes, expires } => {
+        Some(match self.kind {
+            CallKind::Read => return None,
+            CallKind::Put { condition, blob, bytes, expires } => {
                 let value = match blob {
                     true => Value::Blob { hash: self.unique(), size: BLOB_BYTES },
                     false => Value::Inline(content(self.value, bytes)),
@@ -230,8 +235,8 @@ impl Doing {
                     None => Operation::Store { key, value, condition, about, in_bucket: false },
                 }
             }
-            What::Delete { condition } => Operation::Delete { key, condition },
-            What::Copy { is_move, from, revision, condition } => {
+            CallKind::Delete { condition } => Operation::Delete { key, condition },
+            CallKind::Copy { is_move, from, revision, condition } => {
                 let from = Key::new(KEYS[from]).expect("a short key");
                 if is_move {
                     Operation::Move { from, revision, key, condition, about }
@@ -239,17 +244,17 @@ impl Doing {
                     Operation::Copy { from, revision, key, condition, about }
                 }
             }
-            What::BeginUpload => {
+            CallKind::BeginUpload => {
                 let key = Key::new(KEYS[UPLOADED]).expect("a short key");
                 Operation::Upload(UploadChange::Begin { key, about })
             }
-            What::Part { upload, number, content } => {
+            CallKind::Part { upload, number, content } => {
                 let hash = content.map_or_else(|| self.unique(), |content| [content; 32]);
                 let md5 = [0; 16];
                 Operation::Upload(UploadChange::Part { upload, number, hash, size: BLOB_BYTES, md5, at })
             }
-            What::AbortUpload { upload } => Operation::Upload(UploadChange::Abort { upload }),
-            What::CompleteUpload { upload, condition } => {
+            CallKind::AbortUpload { upload } => Operation::Upload(UploadChange::Abort { upload }),
+            CallKind::CompleteUpload { upload, condition } => {
                 let joined = self.joined.clone().expect("the parts were read before");
                 Operation::Upload(UploadChange::Complete {
                     upload,
@@ -262,28 +267,28 @@ impl Doing {
                     condition,
                 })
             }
-            What::SetRules(rules) => {
+            CallKind::SetRules(rules) => {
                 // Without a certain time, older values count as written now.
                 let now = WallTime { is_certain: false, ..at };
                 Operation::Bucket(BucketChange::SetRules { name: BUCKET.into(), rules, now })
             }
-            What::ListOlder => Operation::Bucket(BucketChange::ListOlder { name: BUCKET.into() }),
-            What::Retire { revision } => {
+            CallKind::ListOlder => Operation::Bucket(BucketChange::ListOlder { name: BUCKET.into() }),
+            CallKind::Retire { revision } => {
                 Operation::Bucket(BucketChange::Retire { name: BUCKET.into(), revisions: vec![revision] })
             }
-            What::SetTrash { keep_s, may_shorten } => {
+            CallKind::SetTrash { keep_s, may_shorten } => {
                 Operation::Bucket(BucketChange::SetTrash { name: BUCKET.into(), keep_s, may_shorten })
             }
-            What::Undelete { id, condition } => Operation::Undelete { id, key, condition },
-            What::Purge { ids, cause } => {
+            CallKind::Undelete { id, condition } => Operation::Undelete { id, key, condition },
+            CallKind::Purge { ids, cause } => {
                 Operation::Bucket(BucketChange::Purge { name: BUCKET.into(), ids: ids.into(), cause })
             }
-            What::IndexPictures => Operation::IndexPictures { keys: 2 },
-            What::RaiseLevel => Operation::Level(LEVEL),
-            What::MakeBucket => {
+            CallKind::IndexPictures => Operation::IndexPictures { keys: 2 },
+            CallKind::RaiseLevel => Operation::Level(LEVEL),
+            CallKind::MakeBucket => {
                 Operation::Bucket(BucketChange::Make { name: BUCKET.into(), at: WallTime::default() })
             }
-            What::Found => {
+            CallKind::Found => {
                 let authority = AuthorityRecord {
                     hash: [1; 32],
                     cert: self.value.to_le_bytes().to_vec(),
@@ -291,7 +296,7 @@ impl Doing {
                 };
                 Operation::Trust(TrustChange::Found { authority, voters_wanted: 3, at: 0 })
             }
-            What::NewToken { expires } => Operation::Trust(TrustChange::AddToken(TokenRecord {
+            CallKind::NewToken { expires } => Operation::Trust(TrustChange::AddToken(TokenRecord {
                 id: self.value.to_le_bytes(),
                 secret_hash: [3; 32],
                 grants: if self.is_object {
@@ -302,13 +307,13 @@ impl Doing {
                 expires,
                 uses_left: Some(1),
             })),
-            What::RevokeToken(id) => Operation::Trust(TrustChange::RevokeToken { id }),
-            What::UseToken { id, at } => Operation::Trust(TrustChange::UseToken { id, at }),
-            What::SetTime(at) => Operation::Trust(TrustChange::Time { at }),
-            What::Transact => {
+            CallKind::RevokeToken(id) => Operation::Trust(TrustChange::RevokeToken { id }),
+            CallKind::UseToken { id, at } => Operation::Trust(TrustChange::UseToken { id, at }),
+            CallKind::SetTime(at) => Operation::Trust(TrustChange::Time { at }),
+            CallKind::Transact => {
                 Operation::Transact(self.transaction.clone().expect("it was made when the call began"))
             }
-            What::TakeLock => Operation::Lock(LockChange::Take(Lock {
+            CallKind::TakeLock => Operation::Lock(LockChange::Take(Lock {
                 name: LOCK.into(),
                 holder: [self.client as u8; 16],
                 who: String::new(),
@@ -316,7 +321,7 @@ impl Doing {
                 since: at,
                 fence: 0,
             })),
-            What::FreeLock { fence, term } => {
+            CallKind::FreeLock { fence, term } => {
                 let name = LOCK.into();
                 Operation::Lock(match term {
                     Some(term) => LockChange::Expire { name, fence, term },
@@ -345,53 +350,53 @@ pub fn content(number: u64, bytes: usize) -> Vec<u8> {
 
 /// The first calls prepare the cluster for copies and uploads. From then on, many writes to the key in the
 /// bucket copy the value of some key.
-fn object_call(rng: &mut Rng, what: What, key: usize, keys: usize, model: &ExactlyOnce) -> What {
-    match what {
-        _ if model.level < LEVEL => What::RaiseLevel,
-        _ if !model.has_bucket => What::MakeBucket,
+fn object_call(rng: &mut Rng, kind: CallKind, key: usize, keys: usize, model: &ExactlyOnce) -> CallKind {
+    match kind {
+        _ if model.level < LEVEL => CallKind::RaiseLevel,
+        _ if !model.has_bucket => CallKind::MakeBucket,
         _ if rng.chance(UPLOAD_PERMILLE) => upload_call(rng, model),
-        What::Put { condition, .. } if is_in_bucket(KEYS[key]) && rng.chance(COPY_PERMILLE) => {
+        CallKind::Put { condition, .. } if is_in_bucket(KEYS[key]) && rng.chance(COPY_PERMILLE) => {
             let from = rng.index(keys);
             let revision = model.at(KEYS[from], u64::MAX).map_or(0, |record| record.modified);
             let is_move = from != key && is_in_bucket(KEYS[from]) && rng.chance(MOVE_PERMILLE);
-            What::Copy { is_move, from, revision, condition }
+            CallKind::Copy { is_move, from, revision, condition }
         }
-        _ => what,
+        _ => kind,
     }
 }
 
 /// Several clients add parts to the newest uploads, and complete or abort them.
-fn upload_call(rng: &mut Rng, model: &ExactlyOnce) -> What {
+fn upload_call(rng: &mut Rng, model: &ExactlyOnce) -> CallKind {
     let newest: Vec<u64> = model.uploads.open().rev().take(UPLOADS_CHOSEN_MAX).collect();
     if newest.is_empty() || newest.len() < UPLOADS_CHOSEN_MAX && rng.chance(150) {
-        return What::BeginUpload;
+        return CallKind::BeginUpload;
     }
     let upload = newest[rng.index(newest.len())];
     let has_parts = model.uploads.list_at(upload, u64::MAX).is_some_and(|parts| !parts.is_empty());
     match rng.index(10) {
-        0 => What::AbortUpload { upload },
+        0 => CallKind::AbortUpload { upload },
         1..5 if has_parts => {
             let condition = if rng.chance(100) { Condition::Absent } else { Condition::Always };
-            What::CompleteUpload { upload, condition }
+            CallKind::CompleteUpload { upload, condition }
         }
         _ => {
             let content = rng.chance(400).then(|| rng.between(1, CONTENTS) as u8);
-            What::Part { upload, number: rng.between(1, PART_NUMBER_MAX) as u16, content }
+            CallKind::Part { upload, number: rng.between(1, PART_NUMBER_MAX) as u16, content }
         }
     }
 }
 
 /// Several clients use the newest token at about the same time, some of them too late.
-fn trust_call(rng: &mut Rng, tokens: &Tokens, now: u64) -> What {
+fn trust_call(rng: &mut Rng, tokens: &Tokens, now: u64) -> CallKind {
     let newest = tokens.newest();
     match (rng.index(12), newest) {
-        _ if !tokens.is_founded() => What::Found,
-        (0, _) => What::Found,
-        (1, _) => What::SetTime(now),
-        (2, Some(id)) => What::RevokeToken(id),
+        _ if !tokens.is_founded() => CallKind::Found,
+        (0, _) => CallKind::Found,
+        (1, _) => CallKind::SetTime(now),
+        (2, Some(id)) => CallKind::RevokeToken(id),
         // Sometimes the caller's clock lags.
-        (3..9, Some(id)) => What::UseToken { id, at: now * rng.between(0, 3).min(1) },
-        _ => What::NewToken {
+        (3..9, Some(id)) => CallKind::UseToken { id, at: now * rng.between(0, 3).min(1) },
+        _ => CallKind::NewToken {
             expires: rng.chance(500).then(|| tokens.time() + rng.between(1, TOKEN_LIFE_MAX)),
         },
     }

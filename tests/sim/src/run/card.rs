@@ -19,7 +19,7 @@ pub struct Card {
     pub log: LogModel,
     pub anchor: AnchorRecord,
     states: BTreeMap<u64, MemState>,
-    frozen: BTreeMap<u64, Frozen>,
+    frozen: BTreeMap<u64, FrozenState>,
     /// Complete blobs that are synced and have durable names.
     pub blobs: BTreeSet<Hash>,
     /// Blobs that were here once and have been unlinked since.
@@ -38,14 +38,14 @@ pub struct Card {
     pub found: Option<LogModel>,
     /// With a planted bug: the older data that stays on the disk although a flush has saved the newer applied
     /// index.
-    pub left_out: Option<(u64, Frozen)>,
+    pub left_out: Option<(u64, FrozenState)>,
     /// The log before this disk lost a part of it.
     pub before: Option<LogModel>,
 }
 
 /// A read-only copy of a state.
 #[derive(Clone, Debug)]
-pub struct Frozen {
+pub struct FrozenState {
     pub applied: LogId,
     pairs: Vec<Pair>,
 }
@@ -78,13 +78,13 @@ impl Card {
 
     /// Makes a frozen copy of a state, which replaces an earlier copy.
     pub fn freeze(&mut self, generation: u64) -> LogId {
-        let frozen = Frozen::of(&self.state(generation));
+        let frozen = FrozenState::of(&self.state(generation));
         let applied = frozen.applied;
         self.frozen.insert(generation, frozen);
         applied
     }
 
-    pub fn frozen(&self, generation: u64) -> Option<&Frozen> {
+    pub fn frozen(&self, generation: u64) -> Option<&FrozenState> {
         self.frozen.get(&generation)
     }
 
@@ -94,7 +94,7 @@ impl Card {
     }
 
     /// Stores a fetched state durably, in place of any earlier state of that generation.
-    pub fn stage(&mut self, generation: u64, frozen: &Frozen) -> Position {
+    pub fn stage(&mut self, generation: u64, frozen: &FrozenState) -> Position {
         let state = MemState::new();
         let writes: Vec<_> =
             frozen.pairs.iter().cloned().map(|(key, value)| Write::Put(key, value)).collect();
@@ -114,7 +114,7 @@ impl Card {
         if let Some((generation, frozen)) = self.left_out.take() {
             self.states.values().for_each(MemState::crash);
             let applied = self.state(generation).applied().expect("memory can be read");
-            self.stage(generation, &Frozen { applied, ..frozen });
+            self.stage(generation, &FrozenState { applied, ..frozen });
         }
         self.states.values().for_each(MemState::crash);
         self.frozen.clear();
@@ -157,10 +157,10 @@ impl Card {
     }
 }
 
-impl Frozen {
-    pub fn of(state: &MemState) -> Frozen {
+impl FrozenState {
+    pub fn of(state: &MemState) -> FrozenState {
         let all = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
         let pairs = state.scan(&all).expect("memory can be read");
-        Frozen { applied: state.applied().expect("memory can be read"), pairs }
+        FrozenState { applied: state.applied().expect("memory can be read"), pairs }
     }
 }

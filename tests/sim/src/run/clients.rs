@@ -7,9 +7,9 @@ use raft::Index;
 use replica::{Input, Origin, Stamp, state::Transaction};
 
 use super::{
-    calls::What,
+    calls::CallKind,
     plan::TICK,
-    relay::{Held, Joined, Reading},
+    relay::{CollectedAcks, JoinedParts, PartsRead},
     world::{Event, Phase, World},
 };
 use crate::properties::Verdict;
@@ -28,7 +28,7 @@ const SLOW_UPLOAD_PERMILLE: u64 = 400;
 pub struct Client {
     pub session: Option<(u64, Index)>,
     pub serial: u64,
-    pub doing: Option<Doing>,
+    pub pending: Option<PendingCall>,
     wakes: u64,
     pub hint: Option<usize>,
     /// The number of calls answered in this phase.
@@ -36,10 +36,10 @@ pub struct Client {
 }
 
 #[derive(Debug)]
-pub struct Doing {
+pub struct PendingCall {
     pub client: usize,
     pub key: usize,
-    pub what: What,
+    pub kind: CallKind,
     /// The value to write.
     pub value: u64,
     pub called: u64,
@@ -52,20 +52,20 @@ pub struct Doing {
     pub uncertain: bool,
     pub ticket: Option<u64>,
     /// The boards that have the blob, while the upload is not over.
-    held: Option<Held>,
+    held: Option<CollectedAcks>,
     pub stamp: Option<Stamp>,
     /// Writes as HTTP clients do.
     pub is_object: bool,
     /// The leader has the answers of the others from another board.
     pub is_passed_on: bool,
-    pub reading: Option<Reading>,
-    pub joined: Option<Joined>,
+    pub reading: Option<PartsRead>,
+    pub joined: Option<JoinedParts>,
 }
 
 /// A request that was given to a member.
 #[derive(Debug)]
 pub struct Ticket {
-    pub owner: Owner,
+    pub owner: TicketOwner,
     pub board: usize,
     pub boot: u64,
     pub answered: bool,
@@ -74,7 +74,7 @@ pub struct Ticket {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub enum Owner {
+pub enum TicketOwner {
     Client(usize),
     Admin,
     Change,
@@ -84,7 +84,7 @@ pub enum Owner {
 
 impl Client {
     pub fn is_idle(&self) -> bool {
-        self.doing.is_none()
+        self.pending.is_none()
     }
 }
 
@@ -99,15 +99,15 @@ impl World {
         if self.clients[client].wakes != wake {
             return Ok(());
         }
-        if self.clients[client].doing.is_none() {
+        if self.clients[client].pending.is_none() {
             if matches!(self.phase, Phase::Silent | Phase::Over) {
                 return Ok(());
             }
             self.begin_call(client);
         }
-        let doing = self.clients[client].doing.as_mut().expect("just begun");
-        if doing.ticket.take().is_some() {
-            doing.uncertain = true;
+        let pending = self.clients[client].pending.as_mut().expect("just begun");
+        if pending.ticket.take().is_some() {
+            pending.uncertain = true;
             self.answers.timed_out += 1;
             self.clients[client].hint = None;
         }
@@ -115,19 +115,19 @@ impl World {
     }
 
     fn begin_call(&mut self, client: usize) {
-        let (key, what) = self.next_call();
+        let (key, kind) = self.next_call();
         let is_object = self.model.level > 0 && self.client_rng.chance(OBJECT_PERMILLE);
         if self.client_rng.chance(NEW_SESSION_PERMILLE) {
             self.clients[client].session = None;
         }
         self.clock += 1;
-        let transaction = matches!(what, What::Transact).then(|| self.transaction(self.clock));
-        let origin = self.origin(client, what);
+        let transaction = matches!(kind, CallKind::Transact).then(|| self.transaction(self.clock));
+        let origin = self.origin(client, kind);
         self.clients[client].serial += 1;
-        self.clients[client].doing = Some(Doing {
+        self.clients[client].pending = Some(PendingCall {
             client,
             key,
-            what,
+            kind,
             value: self.clock,
             called: self.clock,
             floor: self.ledger.end(),
@@ -138,7 +138,7 @@ impl World {
             ticket: None,
             held: None,
             stamp: None,
-            is_object: is_object || matches!(what, What::Part { .. }),
+            is_object: is_object || matches!(kind, CallKind::Part { .. }),
             is_passed_on: false,
             reading: None,
             joined: None,
@@ -146,27 +146,29 @@ impl World {
     }
 
     fn attempt(&mut self, client: usize) -> Verdict {
-        let doing = self.clients[client].doing.as_mut().expect("it asks for something");
-        doing.attempts += 1;
-        let give_up = doing.attempts > ATTEMPTS_MAX && self.phase == Phase::Safety;
-        let (what, is_object, held, is_read) =
-            (doing.what, doing.is_object, doing.held.take(), doing.joined.is_some());
+        let pending = self.clients[client].pending.as_mut().expect("it asks for something");
+        pending.attempts += 1;
+        let give_up = pending.attempts > ATTEMPTS_MAX && self.phase == Phase::Safety;
+        let kind = pending.kind;
+        let is_object = pending.is_object;
+        let held = pending.held.take();
+        let is_read = pending.joined.is_some();
         if give_up {
             return self.give_up(client);
         }
-        if let (What::CompleteUpload { upload, .. }, false) = (what, is_read) {
+        if let (CallKind::CompleteUpload { upload, .. }, false) = (kind, is_read) {
             return self.read_parts(client, upload);
         }
         // A leader that has asked itself goes on with the write.
         let asker = held.as_ref().filter(|_| !is_object).map(|held| held.asker);
-        let board = self.choose_board(client, what, asker);
+        let board = self.choose_board(client, kind, asker);
         self.count(7, client as u64);
         if self.boards[board].member().is_none() || self.boards[board].paused_until > self.now {
-            return self.again(client);
+            return self.retry_later(client);
         }
         let Some(command) = self.command(client, board) else {
-            let ticket = self.ticket(Owner::Client(client), board);
-            return self.hand(client, board, ticket, Input::Read { ticket });
+            let ticket = self.ticket(TicketOwner::Client(client), board);
+            return self.submit(client, board, ticket, Input::Read { ticket });
         };
         let mut acks = None;
         if let Some(hash) = command.operation.spec().needs_blob() {
@@ -175,12 +177,12 @@ impl World {
                 None => {
                     let asker = if is_object { self.any_member() } else { Some(board) };
                     let Some(held) = asker.and_then(|asker| self.upload(asker, hash)) else {
-                        return self.again(client);
+                        return self.retry_later(client);
                     };
                     (0..self.boards.len()).try_for_each(|board| self.blobs_moved(board))?;
                     if self.client_rng.chance(SLOW_UPLOAD_PERMILLE) {
-                        let doing = self.clients[client].doing.as_mut().expect("it asks for something");
-                        doing.held = Some(held);
+                        let pending = self.clients[client].pending.as_mut().expect("it asks for something");
+                        pending.held = Some(held);
                         let at = self.now + self.client_rng.between(1, 60) * TICK;
                         self.wake_client(client, at);
                         return Ok(());
@@ -188,18 +190,18 @@ impl World {
                     held
                 }
             };
-            let doing = self.clients[client].doing.as_mut().expect("it asks for something");
-            doing.is_passed_on = held.asker != board;
+            let pending = self.clients[client].pending.as_mut().expect("it asks for something");
+            pending.is_passed_on = held.asker != board;
             acks = Some(held.acks);
         }
-        let ticket = self.ticket(Owner::Client(client), board);
-        self.hand(client, board, ticket, Input::Write { ticket, command, acks })
+        let ticket = self.ticket(TicketOwner::Client(client), board);
+        self.submit(client, board, ticket, Input::Write { ticket, command, acks })
     }
 
     /// The board that gets the request, in most cases a leader.
-    fn choose_board(&mut self, client: usize, what: What, asker: Option<usize>) -> usize {
+    fn choose_board(&mut self, client: usize, kind: CallKind, asker: Option<usize>) -> usize {
         let draw = self.client_rng.draw();
-        let is_read = matches!(what, What::Read);
+        let is_read = matches!(kind, CallKind::Read);
         let leaders: Vec<usize> =
             (0..self.boards.len()).filter(|board| self.boards[*board].leads()).collect();
         // This includes a deposed leader that does not know it yet.
@@ -218,13 +220,13 @@ impl World {
         match (asker, hint) {
             (Some(asker), _) => asker,
             (_, Some(hint)) if !is_read => hint,
-            _ if draw.is_multiple_of(3) || self.plan.relapses && is_read && draw % 3 == 1 => any,
+            _ if draw.is_multiple_of(3) || self.plan.repeated_crashes && is_read && draw % 3 == 1 => any,
             _ => leader.unwrap_or(any),
         }
     }
 
-    fn hand(&mut self, client: usize, board: usize, ticket: u64, input: Input) -> Verdict {
-        self.clients[client].doing.as_mut().expect("it asks for something").ticket = Some(ticket);
+    fn submit(&mut self, client: usize, board: usize, ticket: u64, input: Input) -> Verdict {
+        self.clients[client].pending.as_mut().expect("it asks for something").ticket = Some(ticket);
         let timeout = if self.plan.hunts_leaders { TIMEOUT_TICKS / 5 } else { TIMEOUT_TICKS };
         let at = self.now + timeout * TICK;
         self.wake_client(client, at);

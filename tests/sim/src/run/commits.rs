@@ -7,13 +7,13 @@ use replica::{
 };
 
 use super::{
-    answers::number_of,
-    board::{Member, Seen, index_of},
+    board::{Member, ObservedStatus, index_of},
     card::{Card, Hash},
+    client_history::number_of,
     world::World,
 };
 use crate::properties::{
-    BlobsAreHeld, Committed, CommittedIsImmutable, DurableOnAQuorum, ElectionSafety, LeaderCompleteness,
+    BlobsAreHeld, CommittedEntry, CommittedIsImmutable, DurableOnAQuorum, ElectionSafety, LeaderCompleteness,
     Property, Verdict, caught_up, digest,
 };
 
@@ -25,17 +25,18 @@ impl World {
     pub(super) fn moved(
         &mut self,
         board: usize,
-        before: Seen,
-        seen: Seen,
+        before: ObservedStatus,
+        seen: ObservedStatus,
         config: Option<&(Index, Membership)>,
     ) -> Verdict {
-        let (id, boot) = (self.boards[board].id, self.boards[board].boots);
-        self.note(Property::Monotonic);
-        self.monotonic.stands(id, boot, seen.term, seen.commit, seen.applied)?;
+        let id = self.boards[board].id;
+        let boot = self.boards[board].boots;
+        self.count_check(Property::Monotonic);
+        self.monotonic.check_progress(id, boot, seen.term, seen.commit, seen.applied)?;
         if seen.leads && (!before.leads || before.term != seen.term) {
             self.trace_in(id.0 << 40 | seen.term.0);
-            self.note(Property::ElectionSafety);
-            self.note(Property::LeaderCompleteness);
+            self.count_check(Property::ElectionSafety);
+            self.count_check(Property::LeaderCompleteness);
             self.election.leads(seen.term, id, self.boards[board].card.log.hard)?;
             let member = self.boards[board].member().expect("it has just moved");
             let known = before.commit.max(before.applied);
@@ -58,13 +59,13 @@ impl World {
     pub(super) fn committed(
         &mut self,
         board: usize,
-        before: Seen,
-        seen: Seen,
+        before: ObservedStatus,
+        seen: ObservedStatus,
         config: Option<&(Index, Membership)>,
     ) -> Verdict {
         let id = self.boards[board].id;
         if let (true, Some(member)) = (seen.leads, self.boards[board].member()) {
-            self.checks.note(Property::LeaderCompleteness);
+            self.checks.increment(Property::LeaderCompleteness);
             let newest = LogId::new(member.view.term_at(seen.commit).unwrap_or_default(), seen.commit);
             LeaderCompleteness::counts(id, seen.term, newest)?;
         }
@@ -75,7 +76,7 @@ impl World {
             let Some(term) = member.view.term_at(index) else { continue };
             let at = LogId::new(term, index);
             if index <= self.ledger.end() {
-                self.checks.note(Property::CommittedIsImmutable);
+                self.checks.increment(Property::CommittedIsImmutable);
                 let found = member.view.entry(index).map(|_| self.matching.digest_of(at)).unwrap_or_default();
                 CommittedIsImmutable::again(id, at, found, &self.ledger)?;
                 continue;
@@ -96,11 +97,11 @@ impl World {
         &mut self,
         board: usize,
         entry: &raft::Entry,
-        seen: Seen,
+        seen: ObservedStatus,
         config: Option<&(Index, Membership)>,
     ) -> Verdict {
-        self.note(Property::DurableOnAQuorum);
-        self.note(Property::LeaderCompleteness);
+        self.count_check(Property::DurableOnAQuorum);
+        self.count_check(Property::LeaderCompleteness);
         let at = entry.id;
         let member = self.boards[board].member().expect("it has just committed");
         let nobody = (0, Membership::default());
@@ -114,9 +115,10 @@ impl World {
             raft::Payload::Command(bytes) => {
                 let command = replica::Command::decode(bytes)
                     .map_err(|error| Property::LogMatching.broken(error.to_string()))?;
-                self.note(Property::ExactlyOnce);
+                self.count_check(Property::ExactlyOnce);
                 let command = command.owned();
-                let (kind, level) = (samples::Kind::of(&command.operation), self.model.level);
+                let kind = samples::Kind::of(&command.operation);
+                let level = self.model.level;
                 self.answers.commands |= 1 << kind as u32;
                 Property::StateMachineSafety.holds(command.spec().level <= level, || {
                     format!("{kind:?} is committed at {at}, at feature level {level}")
@@ -129,7 +131,7 @@ impl World {
         // the log.
         let now = self.ledger.membership();
         if let Some(hash) = is_manifest(entry) {
-            self.checks.note(Property::BlobsAreHeld);
+            self.checks.increment(Property::BlobsAreHeld);
             BlobsAreHeld::committed(at, now, |id| self.has_blob(id, &hash))?;
         }
         if let Some(record) = self.model.written_at(at.index) {
@@ -148,12 +150,13 @@ impl World {
                 }
             }
             for hash in blobs {
-                self.checks.note(Property::BlobsAreHeld);
+                self.checks.increment(Property::BlobsAreHeld);
                 BlobsAreHeld::committed(at, asked, |id| self.has_blob(id, &hash))?;
             }
         }
         self.trace_in(at.index);
-        self.ledger.push(entry, Committed { id: at, digest: digest(entry), by: seen.term, holders, outcome });
+        self.ledger
+            .push(entry, CommittedEntry { id: at, digest: digest(entry), by: seen.term, holders, outcome });
         for change in self.model.ended_at(at.index) {
             self.answers.ended += u64::from(change.what == What::Deleted(Why::Expired));
             self.linearizability.ended(number_of(&change.key) as u64, &mut self.clock);
@@ -171,14 +174,14 @@ impl World {
         let member = self.boards[board].member().expect("it has just changed its membership");
         let (Some((_, next)), (at, before)) = (member.view.membership(), before) else { return Ok(()) };
         if before.is_joint() {
-            self.checks.note(Property::BlobsAreHeld);
+            self.checks.increment(Property::BlobsAreHeld);
             BlobsAreHeld::joint_ends(*at, next, |id| {
                 self.card_of(id).map_or(0, |card| card.complete_through)
             })?;
         }
         for id in next.voters.iter().filter(|id| !before.is_voter(**id)) {
             if let Some(since) = since {
-                self.checks.note(Property::QuorumOverlap);
+                self.checks.increment(Property::QuorumOverlap);
                 caught_up(*id, since, self.had(*id, since))?;
             }
         }

@@ -4,7 +4,7 @@ use raft::NeedEntries;
 use replica::{Effects, Input};
 
 use super::{
-    board::{Handed, Process, Seen},
+    board::{ObservedStatus, PendingBatch, Process},
     commits::node_since,
     jobs::Job,
     plan::TICK,
@@ -20,11 +20,15 @@ impl World {
     /// first; a tick always ends that.
     pub(super) fn feed(&mut self, board: usize, input: Input) -> Verdict {
         let Some(member) = self.boards[board].member_mut() else { return Ok(()) };
-        let is_mail = matches!(input, Input::Message(_) | Input::Persisted(_) | Input::Connected(_));
+        let is_message = matches!(input, Input::Message(_) | Input::Persisted(_) | Input::Connected(_));
         member.replica.handle(input);
         // Every new leader must be checked, even one that is deposed at once.
         let is_seen = member.replica.node().is_leader() == member.seen.leads;
-        if is_mail && is_seen && self.phase == Phase::Safety && self.disk_rng.chance(self.plan.more_mail) {
+        if is_message
+            && is_seen
+            && self.phase == Phase::Safety
+            && self.disk_rng.chance(self.plan.batching_permille)
+        {
             return Ok(());
         }
         self.settle(board)
@@ -32,22 +36,21 @@ impl World {
 
     pub(super) fn settle(&mut self, board: usize) -> Verdict {
         let one = &mut self.boards[board];
-        let (id, boot) = (one.id, one.boots);
+        let id = one.id;
+        let boot = one.boots;
         let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
         let effects = member.replica.effects();
         let node = member.replica.node();
-        let (before, seen) = (
-            member.seen,
-            Seen {
-                term: node.term(),
-                leads: node.is_leader(),
-                commit: node.commit(),
-                applied: member.replica.applied(),
-            },
-        );
+        let before = member.seen;
+        let seen = ObservedStatus {
+            term: node.term(),
+            leads: node.is_leader(),
+            commit: node.commit(),
+            applied: member.replica.applied(),
+        };
         member.seen = seen;
         if before.leads && !seen.leads {
-            member.heard.deposed();
+            member.change_history.deposed();
         }
         let Effects {
             persist,
@@ -70,11 +73,11 @@ impl World {
         let mut config_before = None;
         if let Some((seq, batch)) = persist {
             if seen.leads {
-                self.checks.note(Property::LeaderAppendOnly);
+                self.checks.increment(Property::LeaderAppendOnly);
                 leader_append_only(id, &batch)?;
             }
             if let Some(hard) = batch.hard {
-                self.checks.note(Property::ElectionSafety);
+                self.checks.increment(Property::ElectionSafety);
                 ElectionSafety::votes(id, member.view.hard, hard)?;
             }
             if let Some(from) = batch.truncate {
@@ -83,7 +86,7 @@ impl World {
                     member.view.hard.term.max(batch.hard.map_or(member.view.hard.term, |hard| hard.term)),
                     from,
                 )?;
-                self.checks.note(Property::CommittedIsImmutable);
+                self.checks.increment(Property::CommittedIsImmutable);
                 CommittedIsImmutable::truncates(id, from, &member.view, &self.ledger)?;
             }
             if batch.entries.iter().any(|entry| matches!(entry.payload, raft::Payload::Membership(_))) {
@@ -103,19 +106,19 @@ impl World {
                 batch.entries.first().and_then(|entry| member.view.term_at(entry.id.index - 1));
             for entry in &batch.entries {
                 if let Some(before_it) = before_it {
-                    self.checks.note(Property::LogMatching);
+                    self.checks.increment(Property::LogMatching);
                     self.matching.appended(entry, before_it)?;
                 }
                 before_it = Some(entry.id.term);
                 if let (raft::Payload::Membership(next), Some(before), true) =
                     (&entry.payload, &config_before, seen.leads)
                 {
-                    self.checks.note(Property::QuorumOverlap);
+                    self.checks.increment(Property::QuorumOverlap);
                     quorum_overlap(before, next, seen.commit)?;
                 }
             }
             if config_before.is_some() || batch.install.is_some() || batch.truncate.is_some() {
-                self.checks.note(Property::QuorumOverlap);
+                self.checks.increment(Property::QuorumOverlap);
                 active_configuration(id, member.view.membership(), member.replica.node().membership())?;
             }
             let mut word = seq.0 << 20;
@@ -124,7 +127,7 @@ impl World {
             }
             self.trace = (self.trace ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
             let since = node_since(member);
-            member.handed.push_back(Handed { seq, batch, group: None, complete: false });
+            member.handed.push_back(PendingBatch { seq, batch, group: None, complete: false });
             if let (Some(before), true) = (&config_before, seen.leads) {
                 self.check_change(board, before, since)?;
             }
@@ -164,7 +167,7 @@ impl World {
             self.replied(board, ticket, reply)?;
         }
         match suspect {
-            Some(why) => self.accused(board, &why),
+            Some(why) => self.check_suspect(board, &why),
             None => Ok(()),
         }
     }
@@ -174,10 +177,10 @@ impl World {
     }
 
     /// Whichever member detects it, only a disk that has lost data may be suspect.
-    pub(super) fn accused(&mut self, board: usize, why: &replica::Suspect) -> Verdict {
+    pub(super) fn check_suspect(&mut self, board: usize, why: &replica::Suspect) -> Verdict {
         let one = &self.boards[board];
         let forgot = one.card.before.is_some();
-        self.note(Property::HonestDisks);
+        self.count_check(Property::HonestDisks);
         suspected(self.boards[board].id, Some(&why.to_string()), forgot)?;
         self.answers.suspected += 1;
         self.set_aside(board)

@@ -67,7 +67,7 @@ pub struct Faults(u32);
 
 /// How often each class had an effect in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Acts([u32; ALL.len()]);
+pub struct FaultCounts([u32; ALL.len()]);
 
 impl Fault {
     pub fn name(self) -> String {
@@ -108,8 +108,8 @@ impl Faults {
     }
 }
 
-impl Acts {
-    pub fn note(&mut self, fault: Fault) {
+impl FaultCounts {
+    pub fn increment(&mut self, fault: Fault) {
         self.0[fault as usize] += 1;
     }
 

@@ -15,13 +15,13 @@ use storage::StateStore;
 use super::{
     blobs,
     board::{Member, Process, index_of},
-    card::{Card, Frozen},
-    clients::Owner,
+    card::{Card, FrozenState},
+    clients::TicketOwner,
     fault::Fault,
     plan::TICK,
     world::{Event, Phase, World},
 };
-use crate::properties::{Broken, Property, StateMachineSafety, Verdict};
+use crate::properties::{Property, StateMachineSafety, Verdict, Violation};
 
 /// Once the state has more entries than this that are not durable, it makes them durable by itself.
 const BUFFER_ENTRIES: u64 = 40;
@@ -91,13 +91,13 @@ impl World {
             }
             Job::Fetch(fetch) => self.fetch(board, fetch),
             Job::Pull => self.pull(board),
-            Job::Inquire => self.inquire(board),
+            Job::Inquire => self.request_read(board),
             Job::Collect => self.collect(board),
         }
     }
 
-    pub(super) fn inquire(&mut self, board: usize) -> Verdict {
-        let ticket = self.ticket(Owner::Start, board);
+    pub(super) fn request_read(&mut self, board: usize) -> Verdict {
+        let ticket = self.ticket(TicketOwner::Start, board);
         self.feed(board, Input::Read { ticket })
     }
 
@@ -106,8 +106,8 @@ impl World {
         let Some(Process::Forming(forming)) = &mut one.process else { return Ok(()) };
         let Some(record) = forming.written() else { return Ok(()) };
         one.card.formation = record.clone();
-        self.acts.note(Fault::Formation);
-        self.note(Property::OneCluster);
+        self.fault_counts.increment(Fault::Formation);
+        self.count_check(Property::OneCluster);
         self.one_cluster.stored(&record)?;
         if let Some(started) = record.started {
             self.cluster = Some(started.cluster_id);
@@ -140,7 +140,7 @@ impl World {
         };
         let applied = member.applier.apply(&entries);
         let mut applied = applied.map_err(|error| Property::StateMachineSafety.broken(error.to_string()))?;
-        member.heard.add(&mut applied);
+        member.change_history.add(&mut applied);
         // A database also writes by itself, when its buffer is full.
         flush_up_to(member, &mut one.card, applied.through.index.saturating_sub(BUFFER_ENTRIES))?;
         for blob in &applied.blobs {
@@ -149,7 +149,7 @@ impl World {
         }
         member.blobs.missing.applied(&applied);
         member.blobs.garbage.applied(&applied);
-        self.note(Property::StateMachineSafety);
+        self.count_check(Property::StateMachineSafety);
         self.state_machine.applied(id, &entries, &applied, &self.ledger)?;
         self.feed(board, Input::Applied(applied))?;
         self.blobs_moved(board)
@@ -166,7 +166,7 @@ impl World {
         one.card.keep_only(generation);
         let position =
             state::position(&member.state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
-        member.heard.jump(position.applied.index);
+        member.change_history.jump(position.applied.index);
         blobs::state_replaced(id, member, &old, &one.card, position.applied.index)?;
         for blob in state::blobs(&member.state, None, usize::MAX).unwrap_or_default() {
             one.card.unlinked.remove(&blob.hash);
@@ -236,8 +236,8 @@ impl World {
 
     /// Often the time is so short that an election is still in progress when the board returns.
     fn down_time(&mut self) -> u64 {
-        let longest = if self.trouble_rng.chance(500) { 8 } else { 150 };
-        self.trouble_rng.between(TICK / 2, longest * TICK)
+        let longest = if self.fault_rng.chance(500) { 8 } else { 150 };
+        self.fault_rng.between(TICK / 2, longest * TICK)
     }
 
     pub(super) fn crash_for_good(&mut self, board: usize) -> Verdict {
@@ -252,7 +252,7 @@ impl World {
         let rng = &mut self.disk_rng;
         let lost = self.boards[board].crash(|| rng.chance(luck));
         if lost {
-            self.acts.note(Fault::LostWrites);
+            self.fault_counts.increment(Fault::LostWrites);
         }
         if let Some(record) = written {
             self.boards[board].card.formation = record.clone();
@@ -280,11 +280,11 @@ impl World {
 }
 
 /// Makes the state durable up to `index` at least, and returns what is durable then.
-pub(super) fn flush_up_to(member: &mut Member, card: &mut Card, index: Index) -> Result<LogId, Broken> {
+pub(super) fn flush_up_to(member: &mut Member, card: &mut Card, index: Index) -> Result<LogId, Violation> {
     let flushes = member.state.applied_durable().is_ok_and(|durable| durable.index < index);
     if flushes && is_planted(Bug::AppliedNotAtomic) {
         // The planted bug: of the writes since the last flush, only the applied index is saved.
-        let newest = Frozen::of(&member.state);
+        let newest = FrozenState::of(&member.state);
         let older = member.flushed.replace(newest);
         card.left_out = older.map(|older| (member.generation, older));
     }

@@ -11,18 +11,19 @@
 //! rely on the nodes' reports.
 
 mod admin;
-mod answers;
 mod blobs;
 mod board;
 mod calls;
 mod card;
+mod client_history;
 mod clients;
 mod commits;
 mod effects;
 pub mod fault;
 mod forming;
+mod inject_faults;
 mod jobs;
-mod mail;
+mod messages;
 mod network;
 mod phases;
 mod plan;
@@ -35,12 +36,11 @@ mod starting;
 mod syncs;
 mod transactions;
 mod trash;
-mod trouble;
 mod watchers;
 mod world;
 
 pub use card::Card;
-pub use fault::{Acts, Fault, Faults};
+pub use fault::{Fault, FaultCounts, Faults};
 pub use plan::{Plan, TICK};
 pub use report::Report;
 pub use world::World;

@@ -5,7 +5,7 @@ use replica::Sighting;
 
 use super::{
     board::index_of,
-    fault::{Acts, Fault},
+    fault::{Fault, FaultCounts},
     plan::{Plan, TICK},
 };
 use crate::Rng;
@@ -28,14 +28,14 @@ pub struct Network {
 
 /// The messages between boards.
 #[derive(Clone, Debug)]
-pub enum Letter {
+pub enum Packet {
     Raft(Box<Envelope>, [u8; 16]),
     WhoAreYou { from: usize },
     IAm(Box<Sighting>),
 }
 
 /// The times at which a message arrives: never, once, or twice.
-pub type Fates = [Option<u64>; 2];
+pub type ArrivalTimes = [Option<u64>; 2];
 
 impl Network {
     pub fn new(seed: u64, boards: usize) -> Network {
@@ -66,7 +66,14 @@ impl Network {
         self.cuts[from * self.boards + to]
     }
 
-    pub fn fates(&mut self, from: usize, to: usize, now: u64, plan: &Plan, acts: &mut Acts) -> Fates {
+    pub fn arrival_times(
+        &mut self,
+        from: usize,
+        to: usize,
+        now: u64,
+        plan: &Plan,
+        fault_counts: &mut FaultCounts,
+    ) -> ArrivalTimes {
         let link = from * self.boards + to;
         if self.cuts[link] {
             return [None, None];
@@ -74,17 +81,17 @@ impl Network {
         let disturbed = self.disturbed;
         let draw = self.rng.draw();
         if disturbed && plan.has(Fault::Drop) && draw % 1000 < plan.drop {
-            acts.note(Fault::Drop);
+            fault_counts.increment(Fault::Drop);
             return [None, None];
         }
         let mut due = now + 50 + (draw >> 10) % DELAY_MAX;
         if disturbed && plan.has(Fault::Delay) && (draw >> 20) % 1000 < LATE_PERMILLE {
-            acts.note(Fault::Delay);
+            fault_counts.increment(Fault::Delay);
             due += self.rng.between(TICK, plan.delay_max);
         }
         if disturbed && plan.has(Fault::Reorder) {
             if due < self.last_due[link] {
-                acts.note(Fault::Reorder);
+                fault_counts.increment(Fault::Reorder);
             }
         } else {
             due = due.max(self.last_due[link] + 1);
@@ -92,7 +99,7 @@ impl Network {
         self.last_due[link] = self.last_due[link].max(due);
         let doubled = disturbed && plan.has(Fault::Duplicate) && (draw >> 40) % 1000 < plan.duplicate;
         if doubled {
-            acts.note(Fault::Duplicate);
+            fault_counts.increment(Fault::Duplicate);
         }
         [Some(due), doubled.then(|| due + self.rng.between(1, plan.delay_max))]
     }

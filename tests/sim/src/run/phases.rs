@@ -20,7 +20,7 @@ const AGREED_WITHIN_TICKS: u64 = 1_500;
 /// one sync.
 const CATCH_UP_TICKS_PER_ENTRY: u64 = 8;
 /// How often the world checks whether the goal of the phase is reached.
-pub const LOOK_TICKS: u64 = 20;
+pub const GOAL_CHECK_TICKS: u64 = 20;
 
 impl World {
     pub(super) fn next_phase(&mut self) -> Verdict {
@@ -34,22 +34,22 @@ impl World {
                 let waiting = self.clients.iter().filter(|client| client.served == 0).count();
                 Err(Property::Liveness.broken(format!(
                     "{waiting} clients were not served within {SERVED_WITHIN_TICKS} ticks: {}",
-                    self.portrait()
+                    self.describe_boards()
                 )))
             }
             Phase::Silent => {
-                Err(Property::Liveness.broken(format!("no agreement in time: {}", self.portrait())))
+                Err(Property::Liveness.broken(format!("no agreement in time: {}", self.describe_boards())))
             }
             Phase::Over => Ok(()),
         }
     }
 
     /// Checks whether the goal of the phase is reached.
-    pub(super) fn look(&mut self) -> Verdict {
-        self.queue.post(self.now + LOOK_TICKS * TICK, Event::Look);
+    pub(super) fn check_phase_goal(&mut self) -> Verdict {
+        self.queue.post(self.now + GOAL_CHECK_TICKS * TICK, Event::CheckGoal);
         match self.phase {
             Phase::Served if self.clients.iter().all(|client| client.served >= 3) => {
-                self.note(Property::Liveness);
+                self.count_check(Property::Liveness);
                 self.phase = Phase::Silent;
                 let lag = self
                     .boards
@@ -60,7 +60,7 @@ impl World {
                 self.phase_ends = self.now + (AGREED_WITHIN_TICKS + catch_up) * TICK;
             }
             Phase::Silent if self.all_agree() => {
-                self.note(Property::Liveness);
+                self.count_check(Property::Liveness);
                 self.phase = Phase::Over;
             }
             _ => {}
@@ -88,7 +88,7 @@ impl World {
     }
 
     /// A readable description of the state of all boards.
-    pub fn portrait(&self) -> String {
+    pub fn describe_boards(&self) -> String {
         let mut lines = vec![format!("committed {} under {:?}", self.ledger.end(), self.ledger.membership())];
         for board in &self.boards {
             lines.push(match board.member() {
@@ -143,7 +143,7 @@ impl World {
             return resting;
         }
         for board in 0..self.boards.len() {
-            if self.trouble_rng.chance(250) && self.can_do_without(board, &resting) {
+            if self.fault_rng.chance(250) && self.can_do_without(board, &resting) {
                 resting.push(board);
             }
         }

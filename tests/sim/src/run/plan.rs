@@ -16,7 +16,7 @@ const FAULT_PERMILLE: u64 = 380;
 const TOKENS_PERMILLE: u64 = 300;
 const CARDS_PERMILLE: u64 = 250;
 const OBJECTS_PERMILLE: u64 = 400;
-const DEALS_PERMILLE: u64 = 500;
+const TRANSACTIONS_PERMILLE: u64 = 500;
 const TRASH_PERMILLE: u64 = 400;
 
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ pub struct Plan {
     pub duplicate: u64,
     pub delay_max: u64,
     /// The longest time between two faults.
-    pub strike_max: u64,
+    pub fault_interval_max: u64,
     pub sync_max: u64,
     pub apply_max: u64,
     pub settings: Settings,
@@ -47,19 +47,19 @@ pub struct Plan {
     /// reach deposed leaders.
     pub hunts_leaders: bool,
     /// Boards that crash do so repeatedly.
-    pub relapses: bool,
+    pub repeated_crashes: bool,
     /// Clients also create tokens and compete for them.
     pub tokens: bool,
     /// The chance, per mille, that a member takes further messages before it acts on those that it has
     /// received.
-    pub more_mail: u64,
+    pub batching_permille: u64,
     /// A scenario with slow cards runs as well.
     pub cards: bool,
     /// Clients raise the feature level, and then store values as HTTP clients do, and copy them.
     pub objects: bool,
     /// Clients raise the feature level, and then make transactions and write keys that expire. Others compete
     /// for a lock, or watch the keys.
-    pub deals: bool,
+    pub transactions: bool,
     /// With `objects`: clients give the bucket a trash, restore from it and purge it. Their commands have origins.
     pub trash: bool,
 }
@@ -89,13 +89,13 @@ impl Plan {
             let needed = [Fault::Partition, Fault::StalledSync, Fault::Delay];
             faults = needed.into_iter().fold(faults, Faults::with).without(Fault::DiskFull);
         }
-        let relapses = rng.chance(150);
-        if relapses {
+        let repeated_crashes = rng.chance(150);
+        if repeated_crashes {
             faults = faults.with(Fault::Crash).with(Fault::Duplicate).with(Fault::Delay);
         }
         Plan {
             hunts_leaders,
-            relapses,
+            repeated_crashes,
             mixed_settings: rng.chance(300) || hunts_leaders,
             seed,
             faults,
@@ -108,15 +108,15 @@ impl Plan {
             drop: rng.between(5, 150),
             duplicate: rng.between(5, 150),
             delay_max: rng.between(3, 25) * TICK,
-            strike_max: rng.between(20, 120) * TICK,
+            fault_interval_max: rng.between(20, 120) * TICK,
             sync_max: rng.between(1, 6) * TICK / 2,
             apply_max: rng.between(1, 8) * TICK / 2,
             settings: Settings::any(&mut rng),
             tokens: rng.chance(TOKENS_PERMILLE),
-            more_mail: [0, 200, 700][rng.index(3)],
+            batching_permille: [0, 200, 700][rng.index(3)],
             cards: rng.chance(CARDS_PERMILLE),
             objects: rng.chance(OBJECTS_PERMILLE),
-            deals: rng.chance(DEALS_PERMILLE),
+            transactions: rng.chance(TRANSACTIONS_PERMILLE),
             trash: rng.chance(TRASH_PERMILLE),
         }
     }

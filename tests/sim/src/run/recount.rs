@@ -17,7 +17,7 @@ impl World {
     /// Checks the complete state again.
     pub(super) fn recount(&mut self) -> Verdict {
         for property in [Property::DurableOnAQuorum, Property::LogMatching, Property::StateMachineSafety] {
-            self.note(property);
+            self.count_check(property);
         }
         DurableOnAQuorum::recount(&self.ledger, self.recounted, |id, at| self.had(id, at))?;
         // Otherwise, input that a member has received but not yet acted on would look like a difference.
@@ -25,14 +25,16 @@ impl World {
         for board in 0..self.boards.len() {
             let one = &self.boards[board];
             let Some(member) = one.member() else { continue };
-            let (id, node) = (one.id, member.replica.node());
+            let id = one.id;
+            let node = member.replica.node();
             for entry in &member.view.entries {
                 let same = node.term_at(entry.id.index) == Some(entry.id.term);
                 Property::LogMatching.holds(same, || {
                     format!("{id:?} has handed out another log than it works with at {}", entry.id)
                 })?;
             }
-            let (own, handed_out) = (node.status().last, member.view.last());
+            let own = node.status().last;
+            let handed_out = member.view.last();
             Property::LogMatching.holds(own == handed_out, || {
                 format!("{id:?} works with a log up to {own} and has handed out one up to {handed_out}")
             })?;
@@ -60,7 +62,7 @@ impl World {
                 trashed(&member.state).map_err(|error| Property::Trash.broken(error.to_string()))?;
             self.model.trash.check(id, applied.index, &trashed)?;
             if !trashed.is_empty() {
-                self.checks.note(Property::Trash);
+                self.checks.increment(Property::Trash);
             }
             let references = state::blobs(&member.state, None, usize::MAX);
             let references = references.map_err(|error| Property::BlobsAreHeld.broken(error.to_string()))?;

@@ -18,7 +18,7 @@ const READING_MAX_TICKS: u64 = 12;
 
 /// Answers of boards that have a blob.
 #[derive(Clone, Debug)]
-pub struct Held {
+pub struct CollectedAcks {
     /// Who asked, and in which run of its process.
     pub asker: usize,
     pub boot: u64,
@@ -27,7 +27,7 @@ pub struct Held {
 
 /// The chosen parts of an upload, as they were read.
 #[derive(Clone, Debug)]
-pub struct Joined {
+pub struct JoinedParts {
     pub changed: u64,
     pub chosen: Chosen,
     pub hash: Hash,
@@ -36,7 +36,7 @@ pub struct Joined {
 
 /// An upload whose parts are being read.
 #[derive(Clone, Copy, Debug)]
-pub struct Reading {
+pub struct PartsRead {
     board: usize,
     boot: u64,
     changed: u64,
@@ -55,9 +55,10 @@ impl World {
 
     /// Copies a blob to the boards that `asker` reaches, and collects their answers. Returns `None` if it is
     /// a leader that cannot ask yet.
-    pub(super) fn upload(&mut self, asker: usize, hash: Hash) -> Option<Held> {
+    pub(super) fn upload(&mut self, asker: usize, hash: Hash) -> Option<CollectedAcks> {
         let one = &self.boards[asker];
-        let (boot, member) = (one.boots, one.member()?);
+        let boot = one.boots;
+        let member = one.member()?;
         let mut acks = BlobAcks {
             term: member.seen.term,
             collect: member.replica.collect_index()?,
@@ -86,11 +87,11 @@ impl World {
                 acks.nodes.insert(one.id);
             }
         }
-        Some(Held { asker, boot, acks })
+        Some(CollectedAcks { asker, boot, acks })
     }
 
     /// The answers, if the process that asked for them still runs.
-    pub(super) fn passed_on(&self, mut held: Held) -> Option<Held> {
+    pub(super) fn passed_on(&self, mut held: CollectedAcks) -> Option<CollectedAcks> {
         let one = &self.boards[held.asker];
         let member = one.member().filter(|_| one.boots == held.boot)?;
         if is_planted(Bug::AnswersRestamped) {
@@ -103,8 +104,8 @@ impl World {
     /// Reads an upload, and some time later its parts from the same board, to hash them. If this is not
     /// possible, the call ends.
     pub(super) fn read_parts(&mut self, client: usize, upload: u64) -> Verdict {
-        let doing = self.clients[client].doing.as_mut().expect("it completes an upload");
-        let next = match doing.reading.take() {
+        let pending = self.clients[client].pending.as_mut().expect("it completes an upload");
+        let next = match pending.reading.take() {
             None => self.begin_reading(upload).map(|reading| {
                 let takes = self.client_rng.between(1, READING_MAX_TICKS) * TICK;
                 (Some(reading), None, takes)
@@ -115,21 +116,22 @@ impl World {
             self.drop_call(client);
             return Ok(());
         };
-        let doing = self.clients[client].doing.as_mut().expect("it completes an upload");
-        (doing.reading, doing.joined) = (reading, joined);
+        let pending = self.clients[client].pending.as_mut().expect("it completes an upload");
+        pending.reading = reading;
+        pending.joined = joined;
         self.wake_client(client, self.now + takes);
         Ok(())
     }
 
-    fn begin_reading(&mut self, upload: u64) -> Option<Reading> {
+    fn begin_reading(&mut self, upload: u64) -> Option<PartsRead> {
         let board = self.any_member()?;
         let one = &self.boards[board];
         let known = state::upload(&one.member()?.state, upload).ok()??;
-        Some(Reading { board, boot: one.boots, changed: known.changed })
+        Some(PartsRead { board, boot: one.boots, changed: known.changed })
     }
 
     /// The client chooses all parts, or some of them.
-    fn end_reading(&mut self, upload: u64, reading: Reading) -> Option<Joined> {
+    fn end_reading(&mut self, upload: u64, reading: PartsRead) -> Option<JoinedParts> {
         let one = &self.boards[reading.board];
         let member = one.member().filter(|_| one.boots == reading.boot)?;
         let mut parts = state::parts(&member.state, upload, 0, usize::MAX).ok()?;
@@ -139,7 +141,7 @@ impl World {
         let mut chosen = Chosen::default();
         parts.iter().for_each(|part| chosen.add(part.number));
         let hash = joined(parts.iter().map(|part| &part.hash));
-        (!parts.is_empty()).then_some(Joined {
+        (!parts.is_empty()).then_some(JoinedParts {
             changed: reading.changed,
             chosen,
             hash,

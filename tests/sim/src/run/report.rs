@@ -1,7 +1,7 @@
 //! The results of a run.
 
-use super::{Acts, fault::Fault};
-use crate::properties::Checks;
+use super::{FaultCounts, fault::Fault};
+use crate::properties::CheckCounts;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
@@ -9,9 +9,9 @@ pub struct Report {
     pub trace: u64,
     /// The number of events: messages handled or lost, completed storage jobs, crashes, faults, client calls.
     pub events: u64,
-    pub acts: Acts,
-    pub checks: Checks,
-    pub answers: Answers,
+    pub fault_counts: FaultCounts,
+    pub checks: CheckCounts,
+    pub answers: AnswerCounts,
     /// The number of committed entries.
     pub committed: u64,
     /// The duration in virtual ticks.
@@ -20,7 +20,7 @@ pub struct Report {
 
 /// The number of answers of each kind. A run that never produces a kind proves nothing about it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Answers {
+pub struct AnswerCounts {
     pub written: u64,
     pub condition_false: u64,
     pub expired: u64,
@@ -70,6 +70,6 @@ pub struct Answers {
 
 impl Report {
     pub fn acted(&self, fault: Fault) -> bool {
-        self.acts.of(fault) > 0
+        self.fault_counts.of(fault) > 0
     }
 }

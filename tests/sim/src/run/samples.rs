@@ -4,7 +4,7 @@
 use ::samples::{Draw, Kind};
 use replica::{Command, Input};
 
-use super::{clients::Owner, world::World};
+use super::{clients::TicketOwner, world::World};
 use crate::properties::Verdict;
 
 /// Several at once, so that members apply them in different batches.
@@ -38,7 +38,7 @@ impl World {
             let Some(member) = self.boards[leader].member() else { break };
             let command =
                 Command { session: None, operation: kind.sample(&member.state, &mut draw), origin: None };
-            let ticket = self.ticket(Owner::Admin, leader);
+            let ticket = self.ticket(TicketOwner::Admin, leader);
             self.count(8, leader as u64);
             self.feed(leader, Input::Write { ticket, command, acks: None })?;
             if draw.below(2) == 0 {

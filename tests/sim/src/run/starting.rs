@@ -11,14 +11,14 @@ use storage::Started;
 
 use super::{
     blobs::Inventory,
-    board::{Member, Process, Seen},
+    board::{Member, ObservedStatus, Process},
     forming::Forming,
     jobs::Job,
     plan::TICK,
-    watchers::Heard,
+    watchers::ChangeHistory,
     world::{Event, World},
 };
-use crate::properties::{Acked, Property, Verdict, suspected};
+use crate::properties::{AckedEntries, Property, Verdict, suspected};
 
 impl World {
     pub(super) fn start(&mut self, board: usize) -> Verdict {
@@ -49,7 +49,7 @@ impl World {
     }
 
     pub(super) fn start_member(&mut self, board: usize) -> Verdict {
-        let seed = self.trouble_rng.draw();
+        let seed = self.fault_rng.draw();
         let one = &mut self.boards[board];
         let config_cache = one.settings.cache_max_bytes;
         let mut image = one.card.load(config_cache);
@@ -64,7 +64,7 @@ impl World {
             replica::state::position(&state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
         let suspicion =
             storage::suspicion(&one.card.anchor, &image, position.applied).map(|why| why.to_string());
-        self.note(Property::HonestDisks);
+        self.count_check(Property::HonestDisks);
         suspected(self.boards[board].id, suspicion.as_deref(), forgot)?;
         if suspicion.is_some() && !planted::is_planted(planted::Bug::SuspectCounted) {
             self.answers.suspected += 1;
@@ -83,7 +83,7 @@ impl World {
         let mut replica = opened
             .map_err(|error| Property::HonestDisks.broken(format!("{:?} does not start: {error}", one.id)))?;
         replica.handle(Input::DiskSpace(one.disk_space));
-        let seen = Seen { applied: replica.applied(), ..Seen::default() };
+        let seen = ObservedStatus { applied: replica.applied(), ..ObservedStatus::default() };
         let mut missing = BTreeSet::new();
         for blob in replica::state::blobs(&state, None, usize::MAX).unwrap_or_default() {
             if !one.card.blobs.contains(&blob.hash) {
@@ -105,18 +105,19 @@ impl World {
             groups: 0,
             in_flight: 0,
             applying: None,
-            heard: Heard::begin(seen.applied),
+            change_history: ChangeHistory::begin(seen.applied),
             staged: None,
             fetching: None,
             seen,
             blobs,
-            acked: Acked::default(),
+            acked: AckedEntries::default(),
             flushed: None,
         };
         one.process = Some(Process::Member(Box::new(member)));
-        let (at, id) = (self.now + one.interval, one.id);
+        let at = self.now + one.interval;
+        let id = one.id;
         self.queue.post(at, Event::Tick { board, boot });
-        self.note(Property::BlobsAreHeld);
+        self.count_check(Property::BlobsAreHeld);
         Property::BlobsAreHeld.holds(given_up.is_none(), || {
             format!("{id:?} has unlinked a blob that its recovered state refers to")
         })?;
@@ -129,9 +130,9 @@ impl World {
             .unwrap_or_default();
         self.one_cluster.belongs(id, cluster)?;
         self.blobs_moved(board)?;
-        self.dies_again(board);
+        self.schedule_repeated_crash(board);
         self.connect(board)?;
-        self.inquire(board)
+        self.request_read(board)
     }
 
     pub(super) fn write_record(&mut self, board: usize, record: Option<storage::Formation>) {

@@ -20,7 +20,8 @@ impl World {
         let width = if self.plan.has(Fault::OutOfOrder) && self.phase == Phase::Safety { 3 } else { 1 };
         let now = self.now;
         let one = &mut self.boards[board];
-        let (boot, slow) = (one.boots, one.slow_until > now);
+        let boot = one.boots;
+        let slow = one.slow_until > now;
         let Some(Process::Member(member)) = &mut one.process else { return };
         while member.in_flight < width && member.waiting() > 0 {
             member.groups += 1;
@@ -49,12 +50,12 @@ impl World {
         }
         let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
         if one.next_sync == NextSync::Fails {
-            self.acts.note(Fault::FailingSync);
+            self.fault_counts.increment(Fault::FailingSync);
             return self.crash(board);
         }
         let in_order = member.handed.front().is_none_or(|handed| handed.group == Some(group));
         if !in_order {
-            self.acts.note(Fault::OutOfOrder);
+            self.fault_counts.increment(Fault::OutOfOrder);
         }
         let too_early = planted::is_planted(planted::Bug::AnchorBeforeSync);
         if too_early && let Some(handed) = member.handed.back() {

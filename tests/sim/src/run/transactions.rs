@@ -7,8 +7,8 @@ use replica::{
 };
 
 use super::{
-    calls::{KEYS, What, content},
-    clients::Owner,
+    calls::{CallKind, KEYS, content},
+    clients::TicketOwner,
     world::World,
 };
 use crate::properties::Verdict;
@@ -24,25 +24,25 @@ pub const LOCK: &str = "gate";
 
 impl World {
     /// Replaces some of a client's calls.
-    pub(super) fn deal(&mut self, what: What) -> What {
+    pub(super) fn transaction_call(&mut self, kind: CallKind) -> CallKind {
         if self.model.level < LEVEL {
-            return What::RaiseLevel;
+            return CallKind::RaiseLevel;
         }
-        match (self.client_rng.index(20), what) {
-            (0..6, _) => What::Transact,
-            (6, _) => What::TakeLock,
+        match (self.client_rng.index(20), kind) {
+            (0..6, _) => CallKind::Transact,
+            (6, _) => CallKind::TakeLock,
             (7, _) => {
                 let is_silent = self.client_rng.chance(500);
                 let reader = self.any_member().and_then(|board| self.boards[board].member());
                 let held = reader.and_then(|member| Some((member, state::lock(&member.state, LOCK).ok()??)));
-                let Some((member, held)) = held else { return What::TakeLock };
+                let Some((member, held)) = held else { return CallKind::TakeLock };
                 self.model.locks.gives_up(held.fence);
-                What::FreeLock { fence: held.fence, term: is_silent.then_some(member.seen.term.0) }
+                CallKind::FreeLock { fence: held.fence, term: is_silent.then_some(member.seen.term.0) }
             }
-            (_, What::Put { condition, blob, bytes, .. }) => {
-                What::Put { condition, blob, bytes, expires: self.end_of_life() }
+            (_, CallKind::Put { condition, blob, bytes, .. }) => {
+                CallKind::Put { condition, blob, bytes, expires: self.end_of_life() }
             }
-            _ => what,
+            _ => kind,
         }
     }
 
@@ -87,7 +87,7 @@ impl World {
         let Some(member) = self.boards[leader].member() else { return Ok(()) };
         let now = state::expiry_time(&member.state).unwrap_or(0);
         let operation = Operation::Clock { at: now + self.client_rng.between(0, STEP_MAX) };
-        let ticket = self.ticket(Owner::Admin, leader);
+        let ticket = self.ticket(TicketOwner::Admin, leader);
         self.count(8, leader as u64);
         let command = Command { session: None, operation, origin: None };
         self.feed(leader, Input::Write { ticket, command, acks: None })

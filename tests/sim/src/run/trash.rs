@@ -3,8 +3,8 @@
 use replica::{Actor, Condition, Origin, WallTime, state::PurgeCause};
 
 use super::{
-    answers::number_of,
-    calls::{UPLOADED, What},
+    calls::{CallKind, UPLOADED},
+    client_history::number_of,
     world::World,
 };
 
@@ -20,30 +20,31 @@ impl World {
     }
 
     /// A call, and the key that it concerns. The entry may be purged before the call is executed.
-    pub(super) fn trash_call(&mut self) -> (usize, What) {
-        let (rng, trash) = (&mut self.client_rng, &self.model.trash);
+    pub(super) fn trash_call(&mut self) -> (usize, CallKind) {
+        let rng = &mut self.client_rng;
+        let trash = &self.model.trash;
         let entries: Vec<_> = trash.at(u64::MAX).collect();
         if entries.is_empty() || rng.chance(if trash.is_on() { 100 } else { 500 }) {
             let keep_s = KEEPS_S[rng.index(KEEPS_S.len())];
-            return (UPLOADED, What::SetTrash { keep_s, may_shorten: rng.chance(600) });
+            return (UPLOADED, CallKind::SetTrash { keep_s, may_shorten: rng.chance(600) });
         }
         let (&id, entry) = entries[entries.len() - 1 - rng.index(entries.len().min(CHOSEN_MAX))];
         let ids = [*entries[rng.index(entries.len())].0, id];
-        let what = match rng.index(11) {
-            0 => What::Purge { ids, cause: PurgeCause::Asked },
-            1 => What::Purge { ids, cause: PurgeCause::Space },
-            2..5 => What::Purge { ids, cause: PurgeCause::Due },
-            5 => What::Undelete { id, condition: Condition::Absent },
-            6 => What::Purge { ids, cause: PurgeCause::ShortLived },
-            _ => What::Undelete { id, condition: Condition::Always },
+        let kind = match rng.index(11) {
+            0 => CallKind::Purge { ids, cause: PurgeCause::Asked },
+            1 => CallKind::Purge { ids, cause: PurgeCause::Space },
+            2..5 => CallKind::Purge { ids, cause: PurgeCause::Due },
+            5 => CallKind::Undelete { id, condition: Condition::Absent },
+            6 => CallKind::Purge { ids, cause: PurgeCause::ShortLived },
+            _ => CallKind::Undelete { id, condition: Condition::Always },
         };
-        (if rng.chance(200) { UPLOADED } else { number_of(&entry.key) }, what)
+        (if rng.chance(200) { UPLOADED } else { number_of(&entry.key) }, kind)
     }
 
     /// Its time is the number of the call. A restore always has one: its value has the number of an earlier call.
-    pub(super) fn origin(&mut self, client: usize, what: What) -> Option<Origin> {
-        let is_sent =
-            self.has_trash_calls() && (matches!(what, What::Undelete { .. }) || self.client_rng.chance(800));
+    pub(super) fn origin(&mut self, client: usize, kind: CallKind) -> Option<Origin> {
+        let is_sent = self.has_trash_calls()
+            && (matches!(kind, CallKind::Undelete { .. }) || self.client_rng.chance(800));
         is_sent.then(|| Origin {
             media: None,
             actor: Actor::Login(client as u64),

@@ -30,7 +30,7 @@ const LAST_ROUNDS: usize = 2_000;
 
 /// The changes that a member can report.
 #[derive(Debug)]
-pub struct Heard {
+pub struct ChangeHistory {
     /// It knows the changes of all entries after this one, up to `through`.
     since: Index,
     through: Index,
@@ -50,17 +50,17 @@ pub struct Watcher {
     refused: u32,
 }
 
-impl Heard {
+impl ChangeHistory {
     /// A member begins with a state, and does not know what led to it.
-    pub fn begin(applied: Index) -> Heard {
-        Heard { since: applied, through: applied, changes: Vec::new(), is_silent: false }
+    pub fn begin(applied: Index) -> ChangeHistory {
+        ChangeHistory { since: applied, through: applied, changes: Vec::new(), is_silent: false }
     }
 
     /// The state was replaced by a snapshot.
     pub fn jump(&mut self, applied: Index) {
         match is_planted(Bug::SnapshotHidesChanges) {
             true => self.through = applied,
-            false => *self = Heard::begin(applied),
+            false => *self = ChangeHistory::begin(applied),
         }
     }
 
@@ -120,11 +120,12 @@ impl World {
             return self.move_on(watcher);
         };
         let one = &mut self.watchers[watcher];
-        let heard = &self.boards[board].member().expect("it runs").heard;
-        let Some((changes, complete)) = heard.next(one.after, one.part.len(), most) else {
-            (one.follows, one.refused) = (None, one.refused + 1);
+        let change_history = &self.boards[board].member().expect("it runs").change_history;
+        let Some((changes, complete)) = change_history.next(one.after, one.part.len(), most) else {
+            one.follows = None;
+            one.refused += 1;
             if one.refused > REFUSED_MAX {
-                *one = Watcher { after: heard.through, ..Watcher::default() };
+                *one = Watcher { after: change_history.through, ..Watcher::default() };
                 self.answers.watch_restarts += 1;
             }
             return Ok(());
@@ -150,10 +151,11 @@ impl World {
     }
 
     fn complete(&mut self, watcher: usize, through: Index) -> Verdict {
-        self.note(Property::Watches);
+        self.count_check(Property::Watches);
         let one = &mut self.watchers[watcher];
         one.refused = 0;
-        let (after, received) = (std::mem::replace(&mut one.after, through), std::mem::take(&mut one.part));
+        let after = std::mem::replace(&mut one.after, through);
+        let received = std::mem::take(&mut one.part);
         self.answers.watched += received.len() as u64;
         all_delivered(&self.model, after, through, &received)
     }

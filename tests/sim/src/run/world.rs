@@ -10,22 +10,22 @@ use super::{
     admin::Admin,
     board::{Board, Process},
     card::Card,
-    clients::{Client, Owner, Ticket},
-    fault::{Acts, Fault},
+    clients::{Client, Ticket, TicketOwner},
+    fault::{Fault, FaultCounts},
     jobs::Job,
-    network::{Letter, Network},
-    phases::LOOK_TICKS,
+    network::{Network, Packet},
+    phases::GOAL_CHECK_TICKS,
     plan::{Plan, Settings, TICK},
     queue::Queue,
-    report::{Answers, Report},
+    report::{AnswerCounts, Report},
     watchers::Watcher,
 };
 use crate::{
     Rng, cards,
     formation::{self, Scenario},
     properties::{
-        Broken, Checks, ElectionSafety, ExactlyOnce, LeaderCompleteness, Ledger, Linearizability,
-        LogMatching, Monotonic, OneCluster, Property, StateMachineSafety, Verdict,
+        CheckCounts, ElectionSafety, ExactlyOnce, LeaderCompleteness, Ledger, Linearizability, LogMatching,
+        Monotonic, OneCluster, Property, StateMachineSafety, Verdict, Violation,
     },
 };
 
@@ -53,7 +53,7 @@ pub struct World {
     pub(super) tickets: Vec<Ticket>,
     pub(super) admin: Admin,
     pub(super) disk_rng: Rng,
-    pub(super) trouble_rng: Rng,
+    pub(super) fault_rng: Rng,
     pub(super) client_rng: Rng,
     pub(super) phase: Phase,
     pub(super) phase_ends: u64,
@@ -71,9 +71,9 @@ pub struct World {
     pub(super) matching: LogMatching,
     pub(super) completeness: LeaderCompleteness,
     pub(super) monotonic: Monotonic,
-    pub(super) acts: Acts,
-    pub(super) checks: Checks,
-    pub(super) answers: Answers,
+    pub(super) fault_counts: FaultCounts,
+    pub(super) checks: CheckCounts,
+    pub(super) answers: AnswerCounts,
     events: u64,
     recount_at: u64,
     pub(super) recounted: Index,
@@ -93,17 +93,17 @@ pub enum Phase {
 #[derive(Debug)]
 pub enum Event {
     Tick { board: usize, boot: u64 },
-    Deliver { to: usize, letter: Letter },
+    Deliver { to: usize, packet: Packet },
     Synced { board: usize, boot: u64, group: u64 },
     Done { board: usize, boot: u64, job: Job },
     Start { board: usize },
     Client { client: usize, wake: u64 },
     Watch { watcher: usize },
-    Strike,
+    InjectFault,
     Die { board: usize, boot: u64 },
     Reconnect,
     Admin,
-    Look,
+    CheckGoal,
 }
 
 impl World {
@@ -128,11 +128,11 @@ impl World {
             boards: (0..boards).map(|index| Board::new(index, plan.settings)).collect(),
             network: Network::new(seeds.draw(), boards),
             clients: (0..plan.clients).map(|_| Client::default()).collect(),
-            watchers: (0..if plan.deals { WATCHERS } else { 0 }).map(|_| Watcher::default()).collect(),
+            watchers: (0..if plan.transactions { WATCHERS } else { 0 }).map(|_| Watcher::default()).collect(),
             tickets: Vec::new(),
             admin: Admin::default(),
             disk_rng: Rng::new(seeds.draw()),
-            trouble_rng: Rng::new(seeds.draw()),
+            fault_rng: Rng::new(seeds.draw()),
             client_rng,
             phase: Phase::Safety,
             phase_ends: SAFETY_TICKS_MAX * TICK,
@@ -149,9 +149,9 @@ impl World {
             matching: LogMatching::default(),
             completeness: LeaderCompleteness::default(),
             monotonic: Monotonic::default(),
-            acts: Acts::default(),
-            checks: Checks::default(),
-            answers: Answers::default(),
+            fault_counts: FaultCounts::default(),
+            checks: CheckCounts::default(),
+            answers: AnswerCounts::default(),
             events: 0,
             recount_at: RECOUNT_EVENTS,
             recounted: 0,
@@ -163,18 +163,18 @@ impl World {
     }
 
     /// Runs to the end, or until a property is violated.
-    pub fn run(&mut self) -> Result<Report, Broken> {
+    pub fn run(&mut self) -> Result<Report, Violation> {
         if self.plan.has(Fault::Formation) {
             self.form_apart()?;
         }
         if self.plan.cards {
-            self.note(Property::Responsiveness);
+            self.count_check(Property::Responsiveness);
             cards::Scenario::of_seed(self.plan.seed).map_err(|what| Property::Responsiveness.broken(what))?;
         }
         while self.phase != Phase::Over {
             let (now, event) = self.queue.pop().expect("boards tick for ever");
             self.now = now;
-            self.happen(event)?;
+            self.handle_event(event)?;
             if self.events >= self.recount_at {
                 self.recount_at += RECOUNT_EVENTS;
                 self.recount()?;
@@ -186,7 +186,7 @@ impl World {
         self.recount()?;
         self.watch_to_the_end()?;
         self.check_all_blobs()?;
-        self.note(Property::Linearizability);
+        self.count_check(Property::Linearizability);
         self.linearizability.check()?;
         Ok(self.report())
     }
@@ -195,7 +195,7 @@ impl World {
         Report {
             trace: self.trace,
             events: self.events,
-            acts: self.acts,
+            fault_counts: self.fault_counts,
             checks: self.checks,
             answers: self.answers,
             committed: self.ledger.end(),
@@ -209,7 +209,7 @@ impl World {
         let mut rng = Rng::new(self.plan.seed ^ 0xf0);
         let scenario = Scenario::any(&mut rng);
         let mut apart = formation::World::new(scenario, rng);
-        self.note(Property::OneCluster);
+        self.count_check(Property::OneCluster);
         apart.run(FORMED_APART_TICKS).map_err(|what| Property::OneCluster.broken(what))
     }
 
@@ -223,8 +223,8 @@ impl World {
             let is_voter = board < self.plan.voters;
             self.boards[board].is_newcomer = !is_voter;
             if self.plan.has(Fault::ClockSkew) {
-                self.acts.note(Fault::ClockSkew);
-                self.boards[board].interval = self.trouble_rng.between(TICK * 6 / 10, TICK * 16 / 10);
+                self.fault_counts.increment(Fault::ClockSkew);
+                self.boards[board].interval = self.fault_rng.between(TICK * 6 / 10, TICK * 16 / 10);
             }
             if is_voter && !forms_itself {
                 let started = Started { cluster_id: [1; 16], membership: membership.clone() };
@@ -233,9 +233,9 @@ impl World {
                 self.boards[board].card.formation.started = Some(started);
             }
             if self.plan.mixed_settings {
-                self.boards[board].settings = Settings::any(&mut self.trouble_rng);
+                self.boards[board].settings = Settings::any(&mut self.fault_rng);
             }
-            let at = self.trouble_rng.between(1, 10 * TICK);
+            let at = self.fault_rng.between(1, 10 * TICK);
             self.queue.post(at, Event::Start { board });
         }
         self.cluster = (!forms_itself).then_some([1; 16]);
@@ -246,12 +246,12 @@ impl World {
         for watcher in 0..self.watchers.len() {
             self.queue.post(50 * TICK, Event::Watch { watcher });
         }
-        self.queue.post(self.plan.strike_max, Event::Strike);
+        self.queue.post(self.plan.fault_interval_max, Event::InjectFault);
         self.queue.post(50 * TICK, Event::Admin);
-        self.queue.post(LOOK_TICKS * TICK, Event::Look);
+        self.queue.post(GOAL_CHECK_TICKS * TICK, Event::CheckGoal);
     }
 
-    fn happen(&mut self, event: Event) -> Verdict {
+    fn handle_event(&mut self, event: Event) -> Verdict {
         if let Some((board, paused_until)) = self.paused(&event) {
             self.boards[board].paused_until = paused_until;
             self.queue.post(paused_until, event);
@@ -259,9 +259,9 @@ impl World {
         }
         match event {
             Event::Tick { board, boot } => self.tick(board, boot),
-            Event::Deliver { to, letter } => {
+            Event::Deliver { to, packet } => {
                 self.count(1, to as u64);
-                self.deliver(to, letter)
+                self.deliver(to, packet)
             }
             Event::Synced { board, boot, group } => {
                 self.count(2, board as u64);
@@ -278,11 +278,11 @@ impl World {
             Event::Start { board } => self.start(board),
             Event::Client { client, wake } => self.client_wakes(client, wake),
             Event::Watch { watcher } => self.watch(watcher),
-            Event::Strike => self.strike(),
+            Event::InjectFault => self.inject_fault(),
             Event::Die { board, boot } => self.die(board, boot),
             Event::Reconnect => self.reconnect(),
             Event::Admin => self.administer(),
-            Event::Look => self.look(),
+            Event::CheckGoal => self.check_phase_goal(),
         }
     }
 
@@ -296,8 +296,8 @@ impl World {
         self.trace = (self.trace ^ word ^ self.now).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
     }
 
-    pub(super) fn note(&mut self, property: Property) {
-        self.checks.note(property);
+    pub(super) fn count_check(&mut self, property: Property) {
+        self.checks.increment(property);
     }
 
     fn paused(&self, event: &Event) -> Option<(usize, u64)> {
@@ -322,7 +322,7 @@ impl World {
                 self.write_record(board, record);
                 if (self.now / TICK + board as u64).is_multiple_of(ASK_TICKS) {
                     for other in (0..self.plan.voters).filter(|other| *other != board) {
-                        self.post(board, other, Letter::WhoAreYou { from: board });
+                        self.post(board, other, Packet::WhoAreYou { from: board });
                     }
                 }
                 Ok(())
@@ -331,23 +331,29 @@ impl World {
         }
     }
 
-    pub(super) fn ticket(&mut self, owner: Owner, board: usize) -> u64 {
+    pub(super) fn ticket(&mut self, owner: TicketOwner, board: usize) -> u64 {
         let floor = self.ledger.end();
         self.tickets.push(Ticket { owner, board, boot: self.boards[board].boots, answered: false, floor });
         self.tickets.len() as u64 - 1
     }
 
     /// Returns the owner of the request, and checks that this board may answer it now.
-    pub(super) fn take_ticket(&mut self, board: usize, ticket: u64, reply: &Reply) -> Result<Owner, Broken> {
+    pub(super) fn take_ticket(
+        &mut self,
+        board: usize,
+        ticket: u64,
+        reply: &Reply,
+    ) -> Result<TicketOwner, Violation> {
         let boot = self.boards[board].boots;
         let known = &mut self.tickets[ticket as usize];
         let again = std::mem::replace(&mut known.answered, true);
         let mine = known.board == board && known.boot == boot;
-        let (owner, floor) = (known.owner, known.floor);
+        let owner = known.owner;
+        let floor = known.floor;
         Property::ExactlyOnce.holds(mine && !again, || format!("a second or foreign answer: {reply:?}"))?;
         if let (Reply::ReadNow, Some(member)) = (reply, self.boards[board].member()) {
             let at = member.replica.applied();
-            self.note(Property::Linearizability);
+            self.count_check(Property::Linearizability);
             Linearizability::read(at, floor)?;
         }
         Ok(owner)

@@ -9,40 +9,40 @@ use storage::StateStore;
 
 use super::{
     board::index_of,
-    calls::{KEYS, What},
-    clients::Owner,
+    calls::{CallKind, KEYS},
+    clients::TicketOwner,
     fault::Fault,
     jobs::Job,
     plan::TICK,
     world::{Phase, World},
 };
-use crate::properties::{Broken, ExactlyOnce, Linearizability, Property, Verdict};
+use crate::properties::{ExactlyOnce, Linearizability, Property, Verdict, Violation};
 
 impl World {
     pub(super) fn replied(&mut self, board: usize, ticket: u64, reply: Reply) -> Verdict {
         match self.take_ticket(board, ticket, &reply)? {
-            Owner::Client(client) => self.client_answered(client, board, ticket, reply),
-            Owner::Change => {
+            TicketOwner::Client(client) => self.client_answered(client, board, ticket, reply),
+            TicketOwner::Change => {
                 self.change_answered(&reply);
                 Ok(())
             }
-            Owner::Start => {
+            TicketOwner::Start => {
                 match (&reply, self.boards[board].member_mut()) {
                     (Reply::ReadNow, Some(member)) => {
                         member.blobs.collects_from = Some(member.replica.applied())
                     }
                     _ => {
-                        let longest = if self.plan.relapses { 4 } else { 60 };
+                        let longest = if self.plan.repeated_crashes { 4 } else { 60 };
                         self.begin(board, self.boards[board].boots, Job::Inquire, TICK, longest * TICK);
                     }
                 }
                 Ok(())
             }
-            Owner::Admin => {
+            TicketOwner::Admin => {
                 self.answers.transferred += u64::from(matches!(reply, Reply::Transferring(_)));
                 if matches!(reply, Reply::Compacted(_)) {
                     self.answers.compacted += 1;
-                    self.acts.note(Fault::Compact);
+                    self.fault_counts.increment(Fault::Compact);
                 }
                 Ok(())
             }
@@ -51,13 +51,13 @@ impl World {
 
     fn client_answered(&mut self, client: usize, board: usize, ticket: u64, reply: Reply) -> Verdict {
         if let (Reply::Written(outcome), Some(Some(stamp))) =
-            (&reply, self.clients[client].doing.as_ref().map(|doing| doing.stamp))
-            && self.clients[client].doing.as_ref().is_some_and(|doing| doing.ticket == Some(ticket))
+            (&reply, self.clients[client].pending.as_ref().map(|pending| pending.stamp))
+            && self.clients[client].pending.as_ref().is_some_and(|pending| pending.ticket == Some(ticket))
             && !matches!(outcome, Outcome::Expired { .. } | Outcome::Superseded)
         {
-            self.note(Property::ExactlyOnce);
+            self.count_check(Property::ExactlyOnce);
             self.model.check_reply(stamp.session, stamp.serial, *outcome)?;
-            let floor = self.clients[client].doing.as_ref().map_or(0, |doing| doing.floor);
+            let floor = self.clients[client].pending.as_ref().map_or(0, |pending| pending.floor);
             if let Some(at) = self.model.executed_at(stamp.session, stamp.serial) {
                 Linearizability::write(at, floor, self.ledger.end())?;
             }
@@ -65,12 +65,13 @@ impl World {
         if self.plan.has(Fault::Drop) && self.phase == Phase::Safety && self.client_rng.chance(40) {
             return Ok(());
         }
-        let Some(doing) = self.clients[client].doing.as_mut().filter(|doing| doing.ticket == Some(ticket))
+        let Some(pending) =
+            self.clients[client].pending.as_mut().filter(|pending| pending.ticket == Some(ticket))
         else {
             return Ok(());
         };
-        doing.ticket = None;
-        let uncertain = doing.uncertain;
+        pending.ticket = None;
+        let uncertain = pending.uncertain;
         match reply {
             Reply::ReadNow => {
                 self.answers.read += 1;
@@ -79,40 +80,40 @@ impl World {
             }
             Reply::Written(Outcome::Done(_) | Outcome::Absent) => {
                 self.answers.written += 1;
-                self.answers.copied += u64::from(matches!(doing.what, What::Copy { .. }));
-                self.answers.moved += u64::from(matches!(doing.what, What::Copy { is_move: true, .. }));
-                self.answers.restored += u64::from(matches!(doing.what, What::Undelete { .. }));
-                self.answers.completed += u64::from(matches!(doing.what, What::CompleteUpload { .. }));
-                self.answers.relayed += u64::from(doing.is_passed_on);
-                let seen = match doing.what {
-                    what if what.writes_a_value() => Action::Write { value: doing.value },
+                self.answers.copied += u64::from(matches!(pending.kind, CallKind::Copy { .. }));
+                self.answers.moved += u64::from(matches!(pending.kind, CallKind::Copy { is_move: true, .. }));
+                self.answers.restored += u64::from(matches!(pending.kind, CallKind::Undelete { .. }));
+                self.answers.completed += u64::from(matches!(pending.kind, CallKind::CompleteUpload { .. }));
+                self.answers.relayed += u64::from(pending.is_passed_on);
+                let seen = match pending.kind {
+                    kind if kind.writes_a_value() => Action::Write { value: pending.value },
                     _ => Action::Delete { existed: None },
                 };
                 self.finish(client, Some(seen));
             }
             Reply::Written(Outcome::ConditionFalse(found)) => {
                 self.answers.condition_false += 1;
-                let key = doing.key;
+                let key = pending.key;
                 let found = self.value_of(key, found)?;
                 self.finish(client, Some(Action::Read { found }));
             }
             Reply::Written(outcome @ Outcome::Trust(_)) => {
                 self.answers.trusted += 1;
-                if let What::UseToken { id, .. } = doing.what {
-                    self.note(Property::ExactlyOnce);
+                if let CallKind::UseToken { id, .. } = pending.kind {
+                    self.count_check(Property::ExactlyOnce);
                     self.model.tokens.check_reply(id, outcome)?;
                 }
                 self.served(client);
             }
             Reply::Written(Outcome::Object(ObjectOutcome::Changed))
-                if matches!(doing.what, What::Retire { .. }) =>
+                if matches!(pending.kind, CallKind::Retire { .. }) =>
             {
                 self.answers.retired += 1;
                 self.served(client);
             }
             Reply::Written(Outcome::Committed { .. }) => {
                 self.answers.transacted += 1;
-                let value = doing.value;
+                let value = pending.value;
                 self.finish(client, Some(Action::Write { value }));
             }
             Reply::Written(Outcome::ConditionFailed { .. }) => {
@@ -121,14 +122,15 @@ impl World {
             }
             Reply::Written(Outcome::Lock(outcome)) => {
                 self.answers.locked += u64::from(matches!(outcome, LockOutcome::Taken { .. }));
-                self.note(Property::Locks);
+                self.count_check(Property::Locks);
                 self.model.locks.check_reply(client, outcome)?;
                 self.served(client);
             }
             Reply::Written(Outcome::Object(_) | Outcome::Housekeeping) => {
-                let is_made_of_others = matches!(doing.what, What::Copy { .. } | What::CompleteUpload { .. });
+                let is_made_of_others =
+                    matches!(pending.kind, CallKind::Copy { .. } | CallKind::CompleteUpload { .. });
                 self.answers.source_changed += u64::from(is_made_of_others);
-                self.answers.relayed += u64::from(doing.is_passed_on);
+                self.answers.relayed += u64::from(pending.is_passed_on);
                 self.served(client);
             }
             Reply::Written(Outcome::Expired { .. }) => {
@@ -138,8 +140,8 @@ impl World {
             }
             Reply::Written(Outcome::Superseded) | Reply::Unknown => {
                 self.answers.unknown += 1;
-                doing.uncertain = true;
-                return self.again(client);
+                pending.uncertain = true;
+                return self.retry_later(client);
             }
             Reply::NotExecuted(failure) => {
                 match failure {
@@ -151,7 +153,7 @@ impl World {
                 if let Failure::NotLeader(Some(leader)) = failure {
                     self.clients[client].hint = Some(index_of(leader));
                 }
-                return self.again(client);
+                return self.retry_later(client);
             }
             Reply::Changed(_) | Reply::Transferring(_) | Reply::Compacted(_) => {
                 return Err(Property::ExactlyOnce.broken(format!("{reply:?} to a client's call")));
@@ -163,26 +165,26 @@ impl World {
     /// A process that has ended does not answer its pending requests.
     pub(super) fn requests_die(&mut self, board: usize) {
         for client in 0..self.clients.len() {
-            let Some(doing) = &mut self.clients[client].doing else { continue };
-            let Some(ticket) = doing.ticket else { continue };
+            let Some(pending) = &mut self.clients[client].pending else { continue };
+            let Some(ticket) = pending.ticket else { continue };
             if self.tickets[ticket as usize].board == board && !self.tickets[ticket as usize].answered {
-                doing.ticket = None;
-                doing.uncertain = true;
+                pending.ticket = None;
+                pending.uncertain = true;
                 let at = self.now + self.client_rng.between(1, 20) * TICK;
                 self.wake_client(client, at);
             }
         }
     }
 
-    pub(super) fn again(&mut self, client: usize) -> Verdict {
+    pub(super) fn retry_later(&mut self, client: usize) -> Verdict {
         let at = self.now + self.client_rng.between(1, 12) * TICK;
         self.wake_client(client, at);
         Ok(())
     }
 
     pub(super) fn give_up(&mut self, client: usize) -> Verdict {
-        let doing = self.clients[client].doing.as_ref().expect("it asks for something");
-        if doing.uncertain && !matches!(doing.what, What::Read) {
+        let pending = self.clients[client].pending.as_ref().expect("it asks for something");
+        if pending.uncertain && !matches!(pending.kind, CallKind::Read) {
             self.finish(client, None)
         } else {
             self.drop_call(client)
@@ -192,29 +194,29 @@ impl World {
 
     /// Ends the call, either with what was seen, or with an outcome that stays unknown.
     fn finish(&mut self, client: usize, seen: Option<Action>) {
-        let doing = self.clients[client].doing.take().expect("it asks for something");
+        let pending = self.clients[client].pending.take().expect("it asks for something");
         self.clock += 1;
-        if !doing.what.concerns_a_key() {
+        if !pending.kind.concerns_a_key() {
             return self.rest(client);
         }
-        let action = seen.unwrap_or(match doing.what {
-            what if what.writes_a_value() => Action::Write { value: doing.value },
-            What::Delete { .. } => Action::Delete { existed: None },
+        let action = seen.unwrap_or(match pending.kind {
+            kind if kind.writes_a_value() => Action::Write { value: pending.value },
+            CallKind::Delete { .. } => Action::Delete { existed: None },
             _ => Action::Read { found: None },
         });
-        let actions = match &doing.transaction {
-            Some(transaction) => actions(transaction, doing.value),
-            None => vec![(doing.key, action)],
+        let actions = match &pending.transaction {
+            Some(transaction) => actions(transaction, pending.value),
+            None => vec![(pending.key, action)],
         };
         for (key, action) in actions {
-            let call = Call::new(client as u64, key as u64, action, doing.called);
+            let call = Call::new(client as u64, key as u64, action, pending.called);
             match seen {
                 Some(_) => self.linearizability.done(call, action, self.clock),
                 None => self.linearizability.unknown(call),
             }
         }
         self.clients[client].served += u64::from(seen.is_some());
-        self.trace_in(doing.value << 8 | u64::from(seen.is_some()));
+        self.trace_in(pending.value << 8 | u64::from(seen.is_some()));
         self.rest(client);
     }
 
@@ -227,7 +229,7 @@ impl World {
     /// Ends a call that has no effect and never will have one, or whose effect does not belong to the history
     /// of a key.
     pub(super) fn drop_call(&mut self, client: usize) {
-        self.clients[client].doing = None;
+        self.clients[client].pending = None;
         self.rest(client);
     }
 
@@ -236,8 +238,8 @@ impl World {
         self.wake_client(client, at);
     }
 
-    fn read_here(&mut self, board: usize, client: usize) -> Result<Option<u64>, Broken> {
-        let key = self.clients[client].doing.as_ref().map_or(0, |doing| doing.key);
+    fn read_here(&mut self, board: usize, client: usize) -> Result<Option<u64>, Violation> {
+        let key = self.clients[client].pending.as_ref().map_or(0, |pending| pending.key);
         let member = self.boards[board].member().expect("it has just answered");
         let key = Key::new(KEYS[key]).expect("a short key");
         let record = state::get(&member.state, &key)
@@ -252,7 +254,7 @@ impl World {
     }
 
     /// The value of a key that an answer describes.
-    fn value_of(&self, key: usize, meta: Option<Meta>) -> Result<Option<u64>, Broken> {
+    fn value_of(&self, key: usize, meta: Option<Meta>) -> Result<Option<u64>, Violation> {
         let Some(meta) = meta else { return Ok(None) };
         let record =
             self.model.at(KEYS[key], meta.modified).filter(|record| record.modified == meta.modified);

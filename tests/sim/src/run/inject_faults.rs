@@ -11,7 +11,7 @@ use replica::Input;
 use super::{
     board::NextSync,
     fault::Fault,
-    network::Letter,
+    network::Packet,
     plan::{Settings, TICK},
     world::{Event, Phase, World},
 };
@@ -34,20 +34,20 @@ const STRIKES: [Fault; 13] = [
 ];
 
 impl World {
-    pub(super) fn strike(&mut self) -> Verdict {
+    pub(super) fn inject_fault(&mut self) -> Verdict {
         if self.phase != Phase::Safety {
             return Ok(());
         }
-        let next = self.now + self.trouble_rng.between(TICK, self.plan.strike_max);
-        self.queue.post(next, Event::Strike);
-        if self.trouble_rng.chance(250) {
+        let next = self.now + self.fault_rng.between(TICK, self.plan.fault_interval_max);
+        self.queue.post(next, Event::InjectFault);
+        if self.fault_rng.chance(250) {
             self.reconnect()?;
         }
         let enabled: Vec<Fault> = STRIKES.into_iter().filter(|fault| self.plan.has(*fault)).collect();
         if enabled.is_empty() {
             return Ok(());
         }
-        let fault = enabled[self.trouble_rng.index(enabled.len())];
+        let fault = enabled[self.fault_rng.index(enabled.len())];
         let leader = self
             .boards
             .iter()
@@ -57,31 +57,30 @@ impl World {
             return Ok(());
         }
         let fault =
-            if self.plan.hunts_leaders && self.trouble_rng.chance(500) { Fault::Partition } else { fault };
+            if self.plan.hunts_leaders && self.fault_rng.chance(500) { Fault::Partition } else { fault };
         let board = match leader {
             // Leaders are affected more often than other boards.
-            Some(leader) if self.trouble_rng.chance(if self.plan.hunts_leaders { 800 } else { 350 }) => {
-                leader
-            }
-            _ => self.trouble_rng.index(self.boards.len()),
+            Some(leader) if self.fault_rng.chance(if self.plan.hunts_leaders { 800 } else { 350 }) => leader,
+            _ => self.fault_rng.index(self.boards.len()),
         };
-        self.hit(fault, board)?;
+        self.apply_fault(fault, board)?;
         // Often a second fault affects the same board.
-        match !self.plan.hunts_leaders && self.trouble_rng.chance(400) {
+        match !self.plan.hunts_leaders && self.fault_rng.chance(400) {
             true => {
-                let other = enabled[self.trouble_rng.index(enabled.len())];
-                self.hit(other, board)
+                let other = enabled[self.fault_rng.index(enabled.len())];
+                self.apply_fault(other, board)
             }
             false => Ok(()),
         }
     }
 
-    fn hit(&mut self, fault: Fault, board: usize) -> Verdict {
+    fn apply_fault(&mut self, fault: Fault, board: usize) -> Verdict {
         let now = self.now;
         let count = self.boards.len();
-        let (long, chosen) = (self.trouble_rng.between(20, 200) * TICK, self.trouble_rng.draw());
+        let long = self.fault_rng.between(20, 200) * TICK;
+        let chosen = self.fault_rng.draw();
         let up = self.boards[board].process.is_some();
-        let acts = match fault {
+        let has_effect = match fault {
             Fault::OneWay => {
                 let other = chosen as usize % count;
                 let (from, to) = if chosen & 1 << 40 == 0 { (board, other) } else { (other, board) };
@@ -105,19 +104,19 @@ impl World {
                     // Its writes from the time of the partition are then still being synced when it learns of
                     // its successor.
                     self.boards[board].next_sync = NextSync::Stalls(long);
-                    let back = now + self.trouble_rng.between(15, 70) * TICK;
+                    let back = now + self.fault_rng.between(15, 70) * TICK;
                     self.queue.post(back, Event::Reconnect);
                 }
                 alone || chosen & ((1 << count) - 1) != 0
             }
             Fault::Crash if up => {
                 // Sometimes the board crashes repeatedly, soon after each start.
-                self.boards[board].dies_again = match self.plan.relapses {
+                self.boards[board].crashes_left = match self.plan.repeated_crashes {
                     true => 1 + (chosen >> 2 & 7),
                     false if chosen & 3 == 0 => chosen >> 2 & 3,
                     false => 0,
                 };
-                return self.crash_noted(Fault::Crash, board);
+                return self.crash_and_count(Fault::Crash, board);
             }
             Fault::SlowSync if up => {
                 self.boards[board].slow_until = now + long;
@@ -144,13 +143,13 @@ impl World {
                 ][chosen as usize % 5];
                 self.boards[board].disk_space = disk_space;
                 if disk_space != DiskSpace::Enough {
-                    self.acts.note(fault);
+                    self.fault_counts.increment(fault);
                     self.count(4, board as u64);
                 }
                 return self.feed(board, Input::DiskSpace(disk_space));
             }
             Fault::Wipe if self.may_forget(board) => {
-                self.acts.note(fault);
+                self.fault_counts.increment(fault);
                 self.count(4, board as u64);
                 return self.wipe(board);
             }
@@ -159,14 +158,14 @@ impl World {
                 true
             }
             Fault::Reconfigure if up => {
-                self.boards[board].settings = Settings::any(&mut self.trouble_rng);
+                self.boards[board].settings = Settings::any(&mut self.fault_rng);
                 self.save_inventory(board)?;
-                return self.crash_noted(fault, board);
+                return self.crash_and_count(fault, board);
             }
             _ => false,
         };
-        if acts {
-            self.acts.note(fault);
+        if has_effect {
+            self.fault_counts.increment(fault);
             self.count(4, (fault as u64) << 8 | board as u64);
         }
         Ok(())
@@ -178,11 +177,11 @@ impl World {
     }
 
     /// Called after a board has started. Schedules the next of its repeated crashes, if any are left.
-    pub(super) fn dies_again(&mut self, board: usize) {
+    pub(super) fn schedule_repeated_crash(&mut self, board: usize) {
         let one = &mut self.boards[board];
-        if one.dies_again > 0 && self.phase == Phase::Safety {
-            one.dies_again -= 1;
-            let at = self.now + self.trouble_rng.between(TICK, 16 * TICK);
+        if one.crashes_left > 0 && self.phase == Phase::Safety {
+            one.crashes_left -= 1;
+            let at = self.now + self.fault_rng.between(TICK, 16 * TICK);
             self.queue.post(at, Event::Die { board, boot: one.boots });
         }
     }
@@ -192,13 +191,13 @@ impl World {
             && self.boards[board].process.is_some()
             && self.phase == Phase::Safety
         {
-            true => self.crash_noted(Fault::Crash, board),
+            true => self.crash_and_count(Fault::Crash, board),
             false => Ok(()),
         }
     }
 
-    fn crash_noted(&mut self, fault: Fault, board: usize) -> Verdict {
-        self.acts.note(fault);
+    fn crash_and_count(&mut self, fault: Fault, board: usize) -> Verdict {
+        self.fault_counts.increment(fault);
         self.count(5, board as u64);
         self.crash(board)
     }
@@ -206,11 +205,12 @@ impl World {
     /// Makes a disk lose a part of its synced data. This is detected when the board starts again.
     fn forget(&mut self, fault: Fault, board: usize, chosen: u64) -> Verdict {
         let card = &self.boards[board].card;
-        let (mark, reached) = (card.log.mark.index, card.anchor.reached.index);
+        let mark = card.log.mark.index;
+        let reached = card.anchor.reached.index;
         if reached <= mark || !self.may_forget(board) {
             return Ok(());
         }
-        self.acts.note(fault);
+        self.fault_counts.increment(fault);
         self.count(6, board as u64);
         // The entry at the anchor's index, or one before it.
         let first_lost = mark + 1 + chosen % (reached - mark);
@@ -243,7 +243,7 @@ impl World {
         }
         let old = self.boards[board].start_over(false);
         self.dead.insert(id, old);
-        let back = self.trouble_rng.between(TICK, 100 * TICK);
+        let back = self.fault_rng.between(TICK, 100 * TICK);
         self.queue.post(self.now + back, Event::Start { board });
         Ok(())
     }
@@ -298,7 +298,7 @@ impl World {
             }
         }
         for event in self.queue.iter() {
-            let Event::Deliver { letter: Letter::Raft(envelope, _), .. } = event else { continue };
+            let Event::Deliver { packet: Packet::Raft(envelope, _), .. } = event else { continue };
             let Message::Append(append) = &envelope.message else { continue };
             let in_flight = append.entries.iter().filter(|entry| entry.id.index > *committed);
             all.extend(in_flight.filter_map(|entry| match &entry.payload {

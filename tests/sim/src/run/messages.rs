@@ -5,51 +5,52 @@ use replica::Input;
 
 use super::{
     board::{Process, index_of},
-    network::{Letter, ends},
+    network::{Packet, ends},
     world::{Event, World},
 };
 use crate::properties::{
-    LeaderCompleteness, Property, Verdict, acked_is_durable, acked_is_the_leaders, speaks,
+    LeaderCompleteness, Property, Verdict, acked_is_durable, acked_is_the_leaders, check_may_send,
 };
 
 impl World {
-    pub(super) fn post(&mut self, from: usize, to: usize, letter: Letter) {
-        let fates = self.network.fates(from, to, self.now, &self.plan, &mut self.acts);
-        if fates[0].is_none() {
+    pub(super) fn post(&mut self, from: usize, to: usize, packet: Packet) {
+        let arrival_times =
+            self.network.arrival_times(from, to, self.now, &self.plan, &mut self.fault_counts);
+        if arrival_times[0].is_none() {
             self.count(9, to as u64);
         }
-        if let Some(again) = fates[1] {
-            self.queue.post(again, Event::Deliver { to, letter: letter.clone() });
+        if let Some(again) = arrival_times[1] {
+            self.queue.post(again, Event::Deliver { to, packet: packet.clone() });
         }
-        if let Some(due) = fates[0] {
-            self.queue.post(due, Event::Deliver { to, letter });
+        if let Some(due) = arrival_times[0] {
+            self.queue.post(due, Event::Deliver { to, packet });
         }
     }
 
-    pub(super) fn deliver(&mut self, to: usize, letter: Letter) -> Verdict {
+    pub(super) fn deliver(&mut self, to: usize, packet: Packet) -> Verdict {
         let board = &mut self.boards[to];
-        match (letter, &mut board.process) {
+        match (packet, &mut board.process) {
             (_, None) => Ok(()),
-            (Letter::WhoAreYou { from }, Some(process)) => {
+            (Packet::WhoAreYou { from }, Some(process)) => {
                 let sighting = match process {
                     Process::Forming(forming) => forming.identify(),
                     Process::Member(_) => super::forming::identify(&board.card.formation),
                 };
-                self.note(Property::OneCluster);
+                self.count_check(Property::OneCluster);
                 self.one_cluster.check_sighting(&sighting, &self.boards[to].card.formation)?;
-                self.post(to, from, Letter::IAm(Box::new(sighting)));
+                self.post(to, from, Packet::IAm(Box::new(sighting)));
                 Ok(())
             }
-            (Letter::IAm(sighting), Some(Process::Forming(forming))) => {
+            (Packet::IAm(sighting), Some(Process::Forming(forming))) => {
                 forming.sees(*sighting);
                 Ok(())
             }
-            (Letter::Raft(envelope, cluster), Some(Process::Forming(forming))) => {
+            (Packet::Raft(envelope, cluster), Some(Process::Forming(forming))) => {
                 let record = forming.hears(envelope.from, cluster);
                 self.write_record(to, record);
                 Ok(())
             }
-            (Letter::Raft(envelope, _), Some(Process::Member(member))) => {
+            (Packet::Raft(envelope, _), Some(Process::Member(member))) => {
                 let removed = replica::state::is_removed(&member.state, envelope.from).unwrap_or(false);
                 if envelope.to != board.id || removed {
                     Ok(())
@@ -57,7 +58,7 @@ impl World {
                     self.feed(to, Input::Message(*envelope))
                 }
             }
-            (Letter::IAm(_), Some(Process::Member(_))) => Ok(()),
+            (Packet::IAm(_), Some(Process::Member(_))) => Ok(()),
         }
     }
 
@@ -70,10 +71,10 @@ impl World {
             // entries since.
             let is_current = envelope.term == member.seen.term;
             if is_current {
-                self.checks.note(Property::AckedIsDurable);
+                self.checks.increment(Property::AckedIsDurable);
                 acked_is_durable(&envelope, &member.view, &one.card.log)?;
             }
-            speaks(one.id, one.card.before.is_some() && one.card.rotten.is_none())?;
+            check_may_send(one.id, one.card.before.is_some() && one.card.rotten.is_none())?;
             let other = &self.boards[index_of(envelope.to)];
             let leader = other.member().filter(|to| to.seen.leads && to.seen.term == envelope.term);
             if let Some(leader) = leader.filter(|_| is_current && other.id == envelope.to) {
@@ -86,12 +87,12 @@ impl World {
                 LeaderCompleteness::hands_over(envelope.to, everything, self.had(envelope.to, everything))?;
             }
             if let Some(member) = self.boards[board].member_mut() {
-                member.acked.says(&envelope);
+                member.acked.record_sent(&envelope);
             }
             self.monotonic.check_sent(envelope.from, envelope.term)?;
             let (from, to) = ends(&envelope);
             if to < self.boards.len() {
-                self.post(from, to, Letter::Raft(Box::new(envelope), cluster));
+                self.post(from, to, Packet::Raft(Box::new(envelope), cluster));
             }
         }
         Ok(())
