@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     record::{bytes_of, text_of},
-    table::{Record, Table, Target},
+    table::{RecordTable, RestoreTarget, TableRecord},
 };
 use client::Error;
 
@@ -47,7 +47,7 @@ impl AccessKey {
     }
 }
 
-impl Record for AccessKey {
+impl TableRecord for AccessKey {
     fn save(snapshot: &v1::FreezeResponse) -> Vec<AccessKey> {
         let save = |known: &v1::SecretAccessKey| {
             let key = known.key.clone().unwrap_or_default();
@@ -86,7 +86,7 @@ impl Record for AccessKey {
         }
     }
 
-    async fn restore(table: &Table<AccessKey>, target: &Target<'_>) -> Result<u64, Error> {
+    async fn restore(table: &RecordTable<AccessKey>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         let present = target.client.list_access_keys().await?;
         let mut done = 0;
         for key in &table.records {

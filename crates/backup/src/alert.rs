@@ -7,19 +7,19 @@ use transfer::{mounts::resolve, text::clean};
 
 use crate::{
     progress::Progress,
-    prune::{Blocked, Pruned},
-    store::Store,
+    prune::{PruneBlocker, PruneReport},
+    repository::Repository,
 };
 
 /// Raises or ends the alerts `backup-protected` and `backup-damaged` for this directory. A failure is only a warning: every run reports again.
-pub async fn report(client: &Client, store: &Store, pruned: &Pruned, progress: &dyn Progress) {
+pub async fn report(client: &Client, repository: &Repository, pruned: &PruneReport, progress: &dyn Progress) {
     // Without the policy, an empty list does not mean that nothing is protected.
-    if pruned.blocked == Some(Blocked::DamagedPolicy) {
+    if pruned.blocker == Some(PruneBlocker::DamagedPolicy) {
         return;
     }
     let mut request = ReportProtectedRequest {
-        directory: clean(&resolve(store.dir()).to_string_lossy()),
-        damaged_files: store.damaged_files(),
+        directory: clean(&resolve(repository.dir()).to_string_lossy()),
+        damaged_files: repository.damaged_files(),
         ..Default::default()
     };
     for protected in

@@ -10,7 +10,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use proto::v1::SavedAuthority;
 use serde::{Deserialize, Serialize};
 
-use crate::{logins::Login, manifest::FORMAT, store::Store};
+use crate::{logins::Login, manifest::FORMAT, repository::Repository};
 
 use client::{ClusterId, Error, Kind};
 
@@ -51,7 +51,7 @@ fn path(id: &[u8]) -> PathBuf {
 }
 
 /// Writes the file, which replaces that of an earlier backup of the same cluster. Returns its path.
-pub fn write(store: &Store, saved: &SavedAuthority) -> Result<PathBuf, Error> {
+pub fn write(repository: &Repository, saved: &SavedAuthority) -> Result<PathBuf, Error> {
     let id = trust::Authority::from_der(&saved.certificate, &saved.key)
         .map_err(|why| {
             Error::new(Kind::Verification, format!("the node returned an invalid authority: {why}"), "")
@@ -69,7 +69,7 @@ pub fn write(store: &Store, saved: &SavedAuthority) -> Result<PathBuf, Error> {
         hash: String::new(),
     };
     let bytes = serde_json::to_vec_pretty(&disk.with_hash()).expect("our own types are JSON");
-    store.replace(&path(&id), &bytes)
+    repository.replace(&path(&id), &bytes)
 }
 
 /// The file of this cluster, if the authority in it does not meet `is_in_use`.

@@ -37,10 +37,12 @@ impl BlobFilter {
     }
 
     fn positions(&self, hash: &blake3::Hash) -> impl Iterator<Item = (usize, u8)> + use<> {
-        let (mixed, bits) = (self.seed.hash_one(hash.as_bytes()), 8 * self.bits.len() as u64);
-        let (first, step) = (mixed >> 32, u64::from(mixed as u32 | 1));
-        (0..BITS_PER_BLOB).map(move |turn| {
-            let bit = (first + turn * step) % bits;
+        let mixed = self.seed.hash_one(hash.as_bytes());
+        let bits = 8 * self.bits.len() as u64;
+        let first = mixed >> 32;
+        let step = u64::from(mixed as u32 | 1);
+        (0..BITS_PER_BLOB).map(move |probe| {
+            let bit = (first + probe * step) % bits;
             ((bit / 8) as usize, 1 << (bit % 8))
         })
     }
@@ -53,15 +55,15 @@ mod tests {
     #[test]
     fn an_overfull_filter_keeps_what_is_needed_and_later_ones_drop_the_rest() {
         let blob = |number: u32| blake3::hash(&number.to_le_bytes());
-        let needed: Vec<_> = (0..250).map(blob).collect();
+        let referenced: Vec<_> = (0..250).map(blob).collect();
         let mut unneeded: Vec<_> = (250..1_250).map(blob).collect();
         // Each run keeps about a seventh.
         for run in 0..30 {
             let mut filter = BlobFilter::new(128);
-            for hash in &needed {
+            for hash in &referenced {
                 filter.insert(hash);
             }
-            assert!(needed.iter().all(|hash| filter.may_contain(hash) && !filter.insert(hash)));
+            assert!(referenced.iter().all(|hash| filter.may_contain(hash) && !filter.insert(hash)));
             unneeded.retain(|hash| filter.may_contain(hash));
             assert!(run > 0 || !unneeded.is_empty(), "the filter is not overfull");
         }

@@ -4,7 +4,7 @@
 use proto::v1;
 use serde::{Deserialize, Serialize};
 
-use super::table::{Record, Table, Target};
+use super::table::{RecordTable, RestoreTarget, TableRecord};
 use client::Error;
 use transfer::text::clean;
 
@@ -19,7 +19,7 @@ pub struct Camera {
     pub clock_certain: bool,
 }
 
-impl Record for Camera {
+impl TableRecord for Camera {
     fn save(snapshot: &v1::FreezeResponse) -> Vec<Camera> {
         let save = |camera: &v1::Camera| {
             let v1::Camera { name, prefix, key_id, silent_after_s, added } = camera.clone();
@@ -33,7 +33,7 @@ impl Record for Camera {
         self.name.clone()
     }
 
-    async fn restore(table: &Table<Camera>, target: &Target<'_>) -> Result<u64, Error> {
+    async fn restore(table: &RecordTable<Camera>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         if table.records.is_empty() {
             return Ok(0);
         }

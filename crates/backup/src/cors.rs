@@ -4,12 +4,12 @@
 use proto::v1::{self, RestoreResult};
 use serde::{Deserialize, Serialize};
 
-use super::table::{Record, Table, Target};
+use super::table::{RecordTable, RestoreTarget, TableRecord};
 use client::Error;
 
 /// The manifest has the rules with their bucket.
 #[derive(Clone)]
-pub struct Cors {
+pub struct SavedCors {
     pub bucket: String,
     pub rules: Vec<CorsRule>,
     /// Only some of the bucket's files are restored.
@@ -26,8 +26,8 @@ pub struct CorsRule {
     max_age_s: Option<u32>,
 }
 
-impl Record for Cors {
-    fn save(snapshot: &v1::FreezeResponse) -> Vec<Cors> {
+impl TableRecord for SavedCors {
+    fn save(snapshot: &v1::FreezeResponse) -> Vec<SavedCors> {
         let rule = |v1::CorsRule { id, origins, methods, headers, expose_headers, max_age_s }| CorsRule {
             id,
             origins,
@@ -36,7 +36,7 @@ impl Record for Cors {
             expose_headers,
             max_age_s,
         };
-        let save = |v1::BucketCors { bucket, rules }| Cors {
+        let save = |v1::BucketCors { bucket, rules }| SavedCors {
             bucket,
             rules: rules.into_iter().map(rule).collect(),
             is_partial: false,
@@ -48,7 +48,7 @@ impl Record for Cors {
         self.bucket.clone()
     }
 
-    async fn restore(table: &Table<Cors>, target: &Target<'_>) -> Result<u64, Error> {
+    async fn restore(table: &RecordTable<SavedCors>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         let rule = |CorsRule { id, origins, methods, headers, expose_headers, max_age_s }| v1::CorsRule {
             id,
             origins,
@@ -58,7 +58,7 @@ impl Record for Cors {
             max_age_s,
         };
         let mut done = 0;
-        for Cors { bucket, rules, is_partial } in &table.records {
+        for SavedCors { bucket, rules, is_partial } in &table.records {
             let cors =
                 v1::BucketCors { bucket: bucket.clone(), rules: rules.iter().cloned().map(rule).collect() };
             let restored = target.client.restore_cors(cors, target.overwrite && !is_partial).await;

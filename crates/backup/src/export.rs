@@ -16,19 +16,19 @@ use client::{Error, Folder, Kind, SavedValue, WallTime};
 use proto::v1::BackupRecord;
 use tokio::{fs::File, task::spawn_blocking};
 use transfer::{
-    destination::{Existing, PathMapper, existing},
+    destination::{ExistingFile, PathMapper, existing},
     escape::escape,
+    folder_identity::PinnedFolder,
     mounts,
-    names::{Target, target_of},
-    pinned::PinnedFolder,
+    names::{LocalTarget, target_of},
 };
 
 use crate::{
-    plan::RestorePlan,
-    progress::{Outcome, Outcomes, Progress},
+    progress::{OutcomeSink, Progress, RestoreOutcome},
     record::{content_hash, hash_of, size_of},
+    repository::FileKind,
     restore::wanted_records,
-    store::Kept,
+    restore_plan::RestorePlan,
 };
 
 pub struct Exporter<'a> {
@@ -51,24 +51,24 @@ impl<'a> Exporter<'a> {
         overwrite: bool,
     ) -> Result<Exporter<'a>, Error> {
         mounts::check_listed(path)?;
-        let backup = mounts::resolve(plan.store.dir());
+        let backup = mounts::resolve(plan.repository.dir());
         let resolved = mounts::resolve(path);
         if resolved.starts_with(&backup) {
             let message = format!("{} is part of the backup", path.display());
             return Err(Error::new(Kind::Usage, message, "name a folder outside of it"));
         }
-        let folder = Arc::new(Folder::open(path).map_err(|error| cannot("open", path, error))?);
-        let pinned = PinnedFolder::open(path).map_err(|error| cannot("open", path, error))?;
+        let folder = Arc::new(Folder::open(path).map_err(|error| file_error("open", path, error))?);
+        let pinned = PinnedFolder::open(path).map_err(|error| file_error("open", path, error))?;
         let backup_inside = backup.strip_prefix(resolved).ok().map(PathBuf::from);
         Ok(Exporter { plan, prefix, overwrite, path, folder, pinned, backup_inside })
     }
 
-    pub async fn write(&self, progress: &dyn Progress, outcomes: &mut dyn Outcomes) -> Result<(), Error> {
+    pub async fn write(&self, progress: &dyn Progress, outcomes: &mut dyn OutcomeSink) -> Result<(), Error> {
         let mut mapper = PathMapper::new(self.folder.clone());
         for file in &self.plan.manifest.files {
-            let records = wanted_records(&self.plan.store, file, self.prefix).await;
+            let records = wanted_records(&self.plan.repository, file, self.prefix).await;
             for record in
-                records.inspect_err(|error| outcomes.add(Outcome::Failed(error))).unwrap_or_default()
+                records.inspect_err(|error| outcomes.add(RestoreOutcome::Failed(error))).unwrap_or_default()
             {
                 match self.write_key(&record, &mut mapper, progress).await {
                     Ok(Some(outcome)) => outcomes.add(outcome),
@@ -76,23 +76,23 @@ impl<'a> Exporter<'a> {
                     Err(error) if self.folder.is_full() => return Err(error),
                     Err(error) => {
                         let message = format!("{} is not written: {}", escape(&record.key), error.message);
-                        outcomes.add(Outcome::Failed(&Error { message, ..error }));
+                        outcomes.add(RestoreOutcome::Failed(&Error { message, ..error }));
                     }
                 }
             }
         }
         let folder = self.folder.clone();
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
-        synced.map_err(|error| cannot("sync", self.path, error))?;
+        synced.map_err(|error| file_error("sync", self.path, error))?;
         self.pinned.check()
     }
 
     /// Reports only the files that have other contents, and writes nothing.
-    pub async fn preview_replacements(&self, outcomes: &mut dyn Outcomes) -> Result<(), Error> {
+    pub async fn preview_replacements(&self, outcomes: &mut dyn OutcomeSink) -> Result<(), Error> {
         for file in &self.plan.manifest.files {
-            for record in wanted_records(&self.plan.store, file, self.prefix).await.unwrap_or_default() {
-                if let Ok(Target::File(path)) = target_of(&record.key)
-                    && self.existing(&record, path).await == Ok(Existing::Different)
+            for record in wanted_records(&self.plan.repository, file, self.prefix).await.unwrap_or_default() {
+                if let Ok(LocalTarget::File(path)) = target_of(&record.key)
+                    && self.existing(&record, path).await == Ok(ExistingFile::Different)
                 {
                     outcomes.would_write(&record.key, true)?;
                 }
@@ -107,39 +107,39 @@ impl<'a> Exporter<'a> {
         record: &'r BackupRecord,
         mapper: &mut PathMapper,
         progress: &dyn Progress,
-    ) -> Result<Option<Outcome<'r>>, Error> {
-        if let Ok(Target::File(path) | Target::Folder(path)) = target_of(&record.key)
+    ) -> Result<Option<RestoreOutcome<'r>>, Error> {
+        if let Ok(LocalTarget::File(path) | LocalTarget::Folder(path)) = target_of(&record.key)
             && self.backup_inside.as_ref().is_some_and(|backup| path.starts_with(backup))
         {
             return Err(Error::new(Kind::File, "it would be inside the backup", "name another folder"));
         }
         let Some(path) = mapper.map(&record.key, size_of(record)).map_err(no_file)? else { return Ok(None) };
         match self.existing(record, path.clone()).await? {
-            Existing::Same => return Ok(Some(Outcome::Unchanged(record))),
-            Existing::Different if !self.overwrite => return Ok(Some(Outcome::Kept(record))),
-            Existing::Different | Existing::Nothing => {}
+            ExistingFile::Same => return Ok(Some(RestoreOutcome::Unchanged(record))),
+            ExistingFile::Different if !self.overwrite => return Ok(Some(RestoreOutcome::Kept(record))),
+            ExistingFile::Different | ExistingFile::Nothing => {}
         }
         let blob = self.open_blob(record).await?;
         let written = record.written.map(|time| WallTime { ms: time.ms, is_certain: time.certain });
         let mut sink = self.folder.sink(&path, written).await?.with_mtime();
-        let mut share = progress.begin(size_of(record));
+        let mut file_progress = progress.begin(size_of(record));
         let value = SavedValue::new(record, blob);
-        let result = sink.write_saved(value, &mut |moved, _| share.moved(moved)).await;
-        share.end();
-        result.map(|()| Some(Outcome::Written(record)))
+        let result = sink.write_saved(value, &mut |moved, _| file_progress.moved(moved)).await;
+        file_progress.end();
+        result.map(|()| Some(RestoreOutcome::Written(record)))
     }
 
     /// `None` if the value is small, or missing.
     async fn open_blob(&self, record: &BackupRecord) -> Result<Option<File>, Error> {
         let Some(hash) = hash_of(record) else { return Ok(None) };
-        let path = self.plan.store.path_of(Kept::Blob, &hash);
+        let path = self.plan.repository.path_of(FileKind::Blob, &hash);
         match File::open(&path).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            opened => opened.map(Some).map_err(|error| cannot("open", &path, error)),
+            opened => opened.map(Some).map_err(|error| file_error("open", &path, error)),
         }
     }
 
-    async fn existing(&self, record: &BackupRecord, path: PathBuf) -> Result<Existing, Error> {
+    async fn existing(&self, record: &BackupRecord, path: PathBuf) -> Result<ExistingFile, Error> {
         let folder = self.folder.clone();
         let size = size_of(record);
         let hash = content_hash(record).into();
@@ -152,6 +152,6 @@ fn no_file(why: String) -> Error {
     Error::new(Kind::File, why, "")
 }
 
-fn cannot(what: &str, path: &Path, error: io::Error) -> Error {
+fn file_error(what: &str, path: &Path, error: io::Error) -> Error {
     Error::file(format!("cannot {what} {}", path.display()), error)
 }

@@ -5,7 +5,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use crate::{manifest::Manifest, table::Target};
+use crate::{manifest::Manifest, table::RestoreTarget};
 use client::Error;
 
 /// Covers two years of 1,000 writes a second, even if the clock is wrong.
@@ -17,7 +17,7 @@ const CLOCK_MAX_MS: u64 = (1 << 52) / FENCES_PER_MS;
 const AGE_MAX_MS: u64 = 365 * 86_400_000;
 
 /// Moves the fences of another cluster beyond all that the cluster of the backup has given out.
-pub async fn raise(manifest: &Manifest, target: &Target<'_>) -> Result<(), Error> {
+pub async fn raise(manifest: &Manifest, target: &RestoreTarget<'_>) -> Result<(), Error> {
     let now_ms = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
     if target.is_same_cluster() { Ok(()) } else { target.client.raise_fence(floor(manifest, now_ms)).await }
 }
@@ -53,7 +53,8 @@ mod tests {
 
     #[test]
     fn grows_in_each_generation_with_any_clock() {
-        let (mut offset, clocks) = (0, [NOW_MS, NOW_MS, 0, u64::MAX, NOW_MS - HOUR_MS]);
+        let mut offset = 0;
+        let clocks = [NOW_MS, NOW_MS, 0, u64::MAX, NOW_MS - HOUR_MS];
         for generation in 0..300 {
             let next = floor(&backup(offset, clocks[generation % 5]), clocks[generation / 5 % 5]);
             assert!(next > offset + 500 + WRITES && next < 1 << 53, "{generation}: {next}");

@@ -7,60 +7,67 @@ use proto::v1::BackupRecord;
 use crate::{
     manifest::Manifest,
     record::{hash_of, records_of},
-    store::{Name, Store},
+    repository::{ManifestName, Repository},
 };
 use client::Error;
 
 /// An older backup with keys that the chosen one lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Older {
+pub struct OlderBackup {
     pub number: u64,
     pub time: String,
     /// How many such keys it has.
     pub keys: u64,
 }
 
-/// The newest such backup, followed by the one with the most such keys if that is another. Only keys with this
-/// prefix count.
-pub fn older(store: &Store, name: &Name, chosen: &Manifest, prefix: &[u8]) -> Result<Vec<Older>, Error> {
-    let mut older = relatives(store, chosen, |other| other < name)?.peekable();
+/// The newest backup with keys that `chosen` lacks, followed by the one with the most such keys if that is
+/// another. Only keys with this prefix count.
+pub fn find_older_backups(
+    repository: &Repository,
+    name: &ManifestName,
+    chosen: &Manifest,
+    prefix: &[u8],
+) -> Result<Vec<OlderBackup>, Error> {
+    let mut older = backups_of_same_cluster(repository, chosen, |other| other < name)?.peekable();
     if older.peek().is_none() {
         return Ok(Vec::new());
     }
-    let saved = |manifest: &Manifest, file: &str| -> Vec<u64> {
-        let lines = blake3::Hash::from_hex(file).ok().and_then(|hash| store.keys(&hash)).unwrap_or_default();
+    let key_digests = |manifest: &Manifest, file: &str| -> Vec<u64> {
+        let lines =
+            blake3::Hash::from_hex(file).ok().and_then(|hash| repository.keys(&hash)).unwrap_or_default();
         let has_value = |record: &BackupRecord| hash_of(record).is_none_or(|hash| !manifest.lacks(&hash));
         let records =
             records_of(&lines).flatten().filter(|record| record.key.starts_with(prefix) && has_value(record));
         records.map(|record| digest(&record.key)).collect()
     };
-    let present: HashSet<u64> = chosen.files.iter().flat_map(|file| saved(chosen, file)).collect();
+    let present: HashSet<u64> = chosen.files.iter().flat_map(|file| key_digests(chosen, file)).collect();
     // Backups share most of their files.
     let mut counts: HashMap<(String, bool), u64> = HashMap::new();
-    let mut found: Vec<Older> = Vec::new();
+    let mut found: Vec<OlderBackup> = Vec::new();
     for (name, manifest) in older.filter(|(_, manifest)| prefix.starts_with(&manifest.prefix())) {
         let mut keys = 0;
         for file in &manifest.files {
-            let count = || saved(&manifest, file).iter().filter(|key| !present.contains(key)).count() as u64;
+            let count =
+                || key_digests(&manifest, file).iter().filter(|key| !present.contains(key)).count() as u64;
             keys += *counts.entry((file.clone(), manifest.is_complete())).or_insert_with(count);
         }
         if keys > found.last().map_or(0, |most| most.keys) {
             found.truncate(1);
-            found.push(Older { number: name.number, time: manifest.time, keys });
+            found.push(OlderBackup { number: name.number, time: manifest.time, keys });
         }
     }
     Ok(found)
 }
 
 /// The wanted backups of the same cluster, the newest first.
-pub fn relatives(
-    store: &Store,
+pub fn backups_of_same_cluster(
+    repository: &Repository,
     chosen: &Manifest,
-    is_wanted: impl Fn(&Name) -> bool,
-) -> Result<impl Iterator<Item = (Name, Manifest)>, Error> {
-    let names = store.manifests()?.into_iter().rev().filter(move |name| is_wanted(name));
+    is_wanted: impl Fn(&ManifestName) -> bool,
+) -> Result<impl Iterator<Item = (ManifestName, Manifest)>, Error> {
+    let names = repository.manifests()?.into_iter().rev().filter(move |name| is_wanted(name));
     let manifests =
-        names.filter_map(move |name| store.manifest(&name).ok()?.ok().map(|manifest| (name, manifest)));
+        names.filter_map(move |name| repository.manifest(&name).ok()?.ok().map(|manifest| (name, manifest)));
     Ok(manifests.filter(move |(_, manifest)| manifest.cluster_id == chosen.cluster_id))
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     record::{bytes_of, text_of},
-    table::{Record, Table, Target},
+    table::{RecordTable, RestoreTarget, TableRecord},
 };
 use client::Error;
 use transfer::text::counted;
@@ -67,7 +67,7 @@ impl Login {
     }
 }
 
-impl Record for Login {
+impl TableRecord for Login {
     fn save(snapshot: &v1::FreezeResponse) -> Vec<Login> {
         snapshot.logins.iter().map(Login::from).collect()
     }
@@ -87,8 +87,8 @@ impl Record for Login {
         records.extend(logins.into_values());
     }
 
-    async fn restore(table: &Table<Login>, target: &Target<'_>) -> Result<u64, Error> {
-        let Target { client, progress, .. } = target;
+    async fn restore(table: &RecordTable<Login>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
+        let RestoreTarget { client, progress, .. } = target;
         let Some(own) = &client.options.login else { return Ok(0) };
         // The cluster of the backup knows its logins better than any backup does.
         if target.is_same_cluster() {

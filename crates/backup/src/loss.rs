@@ -112,21 +112,24 @@ pub(crate) fn losses(
     arrived: &BlobFilter,
 ) -> Vec<FolderLoss> {
     let mut found = Vec::new();
-    let mut judge = |folder: &[u8], counts: FolderLoss| {
+    let mut record_if_lost = |folder: &[u8], counts: FolderLoss| {
         if (counts.has_shrunk() || counts.is_rewritten() || counts.is_replaced()) && !has_rules(folder) {
             found.push(FolderLoss { folder: escape(folder), ..counts });
             found.sort_by_key(|loss| Reverse(loss.bytes));
             found.truncate(LOSSES_MAX);
         }
     };
-    let (mut old, mut next) = (old.filter(is_lasting).peekable(), next.filter(is_lasting).peekable());
+    let mut old = old.filter(is_lasting).peekable();
+    let mut next = next.filter(is_lasting).peekable();
     // The keys of a folder are adjacent. Those outside any folder lie between the folders.
-    let (mut folder, mut inside, mut outside) = (Vec::new(), FolderLoss::default(), FolderLoss::default());
+    let mut folder = Vec::new();
+    let mut inside = FolderLoss::default();
+    let mut outside = FolderLoss::default();
     while let Some(key) = old.peek().into_iter().chain(next.peek()).map(|record| record.key.clone()).min() {
         let counts = match key.iter().position(|byte| *byte == b'/') {
             Some(slash) => {
                 if key[..=slash] != folder[..] {
-                    judge(&folder, std::mem::take(&mut inside));
+                    record_if_lost(&folder, std::mem::take(&mut inside));
                     folder = key[..=slash].to_vec();
                 }
                 &mut inside
@@ -136,9 +139,9 @@ pub(crate) fn losses(
         let has_key = |record: &BackupRecord| record.key == key;
         counts.count(old.next_if(has_key).as_ref(), next.next_if(has_key).as_ref(), arrived);
     }
-    judge(&folder, inside);
+    record_if_lost(&folder, inside);
     if outside.files >= MANY_FILES {
-        judge(b"", outside);
+        record_if_lost(b"", outside);
     }
     found
 }

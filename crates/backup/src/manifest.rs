@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access_keys::AccessKey,
     cameras::Camera,
-    cors::{Cors, CorsRule},
+    cors::{CorsRule, SavedCors},
     logins::Login,
     receivers::Receiver,
     record::{bytes_of, text_of},
     settings::SavedSettings,
-    table::Record,
+    table::TableRecord,
 };
 use transfer::text::timestamp;
 
@@ -106,7 +106,7 @@ impl Manifest {
     /// From the snapshot's header; keys and files are still missing.
     pub fn begin(head: &v1::FreezeResponse, cluster_id: String, only: &[u8]) -> Manifest {
         let (prefix, prefix_b64) = text_of(only);
-        let cors = Cors::save(head);
+        let cors = SavedCors::save(head);
         Manifest {
             format: FORMAT,
             cluster: head.cluster_name.clone(),
@@ -181,7 +181,7 @@ impl Manifest {
 
 impl Bucket {
     /// `cors`: of all buckets.
-    fn new(bucket: &v1::Bucket, cors: &[Cors]) -> Bucket {
+    fn new(bucket: &v1::Bucket, cors: &[SavedCors]) -> Bucket {
         let cors = cors
             .iter()
             .filter(|cors| cors.bucket == bucket.name)
@@ -201,9 +201,9 @@ impl Bucket {
 
     /// Its CORS rules, for a restore of the keys with this prefix.
     /// `None` if it has no such rules, or cannot have such keys.
-    pub fn cors(&self, prefix: &[u8]) -> Option<Cors> {
+    pub fn cors(&self, prefix: &[u8]) -> Option<SavedCors> {
         let is_partial = !self.is_within(prefix);
-        (self.overlaps(prefix) && !self.cors.is_empty()).then(|| Cors {
+        (self.overlaps(prefix) && !self.cors.is_empty()).then(|| SavedCors {
             bucket: self.name.clone(),
             rules: self.cors.clone(),
             is_partial,

@@ -24,14 +24,14 @@ pub trait FileProgress: Send {
 }
 
 /// Collects the results of a restore as they arrive, so that an interrupted one has them too.
-pub trait Outcomes {
-    fn add(&mut self, outcome: Outcome<'_>);
+pub trait OutcomeSink {
+    fn add(&mut self, outcome: RestoreOutcome<'_>);
 
     /// A preview has found a key that would be written. An error ends the preview.
     fn would_write(&mut self, key: &[u8], replaces: bool) -> Result<(), Error>;
 }
 
-pub enum Outcome<'a> {
+pub enum RestoreOutcome<'a> {
     /// The key had other contents at this time, and is about to be written. Another outcome follows.
     Replacing(&'a BackupRecord, Option<WallTime>),
     Written(&'a BackupRecord),

@@ -4,7 +4,7 @@
 use proto::v1::{self, ReceiverFormat};
 use serde::{Deserialize, Serialize};
 
-use super::table::{Record, Table, Target, is_unsupported};
+use super::table::{RecordTable, RestoreTarget, TableRecord, is_unsupported};
 use client::{Error, Kind};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ impl std::fmt::Debug for Receiver {
     }
 }
 
-impl Record for Receiver {
+impl TableRecord for Receiver {
     fn save(snapshot: &v1::FreezeResponse) -> Vec<Receiver> {
         let save = |v1::Receiver { id, url, format, after_s, .. }| Receiver { id, url, format, after_s };
         snapshot.receivers.iter().cloned().map(save).collect()
@@ -33,11 +33,11 @@ impl Record for Receiver {
         self.url.clone()
     }
 
-    async fn restore(table: &Table<Receiver>, target: &Target<'_>) -> Result<u64, Error> {
+    async fn restore(table: &RecordTable<Receiver>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         if table.records.is_empty() {
             return Ok(0);
         }
-        let Target { client, progress, .. } = target;
+        let RestoreTarget { client, progress, .. } = target;
         let consequence = "the receivers of notifications were not restored";
         let Some(present) = target.if_supported(client.list_receivers().await, consequence)? else {
             return Ok(0);

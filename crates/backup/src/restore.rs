@@ -4,7 +4,7 @@
 //!   A rule that would delete files that are there is not set.
 //!   An empty bucket that never had rules gets them too, because an interrupted restore leaves such a bucket.
 //! - Small values follow in the order of their keys, and then blobs, the oldest first. Buckets that delete their
-//!   oldest files get all of them by age, and none that would evict newer ones (`order`).
+//!   oldest files get all of them by age, and none that would evict newer ones (`restore_order`).
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
 
 use std::sync::Arc;
@@ -19,19 +19,19 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::{
     manifest::{self, Manifest},
-    order::{Order, ROUNDS},
-    progress::{Outcome, Outcomes, Progress},
+    progress::{OutcomeSink, Progress, RestoreOutcome},
     record::{content_hash, hash_of, records_of},
-    store::{Kept, Store},
+    repository::{FileKind, Repository},
+    restore_order::{ROUNDS, RestoreOrder},
 };
 use client::{Client, Error, Kind};
 use transfer::{
     bucket_rules::{loss_by, retention_of},
     escape::escape,
     failure::is_fatal,
-    present::{Present, has_hash},
-    slow,
+    remote_lookup::{RemoteLookup, has_hash},
     text::counted,
+    wait_notice,
 };
 
 /// Records of one request, and the bytes of their keys, headers and small values.
@@ -44,7 +44,7 @@ const ORDERED_MAX: usize = 200_000;
 
 pub struct Restorer<'a> {
     pub client: &'a Client,
-    pub store: Arc<Store>,
+    pub repository: Arc<Repository>,
     pub manifest: &'a Manifest,
     pub prefix: &'a [u8],
     pub overwrite: bool,
@@ -57,17 +57,17 @@ pub struct Restorer<'a> {
 type Batch = Vec<BackupRecord>;
 
 /// A request and its result.
-type Answered = (Batch, Result<Vec<RestoreResult>, Error>);
+type BatchResult = (Batch, Result<Vec<RestoreResult>, Error>);
 
 /// The record of a blob that is still to be sent. It is encoded, which takes a fraction of the memory.
-struct WantedBlob {
+struct PendingBlob {
     written_ms: u64,
     record: Box<[u8]>,
 }
 
-impl WantedBlob {
-    fn new(record: &BackupRecord) -> WantedBlob {
-        WantedBlob {
+impl PendingBlob {
+    fn new(record: &BackupRecord) -> PendingBlob {
+        PendingBlob {
             written_ms: record.written.map_or(0, |written| written.ms),
             record: record.encode_to_vec().into(),
         }
@@ -78,25 +78,26 @@ impl WantedBlob {
     }
 }
 
-fn shown_rules(rules: BucketRules) -> String {
+fn describe_rules(rules: BucketRules) -> String {
     let options = retention_of(rules).options();
     if options.is_empty() { "none".into() } else { options }
 }
 
 impl Restorer<'_> {
     /// Creates the buckets that are missing.
-    pub async fn buckets(&self, report: &mut dyn Outcomes) -> Result<(), Error> {
+    pub async fn buckets(&self, report: &mut dyn OutcomeSink) -> Result<(), Error> {
         let wait = |text: &str| self.progress.message(text);
-        let present = slow::with_notice(self.client.list_buckets(), wait).await?;
+        let buckets = wait_notice::with_notice(self.client.list_buckets(), wait).await?;
         for bucket in self.manifest.buckets.iter().filter(|bucket| bucket.overlaps(self.prefix)) {
-            let known = present.iter().find(|known| known.name == bucket.name);
+            let known = buckets.iter().find(|known| known.name == bucket.name);
             if let Some(known) = known
                 && self.is_blank(known).await?
             {
                 self.finish_bucket(known, bucket).await?;
                 continue;
             }
-            let (had, wanted) = (known.map(|known| known.rules.unwrap_or_default()), bucket.rules());
+            let had = known.map(|known| known.rules.unwrap_or_default());
+            let wanted = bucket.rules();
             if had.is_none() && self.dry_run {
                 self.progress.message(&format!("would create the bucket {}", bucket.name));
             } else if had.is_none() {
@@ -121,15 +122,15 @@ impl Restorer<'_> {
                         bucket.name
                     ));
                 }
-                _ => match loss_by(self.client, &present, &bucket.name, &wanted).await?.objects {
+                _ => match loss_by(self.client, &buckets, &bucket.name, &wanted).await?.objects {
                     0 => self.set_rules(bucket, had).await?,
                     files => {
-                        report.add(Outcome::RulesSkipped);
+                        report.add(RestoreOutcome::RulesSkipped);
                         self.progress.warn(&format!(
                             "the bucket {0} does not get the rules of the backup ({1}), which could delete {2} \
                              in it; `rusty-kv bucket set --help` shows how to set them yourself",
                             bucket.name,
-                            shown_rules(wanted),
+                            describe_rules(wanted),
                             counted(files, "file")
                         ));
                     }
@@ -146,8 +147,8 @@ impl Restorer<'_> {
             self.progress.warn(&format!(
                 "{verb} the rules of the bucket {} ({}) with those of the backup ({})",
                 saved.name,
-                shown_rules(had),
-                shown_rules(saved.rules())
+                describe_rules(had),
+                describe_rules(saved.rules())
             ));
         }
         if !self.dry_run {
@@ -189,15 +190,22 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    pub(crate) async fn order(&self) -> Result<Order, Error> {
+    pub(crate) async fn order(&self) -> Result<RestoreOrder, Error> {
         let files = &self.manifest.files;
         // The first round reports a damaged file.
         let records_of = async |file: usize| self.records(&files[file]).await.unwrap_or_default();
-        Order::plan(self.client, self.prefix, files.len(), records_of, self.overwrite, self.evicts_newer)
-            .await
+        RestoreOrder::plan(
+            self.client,
+            self.prefix,
+            files.len(),
+            records_of,
+            self.overwrite,
+            self.evicts_newer,
+        )
+        .await
     }
 
-    pub async fn keys(&self, report: &mut dyn Outcomes) -> Result<(), Error> {
+    pub async fn keys(&self, report: &mut dyn OutcomeSink) -> Result<(), Error> {
         let order = self.order().await?;
         for round in 0..ROUNDS {
             self.round(&order, round, report).await?;
@@ -205,11 +213,17 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    async fn round(&self, order: &Order, round: u8, report: &mut dyn Outcomes) -> Result<(), Error> {
+    async fn round(
+        &self,
+        order: &RestoreOrder,
+        round: u8,
+        report: &mut dyn OutcomeSink,
+    ) -> Result<(), Error> {
         let mut blobs = Vec::new();
-        let mut tasks: JoinSet<Answered> = JoinSet::new();
-        let (mut batch, mut bytes) = (Batch::new(), 0);
-        let mut present = Present::new(self.client.clone(), self.prefix);
+        let mut tasks: JoinSet<BatchResult> = JoinSet::new();
+        let mut batch = Batch::new();
+        let mut bytes = 0;
+        let mut lookup = RemoteLookup::new(self.client.clone(), self.prefix);
         for (number, file) in
             self.manifest.files.iter().enumerate().filter(|(number, _)| order.reads(*number, round))
         {
@@ -217,23 +231,23 @@ impl Restorer<'_> {
                 Ok(records) => records,
                 // The keys in the other files still come back.
                 Err(error) => {
-                    report.add(Outcome::Failed(&error));
+                    report.add(RestoreOutcome::Failed(&error));
                     continue;
                 }
             };
             for (at, record) in records.into_iter().enumerate() {
                 let due = order.round_of(number, at);
                 if due.is_none() && round == 0 {
-                    report.add(Outcome::TooOld(&record));
+                    report.add(RestoreOutcome::TooOld(&record));
                 }
                 if due != Some(round) {
                     continue;
                 }
                 if self.overwrite
-                    && let Some(there) = present.find(&record.key).await?
+                    && let Some(there) = lookup.find(&record.key).await?
                     && !has_hash(self.client, &there, content_hash(&record).into()).await?
                 {
-                    report.add(Outcome::Replacing(&record, present.now()));
+                    report.add(RestoreOutcome::Replacing(&record, lookup.now()));
                 }
                 bytes += bytes_of(&record);
                 if !batch.is_empty() && (batch.len() == BATCH_RECORDS || bytes > BATCH_BYTES) {
@@ -248,32 +262,33 @@ impl Restorer<'_> {
         }
         self.send(batch, &mut tasks, &mut blobs, report).await?;
         while let Some(answered) = tasks.join_next().await {
-            self.settle(answered.expect("a request does not panic"), &mut blobs, report)?;
+            self.record_batch(answered.expect("a request does not panic"), &mut blobs, report)?;
         }
         self.blobs(blobs, report).await
     }
 
     pub(crate) async fn records(&self, file: &str) -> Result<Batch, Error> {
-        wanted_records(&self.store, file, self.prefix).await
+        wanted_records(&self.repository, file, self.prefix).await
     }
 
     async fn send(
         &self,
         batch: Batch,
-        tasks: &mut JoinSet<Answered>,
-        blobs: &mut Vec<WantedBlob>,
-        report: &mut dyn Outcomes,
+        tasks: &mut JoinSet<BatchResult>,
+        blobs: &mut Vec<PendingBlob>,
+        report: &mut dyn OutcomeSink,
     ) -> Result<(), Error> {
         if batch.is_empty() {
             return Ok(());
         }
         while tasks.len() >= BATCHES_MAX {
             if let Some(answered) = tasks.join_next().await {
-                self.settle(answered.expect("a request does not panic"), blobs, report)?;
+                self.record_batch(answered.expect("a request does not panic"), blobs, report)?;
             }
         }
         let client = self.client.clone();
-        let (expiry_time, overwrite) = (self.manifest.expiry_time, self.overwrite);
+        let expiry_time = self.manifest.expiry_time;
+        let overwrite = self.overwrite;
         tasks.spawn(async move {
             let request = RestoreKeysRequest { records: batch.clone(), expiry_time, overwrite };
             (batch, client.restore_keys(request).await)
@@ -281,15 +296,15 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    fn settle(
+    fn record_batch(
         &self,
-        (batch, results): Answered,
-        blobs: &mut Vec<WantedBlob>,
-        report: &mut dyn Outcomes,
+        (batch, results): BatchResult,
+        blobs: &mut Vec<PendingBlob>,
+        report: &mut dyn OutcomeSink,
     ) -> Result<(), Error> {
         for (record, result) in batch.into_iter().zip(results?) {
             match result {
-                RestoreResult::BytesWanted => blobs.push(WantedBlob::new(&record)),
+                RestoreResult::BytesWanted => blobs.push(PendingBlob::new(&record)),
                 result => self.record_result(&record, result, report),
             }
         }
@@ -297,30 +312,34 @@ impl Restorer<'_> {
     }
 
     /// Sends blobs, the oldest first.
-    async fn blobs(&self, mut blobs: Vec<WantedBlob>, report: &mut dyn Outcomes) -> Result<(), Error> {
+    async fn blobs(&self, mut blobs: Vec<PendingBlob>, report: &mut dyn OutcomeSink) -> Result<(), Error> {
         blobs.sort_by_key(|blob| blob.written_ms);
         let mut tasks: JoinSet<(BackupRecord, Result<RestoreResult, Error>)> = JoinSet::new();
-        let mut blobs = blobs.into_iter().map(WantedBlob::into_record);
+        let mut blobs = blobs.into_iter().map(PendingBlob::into_record);
         loop {
             while tasks.len() < BLOBS_MAX
                 && let Some(record) = blobs.next()
             {
-                let (client, progress) = (self.client.clone(), self.progress.clone());
-                let (store, hash) = (self.store.clone(), hash_of(&record));
+                let client = self.client.clone();
+                let progress = self.progress.clone();
+                let repository = self.repository.clone();
+                let hash = hash_of(&record);
                 let header = Header {
                     record: Some(record.clone()),
                     expiry_time: self.manifest.expiry_time,
                     overwrite: self.overwrite,
                 };
                 tasks.spawn(async move {
-                    let mut share = progress.begin(record.size);
+                    let mut file_progress = progress.begin(record.size);
                     let hash = hash.expect("only large values are blobs");
-                    let path = store.path_of(Kept::Blob, &hash);
+                    let path = repository.path_of(FileKind::Blob, &hash);
                     let result =
-                        client.restore_value(header, &path, &mut |moved, _| share.moved(moved)).await;
-                    share.end();
+                        client.restore_value(header, &path, &mut |moved, _| file_progress.moved(moved)).await;
+                    file_progress.end();
                     match result {
-                        Err(error) if !is_fatal(&error) => (record, Err(cause(error, store, hash).await)),
+                        Err(error) if !is_fatal(&error) => {
+                            (record, Err(explain_rejection(error, repository, hash).await))
+                        }
                         result => (record, result),
                     }
                 });
@@ -332,11 +351,11 @@ impl Restorer<'_> {
                 (record, Err(_)) if hash_of(&record).is_some_and(|hash| self.manifest.lacks(&hash)) => {
                     let message =
                         format!("{} was not restored: the backup could not save it", escape(&record.key));
-                    report.add(Outcome::Failed(&Error::new(Kind::Verification, message, "")));
+                    report.add(RestoreOutcome::Failed(&Error::new(Kind::Verification, message, "")));
                 }
                 (record, Err(error)) => {
                     let message = format!("{} was not restored: {}", escape(&record.key), error.message);
-                    report.add(Outcome::Failed(&Error { kind: Kind::Verification, message, ..error }));
+                    report.add(RestoreOutcome::Failed(&Error { kind: Kind::Verification, message, ..error }));
                 }
             }
         }
@@ -346,50 +365,58 @@ impl Restorer<'_> {
         &self,
         record: &BackupRecord,
         result: RestoreResult,
-        report: &mut dyn Outcomes,
+        report: &mut dyn OutcomeSink,
     ) {
         let key: &Bytes = &record.key;
         match result {
-            RestoreResult::Done => report.add(Outcome::Written(record)),
-            RestoreResult::Unchanged => report.add(Outcome::Unchanged(record)),
-            RestoreResult::Kept => report.add(Outcome::Kept(record)),
+            RestoreResult::Done => report.add(RestoreOutcome::Written(record)),
+            RestoreResult::Unchanged => report.add(RestoreOutcome::Unchanged(record)),
+            RestoreResult::Kept => report.add(RestoreOutcome::Kept(record)),
             RestoreResult::BucketFull => {
                 let message = format!("{} was not restored: its bucket is full", escape(key));
                 let bucket = key.split(|byte| *byte == b'/').next().unwrap_or_default();
                 let next = format!("`rusty-kv bucket set {} --max SIZE` raises its limit", escape(bucket));
-                report.add(Outcome::Failed(&Error::new(Kind::NotExecuted, message, next)));
+                report.add(RestoreOutcome::Failed(&Error::new(Kind::NotExecuted, message, next)));
             }
             RestoreResult::Unspecified | RestoreResult::BytesWanted => {
                 let message = format!("{} was not restored: unexpected response", escape(key));
-                report.add(Outcome::Failed(&Error::new(Kind::Unknown, message, "update rusty-kv-cli")));
+                report.add(RestoreOutcome::Failed(&Error::new(
+                    Kind::Unknown,
+                    message,
+                    "update rusty-kv-cli",
+                )));
             }
         }
     }
 }
 
 /// The keys with this prefix in one file of a backup.
-pub(crate) async fn wanted_records(store: &Arc<Store>, file: &str, prefix: &[u8]) -> Result<Batch, Error> {
+pub(crate) async fn wanted_records(
+    repository: &Arc<Repository>,
+    file: &str,
+    prefix: &[u8],
+) -> Result<Batch, Error> {
     let hash = blake3::Hash::from_hex(file).map_err(|_| {
         let message = format!("the backup refers to an invalid file name: {}", escape(file.as_bytes()));
         Error::new(Kind::Verification, message, "choose another backup with `--number`")
     })?;
-    let reading = store.clone();
+    let reading = repository.clone();
     let prefix = prefix.to_vec();
     let read = spawn_blocking(move || {
         let records = records_of(&reading.keys(&hash)?).collect::<Option<Batch>>()?;
         Some(records.into_iter().filter(|record| record.key.starts_with(&prefix)).collect())
     });
     read.await.expect("reading a file does not panic").ok_or_else(|| {
-        let error = store.damaged(Kept::Keys, &hash);
+        let error = repository.damaged(FileKind::Keys, &hash);
         Error { message: format!("a few hundred keys were not restored: {}", error.message), ..error }
     })
 }
 
 /// Why a blob was not accepted. To the node, a damaged file looks like a fault of the transfer.
-async fn cause(error: Error, store: Arc<Store>, hash: blake3::Hash) -> Error {
-    let read = spawn_blocking(move || match store.is_blob_intact(&hash) {
+async fn explain_rejection(error: Error, repository: Arc<Repository>, hash: blake3::Hash) -> Error {
+    let read = spawn_blocking(move || match repository.is_blob_intact(&hash) {
         true => error,
-        false => store.damaged(Kept::Blob, &hash),
+        false => repository.damaged(FileKind::Blob, &hash),
     });
     read.await.expect("reading a file does not panic")
 }

@@ -15,14 +15,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{loss::FolderLoss, manifest::Manifest, store::Name};
+use crate::{loss::FolderLoss, manifest::Manifest, repository::ManifestName};
 
 const KEEP_DEFAULT: u32 = 7;
 
 /// A backup without its contents.
 #[derive(Clone, Debug)]
-pub struct Summary {
-    pub name: Name,
+pub struct BackupSummary {
+    pub name: ManifestName,
     pub cluster: String,
     pub cluster_id: String,
     pub prefix: Vec<u8>,
@@ -68,7 +68,7 @@ struct Comparison {
 
 /// How a backup differs from its successor.
 #[derive(Default)]
-pub struct Difference {
+pub struct SuccessorDiff {
     pub losses: Vec<FolderLoss>,
     pub under_rules: UnderRules,
 }
@@ -87,9 +87,9 @@ enum Protection {
     UntilReleased,
 }
 
-impl Summary {
-    pub fn of(name: Name, manifest: &Manifest) -> Summary {
-        Summary {
+impl BackupSummary {
+    pub fn of(name: ManifestName, manifest: &Manifest) -> BackupSummary {
+        BackupSummary {
             name,
             cluster: manifest.cluster.clone(),
             cluster_id: manifest.cluster_id.clone(),
@@ -104,7 +104,7 @@ impl Summary {
     }
 
     /// Whether this backup is of the same series as the other, and no less reliable.
-    fn can_stand_in_for(&self, other: &Summary) -> bool {
+    fn can_stand_in_for(&self, other: &BackupSummary) -> bool {
         (&self.cluster_id, &self.prefix) == (&other.cluster_id, &other.prefix)
             && !self.is_stale
             && (self.is_complete || !other.is_complete)
@@ -115,7 +115,7 @@ impl Summary {
 impl Policy {
     /// For a directory that remembers nothing. If it has more backups than the default, somebody asked an earlier
     /// version for more, and only they know for how many.
-    pub fn initial(backups: &[Summary]) -> Policy {
+    pub fn initial(backups: &[BackupSummary]) -> Policy {
         let has_more = (0..backups.len()).any(|at| successors(backups, at).count() >= KEEP_DEFAULT as usize);
         Policy { keep: (!has_more).then_some(KEEP_DEFAULT), ..Policy::default() }
     }
@@ -124,9 +124,9 @@ impl Policy {
     /// backup has lost, or `None` if it cannot be read.
     pub fn update(
         &mut self,
-        backups: &[Summary],
-        present: &[Name],
-        mut compare: impl FnMut(&Name, &Name) -> Option<Difference>,
+        backups: &[BackupSummary],
+        present: &[ManifestName],
+        mut compare: impl FnMut(&ManifestName, &ManifestName) -> Option<SuccessorDiff>,
     ) {
         let unreleased: Vec<usize> =
             (0..backups.len()).filter(|at| !self.released.contains(&backups[*at].name.file)).collect();
@@ -150,7 +150,7 @@ impl Policy {
         self.compared.retain(|file, _| is_present(file));
     }
 
-    fn protection(&self, backups: &[Summary], at: usize) -> Option<Protection> {
+    fn protection(&self, backups: &[BackupSummary], at: usize) -> Option<Protection> {
         let backup = &backups[at];
         let next_keys = self.next_keys(&backup.name).or_else(|| Some(successors(backups, at).next()?.keys));
         if next_keys.is_some_and(|keys| self.large_fall(backup, keys).is_some()) {
@@ -159,8 +159,8 @@ impl Policy {
         self.losses(&backup.name).iter().filter_map(|loss| self.protection_by(loss, backups, at)).max()
     }
 
-    fn protection_by(&self, loss: &FolderLoss, backups: &[Summary], at: usize) -> Option<Protection> {
-        let largest_in = |others: &[Summary]| {
+    fn protection_by(&self, loss: &FolderLoss, backups: &[BackupSummary], at: usize) -> Option<Protection> {
+        let largest_in = |others: &[BackupSummary]| {
             others
                 .iter()
                 .filter(|other| {
@@ -182,7 +182,7 @@ impl Policy {
 
     /// How many keys were lost, if that is over half of them, both with and without the buckets that rules delete from.
     /// Those buckets only excuse a fall. Otherwise two deleted settings would keep all of the cameras' pictures.
-    fn large_fall(&self, backup: &Summary, next_keys: u64) -> Option<u64> {
+    fn large_fall(&self, backup: &BackupSummary, next_keys: u64) -> Option<u64> {
         let under_rules =
             self.compared.get(&backup.name.file).map(|known| known.under_rules).unwrap_or_default();
         let others = backup.keys.saturating_sub(under_rules.keys);
@@ -191,16 +191,16 @@ impl Policy {
         is_large.then(|| others - next_others)
     }
 
-    fn next_keys(&self, name: &Name) -> Option<u64> {
+    fn next_keys(&self, name: &ManifestName) -> Option<u64> {
         self.compared.get(&name.file)?.next_keys
     }
 
     /// With the first successor that can be read. A protected backup outlives that one, and keeps its result.
     fn compare_with_successor(
         &mut self,
-        backups: &[Summary],
+        backups: &[BackupSummary],
         at: usize,
-        compare: &mut impl FnMut(&Name, &Name) -> Option<Difference>,
+        compare: &mut impl FnMut(&ManifestName, &ManifestName) -> Option<SuccessorDiff>,
     ) {
         let name = &backups[at].name;
         let next_keys = successors(backups, at).next().map(|next| next.keys);
@@ -215,7 +215,7 @@ impl Policy {
             if is_settled {
                 return;
             }
-            if let Some(Difference { losses, under_rules }) = compare(name, &next.name) {
+            if let Some(SuccessorDiff { losses, under_rules }) = compare(name, &next.name) {
                 let comparison =
                     Comparison { successor: next.name.file.clone(), losses, next_keys, under_rules };
                 self.compared.insert(name.file.clone(), comparison);
@@ -225,19 +225,19 @@ impl Policy {
     }
 
     /// What the successor of a backup has lost.
-    pub fn losses(&self, name: &Name) -> &[FolderLoss] {
+    pub fn losses(&self, name: &ManifestName) -> &[FolderLoss] {
         self.compared.get(&name.file).map_or(&[], |compared| &compared.losses)
     }
 
     /// How many files those losses add up to, or the fall in the count of all keys if that is a larger loss.
-    pub fn lost_files(&self, backup: &Summary) -> u64 {
+    pub fn lost_files(&self, backup: &BackupSummary) -> u64 {
         let in_folders: u64 = self.losses(&backup.name).iter().map(FolderLoss::lost_files).sum();
         let fall = self.next_keys(&backup.name).and_then(|keys| self.large_fall(backup, keys));
         in_folders.max(fall.unwrap_or(0))
     }
 
     /// A number that comes with a prefix says nothing about other backups.
-    pub fn ask_for(&mut self, keep: u32, prefix: &[u8]) {
+    pub fn set_keep(&mut self, keep: u32, prefix: &[u8]) {
         match prefix {
             [] => self.keep = Some(keep),
             prefix => drop(self.keep_by_prefix.insert(prefix.escape_ascii().to_string(), keep)),
@@ -249,12 +249,12 @@ impl Policy {
         self.keep_by_prefix.get(&prefix.escape_ascii().to_string()).copied().or(self.keep)
     }
 
-    pub fn protects(&self, name: &Name) -> bool {
+    pub fn protects(&self, name: &ManifestName) -> bool {
         self.protected.contains(&name.file)
     }
 
     /// Returns false if the backup was never protected.
-    pub fn release(&mut self, name: &Name) -> bool {
+    pub fn release(&mut self, name: &ManifestName) -> bool {
         if self.protected.remove(&name.file) {
             self.released.insert(name.file.clone());
         }
@@ -263,14 +263,19 @@ impl Policy {
 
     /// The backups that may be deleted. `pending`: a backup that still needs space. It counts as a successor, but
     /// never as the only one.
-    pub fn expired(&self, backups: &[Summary], cluster_id: &str, pending: Option<&Summary>) -> Vec<Name> {
+    pub fn expired(
+        &self,
+        backups: &[BackupSummary],
+        cluster_id: &str,
+        pending: Option<&BackupSummary>,
+    ) -> Vec<ManifestName> {
         let surplus = self.beyond_keep(backups, cluster_id, pending).into_iter();
         surplus.map(|backup| backup.name.clone()).filter(|name| !self.protects(name)).collect()
     }
 
     /// The backups that stay only for the loss of a folder, and so may give up other folders for the pending one. One
     /// that is protected by the count of all keys stays whole, and so does one for which that is not known.
-    pub fn trimmable(&self, backups: &[Summary], pending: &Summary) -> Vec<Name> {
+    pub fn trimmable(&self, backups: &[BackupSummary], pending: &BackupSummary) -> Vec<ManifestName> {
         self.beyond_keep(backups, &pending.cluster_id, Some(pending))
             .into_iter()
             .filter(|backup| self.protects(&backup.name) && !self.losses(&backup.name).is_empty())
@@ -282,7 +287,7 @@ impl Policy {
     }
 
     /// Protects the new manifest of a backup in the same way as its old one.
-    pub fn inherit(&mut self, old: &Name, new: &Name) {
+    pub fn inherit(&mut self, old: &ManifestName, new: &ManifestName) {
         for set in [&mut self.protected, &mut self.replaceable] {
             if set.contains(&old.file) {
                 set.insert(new.file.clone());
@@ -295,11 +300,11 @@ impl Policy {
 
     fn beyond_keep<'a>(
         &self,
-        backups: &'a [Summary],
+        backups: &'a [BackupSummary],
         cluster_id: &str,
-        pending: Option<&Summary>,
-    ) -> Vec<&'a Summary> {
-        let is_beyond = |(at, backup): &(usize, &Summary)| {
+        pending: Option<&BackupSummary>,
+    ) -> Vec<&'a BackupSummary> {
+        let is_beyond = |(at, backup): &(usize, &BackupSummary)| {
             let Some(keep) = self.keep_for(&backup.prefix) else { return false };
             let newer = successors(backups, *at).count();
             let pending = usize::from(pending.is_some_and(|pending| pending.can_stand_in_for(backup)));
@@ -309,7 +314,7 @@ impl Policy {
     }
 }
 
-fn successors(backups: &[Summary], at: usize) -> impl Iterator<Item = &Summary> {
+fn successors(backups: &[BackupSummary], at: usize) -> impl Iterator<Item = &BackupSummary> {
     backups[at + 1..]
         .iter()
         .filter(move |newer| newer.trimmed.is_empty() && newer.can_stand_in_for(&backups[at]))
@@ -324,9 +329,9 @@ mod tests {
 
     static NO_ARRIVALS: std::sync::LazyLock<BlobFilter> = std::sync::LazyLock::new(BlobFilter::default);
 
-    fn backup(number: u64, keys: u64, is_complete: bool) -> Summary {
-        Summary {
-            name: Name { number, file: number.to_string() },
+    fn backup(number: u64, keys: u64, is_complete: bool) -> BackupSummary {
+        BackupSummary {
+            name: ManifestName { number, file: number.to_string() },
             cluster: "home".into(),
             cluster_id: "own".into(),
             prefix: Vec::new(),
@@ -339,25 +344,25 @@ mod tests {
         }
     }
 
-    fn prune(policy: &mut Policy, backups: &mut Vec<Summary>, pending: Option<&Summary>) {
+    fn prune(policy: &mut Policy, backups: &mut Vec<BackupSummary>, pending: Option<&BackupSummary>) {
         prune_comparing(policy, backups, pending, |_, _| Some(Vec::new()));
     }
 
     fn prune_comparing(
         policy: &mut Policy,
-        backups: &mut Vec<Summary>,
-        pending: Option<&Summary>,
-        mut compare: impl FnMut(&Name, &Name) -> Option<Vec<FolderLoss>>,
+        backups: &mut Vec<BackupSummary>,
+        pending: Option<&BackupSummary>,
+        mut compare: impl FnMut(&ManifestName, &ManifestName) -> Option<Vec<FolderLoss>>,
     ) {
-        let present: Vec<Name> = backups.iter().map(|backup| backup.name.clone()).collect();
+        let present: Vec<ManifestName> = backups.iter().map(|backup| backup.name.clone()).collect();
         policy.update(backups, &present, |old, next| {
-            Some(Difference { losses: compare(old, next)?, ..Difference::default() })
+            Some(SuccessorDiff { losses: compare(old, next)?, ..SuccessorDiff::default() })
         });
         let expired = policy.expired(backups, "own", pending);
         backups.retain(|backup| !expired.contains(&backup.name));
     }
 
-    fn numbers(backups: &[Summary]) -> Vec<u64> {
+    fn numbers(backups: &[BackupSummary]) -> Vec<u64> {
         backups.iter().map(|backup| backup.name.number).collect()
     }
 
@@ -376,7 +381,8 @@ mod tests {
 
     #[test]
     fn protection_lasts_until_released() {
-        let (mut policy, mut backups) = (Policy { keep: Some(2), ..Policy::default() }, Vec::new());
+        let mut policy = Policy { keep: Some(2), ..Policy::default() };
+        let mut backups = Vec::new();
         // Half is not less than half. The keys come back later, and the successor of 2 expires.
         for (number, keys) in (1..).zip([200, 100, 49, 90, 100, 100, 100]) {
             backups.push(backup(number, keys, true));
@@ -391,17 +397,17 @@ mod tests {
 
     #[test]
     fn keep_with_a_prefix_spares_other_backups() {
-        let of_cams = |number| Summary { prefix: b"cams/".into(), ..backup(number, 1, true) };
+        let of_cams = |number| BackupSummary { prefix: b"cams/".into(), ..backup(number, 1, true) };
         let mut backups = vec![backup(1, 1, true), backup(2, 1, true), of_cams(3), of_cams(4)];
         let mut policy = Policy::initial(&backups);
-        policy.ask_for(1, b"cams/");
+        policy.set_keep(1, b"cams/");
         prune(&mut policy, &mut backups, None);
         assert_eq!(numbers(&backups), [1, 2, 4]);
     }
 
     #[test]
     fn stale_backups_displace_none_and_expire_like_others() {
-        let stale = |number, keys| Summary { is_stale: true, ..backup(number, keys, true) };
+        let stale = |number, keys| BackupSummary { is_stale: true, ..backup(number, keys, true) };
         let mut policy = Policy { keep: Some(2), ..Policy::default() };
         let mut backups = vec![backup(1, 9, true), backup(2, 9, true), stale(3, 9), stale(4, 9), stale(5, 1)];
         prune(&mut policy, &mut backups, Some(&stale(6, 9)));
@@ -418,8 +424,11 @@ mod tests {
         let emptied = [Folder { files: 0, ..full }, full, full];
         let contents = [[full; 3], [full; 3], [Folder { version: 1, ..full }, full, full], emptied];
         let mut policy = Policy { keep: Some(1), ..Policy::default() };
-        let mut backups =
-            vec![Summary { is_stale: true, ..backup(1, 9, true) }, backup(2, 9, true), backup(3, 9, true)];
+        let mut backups = vec![
+            BackupSummary { is_stale: true, ..backup(1, 9, true) },
+            backup(2, 9, true),
+            backup(3, 9, true),
+        ];
         prune_comparing(&mut policy, &mut backups, None, |old, next| {
             Some(compare(old, next, &contents, None))
         });
@@ -428,7 +437,7 @@ mod tests {
 
     #[test]
     fn unknown_keep_deletes_nothing() {
-        let backups: Vec<Summary> = (1..=8).map(|number| backup(number, 1, true)).collect();
+        let backups: Vec<BackupSummary> = (1..=8).map(|number| backup(number, 1, true)).collect();
         assert_eq!(Policy::initial(&backups[..7]).keep, Some(7));
         assert_eq!(Policy::initial(&backups).expired(&backups, "own", None), []);
     }
@@ -469,8 +478,13 @@ mod tests {
     }
 
     /// What the real comparison finds.
-    fn compare(old: &Name, next: &Name, contents: &[[Folder; 3]], bug: Option<Bug>) -> Vec<FolderLoss> {
-        let records = |name: &Name| {
+    fn compare(
+        old: &ManifestName,
+        next: &ManifestName,
+        contents: &[[Folder; 3]],
+        bug: Option<Bug>,
+    ) -> Vec<FolderLoss> {
+        let records = |name: &ManifestName| {
             FOLDERS.into_iter().zip(contents[name.number as usize]).flat_map(move |(name, folder)| {
                 (0..folder.files).map(move |file| BackupRecord {
                     key: [name.as_bytes(), &[b'A' + file as u8]].concat().into(),
@@ -495,7 +509,7 @@ mod tests {
 
     /// The complete backups before the oldest, the largest and the newest loss of each folder.
     fn last_good(
-        history: &[Summary],
+        history: &[BackupSummary],
         contents: &[[Folder; 3]],
         is_eligible: impl Fn(u64) -> bool,
     ) -> Vec<u64> {
@@ -526,9 +540,11 @@ mod tests {
         let mut random = fastrand::Rng::with_seed(seed.into());
         let keep = random.usize(1..=10);
         let mut policy = Policy { keep: Some(keep as u32), ..Policy::default() };
-        let (mut history, mut backups) = (Vec::<Summary>::new(), Vec::<Summary>::new());
+        let mut history = Vec::<BackupSummary>::new();
+        let mut backups = Vec::<BackupSummary>::new();
         let mut folders = [Folder { files: 20, file_bytes: 4, version: 0 }; 3];
-        let (mut contents, mut released) = (vec![folders], Vec::new());
+        let mut contents = vec![folders];
+        let mut released = Vec::new();
         for number in 1..40 {
             for folder in &mut folders {
                 match random.u8(..12) {

@@ -1,4 +1,4 @@
-//! Writes a snapshot of the cluster to a folder, in as many [passes](super::pass) as that takes.
+//! Writes a snapshot of the cluster to a folder, in as many [attempts](super::attempt) as that takes.
 //!
 //! - If the snapshot expires before everything is read, because its node stops, needs the space or cannot
 //!   read its state, a newer one is begun, on another node if this one made no progress. What is in the
@@ -13,86 +13,88 @@ use proto::v1::{CompleteBackupRequest, Reason};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
+    attempt::{BackupAttempt, UnsavedKey, UnsavedReason},
     manifest::Manifest,
-    pass::{Cause, Gap, Pass},
     progress::Progress,
-    prune::{Pending, Pruned, Pruner, Remedy},
-    store::{Name, Store, Written, is_full},
+    prune::{PendingBackup, PruneReport, Pruner, SpaceRemedy},
+    repository::{ManifestName, Repository, WriteStats, is_disk_full},
 };
 use client::{Client, Error, Kind, Snapshot, SnapshotError};
 use transfer::{
-    slow,
     text::{counted, size},
+    wait_notice,
 };
 
 /// Attempts in a row without progress: one for each of up to 7 nodes.
 const FRUITLESS_MAX: u32 = 7;
 /// All attempts. In a cluster that is written to, each of them finds something new to save.
 const ATTEMPTS_MAX: u32 = 50;
-const PAUSE_MS: u64 = 1_000;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// What is saved.
 #[derive(Clone, Copy)]
-pub enum Source<'a> {
+pub enum BackupSource<'a> {
     Cluster(&'a Client),
     /// What one board has, for a stale backup.
     Board(&'a Arc<Snapshot>),
 }
 
-impl<'a> Source<'a> {
+impl<'a> BackupSource<'a> {
     fn cluster(self) -> Option<&'a Client> {
-        if let Source::Cluster(client) = self { Some(client) } else { None }
+        if let BackupSource::Cluster(client) = self { Some(client) } else { None }
     }
 }
 
 pub struct Saver<'a> {
-    pub source: Source<'a>,
-    pub store: Arc<Store>,
+    pub source: BackupSource<'a>,
+    pub repository: Arc<Repository>,
     pub pruner: &'a Pruner,
     pub prefix: &'a [u8],
     pub progress: Arc<dyn Progress>,
 }
 
 /// A backup that is on the disk.
-pub struct Saved {
-    pub name: Name,
+pub struct SavedBackup {
+    pub name: ManifestName,
     pub manifest: Manifest,
     /// What was not in the folder before.
-    pub written: Written,
+    pub written: WriteStats,
     /// Empty if the backup is complete.
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<UnsavedKey>,
 }
 
-/// What the passes so far have found.
+/// What the attempts so far have found.
 #[derive(Default)]
-struct Attempts {
+struct RetryState {
     failed: u32,
     fruitless: u32,
-    /// Nodes on which a pass made no progress.
+    /// Nodes on which an attempt made no progress.
     avoided: Vec<u64>,
     too_large: HashSet<blake3::Hash>,
 }
 
 impl Saver<'_> {
     /// `freed`: set if the disk was full, also if the backup fails.
-    pub async fn save(&self, freed: &mut Option<Pruned>) -> Result<Saved, Error> {
-        let (mut attempts, mut is_last_look) = (Attempts::default(), self.source.cluster().is_none());
+    pub async fn save(&self, freed: &mut Option<PruneReport>) -> Result<SavedBackup, Error> {
+        let mut retries = RetryState::default();
+        let mut is_last_search = self.source.cluster().is_none();
         loop {
-            let Pass { manifest, needed, gaps, full, missing_bytes, .. } = self.pass(&mut attempts).await?;
+            let BackupAttempt { manifest, referenced, gaps, full, missing_bytes, .. } =
+                self.run_attempts(&mut retries).await?;
             let full = match full {
                 Some(error) => error,
                 // They may have been deleted meanwhile, on the nodes that had them.
-                None if !manifest.lost.is_empty() && !std::mem::replace(&mut is_last_look, true) => {
+                None if !manifest.lost.is_empty() && !std::mem::replace(&mut is_last_search, true) => {
                     self.pause(&format!("{} not found", counted(manifest.lost.len() as u64, "file"))).await;
                     continue;
                 }
                 None => match self.complete(manifest.clone(), gaps).await {
-                    Err(error) if is_full(&error) => error,
+                    Err(error) if is_disk_full(&error) => error,
                     saved => return saved,
                 },
             };
             let is_retry = freed.is_some();
-            let pending = Pending { manifest, needed, missing_bytes, is_retry };
+            let pending = PendingBackup { manifest, referenced, missing_bytes, is_retry };
             let pruner = self.pruner.clone();
             let pruned =
                 spawn_blocking(move || pruner.free_space(&pending).map(|pruned| (pruned, pending))).await;
@@ -102,7 +104,8 @@ impl Saver<'_> {
             if is_hopeless {
                 let pruner = self.pruner.clone();
                 let remedy =
-                    spawn_blocking(move || pruner.remedy(&Pending { is_retry: false, ..pending })).await;
+                    spawn_blocking(move || pruner.remedy(&PendingBackup { is_retry: false, ..pending }))
+                        .await;
                 return Err(self.disk_full(
                     &full,
                     missing_bytes,
@@ -112,27 +115,36 @@ impl Saver<'_> {
         }
     }
 
-    /// Begins passes until one reaches the last key.
-    async fn pass(&self, attempts: &mut Attempts) -> Result<Pass, Error> {
+    /// Begins attempts until one reaches the last key.
+    async fn run_attempts(&self, retries: &mut RetryState) -> Result<BackupAttempt, Error> {
         loop {
             let wait = |text: &str| self.progress.message(text);
             let snapshot = match self.source {
-                Source::Cluster(client) => {
-                    Arc::new(slow::with_notice(client.freeze_avoiding(&attempts.avoided), wait).await?)
+                BackupSource::Cluster(client) => {
+                    Arc::new(wait_notice::with_notice(client.freeze_avoiding(&retries.avoided), wait).await?)
                 }
-                Source::Board(snapshot) => snapshot.clone(),
+                BackupSource::Board(snapshot) => snapshot.clone(),
             };
-            let (node, before) = (snapshot.node_id(), self.store.written());
-            match Pass::run(snapshot, &self.store, self.prefix, &attempts.too_large, &self.progress).await {
-                Ok(pass) => {
-                    let too_large = pass.gaps.iter().filter(|gap| gap.cause == Cause::TooLarge);
-                    attempts.too_large.extend(too_large.map(|gap| gap.hash));
-                    return Ok(pass);
+            let node = snapshot.node_id();
+            let before = self.repository.written();
+            match BackupAttempt::run(
+                snapshot,
+                &self.repository,
+                self.prefix,
+                &retries.too_large,
+                &self.progress,
+            )
+            .await
+            {
+                Ok(attempt) => {
+                    let too_large = attempt.gaps.iter().filter(|gap| gap.cause == UnsavedReason::TooLarge);
+                    retries.too_large.extend(too_large.map(|gap| gap.hash));
+                    return Ok(attempt);
                 }
                 Err(SnapshotError::Final(error)) => return Err(error),
                 Err(error) if self.source.cluster().is_none() => return Err(error.into_error()),
                 Err(SnapshotError::Over(error) | SnapshotError::Missing(error)) => {
-                    attempts.fail(node, self.store.written() != before, &error)?;
+                    retries.record_failure(node, self.repository.written() != before, &error)?;
                     self.pause(&error.message).await;
                 }
             }
@@ -141,32 +153,34 @@ impl Saver<'_> {
 
     async fn pause(&self, why: &str) {
         self.progress.message(&format!("retrying with a newer snapshot: {why}"));
-        sleep(Duration::from_millis(PAUSE_MS)).await;
+        sleep(RETRY_PAUSE).await;
     }
 
-    async fn complete(&self, manifest: Manifest, gaps: Vec<Gap>) -> Result<Saved, Error> {
-        let store = self.store.clone();
-        let completed = spawn_blocking(move || store.complete(&manifest).map(|name| (name, manifest)));
+    async fn complete(&self, manifest: Manifest, gaps: Vec<UnsavedKey>) -> Result<SavedBackup, Error> {
+        let repository = self.repository.clone();
+        let completed = spawn_blocking(move || repository.complete(&manifest).map(|name| (name, manifest)));
         let (name, manifest) = completed.await.expect("writing a file does not panic")?;
         if manifest.is_complete()
             && self.prefix.is_empty()
             && let Some(client) = self.source.cluster()
         {
-            let (revision, keys, bytes) = (manifest.revision, manifest.keys, manifest.bytes);
-            let note = CompleteBackupRequest { revision, keys, bytes };
-            if let Err(error) = client.complete_backup(note).await {
+            let revision = manifest.revision;
+            let keys = manifest.keys;
+            let bytes = manifest.bytes;
+            let request = CompleteBackupRequest { revision, keys, bytes };
+            if let Err(error) = client.complete_backup(request).await {
                 self.progress.warn(&format!(
                     "the backup is complete, but the cluster could not record it: {}",
                     error.message
                 ));
             }
         }
-        Ok(Saved { name, manifest, written: self.store.written(), gaps })
+        Ok(SavedBackup { name, manifest, written: self.repository.written(), gaps })
     }
 
-    fn disk_full(&self, error: &Error, missing_bytes: u64, remedy: &Remedy) -> Error {
+    fn disk_full(&self, error: &Error, missing_bytes: u64, remedy: &SpaceRemedy) -> Error {
         let rest = size(missing_bytes);
-        let dir = self.store.quoted();
+        let dir = self.repository.quoted();
         let fewer = match remedy.keep {
             Some(keep) => {
                 format!("Or repeat the command with `--keep {keep}`, which deletes the older backups")
@@ -180,7 +194,7 @@ impl Saver<'_> {
         let next = format!(
             "with this --keep, it needs at least {} more: delete other files on it, or use a larger disk. {fewer}; \
              `rusty-kv backup --list {dir}` shows them",
-            size(remedy.bytes.max(self.store.block_bytes))
+            size(remedy.bytes.max(self.repository.block_bytes))
         );
         Error::new(
             Kind::File,
@@ -190,9 +204,9 @@ impl Saver<'_> {
     }
 }
 
-impl Attempts {
-    /// Records a pass that ended early. Fails if it was the last one.
-    fn fail(&mut self, node: u64, has_written: bool, error: &Error) -> Result<(), Error> {
+impl RetryState {
+    /// Records an attempt that ended early. Fails if it was the last one.
+    fn record_failure(&mut self, node: u64, has_written: bool, error: &Error) -> Result<(), Error> {
         self.failed += 1;
         let is_damaged = error.reason == Reason::Unreadable;
         // A damaged node fails at the same key again, whatever it delivers before.
@@ -225,9 +239,9 @@ mod tests {
     #[test]
     fn attempts_are_bounded() {
         let count = |has_written, reason| {
-            let (mut attempts, error) =
-                (Attempts::default(), Error::new(Kind::NotExecuted, "", "").because(reason));
-            (1..1_000).find(|_| attempts.fail(1, has_written, &error).is_err())
+            let mut retries = RetryState::default();
+            let error = Error::new(Kind::NotExecuted, "", "").because(reason);
+            (1..1_000).find(|_| retries.record_failure(1, has_written, &error).is_err())
         };
         assert_eq!(count(false, Reason::Changed), Some(FRUITLESS_MAX));
         assert_eq!(count(true, Reason::Unreadable), Some(FRUITLESS_MAX));

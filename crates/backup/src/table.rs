@@ -10,7 +10,7 @@ use proto::v1::{FreezeResponse, Reason};
 use crate::progress::Progress;
 use client::{Client, Error};
 
-pub trait Record: Clone {
+pub trait TableRecord: Clone {
     /// All records of this kind in a snapshot.
     fn save(snapshot: &FreezeResponse) -> Vec<Self>;
 
@@ -22,18 +22,18 @@ pub trait Record: Clone {
 
     /// Returns how many came back.
     #[expect(async_fn_in_trait, reason = "a restore runs in one task, so it need not be `Send`")]
-    async fn restore(table: &Table<Self>, target: &Target<'_>) -> Result<u64, Error>;
+    async fn restore(table: &RecordTable<Self>, target: &RestoreTarget<'_>) -> Result<u64, Error>;
 }
 
 /// The records of one kind in the backup that is restored.
-pub struct Table<T> {
+pub struct RecordTable<T> {
     pub records: Vec<T>,
     /// The ids that a newer backup lacks.
     removed: HashSet<String>,
 }
 
 /// The cluster that a backup is restored into.
-pub struct Target<'a> {
+pub struct RestoreTarget<'a> {
     pub client: &'a Client,
     /// The id of the backup's cluster.
     pub origin: &'a str,
@@ -43,29 +43,30 @@ pub struct Target<'a> {
     pub progress: &'a dyn Progress,
 }
 
-impl<T: Record> Table<T> {
+impl<T: TableRecord> RecordTable<T> {
     /// `versions`: in the chosen backup and then in each newer one; `None` if its program did not know this kind.
-    pub fn new(mut versions: impl Iterator<Item = Option<Vec<T>>>) -> Table<T> {
-        let (mut records, mut removed) = (versions.next().flatten().unwrap_or_default(), HashSet::new());
+    pub fn new(mut versions: impl Iterator<Item = Option<Vec<T>>>) -> RecordTable<T> {
+        let mut records = versions.next().flatten().unwrap_or_default();
+        let mut removed = HashSet::new();
         for newer in versions.flatten() {
             let ids: HashSet<String> = newer.iter().map(T::id).collect();
             removed.extend(records.iter().map(T::id).filter(|id| !ids.contains(id)));
             T::update(&mut records, &newer);
         }
-        Table { records, removed }
+        RecordTable { records, removed }
     }
 
     /// For a record that the target lacks.
-    pub fn is_removed(&self, record: &T, target: &Target) -> bool {
+    pub fn is_removed(&self, record: &T, target: &RestoreTarget) -> bool {
         target.is_same_cluster() || self.removed.contains(&record.id())
     }
 
-    pub async fn restore(&self, target: &Target<'_>) -> Result<u64, Error> {
+    pub async fn restore(&self, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         T::restore(self, target).await
     }
 }
 
-impl Target<'_> {
+impl RestoreTarget<'_> {
     /// Known once a node has answered.
     pub fn is_same_cluster(&self) -> bool {
         self.client.cluster().is_some_and(|id| id.to_string() == self.origin)

@@ -9,27 +9,27 @@ use client::Error;
 use proto::v1::BackupRecord;
 
 use crate::{
-    catalog::remember,
+    catalog::save_policy,
     loss::{FolderLoss, folder_of},
     manifest::Manifest,
-    needed::Needed,
     record::{hash_of, line_of, size_of},
-    retention::{Policy, Summary},
-    store::{Kept, Name, Store},
+    referenced::ReferencedFiles,
+    repository::{FileKind, ManifestName, Repository},
+    retention::{BackupSummary, Policy},
 };
 
-pub struct Trim {
-    pub name: Name,
+pub struct TrimPlan {
+    pub name: ManifestName,
     manifest: Manifest,
     files: Vec<blake3::Hash>,
     /// The buckets to give up.
     buckets: Vec<String>,
 }
 
-impl Trim {
+impl TrimPlan {
     /// `None` if the backup has nothing to give up, or is damaged.
-    pub fn plan(store: &Store, name: &Name, losses: &[FolderLoss]) -> Option<Trim> {
-        let manifest = store.manifest(name).ok()?.ok()?;
+    pub fn plan(repository: &Repository, name: &ManifestName, losses: &[FolderLoss]) -> Option<TrimPlan> {
+        let manifest = repository.manifest(name).ok()?.ok()?;
         let files = manifest.files.iter().map(|file| file.parse().ok()).collect::<Option<Vec<_>>>()?;
         let candidates: Vec<&String> = manifest
             .buckets
@@ -40,23 +40,23 @@ impl Trim {
             .collect();
         let mut buckets = Vec::new();
         for file in &manifest.files {
-            let records = store.records(file)?;
+            let records = repository.records(file)?;
             for &bucket in &candidates {
                 if !buckets.contains(bucket) && records.iter().any(|record| is_in(bucket, record)) {
                     buckets.push(bucket.clone());
                 }
             }
         }
-        (!buckets.is_empty()).then(|| Trim { name: name.clone(), manifest, files, buckets })
+        (!buckets.is_empty()).then(|| TrimPlan { name: name.clone(), manifest, files, buckets })
     }
 
     /// Adds what the trimmed backup will need. A file that loses some of its keys stands in for its replacement.
-    pub fn add_to(&self, needed: &mut Needed, store: &Store) -> Result<(), Error> {
+    pub fn add_to(&self, referenced: &mut ReferencedFiles, repository: &Repository) -> Result<(), Error> {
         for file in &self.files {
-            for record in self.remaining(store, file)? {
-                needed.keys.insert(*file);
+            for record in self.remaining(repository, file)? {
+                referenced.keys.insert(*file);
                 if let Some(blob) = hash_of(&record) {
-                    needed.blobs.insert(&blob);
+                    referenced.blobs.insert(&blob);
                 }
             }
         }
@@ -64,32 +64,33 @@ impl Trim {
     }
 
     /// Replaces the manifest. The caller deletes the files that are no longer needed.
-    pub fn apply(&self, store: &Store, policy: &mut Policy) -> Result<Summary, Error> {
+    pub fn apply(&self, repository: &Repository, policy: &mut Policy) -> Result<BackupSummary, Error> {
         let mut manifest = self.manifest.clone();
         manifest.trimmed.extend_from_slice(&self.buckets);
         manifest.files.clear();
         manifest.keys = 0;
         manifest.bytes = 0;
         for file in &self.files {
-            let records = self.remaining(store, file)?;
+            let records = self.remaining(repository, file)?;
             if records.is_empty() {
                 continue;
             }
             // A file that loses no key has the same bytes, and is not written again.
             let lines: Vec<u8> = records.iter().flat_map(line_of).collect();
-            manifest.files.push(store.keep_keys(&lines)?.to_hex().to_string());
+            manifest.files.push(repository.add_key_file(&lines)?.to_hex().to_string());
             manifest.keys += records.len() as u64;
             manifest.bytes += records.iter().map(size_of).sum::<u64>();
         }
-        policy.inherit(&self.name, &Name::of(self.name.number, &manifest));
-        remember(store, policy)?;
-        let name = store.complete_as(self.name.number, &manifest)?;
-        store.delete_manifests(std::slice::from_ref(&self.name))?;
-        Ok(Summary::of(name, &manifest))
+        policy.inherit(&self.name, &ManifestName::of(self.name.number, &manifest));
+        save_policy(repository, policy)?;
+        let name = repository.complete_as(self.name.number, &manifest)?;
+        repository.delete_manifests(std::slice::from_ref(&self.name))?;
+        Ok(BackupSummary::of(name, &manifest))
     }
 
-    fn remaining(&self, store: &Store, file: &blake3::Hash) -> Result<Vec<BackupRecord>, Error> {
-        let mut records = store.records(&file.to_hex()).ok_or_else(|| store.damaged(Kept::Keys, file))?;
+    fn remaining(&self, repository: &Repository, file: &blake3::Hash) -> Result<Vec<BackupRecord>, Error> {
+        let mut records =
+            repository.records(&file.to_hex()).ok_or_else(|| repository.damaged(FileKind::Keys, file))?;
         records.retain(|record| !self.buckets.iter().any(|bucket| is_in(bucket, record)));
         Ok(records)
     }
@@ -106,9 +107,9 @@ mod tests {
     use proto::v1::{Bucket, BucketRules, FreezeResponse};
 
     use super::*;
-    use crate::{catalog::Catalog, store::Use};
+    use crate::{catalog::Catalog, repository::OpenMode};
 
-    fn save(store: &Store, keys: &[&'static str], with_rules: &[&str]) -> Name {
+    fn save(repository: &Repository, keys: &[&'static str], with_rules: &[&str]) -> ManifestName {
         let rules = Some(BucketRules { keep_s: 60, ..Default::default() });
         let buckets = with_rules
             .iter()
@@ -120,36 +121,36 @@ mod tests {
             .iter()
             .flat_map(|&key| line_of(&BackupRecord { key: key.into(), ..Default::default() }))
             .collect();
-        manifest.files.push(store.keep_keys(&lines).unwrap().to_hex().to_string());
-        store.complete(&manifest).unwrap()
+        manifest.files.push(repository.add_key_file(&lines).unwrap().to_hex().to_string());
+        repository.complete(&manifest).unwrap()
     }
 
     #[test]
     fn an_interrupted_trim_keeps_the_loss_protected() {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(folder.path(), Use::Write).unwrap();
-        let old = save(&store, &["cams/1", "cams2/1", "lost/1"], &["cams", "lost"]);
-        save(&store, &["cams/2", "cams2/1"], &["cams"]);
-        let policy = || Catalog::read(&store).unwrap().policy(&store).unwrap().unwrap();
-        let trim = Trim::plan(&store, &old, policy().losses(&old)).unwrap();
+        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
+        let old = save(&repository, &["cams/1", "cams2/1", "lost/1"], &["cams", "lost"]);
+        save(&repository, &["cams/2", "cams2/1"], &["cams"]);
+        let policy = || Catalog::read(&repository).unwrap().policy(&repository).unwrap().unwrap();
+        let trim = TrimPlan::plan(&repository, &old, policy().losses(&old)).unwrap();
 
         // The new manifest was written, but the old one was not deleted.
-        let new = trim.apply(&store, &mut policy()).unwrap().name;
-        store.complete_as(old.number, &trim.manifest).unwrap();
+        let new = trim.apply(&repository, &mut policy()).unwrap().name;
+        repository.complete_as(old.number, &trim.manifest).unwrap();
         assert!(policy().protects(&old) && policy().protects(&new));
 
         // The new manifest cannot be written.
-        store.delete_manifests(std::slice::from_ref(&new)).unwrap();
+        repository.delete_manifests(std::slice::from_ref(&new)).unwrap();
         let obstacle = folder.path().join("new").join(&new.file);
         fs::create_dir(&obstacle).unwrap();
-        assert!(trim.apply(&store, &mut policy()).is_err());
+        assert!(trim.apply(&repository, &mut policy()).is_err());
         assert!(policy().protects(&old));
 
         fs::remove_dir(obstacle).unwrap();
-        trim.apply(&store, &mut policy()).unwrap();
-        assert!(policy().protects(&new) && !store.manifest_path(&old).exists());
-        let records = store.records(&store.manifest(&new).unwrap().unwrap().files[0]).unwrap();
+        trim.apply(&repository, &mut policy()).unwrap();
+        assert!(policy().protects(&new) && !repository.manifest_path(&old).exists());
+        let records = repository.records(&repository.manifest(&new).unwrap().unwrap().files[0]).unwrap();
         assert_eq!(records.into_iter().map(|record| record.key).collect::<Vec<_>>(), ["cams2/1", "lost/1"]);
-        assert!(Trim::plan(&store, &new, policy().losses(&new)).is_none());
+        assert!(TrimPlan::plan(&repository, &new, policy().losses(&new)).is_none());
     }
 }

@@ -17,7 +17,7 @@ use crate::{
     manifest::Manifest,
     progress::Progress,
     record::{hash_of, records_of},
-    store::{Kept, Name, Store},
+    repository::{FileKind, ManifestName, Repository},
 };
 use client::Error;
 use transfer::{
@@ -31,13 +31,13 @@ const NAMED_MAX: usize = 3;
 const ROUND_BLOBS_MAX: u64 = 100_000;
 
 #[derive(Default)]
-pub struct Checked {
+pub struct VerifyReport {
     /// Without those in `incomplete`.
     pub backups: u64,
     /// The numbers of backups that lack values which were too large for the disk, or lost in the cluster. That is no damage.
     pub incomplete: Vec<u64>,
     /// The newest one that can be read; a stale one only if there is no other.
-    pub newest: Option<(Name, Manifest)>,
+    pub newest: Option<(ManifestName, Manifest)>,
     pub blobs: u64,
     /// Files with keys. `backup` counts them among the files that it writes.
     key_files: HashSet<blake3::Hash>,
@@ -52,7 +52,7 @@ pub struct Checked {
 
 /// A blob that is damaged or missing, with some of the keys that have it.
 #[derive(Default)]
-struct Broken {
+struct DamagedBlob {
     keys: Vec<String>,
     more: u64,
 }
@@ -60,42 +60,47 @@ struct Broken {
 /// A file of `keys` that refers to blobs, with its backup if that lacks some.
 type BlobKeys = (blake3::Hash, Option<Rc<Manifest>>);
 
-pub fn verify(store: &Store, progress: &dyn Progress) -> Result<Checked, Error> {
-    verify_in_rounds(store, progress, ROUND_BLOBS_MAX)
+pub fn verify(repository: &Repository, progress: &dyn Progress) -> Result<VerifyReport, Error> {
+    verify_in_rounds(repository, progress, ROUND_BLOBS_MAX)
 }
 
-fn verify_in_rounds(store: &Store, progress: &dyn Progress, round_blobs_max: u64) -> Result<Checked, Error> {
-    let mut verified = Checked::default();
-    let files = verified.read_keys(store)?;
-    let rounds = store.blob_count()?.div_ceil(round_blobs_max).max(1);
+fn verify_in_rounds(
+    repository: &Repository,
+    progress: &dyn Progress,
+    round_blobs_max: u64,
+) -> Result<VerifyReport, Error> {
+    let mut report = VerifyReport::default();
+    let files = report.read_keys(repository)?;
+    let rounds = repository.blob_count()?.div_ceil(round_blobs_max).max(1);
     for round in 0..rounds {
-        verified.read_blobs(store, &files, progress, |id| id % u128::from(rounds) == u128::from(round));
+        report.read_blobs(repository, &files, progress, |id| id % u128::from(rounds) == u128::from(round));
     }
-    for file in store.files_in(authority::FOLDER)? {
+    for file in repository.files_in(authority::FOLDER)? {
         if open_uncached(&file).is_err() || authority::read(&file).is_err() {
             let again = "`rusty-kv backup --authority` writes it again";
-            verified.damage.push(format!("{} is damaged; {again}", file.display()));
+            report.damage.push(format!("{} is damaged; {again}", file.display()));
         }
     }
-    if Catalog::read(store)?.stored_policy(store)?.is_none() {
-        verified.damage.push(format!(
+    if Catalog::read(repository)?.stored_policy(repository)?.is_none() {
+        report.damage.push(format!(
             "{POLICY_FILE} is damaged, so no backup is deleted; delete it, and pass --keep again"
         ));
     }
-    verified.damage.sort();
-    verified.damage.dedup();
-    verified.unrecorded = store.record_damage(verified.damage.len() as u64, &verified.damaged_blobs).err();
-    Ok(verified)
+    report.damage.sort();
+    report.damage.dedup();
+    report.unrecorded = repository.record_damage(report.damage.len() as u64, &report.damaged_blobs).err();
+    Ok(report)
 }
 
-impl Checked {
+impl VerifyReport {
     /// Reads the manifests and their keys.
-    fn read_keys(&mut self, store: &Store) -> Result<Vec<BlobKeys>, Error> {
-        let (mut seen, mut with_blobs) = (HashSet::new(), Vec::new());
-        for name in store.manifests()?.into_iter().rev() {
+    fn read_keys(&mut self, repository: &Repository) -> Result<Vec<BlobKeys>, Error> {
+        let mut seen = HashSet::new();
+        let mut with_blobs = Vec::new();
+        for name in repository.manifests()?.into_iter().rev() {
             self.backups += 1;
-            let path = store.manifest_path(&name);
-            let manifest = match store.manifest(&name)? {
+            let path = repository.manifest_path(&name);
+            let manifest = match repository.manifest(&name)? {
                 Ok(manifest) => manifest,
                 Err(why) => {
                     self.damage.push(format!(
@@ -115,7 +120,8 @@ impl Checked {
                     self.damage.push(format!("{} refers to an invalid file name", path.display()));
                     continue;
                 };
-                if seen.insert((hash, manifest.is_complete())) && !self.blobs_in(store, &hash).is_empty() {
+                if seen.insert((hash, manifest.is_complete())) && !self.blobs_in(repository, &hash).is_empty()
+                {
                     with_blobs.push((hash, incomplete.clone()));
                 }
             }
@@ -130,10 +136,14 @@ impl Checked {
         Ok(with_blobs)
     }
 
-    /// The large values in a file of `keys`. Notes any damage of that file.
-    fn blobs_in(&mut self, store: &Store, file: &blake3::Hash) -> Vec<(blake3::Hash, BackupRecord)> {
-        let path = store.path_of(Kept::Keys, file);
-        let Some(lines) = store.keys(file) else {
+    /// The large values in a file of `keys`. Records any damage of that file.
+    fn blobs_in(
+        &mut self,
+        repository: &Repository,
+        file: &blake3::Hash,
+    ) -> Vec<(blake3::Hash, BackupRecord)> {
+        let path = repository.path_of(FileKind::Keys, file);
+        let Some(lines) = repository.keys(file) else {
             self.damage
                 .push(format!("{} is damaged or missing, which affects a few hundred keys", path.display()));
             return Vec::new();
@@ -154,38 +164,39 @@ impl Checked {
     /// Reads the blobs of one round. `is_due` gets the first half of a hash.
     fn read_blobs(
         &mut self,
-        store: &Store,
+        repository: &Repository,
         files: &[BlobKeys],
         progress: &dyn Progress,
         is_due: impl Fn(u128) -> bool,
     ) {
-        let (mut seen, mut broken) = (HashSet::new(), HashMap::new());
+        let mut seen = HashSet::new();
+        let mut damaged = HashMap::new();
         for (file, incomplete) in files {
-            for (hash, record) in self.blobs_in(store, file) {
+            for (hash, record) in self.blobs_in(repository, file) {
                 let id = u128::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
                 if !is_due(id) || incomplete.as_ref().is_some_and(|manifest| manifest.lacks(&hash)) {
                     continue;
                 }
                 if seen.insert(id) {
-                    let share = progress.begin(record.size);
-                    if !store.is_blob_intact(&hash) {
-                        broken.insert(hash, Broken::default());
+                    let file_progress = progress.begin(record.size);
+                    if !repository.is_blob_intact(&hash) {
+                        damaged.insert(hash, DamagedBlob::default());
                     }
-                    share.end();
+                    file_progress.end();
                     self.blobs += 1;
                     self.bytes += record.size;
                 }
-                match broken.get_mut(&hash) {
-                    Some(broken) if broken.keys.len() == NAMED_MAX => broken.more += 1,
-                    Some(broken) => broken.keys.push(escape(&record.key)),
+                match damaged.get_mut(&hash) {
+                    Some(damaged) if damaged.keys.len() == NAMED_MAX => damaged.more += 1,
+                    Some(damaged) => damaged.keys.push(escape(&record.key)),
                     None => {}
                 }
             }
         }
-        for (hash, Broken { keys, more }) in broken {
+        for (hash, DamagedBlob { keys, more }) in damaged {
             self.damaged_blobs.push(hash);
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-            let path = store.path_of(Kept::Blob, &hash);
+            let path = repository.path_of(FileKind::Blob, &hash);
             self.damage.push(format!("{} is damaged or missing: {}{more}", path.display(), keys.join(", ")));
         }
     }
@@ -210,27 +221,29 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::{progress::NoProgress, record::line_of, store::Use};
+    use crate::{progress::NoProgress, record::line_of, repository::OpenMode};
 
     #[test]
     fn rounds_read_every_blob_once() {
         let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(folder.path(), Use::Write).unwrap();
+        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
         let mut lines = Vec::new();
         // Two keys for each blob. Every tenth blob is damaged.
         for key in 0..60_u8 {
-            let (blob, hash) = (key % 30, blake3::hash(&[key % 30]));
-            let path = store.path_of(Kept::Blob, &hash);
+            let blob = key % 30;
+            let hash = blake3::hash(&[key % 30]);
+            let path = repository.path_of(FileKind::Blob, &hash);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, [if blob.is_multiple_of(10) { 99 } else { blob }]).unwrap();
-            let (key, hash) = (format!("{key:02}").into(), hash.as_bytes().to_vec().into());
+            let key = format!("{key:02}").into();
+            let hash = hash.as_bytes().to_vec().into();
             lines.extend(line_of(&BackupRecord { key, hash, size: 1, ..Default::default() }));
         }
         let mut manifest = Manifest::begin(&Default::default(), String::new(), b"");
-        manifest.files.push(store.keep_keys(&lines).unwrap().to_hex().to_string());
-        store.complete(&manifest).unwrap();
+        manifest.files.push(repository.add_key_file(&lines).unwrap().to_hex().to_string());
+        repository.complete(&manifest).unwrap();
         for round_blobs_max in [ROUND_BLOBS_MAX, 7, 1] {
-            let checked = verify_in_rounds(&store, &NoProgress, round_blobs_max).unwrap();
+            let checked = verify_in_rounds(&repository, &NoProgress, round_blobs_max).unwrap();
             assert_eq!(
                 (checked.blobs, checked.bytes, checked.damage.len()),
                 (30, 30 + lines.len() as u64, 3)

@@ -1,4 +1,4 @@
-//! Fetches the cluster's list of alerts, and formats it. The nodes judge the conditions; no command does.
+//! Fetches the cluster's list of alerts, and formats it. The nodes evaluate the conditions; no command does.
 
 use std::time::Duration;
 
@@ -16,14 +16,14 @@ use crate::{
 pub const TOO_OLD: &str = "the nodes that answer run a version without alerts";
 pub const UPGRADE: &str = "on each board, one at a time: sudo apt update && sudo apt install rusty-kv";
 /// Enough for a second node if the first one hangs.
-const LIST_MS: u64 = 8_000;
+const LIST_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// `Ok(None)` if the nodes are too old to have alerts.
-pub type Listed = Result<Option<ListAlertsResponse>, Error>;
+pub type AlertListResult = Result<Option<ListAlertsResponse>, Error>;
 
 /// Asks the nodes that answered the survey, or without a client the node of this board.
-pub async fn fetch(client: Option<&Client>, survey: &Survey, settings: &Settings) -> Listed {
-    let time = settings.timeout.unwrap_or(Duration::MAX).min(Duration::from_millis(LIST_MS));
+pub async fn fetch(client: Option<&Client>, survey: &Survey, settings: &Settings) -> AlertListResult {
+    let time = settings.timeout.unwrap_or(Duration::MAX).min(LIST_TIMEOUT);
     match (client, socket::present()) {
         (Some(client), _) => client.list_alerts(survey, time).await,
         (None, Some(socket)) => local_alerts(&socket, time).await,
@@ -33,7 +33,7 @@ pub async fn fetch(client: Option<&Client>, survey: &Survey, settings: &Settings
 
 /// For commands that show the alerts beside something else, and must not fail for lack of them. `None` if there
 /// is no cluster yet, or if its nodes are too old.
-pub async fn beside(
+pub async fn fetch_best_effort(
     client: Option<&Client>,
     survey: &Survey,
     settings: &Settings,

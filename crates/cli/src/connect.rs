@@ -7,7 +7,7 @@ use proto::v1::Reason;
 
 use crate::{local_node::socket, settings::Settings};
 
-const LAST_ATTEMPT_MS: u64 = 250;
+const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Connects to this cluster. Fails if the given addresses lead to several clusters.
 pub async fn connect(settings: &Settings) -> Result<Client, Error> {
@@ -17,7 +17,7 @@ pub async fn connect(settings: &Settings) -> Result<Client, Error> {
 /// `may_remember`: whether the cluster's addresses may be written to the cache.
 pub async fn connect_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
     let started = Instant::now();
-    let mut client = reach_with(settings, may_remember).await?;
+    let mut client = connect_unchecked_with(settings, may_remember).await?;
     let left = client.options.timeout;
     if settings.peers.is_some() {
         client.identify_nodes(left / 2).await;
@@ -29,7 +29,7 @@ pub async fn connect_with(settings: &Settings, may_remember: bool) -> Result<Cli
 
 /// Looking for the cluster counts towards the command's time, but there is always some left for a last attempt.
 fn time_left(settings: &Settings, started: Instant) -> Duration {
-    settings.options().timeout.saturating_sub(started.elapsed()).max(Duration::from_millis(LAST_ATTEMPT_MS))
+    settings.options().timeout.saturating_sub(started.elapsed()).max(LAST_ATTEMPT_TIMEOUT)
 }
 
 /// The name of the cluster with this id, if it was used before. After a recovery, a cluster has the same name
@@ -43,16 +43,17 @@ fn remembered_name(id: &str) -> Option<String> {
 }
 
 /// The same, but given addresses are not asked yet which cluster they belong to.
-pub async fn reach(settings: &Settings) -> Result<Client, Error> {
-    reach_with(settings, true).await
+pub async fn connect_unchecked(settings: &Settings) -> Result<Client, Error> {
+    connect_unchecked_with(settings, true).await
 }
 
-async fn reach_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
+async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
     let started = Instant::now();
     let mut options = settings.options();
     options.remember &= may_remember;
     let mut peers = settings.peers.clone();
-    let (wanted, mut away) = (settings.cluster.as_deref(), None);
+    let wanted = settings.cluster.as_deref();
+    let mut away = None;
     // A user who names the socket of a node means that node, even if there are logins to other clusters.
     let is_node_named = peers.is_none() && settings.cluster.is_none() && socket::is_named();
     options.login = match (&settings.login, Logins::of_user()) {

@@ -45,7 +45,7 @@ pub fn trash_remark(bucket: &Bucket, buckets: &[Bucket], prefix: &[u8], free_byt
 }
 
 /// The error of a command that has stopped halfway, and can be repeated. `progress` says how far it got.
-pub fn stopped(mut error: Error, progress: &str) -> Error {
+pub fn stopped_halfway_error(mut error: Error, progress: &str) -> Error {
     error.message = format!("{} ({progress} before)", error.message);
     // A node that refuses a second copy says itself how to make space.
     if error.kind == Kind::Rejected && error.reason == Reason::NoRoom {

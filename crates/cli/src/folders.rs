@@ -52,25 +52,25 @@ pub fn folders_of<'a>(key: &'a [u8], prefix: &[u8]) -> impl Iterator<Item = &'a 
 
 /// A number of keys, and the size of their values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Total {
+pub struct KeyTotals {
     pub keys: u64,
     pub bytes: u64,
 }
 
-impl Total {
+impl KeyTotals {
     pub fn count(&mut self, item: &Item) {
         self.keys += 1;
         self.bytes = self.bytes.saturating_add(item.meta.size);
     }
 }
 
-pub enum Entry {
+pub enum TreeEntry {
     Key(Item),
     Folder(Vec<u8>),
 }
 
 /// A listing in byte order, in which each folder at a given depth is one entry. It skips over such folders.
-pub struct Levels<'a> {
+pub struct DepthListing<'a> {
     client: &'a Client,
     prefix: &'a [u8],
     depth: usize,
@@ -80,14 +80,14 @@ pub struct Levels<'a> {
     after: Vec<u8>,
 }
 
-impl<'a> Levels<'a> {
+impl<'a> DepthListing<'a> {
     /// `depth` is at least 1. `after` is a key or a folder, or empty.
-    pub fn new(client: &'a Client, prefix: &'a [u8], depth: usize, after: &[u8]) -> Levels<'a> {
-        Levels { client, prefix, depth, last: after.to_vec(), after: after.to_vec() }
+    pub fn new(client: &'a Client, prefix: &'a [u8], depth: usize, after: &[u8]) -> DepthListing<'a> {
+        DepthListing { client, prefix, depth, last: after.to_vec(), after: after.to_vec() }
     }
 
     /// The next entries, which may be none; `None` at the end.
-    pub async fn next_page(&mut self) -> Result<Option<Vec<Entry>>, Error> {
+    pub async fn next_page(&mut self) -> Result<Option<Vec<TreeEntry>>, Error> {
         let mut listing = self.client.list(self.prefix, &self.after, Some(BATCH_KEYS));
         let Some(page) = listing.next_page().await? else { return Ok(None) };
         let mut entries = Vec::new();
@@ -95,14 +95,14 @@ impl<'a> Levels<'a> {
             self.after = item.key.to_vec();
             let folder = folders_of(&item.key, self.prefix).nth(self.depth - 1).map(<[u8]>::to_vec);
             let Some(folder) = folder else {
-                entries.push(Entry::Key(item));
+                entries.push(TreeEntry::Key(item));
                 continue;
             };
             // Only keys that go on with this byte, which is not UTF-8, can come later in the folder.
             self.after = [&folder[..], b"\xff"].concat().max(item.key.to_vec());
             if folder > self.last {
                 self.last.clone_from(&folder);
-                entries.push(Entry::Folder(folder));
+                entries.push(TreeEntry::Folder(folder));
             }
         }
         Ok(Some(entries))

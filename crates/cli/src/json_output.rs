@@ -19,14 +19,14 @@
 //! | `copy`, `move` | one [`Write`] per new key, and per key that `--no-clobber` keeps |
 //! | `delete` | one [`Write`] per key; with `--prefix`, and with `-r` per folder, one `{"prefix" or "prefix_b64", "deleted", "kept"}`, with `"dry_run": true` after `--dry-run` |
 //! | `txn` | one `{"result": "done", "revision"}`, or `{"result": "condition_false", "line", "key" or "key_b64"}` with the first condition that does not hold |
-//! | `list` | one [`Listed`] per line; with `--depth` also one `{"prefix" or "prefix_b64"}` per folder |
-//! | `stat` | one [`Listed`] per key, with `hash` also for a small value |
+//! | `list` | one [`ListedKey`] per line; with `--depth` also one `{"prefix" or "prefix_b64"}` per folder |
+//! | `stat` | one [`ListedKey`] per key, with `hash` also for a small value |
 //! | `du` | one `{"prefix" or "prefix_b64", "keys", "bytes"}` per folder, and then one for the prefix itself |
 //! | `df` | one `Disk` per member |
 //! | `version` | one `{"version"}` |
 //! | `watch` | one `KeyChange` per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
 //! | `backup` | one `Backup`; with `--verify` one `VerifiedBackup`; with `--list` one `ListedBackup` per line, or with a key one `BackupVersion` |
-//! | `restore` | one `Restored`, at its end; with `--dry-run` before it one [`Write`] per key that would be written |
+//! | `restore` | one `RestoreReport`, at its end; with `--dry-run` before it one [`Write`] per key that would be written |
 //! | `bucket set --dry-run` | one `{"name", "dry_run", "objects", "bytes", "uncertain"}`: what would be deleted, and how many of these have an uncertain age |
 //! | `trash list` | one `TrashEntry` per line |
 //! | `mirror list` | one object per mirror: `name`, `prefix`, `to`, `behind_s`, `missed`, `worker` if a board runs it, `verified_ms` unless it is unverified, and `never_matched` if so |
@@ -56,8 +56,8 @@
 //! | `member list` | one `Members` |
 //! | `member add`, `promote`, `replace`, `remove` | one `Change` |
 //! | `leader transfer` | one `{"result": "done" or "unchanged", "node_id", "name"}` with the present leader |
-//! | `compact` | one `Compacted` per node that answers |
-//! | `scrub` | one `Scrubbed` per member |
+//! | `compact` | one `CompactReport` per node that answers |
+//! | `scrub` | one `ScrubReport` per member |
 //! | `can-stop` | one `{"can_stop", "why", "node_id", "name"}`; `why` is a list of sentences, empty if the node can be stopped; `node_id` is absent if no node has this name |
 //! | `cluster create` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id", "token", "token_id"}`; the token, for other boards, is present only with `done` |
 //! | `cluster join` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id"}` |
@@ -73,7 +73,7 @@
 //! | `ca rotate --https` | one `{"result": "done"}` |
 //! | `ca export` | one `{"certificate"}`, in PEM |
 //! | `powertest run` | one `PowertestRun`, at its end |
-//! | `powertest verify` | one `Verified`; with `--delete` and if nothing is lost, followed by what `delete --prefix` prints |
+//! | `powertest verify` | one `VerifyReport`; with `--delete` and if nothing is lost, followed by what `delete --prefix` prints |
 //! | `benchmark` | one `Measurement` per line, at its end |
 //! | `cluster recover` | one `Recovery`, before anything is done; followed by what `rusty-kvd` prints |
 //!
@@ -88,8 +88,8 @@
 mod access;
 mod alerts;
 mod cluster;
+mod failover;
 mod keys;
-mod shared;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -99,9 +99,9 @@ use serde_json::{Map, Value};
 pub use self::{
     access::{access_role, client_role, login_id},
     alerts::{Alert, Alerts, severity},
-    cluster::{Lost, Member, Pending, SelfReport, node_id, role},
-    keys::{Entry, File, Listed, MetaFields, Write, entry, file, listed, write},
-    shared::Shared,
+    cluster::{LostBlob, Member, PendingNode, SelfReport, node_id, role},
+    failover::FailoverStatus,
+    keys::{Entry, File, ListedKey, MetaFields, Write, entry, file, listed, write},
 };
 use crate::terminal::text::timestamp;
 

@@ -13,7 +13,7 @@
 //! - `undo`: what a command has replaced or deleted, and how to get it back;
 //! - `bucket_hint`: what a command says after it has stored pictures outside a bucket, or under a deletion rule;
 //! - `alerts`: the list that `alerts`, `status` and `doctor` show; `shown_address`: which address a table shows;
-//! - `lost`: blobs without an intact copy; `encoding`: text files as editors save them;
+//! - `lost_blobs`: blobs without an intact copy; `encoding`: text files as editors save them;
 //! - `terminal`: all output and prompts; `json_output`: the rules of `-o json`, and the objects that commands share.
 
 mod alerts;
@@ -23,21 +23,21 @@ mod commands;
 mod connect;
 mod disk_space;
 mod encoding;
+mod eviction_guard;
 mod exclude;
 mod exit;
+mod failover;
 mod files;
 mod first_boot;
 mod folders;
 mod interrupt;
 pub mod json_output;
 mod local_node;
-mod lost;
+mod lost_blobs;
 mod manual;
 mod membership;
 mod operands;
-mod second_copies;
 mod settings;
-mod shared_endpoint;
 mod shown_address;
 mod shutdown;
 mod survey;
@@ -50,8 +50,8 @@ use client::{Error, Logins};
 use proto::v1::Reason;
 use transfer::bucket_rules;
 
-pub use commands::grammar::{command, completion_script};
-use commands::{Verb, doctor::Doctor, ends_itself, grammar, lock, run};
+pub use commands::parsing::{command, completion_script};
+use commands::{Verb, doctor::Doctor, ends_itself, lock, parsing, run};
 use interrupt::interrupted;
 use local_node::socket;
 use settings::Settings;
@@ -74,7 +74,7 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
         return Console::new(Default::default(), false).fail(&error).code();
     }
     env_logger::Builder::new().filter_level(log::LevelFilter::Off).parse_default_env().init();
-    let args = match grammar::parse(argv) {
+    let args = match parsing::parse(argv) {
         Ok(args) => args,
         Err(exit) => return exit.code(),
     };

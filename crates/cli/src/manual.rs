@@ -7,7 +7,7 @@ use std::path::Path;
 
 use clap_complete::{Generator as _, Shell};
 
-use crate::commands::grammar::{command, completion_script};
+use crate::commands::parsing::{command, completion_script};
 
 pub const FLAG: &str = "--write-manual";
 

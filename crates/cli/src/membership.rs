@@ -9,7 +9,7 @@ use rules::options::unfit_disk_message;
 
 /// The intended membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Goal {
+pub enum MembershipGoal {
     /// The node is a member, which receives all data.
     Member(u64),
     Voter(u64),
@@ -23,7 +23,7 @@ pub enum Goal {
 
 /// How far the change has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum ChangeProgress {
     Done,
     /// The change is in progress; the text is for the user.
     Running(String),
@@ -31,31 +31,33 @@ pub enum Progress {
     NotStarted,
 }
 
-impl Goal {
-    pub fn progress(self, view: &ClusterView) -> Progress {
+impl MembershipGoal {
+    pub fn progress(self, view: &ClusterView) -> ChangeProgress {
         if view.leader().is_none() {
-            return Progress::Running("no leader answers".into());
+            return ChangeProgress::Running("no leader answers".into());
         }
         let arrived = match self {
-            Goal::Member(id) => view.member(id).is_some(),
-            Goal::Voter(id) => votes(view, id) && !view.is_joint(),
-            Goal::Replaced { old, new } => votes(view, new) && view.member(old).is_none(),
-            Goal::Gone(id) => view.member(id).is_none(),
+            MembershipGoal::Member(id) => view.member(id).is_some(),
+            MembershipGoal::Voter(id) => votes(view, id) && !view.is_joint(),
+            MembershipGoal::Replaced { old, new } => votes(view, new) && view.member(old).is_none(),
+            MembershipGoal::Gone(id) => view.member(id).is_none(),
         };
         if arrived {
-            return Progress::Done;
+            return ChangeProgress::Done;
         }
         let learner = match self {
-            Goal::Voter(id) => view.member(id).filter(|member| member.standing.will_vote()),
-            Goal::Replaced { old, new } => {
+            MembershipGoal::Voter(id) => view.member(id).filter(|member| member.standing.will_vote()),
+            MembershipGoal::Replaced { old, new } => {
                 view.member(new).filter(|member| member.standing == Standing::Learner(Intent::Replace(old)))
             }
-            Goal::Member(_) | Goal::Gone(_) => None,
+            MembershipGoal::Member(_) | MembershipGoal::Gone(_) => None,
         };
         match learner {
-            Some(learner) => Progress::Running(catching_up(learner)),
-            None if view.is_joint() => Progress::Running("old and new voters agree on the change".into()),
-            None => Progress::NotStarted,
+            Some(learner) => ChangeProgress::Running(catching_up(learner)),
+            None if view.is_joint() => {
+                ChangeProgress::Running("old and new voters agree on the change".into())
+            }
+            None => ChangeProgress::NotStarted,
         }
     }
 }
@@ -87,7 +89,7 @@ pub fn unfit_learner(view: &ClusterView, node_id: u64) -> Option<String> {
 }
 
 /// What a member is going to become, for the terminal; `None` if it stays what it is.
-pub fn becomes(member: &MemberView, view: &ClusterView) -> Option<String> {
+pub fn future_role(member: &MemberView, view: &ClusterView) -> Option<String> {
     match member.standing {
         Standing::Learner(Intent::Promote) => Some("becomes a voter once it has caught up".into()),
         Standing::Learner(Intent::Replace(old)) => {
@@ -100,7 +102,8 @@ pub fn becomes(member: &MemberView, view: &ClusterView) -> Option<String> {
             short_id(member.node_id)
         )),
         Standing::Learner(Intent::Stay) => predecessor(&member.name, &view.members).map(|old| {
-            let (old, new) = (short_id(old.node_id), short_id(member.node_id));
+            let old = short_id(old.node_id);
+            let new = short_id(member.node_id);
             format!(
                 "replaces {old} automatically once that has been unreachable for ten minutes; to do it \
                  now: rusty-kv member replace {old} {new}"
@@ -157,49 +160,55 @@ mod tests {
 
     #[test]
     fn addition_is_done_after_joint_consensus() {
-        let goal = Goal::Voter(4);
-        assert_eq!(goal.progress(&view(vec![voter(1)])), Progress::NotStarted);
+        let goal = MembershipGoal::Voter(4);
+        assert_eq!(goal.progress(&view(vec![voter(1)])), ChangeProgress::NotStarted);
         assert_eq!(
             goal.progress(&view(vec![voter(1), learner(4, LearnerIntent::Stay, 0)])),
-            Progress::NotStarted
+            ChangeProgress::NotStarted
         );
         let going = goal.progress(&view(vec![voter(1), learner(4, LearnerIntent::Promote, 0)]));
-        assert_eq!(going, Progress::Running("pi4 catches up (120 entries to go)".into()));
-        assert!(matches!(goal.progress(&view(vec![old_half(voter(1)), voter(4)])), Progress::Running(_)));
-        assert_eq!(goal.progress(&view(vec![voter(1), voter(4)])), Progress::Done);
+        assert_eq!(going, ChangeProgress::Running("pi4 catches up (120 entries to go)".into()));
+        assert!(matches!(
+            goal.progress(&view(vec![old_half(voter(1)), voter(4)])),
+            ChangeProgress::Running(_)
+        ));
+        assert_eq!(goal.progress(&view(vec![voter(1), voter(4)])), ChangeProgress::Done);
     }
 
     #[test]
     fn a_replacement_has_arrived_when_the_old_one_is_gone() {
-        let goal = Goal::Replaced { old: 2, new: 4 };
+        let goal = MembershipGoal::Replaced { old: 2, new: 4 };
         assert!(matches!(
             goal.progress(&view(vec![voter(1), voter(2), learner(4, LearnerIntent::Replace, 2)])),
-            Progress::Running(_)
+            ChangeProgress::Running(_)
         ));
         assert_eq!(
             goal.progress(&view(vec![voter(1), voter(2), learner(4, LearnerIntent::Replace, 1)])),
-            Progress::NotStarted
+            ChangeProgress::NotStarted
         );
         let leaving = Member { kind: MemberKind::Outgoing.into(), ..old_half(voter(2)) };
         assert!(matches!(
             goal.progress(&view(vec![old_half(voter(1)), leaving, voter(4)])),
-            Progress::Running(_)
+            ChangeProgress::Running(_)
         ));
-        assert_eq!(goal.progress(&view(vec![voter(1), voter(4)])), Progress::Done);
+        assert_eq!(goal.progress(&view(vec![voter(1), voter(4)])), ChangeProgress::Done);
     }
 
     #[test]
     fn silent_learner_is_to_be_removed_and_replaces_nobody() {
         let silent = |member| Member { name: "pi2".into(), last_contact_ms: None, ..member };
         let view = view(vec![voter(1), silent(voter(2)), silent(learner(4, LearnerIntent::Stay, 0))]);
-        let text = becomes(view.member(4).unwrap(), &view).unwrap();
+        let text = future_role(view.member(4).unwrap(), &view).unwrap();
         assert!(text.contains("member remove") && !text.contains("replace"), "{text}");
     }
 
     #[test]
     fn only_the_leader_is_trusted() {
-        assert!(matches!(Goal::Gone(4).progress(&ClusterView::of(&Survey::default())), Progress::Running(_)));
-        assert_eq!(Goal::Gone(4).progress(&view(vec![voter(1)])), Progress::Done);
+        assert!(matches!(
+            MembershipGoal::Gone(4).progress(&ClusterView::of(&Survey::default())),
+            ChangeProgress::Running(_)
+        ));
+        assert_eq!(MembershipGoal::Gone(4).progress(&view(vec![voter(1)])), ChangeProgress::Done);
     }
 
     #[test]

@@ -17,7 +17,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// From where an address works, the most useful first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Reach {
+enum AddressScope {
     Network,
     Link,
     Machine,
@@ -28,13 +28,14 @@ pub async fn choose(view: &mut ClusterView, settings: &Settings) {
     let own_port = |member: &MemberView| {
         let peer: Peer = member.status.as_ref().and(member.addresses.first())?.parse().ok()?;
         // A loopback address that the user has given may be a tunnel to another machine.
-        (settings.peers.is_none() && reach(&peer.to_string()) == Reach::Machine).then_some(peer.port)
+        (settings.peers.is_none() && scope_of(&peer.to_string()) == AddressScope::Machine)
+            .then_some(peer.port)
     };
     let own_ports: Vec<Option<u16>> = view.members.iter().map(own_port).collect();
     sort_reported(view);
     for (member, port) in view.members.iter_mut().zip(own_ports) {
         if let Some(port) = port
-            && member.addresses.iter().all(|address| reach(address) != Reach::Network)
+            && member.addresses.iter().all(|address| scope_of(address) != AddressScope::Network)
             && let Some(address) = own_address(member, port).await
         {
             member.addresses.insert(0, address.to_string());
@@ -52,7 +53,7 @@ fn sort_reported(view: &mut ClusterView) {
         // The sort is stable, so the address that answered stays first unless another one is more useful.
         let first = member.addresses.first().cloned();
         member.addresses.sort_by_key(|address| {
-            (reach(address), Some(address) != first.as_ref(), address.starts_with('['))
+            (scope_of(address), Some(address) != first.as_ref(), address.starts_with('['))
         });
     }
 }
@@ -64,20 +65,22 @@ async fn own_address(member: &MemberView, port: u16) -> Option<SocketAddr> {
     let address = interfaces
         .filter(|found| found.is_oper_up() && Scope::Lan.admits(&found.name, found.ip()))
         .map(|found| SocketAddr::new(found.ip(), port))
-        .filter(|address| Some(address.ip()) != shared && reach(&address.to_string()) == Reach::Network)
+        .filter(|address| {
+            Some(address.ip()) != shared && scope_of(&address.to_string()) == AddressScope::Network
+        })
         .min_by_key(SocketAddr::is_ipv6)?;
     timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.ok()?.ok().map(|_| address)
 }
 
 /// `address`: `host:port`, where an IPv6 host is in brackets and may have a zone.
-fn reach(address: &str) -> Reach {
+fn scope_of(address: &str) -> AddressScope {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     match host.split('%').next().unwrap_or(host).parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-        Ok(ip) if ip.is_loopback() => Reach::Machine,
-        Ok(IpAddr::V4(ip)) if ip.is_link_local() => Reach::Link,
-        Ok(IpAddr::V6(ip)) if ip.is_unicast_link_local() => Reach::Link,
-        Err(_) if host == "localhost" => Reach::Machine,
-        _ => Reach::Network,
+        Ok(ip) if ip.is_loopback() => AddressScope::Machine,
+        Ok(IpAddr::V4(ip)) if ip.is_link_local() => AddressScope::Link,
+        Ok(IpAddr::V6(ip)) if ip.is_unicast_link_local() => AddressScope::Link,
+        Err(_) if host == "localhost" => AddressScope::Machine,
+        _ => AddressScope::Network,
     }
 }
 

@@ -6,49 +6,49 @@ use discovery::Peer;
 use proto::v1::StatusResponse;
 use tokio::time::{Instant, sleep};
 
-use crate::{connect::reach, local_node::socket, settings::Settings};
+use crate::{connect::connect_unchecked, local_node::socket, settings::Settings};
 use client::{
     Client, ClusterId, Error, Kind, Survey, admission, explain, matches_cluster, view::ClusterView,
 };
 
 /// Time limit for asking all nodes once: at most half of it for the given addresses, the rest for those that
 /// they name.
-pub const LOOK_MS: u64 = 4_000;
-pub const PAUSE_MS: u64 = 250;
+pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(4);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The answers of all nodes; an error if none answers.
-pub async fn everybody(client: &Client, time: Duration) -> Result<Survey, Error> {
-    let survey = client.survey(time.min(Duration::from_millis(LOOK_MS))).await;
+pub async fn survey_all(client: &Client, time: Duration) -> Result<Survey, Error> {
+    let survey = client.survey(time.min(SURVEY_TIMEOUT)).await;
     if survey.answers.is_empty() { Err(explain::no_answer(&survey)) } else { Ok(survey) }
 }
 
 /// The cluster as all its nodes report it; an error if none is formed.
-pub async fn formed(client: &Client) -> Result<ClusterView, Error> {
+pub async fn formed_cluster(client: &Client) -> Result<ClusterView, Error> {
     let started = Instant::now();
-    let survey = everybody(client, client.options.timeout).await?;
+    let survey = survey_all(client, client.options.timeout).await?;
     let view = ClusterView::of(&survey);
     if view.members.is_empty() { Err(explain::no_leader(&survey, started.elapsed())) } else { Ok(view) }
 }
 
 /// What the user should know about a view of the cluster besides its content.
-pub enum Caveat {
+pub enum SurveyCaveat {
     /// Other clusters answered as well.
     Several(Error),
     /// Only the node of this board was asked. The error says why.
     LocalOnly(Error),
 }
 
-impl Caveat {
+impl SurveyCaveat {
     pub fn describe(&self, view: &ClusterView) -> String {
         match self {
-            Caveat::Several(error) => {
+            SurveyCaveat::Several(error) => {
                 let shown = view.id.map(|id| id.short()).unwrap_or_default();
                 format!(
                     "{}; this is \"{}\" ({shown}), and every other command needs --cluster",
                     error.message, view.name
                 )
             }
-            Caveat::LocalOnly(error) => format!(
+            SurveyCaveat::LocalOnly(error) => format!(
                 "this is what the node of this board knows; no other could be asked: {}",
                 error.message
             ),
@@ -57,26 +57,26 @@ impl Caveat {
 }
 
 /// The status of all nodes.
-pub struct Surveyed {
+pub struct SurveyResult {
     pub survey: Survey,
-    pub caveat: Option<Caveat>,
+    pub caveat: Option<SurveyCaveat>,
     /// For further questions; `None` if only the node of this board was asked.
     pub client: Option<Client>,
 }
 
 /// The answers of all nodes. If no other node can be asked, root on a board gets what the board's own node
 /// knows.
-pub async fn survey_all_or_local(settings: &Settings) -> Result<Surveyed, Error> {
-    let found = match reach(settings).await {
+pub async fn survey_all_or_local(settings: &Settings) -> Result<SurveyResult, Error> {
+    let found = match connect_unchecked(settings).await {
         Err(error) if error.kind == Kind::NotExecuted && settings.peers.is_none() => {
             let survey = local_status(settings).await.ok_or_else(|| error.clone())?;
-            return Ok(Surveyed { survey, caveat: Some(Caveat::LocalOnly(error)), client: None });
+            return Ok(SurveyResult { survey, caveat: Some(SurveyCaveat::LocalOnly(error)), client: None });
         }
         found => found?,
     };
-    let survey = everybody(&found, settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS))).await?;
-    let caveat = found.ambiguity().filter(|_| settings.peers.is_some()).map(Caveat::Several);
-    Ok(Surveyed { survey, caveat, client: Some(found) })
+    let survey = survey_all(&found, settings.timeout.unwrap_or(SURVEY_TIMEOUT)).await?;
+    let caveat = found.ambiguity().filter(|_| settings.peers.is_some()).map(SurveyCaveat::Several);
+    Ok(SurveyResult { survey, caveat, client: Some(found) })
 }
 
 async fn local_status(settings: &Settings) -> Option<Survey> {
@@ -92,7 +92,7 @@ async fn local_status(settings: &Settings) -> Option<Survey> {
 pub async fn wait_for_leader(client: &Client, deadline: Instant) -> Result<ClusterView, Error> {
     let started = Instant::now();
     loop {
-        let survey = client.survey(left(deadline).min(Duration::from_millis(LOOK_MS))).await;
+        let survey = client.survey(time_until(deadline).min(SURVEY_TIMEOUT)).await;
         let view = ClusterView::of(&survey);
         if view.leader().is_some() {
             return Ok(view);
@@ -101,7 +101,7 @@ pub async fn wait_for_leader(client: &Client, deadline: Instant) -> Result<Clust
         if Instant::now() >= deadline || error.kind == Kind::Rejected {
             return Err(error);
         }
-        sleep(Duration::from_millis(PAUSE_MS).min(left(deadline))).await;
+        sleep(POLL_INTERVAL.min(time_until(deadline))).await;
     }
 }
 
@@ -114,11 +114,11 @@ pub fn to_own_cluster(settings: &Settings, own: &StatusResponse) -> Settings {
 }
 
 /// Never zero, so that each step is tried at least once.
-pub fn left(deadline: Instant) -> Duration {
-    deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(PAUSE_MS))
+pub fn time_until(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now()).max(POLL_INTERVAL)
 }
 
 /// The labels of the members that do not answer.
-pub fn silent(view: &ClusterView) -> Vec<&str> {
+pub fn silent_members(view: &ClusterView) -> Vec<&str> {
     view.members.iter().filter(|member| member.status.is_none()).map(|member| member.label.as_str()).collect()
 }

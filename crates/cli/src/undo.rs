@@ -15,9 +15,9 @@ use crate::{
     disk_space,
     folders::{bucket_of, buckets, buckets_for_hint},
     terminal::{
-        ask::ask,
         console::Console,
         escape::escape,
+        prompt::ask_yes_no,
         quote::quote,
         text::{counted, timestamp},
     },
@@ -31,7 +31,7 @@ const FOLDERS_MAX: usize = 1_000;
 
 /// Keys whose contents are gone. Its size does not grow with their number.
 #[derive(Default)]
-pub struct Changes {
+pub struct ChangedKeys {
     count: u64,
     /// The first keys in byte order.
     named: Vec<Vec<u8>>,
@@ -44,14 +44,14 @@ pub struct Changes {
     moved_from: Option<Vec<u8>>,
 }
 
-impl Changes {
+impl ChangedKeys {
     /// Takes the time of the listing in which a key was found, before that key is written. The first one counts.
     pub fn listed_at(&mut self, now: Option<WallTime>) {
         self.since = self.since.or(now);
     }
 
-    pub fn moved_from(self, source: Option<&[u8]>) -> Changes {
-        Changes { moved_from: source.map(<[u8]>::to_vec), ..self }
+    pub fn moved_from(self, source: Option<&[u8]>) -> ChangedKeys {
+        ChangedKeys { moved_from: source.map(<[u8]>::to_vec), ..self }
     }
 
     pub fn add(&mut self, key: &[u8]) {
@@ -78,7 +78,7 @@ impl Changes {
             "this replaces {}\n  there is no trash, so it cannot be undone; --no-clobber keeps existing files\ncontinue?",
             self.listed()
         );
-        let is_confirmed = ask(&question).await?;
+        let is_confirmed = ask_yes_no(&question).await?;
         if !is_confirmed {
             console.message("nothing was changed");
         }
@@ -229,8 +229,8 @@ fn no_trash(bucket: &Bucket) -> String {
 mod tests {
     use super::*;
 
-    fn changes(keys: &[&[u8]]) -> Changes {
-        let mut changes = Changes::default();
+    fn changes(keys: &[&[u8]]) -> ChangedKeys {
+        let mut changes = ChangedKeys::default();
         for (ms, key) in (1_999..).step_by(1_000).zip(keys) {
             changes.listed_at(Some(WallTime { ms, is_certain: false }));
             changes.add(key);
@@ -284,7 +284,7 @@ mod tests {
             "{text}"
         );
         assert!(!text.contains("untouched") && !text.contains(ONLY_BUCKETS), "{text}");
-        let mut many = Changes::default();
+        let mut many = ChangedKeys::default();
         (0..=FOLDERS_MAX).for_each(|number| many.add(format!("{number}/a").as_bytes()));
         assert_eq!(many.folders.len(), FOLDERS_MAX);
     }

@@ -9,7 +9,7 @@ use rules::options::Retention;
 
 /// An object, as far as rules look at it.
 #[derive(Clone, Copy, Debug)]
-struct Object {
+struct AgedObject {
     revision: u64,
     bytes: u64,
     /// Milliseconds since the last write; `None` if that is not certain.
@@ -17,7 +17,7 @@ struct Object {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Loss {
+pub struct RuleChangeLoss {
     pub objects: u64,
     pub bytes: u64,
     /// How many of them may be too old: their age is not certain.
@@ -53,12 +53,12 @@ pub fn deletes_oldest(bucket: &v1::Bucket) -> bool {
 
 /// What is deleted when `rules` replace `old`. An object of uncertain age counts as too old if the new rules
 /// keep objects for a shorter time: without a synchronized clock, nothing proves that it is young.
-fn loss(mut objects: Vec<Object>, old: &BucketRules, rules: &BucketRules) -> Loss {
+fn loss(mut objects: Vec<AgedObject>, old: &BucketRules, rules: &BucketRules) -> RuleChangeLoss {
     objects.sort_unstable_by_key(|object| object.revision);
     let is_shorter = rules.keep_s > 0 && (old.keep_s == 0 || rules.keep_s < old.keep_s);
     let mut left: u64 = objects.iter().map(|object| object.bytes).sum();
     let deletes_oldest = rules.when_full() == WhenFull::DeleteOldest && rules.max_bytes > 0;
-    let mut loss = Loss::default();
+    let mut loss = RuleChangeLoss::default();
     for object in objects {
         let is_old = match object.age_ms {
             Some(age_ms) => rules.keep_s > 0 && age_ms > rules.keep_s.saturating_mul(1_000),
@@ -81,9 +81,9 @@ pub async fn loss_by(
     buckets: &[v1::Bucket],
     name: &str,
     rules: &BucketRules,
-) -> Result<Loss, Error> {
+) -> Result<RuleChangeLoss, Error> {
     if !can_delete(rules) {
-        return Ok(Loss::default());
+        return Ok(RuleChangeLoss::default());
     }
     Ok(loss(objects(client, buckets, name).await?, &rules_of(buckets, name), rules))
 }
@@ -94,7 +94,7 @@ pub fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
 
 /// The objects of a bucket with their ages. One without a certain time counts from the day on which the
 /// cluster began to keep such times: that is when its first bucket was made, or now if this is the first.
-async fn objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<Vec<Object>, Error> {
+async fn objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<Vec<AgedObject>, Error> {
     let made = buckets.iter().filter_map(|bucket| bucket.created).filter(|made| made.certain);
     let first_date = made.map(|made| made.ms).min();
     let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
@@ -105,7 +105,7 @@ async fn objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<
         objects.extend(page.iter().map(|item| {
             let written = item.written.and_then(|written| written.certain_ms()).or(first_date);
             let age_ms = now.zip(written).map(|(now, written)| now.saturating_sub(written));
-            Object { revision: item.meta.modify_revision, bytes: item.meta.size, age_ms }
+            AgedObject { revision: item.meta.modify_revision, bytes: item.meta.size, age_ms }
         }));
     }
     Ok(objects)
@@ -121,9 +121,9 @@ mod tests {
 
     #[test]
     fn what_is_too_old_and_then_the_oldest_go() {
-        let objects: Vec<Object> = (0..10)
+        let objects: Vec<AgedObject> = (0..10)
             .rev()
-            .map(|number| Object { revision: number, bytes: 100, age_ms: Some((10 - number) * 60_000) })
+            .map(|number| AgedObject { revision: number, bytes: 100, age_ms: Some((10 - number) * 60_000) })
             .collect();
         let goes = |rules| {
             let loss = loss(objects.clone(), &BucketRules::default(), &rules);
@@ -140,8 +140,9 @@ mod tests {
     #[test]
     fn an_object_of_uncertain_age_may_go_when_objects_are_kept_for_a_shorter_time() {
         let objects = [None, Some(60_000), Some(0), None];
-        let objects = (0..).zip(objects).map(|(revision, age_ms)| Object { revision, bytes: 100, age_ms });
-        let objects: Vec<Object> = objects.collect();
+        let objects =
+            (0..).zip(objects).map(|(revision, age_ms)| AgedObject { revision, bytes: 100, age_ms });
+        let objects: Vec<AgedObject> = objects.collect();
         for (old_s, new_s, lost, uncertain) in
             [(0, 30, 3, 2), (60, 30, 3, 2), (30, 30, 1, 0), (0, 90, 2, 2), (30, 90, 0, 0), (30, 0, 0, 0)]
         {

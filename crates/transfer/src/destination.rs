@@ -8,28 +8,28 @@ use std::{
 
 use client::{Folder, Found};
 
-use crate::names::{Files, Target, target_of};
+use crate::names::{LocalTarget, NestedKeyFilter, target_of};
 
 /// Decides which keys become files. Keys must come in byte order.
 pub struct PathMapper {
     folder: Arc<Folder>,
-    files: Files,
+    files: NestedKeyFilter,
     /// Names in lower case, if the folder is case-insensitive.
     names: HashSet<String>,
 }
 
 impl PathMapper {
     pub fn new(folder: Arc<Folder>) -> PathMapper {
-        PathMapper { folder, files: Files::default(), names: HashSet::new() }
+        PathMapper { folder, files: NestedKeyFilter::default(), names: HashSet::new() }
     }
 
     /// The path of a key below the folder; `None` if it only stands for a folder, which is made. An error
     /// says why the key cannot be a file.
     pub fn map(&mut self, name: &[u8], size: u64) -> Result<Option<PathBuf>, String> {
         let path = match target_of(name)? {
-            Target::File(path) => path,
-            Target::Folder(_) if size > 0 => return Err("it ends with a slash".into()),
-            Target::Folder(path) => {
+            LocalTarget::File(path) => path,
+            LocalTarget::Folder(_) if size > 0 => return Err("it ends with a slash".into()),
+            LocalTarget::Folder(path) => {
                 return self.folder.make(&path).map(|()| None).map_err(|error| error.to_string());
             }
         };
@@ -45,7 +45,7 @@ impl PathMapper {
 
 /// What a folder has in the place of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Existing {
+pub enum ExistingFile {
     Nothing,
     Same,
     /// Also if the file cannot be read, or the hash of the value is not known.
@@ -53,12 +53,17 @@ pub enum Existing {
 }
 
 /// Reads the file if it has this size. An error says why no file can be written there.
-pub fn existing(folder: &Folder, path: &Path, size: u64, hash: Option<[u8; 32]>) -> Result<Existing, String> {
+pub fn existing(
+    folder: &Folder,
+    path: &Path,
+    size: u64,
+    hash: Option<[u8; 32]>,
+) -> Result<ExistingFile, String> {
     match folder.look(path).map_err(|error| error.to_string())? {
-        Found::Nothing => Ok(Existing::Nothing),
+        Found::Nothing => Ok(ExistingFile::Nothing),
         Found::File { size: own_size } => {
             let is_same = own_size == size && hash.is_some() && folder.hash(path).ok() == hash;
-            Ok(if is_same { Existing::Same } else { Existing::Different })
+            Ok(if is_same { ExistingFile::Same } else { ExistingFile::Different })
         }
         Found::Folder => Err("there is a folder with this name".into()),
         Found::Other => Err("there is a link or a device with this name".into()),

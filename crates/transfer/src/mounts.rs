@@ -1,7 +1,7 @@
 //! The mount points of this machine, and which of them cannot be relied on to hold their usual disk.
 //!
 //! Each command has its own policy. Those that write a copy refuse a missing disk ([`check_listed`]), `sync` keeps the
-//! keys of its files ([`Mounts`]), and `capture` continues and moves its pictures when the disk is back ([`depth`]).
+//! keys of its files ([`MountTracker`]), and `capture` continues and moves its pictures when the disk is back ([`depth`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -23,10 +23,10 @@ const FOR_DISKS: [&str; 3] = ["/mnt", "/media", "/run/media"];
 
 /// What is mounted where, at one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Table(BTreeMap<PathBuf, Mount>);
+pub struct MountTable(BTreeMap<PathBuf, MountKind>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Mount {
+enum MountKind {
     /// Its mount id and device number.
     Disk(Vec<u8>),
     /// An automounter mounts it on access, and the access fails if the disk is missing.
@@ -34,39 +34,40 @@ enum Mount {
 }
 
 /// Follows the mount table while a command runs.
-pub struct Mounts {
-    last: Table,
+pub struct MountTracker {
+    last: MountTable,
     /// Configured but not mounted at the start, or mounted or unmounted since.
     unreliable: BTreeSet<PathBuf>,
 }
 
-impl Table {
+impl MountTable {
     /// Empty if the system does not show it.
-    pub fn read() -> Table {
-        Table::parse(&fs::read(MOUNTED).unwrap_or_default())
+    pub fn read() -> MountTable {
+        MountTable::parse(&fs::read(MOUNTED).unwrap_or_default())
     }
 
     /// A line is `ID PARENT DEVICE ROOT POINT OPTIONS... - TYPE ...`. Later mounts cover earlier ones.
-    fn parse(text: &[u8]) -> Table {
+    fn parse(text: &[u8]) -> MountTable {
         let mut table = BTreeMap::new();
         for fields in rows(text) {
             let [id, _, device, _, point, rest @ ..] = &fields[..] else { continue };
             let is_on_demand = rest.windows(2).any(|pair| pair[0] == b"-" && pair[1] == b"autofs");
-            let mount = if is_on_demand { Mount::OnDemand } else { Mount::Disk([*id, *device].join(&b' ')) };
+            let mount =
+                if is_on_demand { MountKind::OnDemand } else { MountKind::Disk([*id, *device].join(&b' ')) };
             let point = unescape(point);
-            if table.get(&point) != Some(&Mount::OnDemand) {
+            if table.get(&point) != Some(&MountKind::OnDemand) {
                 table.insert(point, mount);
             }
         }
-        Table(table)
+        MountTable(table)
     }
 
     /// Only the mounts at and below this absolute path.
-    pub fn below(self, folder: &Path) -> Table {
+    pub fn below(self, folder: &Path) -> MountTable {
         self.filter(|point| point.starts_with(folder))
     }
 
-    pub fn filter(mut self, is_wanted: impl Fn(&Path) -> bool) -> Table {
+    pub fn filter(mut self, is_wanted: impl Fn(&Path) -> bool) -> MountTable {
         self.0.retain(|point, _| is_wanted(point));
         self
     }
@@ -76,7 +77,7 @@ impl Table {
         if self.0.is_empty() {
             return None;
         }
-        let now = Table::read();
+        let now = MountTable::read();
         self.points().find(|point| now.0.get(*point) != self.0.get(*point))
     }
 
@@ -113,16 +114,16 @@ impl Table {
     }
 }
 
-impl Mounts {
-    pub fn read() -> Mounts {
-        Mounts::new(Table::read(), &fs::read(CONFIGURED).unwrap_or_default())
+impl MountTracker {
+    pub fn read() -> MountTracker {
+        MountTracker::new(MountTable::read(), &fs::read(CONFIGURED).unwrap_or_default())
     }
 
-    fn new(table: Table, fstab: &[u8]) -> Mounts {
-        Mounts { unreliable: table.bare_points(fstab), last: table }
+    fn new(table: MountTable, fstab: &[u8]) -> MountTracker {
+        MountTracker { unreliable: table.bare_points(fstab), last: table }
     }
 
-    pub fn update(&mut self, now: Table) {
+    pub fn update(&mut self, now: MountTable) {
         let changed = self
             .last
             .points()
@@ -152,7 +153,7 @@ impl Mounts {
 pub fn check_listed(dir: &Path) -> Result<(), Error> {
     let dir = resolve(dir);
     let fstab = fs::read(CONFIGURED).unwrap_or_default();
-    let Some(point) = Table::read().bare_point_of(&dir, &fstab) else { return Ok(()) };
+    let Some(point) = MountTable::read().bare_point_of(&dir, &fstab) else { return Ok(()) };
     let message = format!("the disk of {} is not mounted at {}", dir.display(), point.display());
     let next = format!(
         "plug it in and run `sudo mount {}`; if it is no longer used, remove its line from /etc/fstab",
@@ -208,11 +209,11 @@ mod tests {
     const AUTO: &str = "32 20 0:40 / /mnt/nas rw - autofs systemd-1 rw\n";
     const NAS: &str = "33 32 0:41 / /mnt/nas rw - nfs4 nas:/ rw\n";
 
-    fn table(lines: &[&str]) -> Table {
-        Table::parse(lines.concat().as_bytes())
+    fn table(lines: &[&str]) -> MountTable {
+        MountTable::parse(lines.concat().as_bytes())
     }
 
-    fn point(mounts: &Mounts, missing: &str) -> Option<String> {
+    fn point(mounts: &MountTracker, missing: &str) -> Option<String> {
         mounts.unreliable_for(Path::new(missing)).map(|point| point.display().to_string())
     }
 
@@ -251,16 +252,16 @@ mod tests {
     #[test]
     fn configured_but_not_mounted() {
         let fstab = b"#a /mnt/old ext4\nb / ext4\nc\t/mnt/my\\040disk/ vfat nofail\nd none swap\n";
-        let mounts = Mounts::new(table(&[ROOT]), fstab);
+        let mounts = MountTracker::new(table(&[ROOT]), fstab);
         assert!(point(&mounts, "/mnt/my disk/a/1.jpg").is_some());
         assert_eq!(point(&mounts, "/mnt/my disk2/1.jpg").or(point(&mounts, "/mnt/old/1.jpg")), None);
-        assert_eq!(point(&Mounts::new(table(&[ROOT, USB]), fstab), "/mnt/my disk/1.jpg"), None);
-        assert_eq!(point(&Mounts::new(table(&[]), fstab), "/mnt/my disk/1.jpg"), None);
+        assert_eq!(point(&MountTracker::new(table(&[ROOT, USB]), fstab), "/mnt/my disk/1.jpg"), None);
+        assert_eq!(point(&MountTracker::new(table(&[]), fstab), "/mnt/my disk/1.jpg"), None);
     }
 
     #[test]
     fn a_change_is_remembered() {
-        let mut mounts = Mounts::new(table(&[ROOT, USB, AUTO]), b"");
+        let mut mounts = MountTracker::new(table(&[ROOT, USB, AUTO]), b"");
         mounts.update(table(&[ROOT, AUTO, NAS]));
         // Another disk may get the same numbers.
         mounts.update(table(&[ROOT, USB, AUTO]));
@@ -270,7 +271,7 @@ mod tests {
 
     #[test]
     fn desktops_remove_mount_points() {
-        let mounts = Mounts::new(table(&[ROOT]), b"");
+        let mounts = MountTracker::new(table(&[ROOT]), b"");
         let stick = ["/media", "root", "STICK"].join("/");
         assert!(point(&mounts, &stick).is_some());
         assert_eq!(point(&mounts, &format!("{stick}/day")).or(point(&mounts, "/media/no user/day")), None);

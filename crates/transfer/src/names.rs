@@ -9,14 +9,14 @@ use std::path::PathBuf;
 
 /// What a key becomes below the folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum LocalTarget {
     File(PathBuf),
     /// S3 clients create keys that end in a slash, to show a folder that is still empty.
     Folder(PathBuf),
 }
 
 /// The local path of a key, given without the prefix of the folder. An error says why there is none.
-pub fn target_of(name: &[u8]) -> Result<Target, &'static str> {
+pub fn target_of(name: &[u8]) -> Result<LocalTarget, &'static str> {
     let (parts, is_folder) = match name.strip_suffix(b"/") {
         Some(parts) => (parts, true),
         None => (name, name.is_empty()),
@@ -30,7 +30,7 @@ pub fn target_of(name: &[u8]) -> Result<Target, &'static str> {
             _ => path.push(OsStr::from_bytes(part)),
         }
     }
-    Ok(if is_folder { Target::Folder(path) } else { Target::File(path) })
+    Ok(if is_folder { LocalTarget::Folder(path) } else { LocalTarget::File(path) })
 }
 
 /// The last part of a key, which is the name of its file.
@@ -40,13 +40,13 @@ pub fn last_part(key: &[u8]) -> &[u8] {
 
 /// Finds keys that lie below another one, like `a/b` below `a`: a file cannot have files in it.
 #[derive(Default)]
-pub struct Files {
+pub struct NestedKeyFilter {
     /// Files that later keys may lie below. Each of these is the beginning of the next.
     above: Vec<Vec<u8>>,
 }
 
-impl Files {
-    /// Notes a key that becomes a file, unless it lies below another one. Keys must come in byte order.
+impl NestedKeyFilter {
+    /// Records a key that becomes a file, unless it lies below another one. Keys must come in byte order.
     pub fn accept(&mut self, key: &[u8]) -> bool {
         self.above.retain(|file| key.starts_with(file));
         if self.above.iter().any(|file| key.get(file.len()) == Some(&b'/')) {
@@ -64,12 +64,12 @@ mod tests {
     #[test]
     fn a_key_is_a_path_below_the_folder() {
         for (name, target) in [
-            (&b"a.jpg"[..], Target::File("a.jpg".into())),
-            (b"2026/12/a b.jpg", Target::File("2026/12/a b.jpg".into())),
-            (b"..a/...", Target::File("..a/...".into())),
-            (b"\xff\n", Target::File(OsStr::from_bytes(b"\xff\n").into())),
-            (b"", Target::Folder("".into())),
-            (b"2026/", Target::Folder("2026".into())),
+            (&b"a.jpg"[..], LocalTarget::File("a.jpg".into())),
+            (b"2026/12/a b.jpg", LocalTarget::File("2026/12/a b.jpg".into())),
+            (b"..a/...", LocalTarget::File("..a/...".into())),
+            (b"\xff\n", LocalTarget::File(OsStr::from_bytes(b"\xff\n").into())),
+            (b"", LocalTarget::Folder("".into())),
+            (b"2026/", LocalTarget::Folder("2026".into())),
         ] {
             assert_eq!(target_of(name), Ok(target));
         }
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn nothing_lies_below_a_file() {
         fn accepted<'a>(keys: &[&'a str]) -> Vec<&'a str> {
-            let mut files = Files::default();
+            let mut files = NestedKeyFilter::default();
             keys.iter().filter(|key| files.accept(key.as_bytes())).copied().collect()
         }
         assert_eq!(accepted(&["x/a", "x/a/b", "x/b", "x/b/c"]), ["x/a", "x/b"]);

@@ -9,12 +9,12 @@ use crate::{
     exit::Exit,
     json_output,
     settings::Settings,
-    survey::{Caveat, Surveyed, survey_all_or_local},
+    survey::{SurveyCaveat, SurveyResult, survey_all_or_local},
     terminal::console::Console,
 };
 
 pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let Surveyed { survey, caveat, client } = match survey_all_or_local(settings).await {
+    let SurveyResult { survey, caveat, client } = match survey_all_or_local(settings).await {
         // A cluster of which no node answers is the worst alert, and cannot report it.
         Err(error) if error.kind == Kind::NotExecuted => {
             console.fail(&error);
@@ -23,7 +23,7 @@ pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Erro
         surveyed => surveyed?,
     };
     match caveat {
-        Some(Caveat::Several(error)) => return Err(error),
+        Some(SurveyCaveat::Several(error)) => return Err(error),
         Some(caveat) => console.message(&caveat.describe(&ClusterView::of(&survey))),
         None => {}
     }

@@ -17,16 +17,16 @@ use crate::{
     connect::connect,
     exit::Exit,
     settings::Settings,
-    survey::{PAUSE_MS, wait_for_leader},
-    terminal::{ask::confirm, console::Console},
+    survey::{POLL_INTERVAL, wait_for_leader},
+    terminal::{console::Console, prompt::confirm},
 };
 use client::{Client, Error, Kind, view::MemberView};
 
 /// Time for the nodes to learn of a step, which takes them a second or two.
-const STEP_TIMEOUT_S: u64 = 30;
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Boards check every second whether they should sign with the new authority. This login has asked only one
 /// of them.
-const OTHERS_FOLLOW_S: u64 = 2;
+const OTHERS_FOLLOW_WITHIN: Duration = Duration::from_secs(2);
 /// How much of a hash is shown. The JSON output has all of it.
 const SHOWN_BYTES: usize = 8;
 
@@ -70,7 +70,8 @@ async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let found = client.rotate_authority(RotationStep::Unspecified).await?;
     let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
     if console.is_json() {
-        let node = |member: &MemberView| json!({"name": member.name, "status": standing(member, &found)});
+        let node =
+            |member: &MemberView| json!({"name": member.name, "status": describe_state(member, &found)});
         let nodes: Vec<_> = view.members.iter().map(node).collect();
         let authorities: Vec<String> = found.authorities.iter().map(hex::encode).collect();
         console.object(
@@ -83,7 +84,7 @@ async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
         console.data(format!("authority {}…  trusted{shown}\n", short(authority)).as_bytes())?;
     }
     for member in &view.members {
-        console.data(format!("{}  {}\n", member.label, standing(member, &found)).as_bytes())?;
+        console.data(format!("{}  {}\n", member.label, describe_state(member, &found)).as_bytes())?;
     }
     Ok(Exit::Done)
 }
@@ -99,7 +100,8 @@ async fn rotate(args: RotateCa, settings: &Settings, console: &Console) -> Resul
 
 async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) -> Result<Exit, Error> {
     const EFFECT: &str = "devices will reject the boards over https until they trust the new root";
-    let (question, what) = (format!("{EFFECT}; continue?"), format!("{EFFECT}, and"));
+    let question = format!("{EFFECT}; continue?");
+    let what = format!("{EFFECT}, and");
     if !is_confirmed && !confirm(&question, &what, "add --yes to confirm").await? {
         console.message("nothing was changed");
         return Ok(Exit::Done);
@@ -152,12 +154,12 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
     if let [newest, _old] = &begun.authorities[..] {
         console.message("waiting until every board signs with the new authority, about ten seconds");
         // Only after this does every login that is used get a certificate of the new authority.
-        let timeout = settings.timeout.unwrap_or(Duration::from_secs(STEP_TIMEOUT_S));
-        until_all(client, true, timeout, |status| status.authorities.contains(newest)).await?;
+        let timeout = settings.timeout.unwrap_or(STEP_TIMEOUT);
+        wait_for_members(client, true, timeout, |status| status.authorities.contains(newest)).await?;
         until_own_login_lasts(newest, timeout, settings).await?;
-        sleep(Duration::from_secs(OTHERS_FOLLOW_S)).await;
+        sleep(OTHERS_FOLLOW_WITHIN).await;
     }
-    done(console, begun.changed, &begun)?;
+    report_done(console, begun.changed, &begun)?;
     console.message(match begun.changed {
         true => {
             "a new authority is trusted in addition to the old one. Each login picks it up the next time \
@@ -174,24 +176,24 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
 async fn finish(client: &Client, force: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let found = client.rotate_authority(RotationStep::Unspecified).await?;
     let [newest, _old] = &found.authorities[..] else {
-        done(console, false, &found)?;
+        report_done(console, false, &found)?;
         console.message(
             "only one authority is trusted: there is nothing to finish. `rusty-kv ca rotate` starts a \
              rotation",
         );
         return Ok(Exit::Done);
     };
-    let timeout = settings.timeout.unwrap_or(Duration::from_secs(STEP_TIMEOUT_S));
-    until_all(client, force, timeout, |status| status.authorities.contains(newest)).await?;
+    let timeout = settings.timeout.unwrap_or(STEP_TIMEOUT);
+    wait_for_members(client, force, timeout, |status| status.authorities.contains(newest)).await?;
     until_own_login_lasts(newest, timeout, settings).await?;
     client.rotate_authority(RotationStep::Show).await?;
-    until_all(client, force, timeout, |status| status.shown_authority == *newest).await?;
+    wait_for_members(client, force, timeout, |status| status.shown_authority == *newest).await?;
     let dropped = client.rotate_authority(RotationStep::Drop).await?;
     // Each node closes its connections when it follows, which would fail the next command. The step is committed, so a
     // node that is late changes nothing.
     let _may_be_late =
-        until_all(client, force, timeout, |status| status.authorities == dropped.authorities).await;
-    done(console, dropped.changed, &dropped)?;
+        wait_for_members(client, force, timeout, |status| status.authorities == dropped.authorities).await;
+    report_done(console, dropped.changed, &dropped)?;
     console.message(
         "the old authority is no longer trusted. Earlier tokens are invalid (`rusty-kv token new`); a \
          login that was not used meanwhile needs a new token",
@@ -200,7 +202,7 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
 }
 
 /// Waits until every member has taken the step; with `force`, only the members that answer.
-async fn until_all(
+async fn wait_for_members(
     client: &Client,
     force: bool,
     timeout: Duration,
@@ -221,7 +223,7 @@ async fn until_all(
                  nodes that do not answer, which must then be wiped and join again";
             return Err(Error::new(Kind::NotExecuted, message, advice));
         }
-        sleep(Duration::from_millis(PAUSE_MS)).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -243,16 +245,16 @@ async fn until_own_login_lasts(newest: &[u8], timeout: Duration, settings: &Sett
                 "try again in a few seconds",
             ));
         }
-        sleep(Duration::from_millis(PAUSE_MS)).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-fn done(console: &Console, changed: bool, now: &v1::RotateAuthorityResponse) -> Result<(), Error> {
+fn report_done(console: &Console, changed: bool, now: &v1::RotateAuthorityResponse) -> Result<(), Error> {
     let authorities: Vec<String> = now.authorities.iter().map(hex::encode).collect();
     console.json(&json!({"result": if changed { "done" } else { "unchanged" }, "authorities": authorities, "shown": hex::encode(&now.shown)}))
 }
 
-fn standing(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String {
+fn describe_state(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String {
     match &member.status {
         None => "does not answer".into(),
         Some(status) if status.authorities != wanted.authorities => {

@@ -5,12 +5,12 @@ use serde_json::json;
 use crate::{
     connect::connect,
     exit::Exit,
+    failover::no_standby_warning,
     json_output,
     local_node::socket,
-    operands::named::{self, meant, no_such},
+    operands::node_name::{self, find_node, unknown_node_message},
     settings::Settings,
-    shared_endpoint::last_able,
-    survey::{everybody, to_own_cluster},
+    survey::{survey_all, to_own_cluster},
     terminal::console::Console,
 };
 use client::{Error, Kind, admission, view::ClusterView};
@@ -23,22 +23,22 @@ pub struct CanStop {
 }
 
 pub async fn can_stop(args: CanStop, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let judged = match args.node {
-        Some(node) => among_others(&node, settings, console).await,
-        None => own(settings, console).await,
+    let checked = match args.node {
+        Some(node) => check_member(&node, settings, console).await,
+        None => check_local_node(settings, console).await,
     };
-    match judged {
+    match checked {
         // A cluster that gives no answer has not said yes.
         Err(error) if error.kind == Kind::NotExecuted => {
             console.fail(&error);
             Ok(Exit::MustNotStop)
         }
-        judged => judged,
+        checked => checked,
     }
 }
 
-/// Judges the node of this board, which is asked through its own socket.
-async fn own(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+/// Checks the node of this board, which is asked through its own socket.
+async fn check_local_node(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let own = admission::local_status(&socket::path(None)?, settings.options().timeout).await?;
     if own.cluster_id.is_empty() {
         return report(
@@ -50,21 +50,21 @@ async fn own(settings: &Settings, console: &Console) -> Result<Exit, Error> {
         );
     }
     let settings = to_own_cluster(settings, &own);
-    among_others(&json_output::node_id(own.node_id), &settings, console).await
+    check_member(&json_output::node_id(own.node_id), &settings, console).await
 }
 
-async fn among_others(wanted: &str, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+async fn check_member(wanted: &str, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let view = ClusterView::of(&everybody(&client, client.options.timeout).await?);
-    let among = [named::members(&view), named::pending(&view)].concat();
-    let Some(node) = meant(wanted, &among)? else {
+    let view = ClusterView::of(&survey_all(&client, client.options.timeout).await?);
+    let among = [node_name::members(&view), node_name::pending(&view)].concat();
+    let Some(node) = find_node(wanted, &among)? else {
         // A misspelt name must not look like a yes, nor like an error that a script retries.
-        let why = no_such(wanted, &among);
+        let why = unknown_node_message(wanted, &among);
         let printed = console.json(&json!({"can_stop": false, "why": [why], "name": wanted}));
         console.message(&why);
         return console.answer(Exit::MustNotStop, printed);
     };
-    if let Some(warning) = last_able(&view, node.node_id) {
+    if let Some(warning) = no_standby_warning(&view, node.node_id) {
         console.warn(&warning);
     }
     report(&view.why_not_stop(node.node_id), node.node_id, &node.name, &view.label(node.node_id), console)

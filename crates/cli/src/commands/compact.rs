@@ -6,9 +6,9 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::named::{self, meant, nobody},
+    operands::node_name::{self, find_node, report_unknown_node},
     settings::Settings,
-    survey::{formed, silent},
+    survey::{formed_cluster, silent_members},
     terminal::console::Console,
 };
 use client::{Error, view::MemberView};
@@ -22,7 +22,7 @@ pub struct Compact {
 
 /// What a node removed from its log, or why it removed nothing.
 #[derive(Serialize)]
-pub struct Compacted {
+pub struct CompactReport {
     pub node_id: String,
     pub name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,12 +35,12 @@ pub struct Compacted {
 
 pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let view = formed(&client).await?;
-    let among = named::members(&view);
+    let view = formed_cluster(&client).await?;
+    let among = node_name::members(&view);
     let wanted = match &args.node {
         None => None,
-        Some(wanted) => match meant(wanted, &among)? {
-            None => return Ok(nobody(console, wanted, &among)),
+        Some(wanted) => match find_node(wanted, &among)? {
+            None => return Ok(report_unknown_node(console, wanted, &among)),
             Some(node) => Some(node.node_id),
         },
     };
@@ -48,7 +48,7 @@ pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> R
     let mut exit = Exit::Done;
     for member in view.members.iter().filter(is_asked) {
         let done = client.compact(&member.addresses).await;
-        console.json(&Compacted {
+        console.json(&CompactReport {
             node_id: json_output::node_id(member.node_id),
             name: member.name.clone(),
             mark_index: done.as_ref().ok().map(|done| done.mark_index),
@@ -68,7 +68,7 @@ pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> R
             }
         }
     }
-    let silent = silent(&view);
+    let silent = silent_members(&view);
     if wanted.is_none() && !silent.is_empty() {
         let why = if silent.len() == 1 { "it does not answer" } else { "they do not answer" };
         console.message(&format!("not asked, because {why}: {}", silent.join(", ")));

@@ -4,8 +4,6 @@
 //! the new value is copied, too. Within one bucket the cluster does both steps at once, and keeps the value's age.
 //! Different contents under a new key are replaced, which is always reported, or kept with `--no-clobber`.
 
-use std::time::Duration;
-
 use tokio::task::{JoinError, JoinSet};
 
 use crate::{
@@ -13,26 +11,26 @@ use crate::{
     bucket_hint,
     connect::connect,
     disk_space,
+    eviction_guard::{EvictionGuard, stored_again_below},
     exit::Exit,
     files::{
-        eviction::{self, Dated, Evicting, Incoming},
+        eviction::{self, DatedFile, EvictingBuckets, IncomingFile},
         names::last_part,
-        present::Present,
+        remote_lookup::RemoteLookup,
         with_transfer_timeout,
     },
     folders::{as_folder, folder_named},
     json_output,
     operands::{
-        escaped_key::meant,
+        did_you_mean::is_folder,
+        escaped_key::resolve_key,
         local_path,
-        missing::is_folder,
-        target::{Target, differ},
+        target::{TargetKey, differ},
     },
-    second_copies::{SecondCopies, stored_again_below},
     settings::Settings,
-    survey::LOOK_MS,
+    survey::SURVEY_TIMEOUT,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
-    undo::{Changes, must_ask},
+    undo::{ChangedKeys, must_ask},
 };
 use client::{
     Client, ClusterView, Condition, Copied, Deleted, Error, Item, Kind, Meta, Moved, Value, Written,
@@ -67,30 +65,30 @@ pub struct Copy {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Action {
+pub enum CopyAction {
     Copy,
     Move,
 }
 
-impl Action {
+impl CopyAction {
     fn done(self) -> &'static str {
         match self {
-            Action::Copy => "copied",
-            Action::Move => "moved",
+            CopyAction::Copy => "copied",
+            CopyAction::Move => "moved",
         }
     }
 }
 
 #[derive(Clone, Copy)]
-struct Options {
-    action: Action,
+struct CopyOptions {
+    action: CopyAction,
     evicts_newer: bool,
     no_clobber: bool,
     may_ask: bool,
 }
 
 /// What became of one key.
-enum Outcome {
+enum CopyOutcome {
     Written {
         meta: Meta,
         replaced: bool,
@@ -102,16 +100,22 @@ enum Outcome {
 }
 
 #[derive(Default)]
-struct Tally {
+struct CopyTally {
     done: u64,
     kept: u64,
-    replaced: Changes,
+    replaced: ChangedKeys,
     has_media: bool,
 }
 
-pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let (from, to) = (args.from.0, args.to.0);
-    let options = Options {
+pub async fn copy(
+    args: Copy,
+    action: CopyAction,
+    settings: &Settings,
+    console: &Console,
+) -> Result<Exit, Error> {
+    let from = args.from.0;
+    let to = args.to.0;
+    let options = CopyOptions {
         action,
         evicts_newer: args.evict_newer,
         no_clobber: args.no_clobber,
@@ -120,28 +124,28 @@ pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Con
     if to.is_empty() {
         return Err(Error::new(Kind::Usage, "the new key is empty", "give a key or a prefix"));
     }
-    local_path::check_copy(if action == Action::Move { "move" } else { "copy" }, &from, &to)?;
+    local_path::check_copy(if action == CopyAction::Move { "move" } else { "copy" }, &from, &to)?;
     local_path::warn_of_destination(&to, console);
     if from.ends_with(b"/") {
-        return many(&local_path::prefix(from), &as_folder(to), options, settings, console).await;
+        return copy_prefix(&local_path::prefix(from), &as_folder(to), options, settings, console).await;
     }
     let client = with_transfer_timeout(connect(settings).await?);
     if args.recursive
         && let Some(folder) = folder_named(&client, &from).await?
     {
         let to = if to.ends_with(b"/") { [&to[..], last_part(&from)].concat() } else { to };
-        return many(&folder, &as_folder(to), options, settings, console).await;
+        return copy_prefix(&folder, &as_folder(to), options, settings, console).await;
     }
     let upload_hint = local_path::upload_hint(&from, &to).filter(|_| args.recursive);
-    let from = meant(&client, from).await?;
+    let from = resolve_key(&client, from).await?;
     let name = last_part(&from);
     let (to, name) = if to.ends_with(b"/") { ([&to[..], name].concat(), None) } else { (to, Some(name)) };
     if from == to {
         return Err(Error::new(Kind::Usage, "both keys are the same", "give the copy another name"));
     }
     if let Some(source) = current(&client, &from).await?
-        && let target = Target::find(&client, &to, name).await?
-        && let Some(exit) = single(&client, source, &target, options, console).await?
+        && let target = TargetKey::find(&client, &to, name).await?
+        && let Some(exit) = copy_single(&client, source, &target, options, console).await?
     {
         return Ok(exit);
     }
@@ -153,14 +157,15 @@ pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Con
 }
 
 /// `None` if the source is gone.
-async fn single(
+async fn copy_single(
     client: &Client,
     source: Item,
-    target: &Target,
-    options: Options,
+    target: &TargetKey,
+    options: CopyOptions,
     console: &Console,
 ) -> Result<Option<Exit>, Error> {
-    let (from, to) = (escape(&source.key), &target.key[..]);
+    let from = escape(&source.key);
+    let to = &target.key[..];
     if source.key == to {
         console.json(&json_output::write(to, "done", Some(&source.meta)))?;
         console.message(&format!("{from} is in this folder already"));
@@ -173,15 +178,15 @@ async fn single(
     {
         return Ok(Some(Exit::Done));
     }
-    let outcome = one(client, &source, to, target.old.as_ref(), options).await?;
+    let outcome = copy_key(client, &source, to, target.old.as_ref(), options).await?;
     let printed = outcome.print(to, console);
     match outcome {
-        Outcome::Gone => Ok(None),
-        Outcome::Kept(_) => console.answer(Exit::No, printed).map(Some),
-        Outcome::Written { replaced, .. } => {
+        CopyOutcome::Gone => Ok(None),
+        CopyOutcome::Kept(_) => console.answer(Exit::No, printed).map(Some),
+        CopyOutcome::Written { replaced, .. } => {
             console.message(&format!("{} {from} to {}", options.action.done(), escape(to)));
             if replaced {
-                let source = (options.action == Action::Move).then_some(&source.key[..]);
+                let source = (options.action == CopyAction::Move).then_some(&source.key[..]);
                 target.changes().moved_from(source).report_replaced(client, console).await;
             }
             if bucket_hint::is_media(&source.key) || bucket_hint::is_media(to) {
@@ -192,10 +197,10 @@ async fn single(
     }
 }
 
-async fn many(
+async fn copy_prefix(
     from: &[u8],
     to: &[u8],
-    options: Options,
+    options: CopyOptions,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -218,24 +223,28 @@ async fn many(
     {
         return Ok(Exit::Done);
     }
-    let leaves_copies = options.action == Action::Move && has_trash(&client, from).await;
-    let mut second_copies =
-        if leaves_copies { SecondCopies::budget(&client).await } else { SecondCopies::default() };
-    let (mut tasks, mut tally) = (JoinSet::new(), Tally::default());
+    let leaves_copies = options.action == CopyAction::Move && has_trash(&client, from).await;
+    let mut eviction_guard =
+        if leaves_copies { EvictionGuard::budget(&client).await } else { EvictionGuard::default() };
+    let mut tasks = JoinSet::new();
+    let mut tally = CopyTally::default();
     let mut result: Result<(), Error> = async {
-        let (mut listing, mut present) = (client.list(from, b"", None), Present::new(client.clone(), to));
+        let mut listing = client.list(from, b"", None);
+        let mut lookup = RemoteLookup::new(client.clone(), to);
         while let Some(page) = listing.next_page().await? {
             tally.replaced.listed_at(listing.now());
             for item in page {
-                second_copies.take(item.meta.size)?;
+                eviction_guard.take(item.meta.size)?;
                 if tasks.len() >= KEYS_MAX
                     && let Some(joined) = tasks.join_next().await
                 {
-                    tally.settle(joined, console)?;
+                    tally.record_result(joined, console)?;
                 }
-                let (client, key) = (client.clone(), [to, &item.key[from.len()..]].concat());
-                let old = present.find(&key).await?;
-                tasks.spawn(async move { (one(&client, &item, &key, old.as_ref(), options).await, key) });
+                let client = client.clone();
+                let key = [to, &item.key[from.len()..]].concat();
+                let old = lookup.find(&key).await?;
+                tasks
+                    .spawn(async move { (copy_key(&client, &item, &key, old.as_ref(), options).await, key) });
             }
         }
         Ok(())
@@ -243,12 +252,13 @@ async fn many(
     .await;
     // Also after an error, because these may have replaced something.
     while let Some(joined) = tasks.join_next().await {
-        result = result.and(tally.settle(joined, console));
+        result = result.and(tally.record_result(joined, console));
     }
-    let (done, keys) = (options.action.done(), counted(tally.done, "key"));
+    let done = options.action.done();
+    let keys = counted(tally.done, "key");
     let summary = format!("{done} {keys} from {} to {}", escape(from), escape(to));
     let exit = match result {
-        Err(error) => Err(disk_space::stopped(error, &summary)),
+        Err(error) => Err(disk_space::stopped_halfway_error(error, &summary)),
         Ok(()) if tally.kept > 0 => {
             console.message(&format!("{summary}; {} kept with a different value", tally.kept));
             Ok(Exit::No)
@@ -263,7 +273,7 @@ async fn many(
     };
     tally
         .replaced
-        .moved_from((options.action == Action::Move).then_some(from))
+        .moved_from((options.action == CopyAction::Move).then_some(from))
         .report_replaced(&client, console)
         .await;
     if tally.has_media {
@@ -272,52 +282,52 @@ async fn many(
     exit
 }
 
-impl Tally {
-    fn settle(
+impl CopyTally {
+    fn record_result(
         &mut self,
-        joined: Result<(Result<Outcome, Error>, Vec<u8>), JoinError>,
+        joined: Result<(Result<CopyOutcome, Error>, Vec<u8>), JoinError>,
         console: &Console,
     ) -> Result<(), Error> {
         let (outcome, key) = joined.expect("a copy does not panic");
         let outcome = outcome?;
         match outcome {
-            Outcome::Written { replaced, .. } => {
+            CopyOutcome::Written { replaced, .. } => {
                 self.done += 1;
                 self.has_media |= bucket_hint::is_media(&key);
                 if replaced {
                     self.replaced.add(&key);
                 }
             }
-            Outcome::Kept(_) => self.kept += 1,
-            Outcome::Gone => {}
+            CopyOutcome::Kept(_) => self.kept += 1,
+            CopyOutcome::Gone => {}
         }
         outcome.print(&key, console)
     }
 }
 
-impl Outcome {
+impl CopyOutcome {
     fn print(&self, key: &[u8], console: &Console) -> Result<(), Error> {
         match *self {
-            Outcome::Written { meta, replaced } => {
+            CopyOutcome::Written { meta, replaced } => {
                 console.json(&json_output::Write { replaced, ..json_output::write(key, "done", Some(&meta)) })
             }
-            Outcome::Kept(meta) => {
+            CopyOutcome::Kept(meta) => {
                 console.message(&format!("{} exists with a different value, and is kept", escape(key)));
                 console.json(&json_output::write(key, "condition_false", meta.as_ref()))
             }
-            Outcome::Gone => Ok(()),
+            CopyOutcome::Gone => Ok(()),
         }
     }
 }
 
 /// The keys below `to` that have other contents than their sources.
-async fn would_replace(client: &Client, from: &[u8], to: &[u8]) -> Result<Changes, Error> {
-    let (mut listing, mut present) =
-        (client.list(from, b"", None).with_hashes(), Present::new(client.clone(), to));
-    let mut changes = Changes::default();
+async fn would_replace(client: &Client, from: &[u8], to: &[u8]) -> Result<ChangedKeys, Error> {
+    let mut listing = client.list(from, b"", None).with_hashes();
+    let mut lookup = RemoteLookup::new(client.clone(), to);
+    let mut changes = ChangedKeys::default();
     while let Some(page) = listing.next_page().await? {
         for item in page {
-            if let Some(old) = present.find(&[to, &item.key[from.len()..]].concat()).await?
+            if let Some(old) = lookup.find(&[to, &item.key[from.len()..]].concat()).await?
                 && differ(client, &item, &old).await
             {
                 changes.add(&old.key);
@@ -328,21 +338,21 @@ async fn would_replace(client: &Client, from: &[u8], to: &[u8]) -> Result<Change
 }
 
 /// Fails if the target bucket would delete some of these keys right away, or newer ones for them.
-async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: Action) -> Result<(), Error> {
-    let evicting = Evicting::find(client).await?;
+async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: CopyAction) -> Result<(), Error> {
+    let evicting = EvictingBuckets::find(client).await?;
     let Some(bucket) = evicting.bucket_of(to, 0) else { return Ok(()) };
-    if action == Action::Move && evicting.bucket_of(from, 0) == Some(bucket) {
+    if action == CopyAction::Move && evicting.bucket_of(from, 0) == Some(bucket) {
         return Ok(());
     }
     let time_of = |item: &Item| item.written.map_or(0, |written| written.ms);
     let mut listing = client.list(from, b"", None);
     let mut files = Vec::new();
     while let Some(page) = listing.next_page().await? {
-        files.extend(page.iter().map(|item| Dated { bytes: item.meta.size, time_ms: time_of(item) }));
+        files.extend(page.iter().map(|item| DatedFile { bytes: item.meta.size, time_ms: time_of(item) }));
     }
-    let copied = files.iter().filter(|_| action == Action::Copy).map(|file| file.bytes);
+    let copied = files.iter().filter(|_| action == CopyAction::Copy).map(|file| file.bytes);
     let shared_min_bytes = stored_again_below(feature_level(client).await, copied);
-    let describe = |file: Dated| Incoming { bucket, file, needs_disk: file.bytes < shared_min_bytes };
+    let describe = |file: DatedFile| IncomingFile { bucket, file, needs_disk: file.bytes < shared_min_bytes };
     let incoming: Vec<_> = files.into_iter().map(describe).collect();
     let skipped = evicting.skipped(&incoming, to, |item, _| time_of(item)).await?;
     match skipped.into_iter().filter(|is_skipped| *is_skipped).count() {
@@ -366,7 +376,7 @@ async fn has_trash(client: &Client, prefix: &[u8]) -> bool {
 }
 
 async fn feature_level(client: &Client) -> u32 {
-    ClusterView::of(&client.survey(Duration::from_millis(LOOK_MS)).await).feature_level
+    ClusterView::of(&client.survey(SURVEY_TIMEOUT).await).feature_level
 }
 
 async fn current(client: &Client, key: &[u8]) -> Result<Option<Item>, Error> {
@@ -379,17 +389,18 @@ async fn current(client: &Client, key: &[u8]) -> Result<Option<Item>, Error> {
 }
 
 /// Copies or moves one key. `source`, and `old` under the new key, are as the caller has seen them.
-async fn one(
+async fn copy_key(
     client: &Client,
     source: &Item,
     to: &[u8],
     old: Option<&Item>,
-    options: Options,
-) -> Result<Outcome, Error> {
-    let (from, mut known) = (&source.key[..], Some(source.clone()));
+    options: CopyOptions,
+) -> Result<CopyOutcome, Error> {
+    let from = &source.key[..];
+    let mut known = Some(source.clone());
     // The revision of the new key that this may overwrite.
     let mut expected = old.map(|old| old.meta.modify_revision);
-    let mut outcome = Outcome::Gone;
+    let mut outcome = CopyOutcome::Gone;
     for _ in 0..CHANGES_MAX {
         let source = match known.take() {
             Some(source) => source,
@@ -400,32 +411,32 @@ async fn one(
             },
         };
         let replaced = match (&outcome, old) {
-            (Outcome::Written { replaced: true, .. }, _) => true,
+            (CopyOutcome::Written { replaced: true, .. }, _) => true,
             (_, Some(old)) => differ(client, &source, old).await,
             (_, None) => false,
         };
         if replaced && options.no_clobber {
-            return Ok(Outcome::Kept(old.map(|old| old.meta)));
+            return Ok(CopyOutcome::Kept(old.map(|old| old.meta)));
         }
         let condition = options.no_clobber.then_some(expected.map_or(Condition::Absent, Condition::Revision));
         let revision = source.meta.modify_revision;
         let copied = match options.action {
-            Action::Copy => client.copy(from, revision, to, condition).await?,
-            Action::Move => match client.copy_to_move(from, revision, to, condition).await? {
-                Moved::Done(meta) => return Ok(Outcome::Written { meta, replaced }),
+            CopyAction::Copy => client.copy(from, revision, to, condition).await?,
+            CopyAction::Move => match client.copy_to_move(from, revision, to, condition).await? {
+                Moved::Done(meta) => return Ok(CopyOutcome::Written { meta, replaced }),
                 Moved::Copied(copied) => copied,
             },
         };
         match copied {
             Copied::Written(Written::Done(meta)) => {
-                (outcome, expected) = (Outcome::Written { meta, replaced }, Some(meta.modify_revision));
+                (outcome, expected) = (CopyOutcome::Written { meta, replaced }, Some(meta.modify_revision));
             }
             Copied::Written(Written::ConditionFalse(meta)) if options.no_clobber => {
-                return Ok(Outcome::Kept(meta));
+                return Ok(CopyOutcome::Kept(meta));
             }
             Copied::Written(Written::ConditionFalse(_)) | Copied::SourceChanged => continue,
         }
-        if options.action == Action::Copy {
+        if options.action == CopyAction::Copy {
             return Ok(outcome);
         }
         match client.delete(from, Some(Condition::Revision(revision))).await? {

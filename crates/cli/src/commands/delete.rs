@@ -19,10 +19,12 @@ use crate::{
     exit::Exit,
     folders::{as_folder, folder_named},
     json_output,
-    operands::{age::Selection, escaped_key::meant_alone, missing::is_folder, target::Target},
+    operands::{
+        age::AgeFilter, did_you_mean::is_folder, escaped_key::resolve_unambiguous_key, target::TargetKey,
+    },
     settings::Settings,
-    terminal::{ask::ask, console::Console, escape::escape, quote::quote, text::counted},
-    undo::Changes,
+    terminal::{console::Console, escape::escape, prompt::ask_yes_no, quote::quote, text::counted},
+    undo::ChangedKeys,
 };
 use client::{Client, Condition, Deleted, Error, Item, Kind};
 
@@ -66,18 +68,18 @@ pub struct Delete {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+enum DeleteMode {
     Ask,
     Confirmed,
     DryRun,
 }
 
 impl Delete {
-    fn mode(&self) -> Result<Mode, Error> {
+    fn mode(&self) -> Result<DeleteMode, Error> {
         match (self.dry_run, self.yes) {
-            (true, _) => Ok(Mode::DryRun),
-            (false, true) => Ok(Mode::Confirmed),
-            (false, false) if std::io::stdin().is_terminal() => Ok(Mode::Ask),
+            (true, _) => Ok(DeleteMode::DryRun),
+            (false, true) => Ok(DeleteMode::Confirmed),
+            (false, false) if std::io::stdin().is_terminal() => Ok(DeleteMode::Ask),
             (false, false) => {
                 Err(usage("there is no terminal to confirm on", "add --yes to delete without being asked"))
             }
@@ -96,7 +98,7 @@ async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> R
     if condition.is_some() && (args.prefix.is_some() || args.keys.len() != 1) {
         return Err(usage("a condition requires exactly one key", "delete the keys one by one"));
     }
-    let selection = if args.trust_clock { Selection::of(&args.ages) } else { Selection::certain(&args.ages) };
+    let selection = if args.trust_clock { AgeFilter::of(&args.ages) } else { AgeFilter::certain(&args.ages) };
     if args.trust_clock && !selection.is_needed() {
         return Err(usage("--trust-clock requires an age", "add --older-than TIME or --newer-than TIME"));
     }
@@ -111,9 +113,10 @@ async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> R
             return Err(usage("--dry-run requires -r or --prefix", "`rusty-kv stat KEY` shows a single key"));
         }
         let client = connect(settings).await?;
-        let (mut exit, mut printed) = (Exit::Done, Ok(()));
+        let mut exit = Exit::Done;
+        let mut printed = Ok(());
         for key in args.keys {
-            let key = meant_alone(&client, key.0).await?;
+            let key = resolve_unambiguous_key(&client, key.0).await?;
             match delete_key(&client, &key, condition, console).await {
                 Ok(Exit::Done) => {}
                 Ok(other) => exit = other,
@@ -135,7 +138,7 @@ async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> R
 /// `-r`. As for the system's `rm`, a name that is no folder may be a single key.
 async fn delete_folders(
     args: &Delete,
-    selection: Selection,
+    selection: AgeFilter,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -151,7 +154,8 @@ async fn delete_folders(
         let done = if is_folder {
             delete_selected(&client, &as_folder(name.clone()), selection.clone(), mode, console).await?
         } else {
-            delete_file(&client, &meant_alone(&client, name.clone()).await?, mode, console).await?
+            delete_file(&client, &resolve_unambiguous_key(&client, name.clone()).await?, mode, console)
+                .await?
         };
         if done != Exit::Done {
             exit = done;
@@ -161,9 +165,14 @@ async fn delete_folders(
 }
 
 /// A name after `-r` that is no folder.
-async fn delete_file(client: &Client, key: &[u8], mode: Mode, console: &Console) -> Result<Exit, Error> {
-    let target = Target::find(client, key, None).await?;
-    if mode != Mode::DryRun {
+async fn delete_file(
+    client: &Client,
+    key: &[u8],
+    mode: DeleteMode,
+    console: &Console,
+) -> Result<Exit, Error> {
+    let target = TargetKey::find(client, key, None).await?;
+    if mode != DeleteMode::DryRun {
         let exit = delete_key(client, key, None, console).await?;
         if exit == Exit::Done && target.old.is_some() {
             target.changes().report_deleted(client, console).await;
@@ -210,18 +219,19 @@ pub async fn delete_prefix(
     yes: bool,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let all = Selection::of(&Ages { older_than: None, newer_than: None });
-    delete_selected(client, prefix, all, if yes { Mode::Confirmed } else { Mode::Ask }, console).await
+    let all = AgeFilter::of(&Ages { older_than: None, newer_than: None });
+    delete_selected(client, prefix, all, if yes { DeleteMode::Confirmed } else { DeleteMode::Ask }, console)
+        .await
 }
 
 async fn delete_selected(
     client: &Client,
     prefix: &[u8],
-    mut selection: Selection,
-    mode: Mode,
+    mut selection: AgeFilter,
+    mode: DeleteMode,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let shown = |key: &[u8]| if mode == Mode::DryRun { console.would("delete", key) } else { Ok(()) };
+    let shown = |key: &[u8]| if mode == DeleteMode::DryRun { console.would("delete", key) } else { Ok(()) };
     let found = find(client, prefix, &mut selection, shown).await?;
     let count = found.keys;
     if let Some(remark) = selection.remark() {
@@ -241,14 +251,14 @@ async fn delete_selected(
         }
     );
     if count > 0
-        && mode == Mode::Ask
-        && !ask(&format!("{question}; delete {}?", if count == 1 { "it" } else { "them" })).await?
+        && mode == DeleteMode::Ask
+        && !ask_yes_no(&format!("{question}; delete {}?", if count == 1 { "it" } else { "them" })).await?
     {
         console.message("nothing was deleted");
         return Ok(Exit::Done);
     }
-    let mut tally = Tally::default();
-    if mode == Mode::DryRun {
+    let mut tally = DeleteTally::default();
+    if mode == DeleteMode::DryRun {
         tally.deleted = count;
     } else if let Err(error) = sweep(client, prefix, found.newest, &mut selection, &mut tally).await {
         tally.changes.report_deleted(client, console).await;
@@ -258,29 +268,29 @@ async fn delete_selected(
     }
     let mut object =
         json_output::with("prefix", prefix, json!({"deleted": tally.deleted, "kept": tally.kept}));
-    object.extend((mode == Mode::DryRun).then(|| ("dry_run".into(), true.into())));
+    object.extend((mode == DeleteMode::DryRun).then(|| ("dry_run".into(), true.into())));
     console.json(&object)?;
     let kept =
         if tally.kept > 0 { format!("; kept {} written meanwhile", tally.kept) } else { String::new() };
     if count == 0 && !selection.is_needed() {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
     }
-    let done = if mode == Mode::DryRun { "dry run: would delete" } else { "deleted" };
+    let done = if mode == DeleteMode::DryRun { "dry run: would delete" } else { "deleted" };
     console.message(&format!("{done} {}{kept}", counted(tally.deleted, "key")));
     tally.changes.report_deleted(client, console).await;
     Ok(Exit::Done)
 }
 
 #[derive(Default)]
-struct Tally {
+struct DeleteTally {
     deleted: u64,
     kept: u64,
-    changes: Changes,
+    changes: ChangedKeys,
 }
 
 /// The keys that are selected.
 #[derive(Default)]
-struct Selected {
+struct SelectedKeys {
     keys: u64,
     /// The highest modify revision.
     newest: u64,
@@ -291,7 +301,7 @@ struct Selected {
     is_folder: bool,
 }
 
-impl Selected {
+impl SelectedKeys {
     fn neighbours_warning(&self, prefix: &[u8]) -> Option<String> {
         let first = escape(self.first_neighbour.as_ref().filter(|_| self.is_folder)?);
         let folder = escape(&as_folder(prefix.to_vec()));
@@ -307,10 +317,11 @@ impl Selected {
 async fn find(
     client: &Client,
     prefix: &[u8],
-    selection: &mut Selection,
+    selection: &mut AgeFilter,
     each: impl Fn(&[u8]) -> Result<(), Error>,
-) -> Result<Selected, Error> {
-    let (mut found, folder) = (Selected::default(), as_folder(prefix.to_vec()));
+) -> Result<SelectedKeys, Error> {
+    let mut found = SelectedKeys::default();
+    let folder = as_folder(prefix.to_vec());
     let mut listing = client.list(prefix, b"", None);
     while let Some(page) = listing.next_page().await? {
         for item in page {
@@ -335,8 +346,8 @@ async fn sweep(
     client: &Client,
     prefix: &[u8],
     newest: u64,
-    selection: &mut Selection,
-    tally: &mut Tally,
+    selection: &mut AgeFilter,
+    tally: &mut DeleteTally,
 ) -> Result<(), Error> {
     let mut listing = client.list(prefix, b"", None);
     let mut deleting = JoinSet::new();
@@ -352,7 +363,7 @@ async fn sweep(
                 continue;
             }
             if deleting.len() == IN_FLIGHT {
-                settle(&mut deleting, tally).await?;
+                record_result(&mut deleting, tally).await?;
             }
             let client = client.clone();
             deleting.spawn(async move {
@@ -361,14 +372,14 @@ async fn sweep(
         }
     }
     while !deleting.is_empty() {
-        settle(&mut deleting, tally).await?;
+        record_result(&mut deleting, tally).await?;
     }
     Ok(())
 }
 
-async fn settle(
+async fn record_result(
     deleting: &mut JoinSet<(Result<Deleted, Error>, Item)>,
-    tally: &mut Tally,
+    tally: &mut DeleteTally,
 ) -> Result<(), Error> {
     let Some(joined) = deleting.join_next().await else { return Ok(()) };
     let (deleted, item) = joined.expect("a delete does not panic");

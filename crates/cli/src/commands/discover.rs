@@ -17,7 +17,7 @@ use client::{
 };
 
 /// Time for two queries and their answers.
-const LOOK_MS: u64 = 2_500;
+const DISCOVERY_TIME: Duration = Duration::from_millis(2_500);
 
 /// A node seen by mDNS.
 #[derive(Serialize)]
@@ -46,7 +46,7 @@ impl From<&Seen> for Node {
 }
 
 pub async fn discover(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let time = settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS));
+    let time = settings.timeout.unwrap_or(DISCOVERY_TIME);
     let seen = find::discover(settings.cluster.as_deref(), time).await?;
     if console.is_json() {
         seen.iter().try_for_each(|node| console.object(&Node::from(node)))?;

@@ -10,9 +10,9 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::named::{self, meant, nobody},
+    operands::node_name::{self, find_node, report_unknown_node},
     settings::Settings,
-    survey::{PAUSE_MS, left, wait_for_leader},
+    survey::{POLL_INTERVAL, time_until, wait_for_leader},
     terminal::console::Console,
 };
 use client::{Error, Kind, view::ClusterView};
@@ -20,7 +20,7 @@ use client::{Error, Kind, view::ClusterView};
 /// Time between two requests. The leader gives up a transfer that takes longer than an election, for example
 /// to a node whose card pauses. It accepts no writes during a transfer, so this leaves time for writes in
 /// between.
-const ASK_AGAIN_MS: u64 = 5_000;
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Subcommand)]
 pub enum Leader {
@@ -45,17 +45,17 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
     let deadline = Instant::now() + client.options.timeout;
     let view = wait_for_leader(&client, deadline).await?;
     let before = view.leader_id;
-    let among = named::members(&view);
+    let among = node_name::members(&view);
     let target = match &args.node {
         None => None,
-        Some(wanted) => match meant(wanted, &among)? {
-            None => return Ok(nobody(console, wanted, &among)),
+        Some(wanted) => match find_node(wanted, &among)? {
+            None => return Ok(report_unknown_node(console, wanted, &among)),
             Some(node) => Some(node.node_id),
         },
     };
     if let Some(target) = target {
         if before == Some(target) {
-            return leads(&view, "unchanged", "leads already", console);
+            return report_leader(&view, "unchanged", "leads already", console);
         }
         if view.member(target).is_some_and(|member| !member.voter) {
             let message = format!("{} is a learner and cannot lead", view.label(target));
@@ -79,33 +79,31 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
         Err(error) if error.kind == Kind::Unknown => Some(error),
         Err(error) => return Err(error),
     };
-    let mut asked = Instant::now();
+    let mut requested_at = Instant::now();
     loop {
         let past = Instant::now() >= deadline;
         let now = wait_for_leader(&client, deadline).await;
         if let Ok(view) = &now
             && (view.leader_id == target || target.is_none() && view.leader_id != before)
         {
-            return leads(view, "done", "leads now", console);
+            return report_leader(view, "done", "leads now", console);
         }
         if past {
             return Err(unknown.unwrap_or_else(|| match now {
-                Ok(view) => still(&view),
+                Ok(view) => still_leader_error(&view),
                 Err(error) => error,
             }));
         }
-        if asked.elapsed() >= Duration::from_millis(ASK_AGAIN_MS)
-            && now.is_ok_and(|view| view.leader_id == before)
-        {
+        if requested_at.elapsed() >= RETRY_INTERVAL && now.is_ok_and(|view| view.leader_id == before) {
             // The result does not matter: the new leader shows whether the request was accepted.
-            let _ = timeout(left(deadline), client.transfer_leader(target)).await;
-            asked = Instant::now();
+            let _ = timeout(time_until(deadline), client.transfer_leader(target)).await;
+            requested_at = Instant::now();
         }
-        sleep(Duration::from_millis(PAUSE_MS).min(left(deadline))).await;
+        sleep(POLL_INTERVAL.min(time_until(deadline))).await;
     }
 }
 
-fn leads(view: &ClusterView, result: &str, text: &str, console: &Console) -> Result<Exit, Error> {
+fn report_leader(view: &ClusterView, result: &str, text: &str, console: &Console) -> Result<Exit, Error> {
     let leader = view.leader().expect("it was looked for until it answered");
     console.json(
         &json!({"result": result, "node_id": json_output::node_id(leader.node_id), "name": leader.name}),
@@ -114,7 +112,7 @@ fn leads(view: &ClusterView, result: &str, text: &str, console: &Console) -> Res
     Ok(Exit::Done)
 }
 
-fn still(view: &ClusterView) -> Error {
+fn still_leader_error(view: &ClusterView) -> Error {
     let message = format!(
         "{} is still the leader: the other node has not taken over",
         view.label(view.leader_id.unwrap_or_default())

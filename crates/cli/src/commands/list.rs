@@ -6,9 +6,9 @@ use crate::{
     args::{Ages, Bytes, bytes},
     connect::connect,
     exit::Exit,
-    folders::{Entry, Levels, folder_named},
+    folders::{DepthListing, TreeEntry, folder_named},
     json_output,
-    operands::{age::Selection, escaped_key::meant},
+    operands::{age::AgeFilter, escaped_key::resolve_key},
     settings::Settings,
     terminal::{
         console::Console,
@@ -53,14 +53,14 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
     let client = connect(settings).await?;
     let prefix = args.prefix.as_ref().map(|prefix| prefix.0.clone()).unwrap_or_default();
     let after = match &args.after {
-        Some(after) => meant(&client, after.0.clone()).await?,
+        Some(after) => resolve_key(&client, after.0.clone()).await?,
         None => Vec::new(),
     };
     if let Some(depth) = args.depth {
         let prefix = folder_named(&client, &prefix).await?.unwrap_or(prefix);
         return list_levels(&client, &prefix, depth.get(), &after, &args, console).await;
     }
-    let mut selection = Selection::of(&args.ages);
+    let mut selection = AgeFilter::of(&args.ages);
     let mut left = args.limit.unwrap_or(u64::MAX);
     // A limit counts the keys that are shown, so the node cannot know where to stop if some are left out.
     let limit = args.limit.filter(|limit| *limit == 0 || !selection.is_needed());
@@ -91,7 +91,7 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
     } else if is_empty && selection.is_needed() && args.limit != Some(0) {
         console.message("no key has this age");
     } else if is_empty && args.limit != Some(0) {
-        console.message(&nothing(&prefix, !after.is_empty()));
+        console.message(&no_keys_message(&prefix, !after.is_empty()));
     }
     Ok(Exit::Done)
 }
@@ -104,8 +104,9 @@ async fn list_levels(
     args: &List,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let mut levels = Levels::new(client, prefix, depth, after);
-    let (mut shown, limit) = (0, args.limit.unwrap_or(u64::MAX));
+    let mut levels = DepthListing::new(client, prefix, depth, after);
+    let mut shown = 0;
+    let limit = args.limit.unwrap_or(u64::MAX);
     while shown < limit
         && console.is_read()
         && let Some(page) = levels.next_page().await?
@@ -116,15 +117,15 @@ async fn list_levels(
                 lines.extend_from_slice(HEADING.as_bytes());
             }
             match entry {
-                Entry::Key(item) => lines.extend(key_line(item, args, console)),
-                Entry::Folder(folder) => lines.extend(folder_line(folder, args, console)),
+                TreeEntry::Key(item) => lines.extend(key_line(item, args, console)),
+                TreeEntry::Folder(folder) => lines.extend(folder_line(folder, args, console)),
             }
             shown += 1;
         }
         console.data(&lines)?;
     }
     if shown == 0 && limit > 0 {
-        console.message(&nothing(prefix, !after.is_empty()));
+        console.message(&no_keys_message(prefix, !after.is_empty()));
     }
     Ok(Exit::Done)
 }
@@ -149,7 +150,8 @@ fn key_line(item: &Item, args: &List, console: &Console) -> Vec<u8> {
     if args.null {
         return [&item.key[..], b"\0"].concat();
     }
-    let (key, meta) = (console.key(&item.key), &item.meta);
+    let key = console.key(&item.key);
+    let meta = &item.meta;
     let line = match (args.long, console.is_for_humans()) {
         (false, _) => key + "\n",
         (true, false) => row(meta.size, meta.modify_revision, meta.create_revision, &key),
@@ -172,7 +174,7 @@ pub fn time(written: Option<WallTime>) -> String {
 }
 
 /// The message for a user who expected keys.
-fn nothing(prefix: &[u8], is_after: bool) -> String {
+fn no_keys_message(prefix: &[u8], is_after: bool) -> String {
     if prefix.is_empty() {
         return if is_after { "no key comes after that one" } else { "there are no keys yet" }.into();
     }

@@ -1,7 +1,7 @@
 //! One module for each command, with its arguments, its JSON and its code. A large one has the first two in
 //! `args.rs` and `json.rs` in its folder.
 //!
-//! This file lists the commands, and runs the one that was chosen. `grammar` makes a parser of the list. A new
+//! This file lists the commands, and runs the one that was chosen. `parsing` makes a parser of the list. A new
 //! command also needs a group in `grammar/help.rs`.
 
 mod alerts;
@@ -20,7 +20,6 @@ mod discover;
 pub mod doctor;
 mod download;
 mod get;
-pub mod grammar;
 mod inspect;
 mod key;
 mod leader;
@@ -31,6 +30,7 @@ mod member;
 mod mirror;
 mod notify;
 mod page;
+pub mod parsing;
 mod powertest;
 mod restore;
 mod scrub;
@@ -192,8 +192,8 @@ pub async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<E
         Verb::Download(args) => download::download(args, settings, console).await,
         Verb::Sync(args) => sync::sync(args, settings, console).await,
         Verb::Capture(args) => capture::capture(args, settings, console).await,
-        Verb::Copy(args) => copy::copy(args, copy::Action::Copy, settings, console).await,
-        Verb::Move(args) => copy::copy(args, copy::Action::Move, settings, console).await,
+        Verb::Copy(args) => copy::copy(args, copy::CopyAction::Copy, settings, console).await,
+        Verb::Move(args) => copy::copy(args, copy::CopyAction::Move, settings, console).await,
         Verb::Delete(args) => delete::delete(args, settings, console).await,
         Verb::List(args) => list::list(args, settings, console).await,
         Verb::Inspect(command) => inspect::run(command, settings, console).await,

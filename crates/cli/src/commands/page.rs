@@ -42,7 +42,7 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
     let made = match (&args.device, &args.key_id) {
         (Some(name), _) => link_for_device(&client, name, args.read_only).await?,
         (None, Some(given)) => {
-            let id = access_key::meant(&client, given)
+            let id = access_key::find_id(&client, given)
                 .await?
                 .map_err(|several| Error::new(Kind::Rejected, several, "then: rusty-kv page --key ID"))?;
             client.new_link(&id).await?

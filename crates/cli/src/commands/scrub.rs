@@ -8,14 +8,14 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::{
-    commands::status::unfinished,
+    commands::status::describe_unfinished_upload,
     connect::connect,
     exit::Exit,
-    json_output::{self, Lost},
+    json_output::{self, LostBlob},
     settings::Settings,
-    survey::formed,
+    survey::formed_cluster,
     terminal::{
-        bar::Bar,
+        bar::TransferBar,
         console::Console,
         escape::escape,
         text::{counted, size},
@@ -31,7 +31,7 @@ const LOST_MAX: usize = 20;
 
 /// What a node found when it read all its blobs, or why it did not.
 #[derive(Serialize)]
-pub struct Scrubbed {
+pub struct ScrubReport {
     pub node_id: String,
     pub name: String,
     pub images: u64,
@@ -47,32 +47,33 @@ pub struct Scrubbed {
     pub not_repaired: u64,
     /// Some of these blobs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub lost: Vec<Lost>,
+    pub lost: Vec<LostBlob>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
 pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let view = formed(&client).await?;
-    let mut results = ask_all(&client, &view, console).await;
-    let (mut exit, mut lost) = (Exit::Done, BTreeMap::new());
+    let view = formed_cluster(&client).await?;
+    let mut results = scrub_all(&client, &view, console).await;
+    let mut exit = Exit::Done;
+    let mut lost = BTreeMap::new();
     for member in &view.members {
-        let result = results.remove(&member.node_id).unwrap_or_else(|| Err(silent(member)));
+        let result = results.remove(&member.node_id).unwrap_or_else(|| Err(unreachable_error(member)));
         console.json(&to_json(member, &result))?;
         match result {
-            Ok(done) => {
-                console.message(&format!("{}: {}", member.label, summary(&done)));
-                if done.not_repaired > 0 {
+            Ok(response) => {
+                console.message(&format!("{}: {}", member.label, summary(&response)));
+                if response.not_repaired > 0 {
                     exit = Exit::Verification;
                 }
-                for blob in done.named {
+                for blob in response.named {
                     let names: &mut BTreeSet<String> = lost.entry(blob.hash).or_default();
                     names.extend(blob.keys.iter().map(|key| escape(key)));
                 }
-                for part in &done.parts {
+                for part in &response.parts {
                     let names = lost.entry(part.hash.clone()).or_default();
-                    names.insert(format!("a part of {}", unfinished(&UploadView::of(part))));
+                    names.insert(format!("a part of {}", describe_unfinished_upload(&UploadView::of(part))));
                 }
             }
             Err(error) => {
@@ -103,20 +104,23 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
 }
 
 /// Asks all members that answer at the same time, and returns what each has found.
-async fn ask_all(
+async fn scrub_all(
     client: &Client,
     view: &ClusterView,
     console: &Console,
 ) -> BTreeMap<u64, Result<ScrubNowResponse, Error>> {
     // Bytes read and bytes to read, of each member.
     let progress: Arc<Mutex<BTreeMap<u64, (u64, u64)>>> = Arc::default();
-    let bar = Arc::new(Bar::new(console));
-    let mut asked = JoinSet::new();
+    let bar = Arc::new(TransferBar::new(console));
+    let mut tasks = JoinSet::new();
     for member in view.members.iter().filter(|member| member.status.is_some()) {
-        let (client, addresses, node_id) = (client.clone(), member.addresses.clone(), member.node_id);
-        let (progress, bar) = (progress.clone(), bar.clone());
-        asked.spawn(async move {
-            let seen = |now: &ScrubNowResponse| {
+        let client = client.clone();
+        let addresses = member.addresses.clone();
+        let node_id = member.node_id;
+        let progress = progress.clone();
+        let bar = bar.clone();
+        tasks.spawn(async move {
+            let on_progress = |now: &ScrubNowResponse| {
                 let mut all = progress.lock().unwrap();
                 all.insert(node_id, (now.read_bytes, now.bytes));
                 bar.moved(
@@ -124,62 +128,62 @@ async fn ask_all(
                     Some(all.values().map(|(_, bytes)| bytes).sum()),
                 );
             };
-            (node_id, client.scrub(&addresses, seen).await)
+            (node_id, client.scrub(&addresses, on_progress).await)
         });
     }
-    asked.join_all().await.into_iter().collect()
+    tasks.join_all().await.into_iter().collect()
 }
 
-fn silent(member: &MemberView) -> Error {
+fn unreachable_error(member: &MemberView) -> Error {
     let why = member.why_silent.as_deref().unwrap_or("it does not answer");
     Error::new(Kind::NotExecuted, format!("not asked: {why}"), "start it, then run this again")
 }
 
 /// What a board has found, as one line.
-fn summary(done: &ScrubNowResponse) -> String {
-    let database = done.database_bytes.map(|bytes| format!(" and the database ({})", size(bytes)));
+fn summary(response: &ScrubNowResponse) -> String {
+    let database = response.database_bytes.map(|bytes| format!(" and the database ({})", size(bytes)));
     let read = format!(
         "{} read ({}){}",
-        counted(done.images, "file"),
-        size(done.bytes),
+        counted(response.images, "file"),
+        size(response.bytes),
         database.unwrap_or_default()
     );
-    if done.database_damaged {
+    if response.database_damaged {
         return format!(
             "{read}: the database is damaged; the board fetches a copy from the leader once the others can \
              do without it. Run this again when `rusty-kv status` says healthy"
         );
     }
-    let repaired = match (done.damaged, done.repaired) {
+    let repaired = match (response.damaged, response.repaired) {
         (0, _) => String::new(),
         (damaged, repaired) if damaged == repaired => format!(", {damaged} damaged and repaired"),
         (damaged, repaired) => format!(", {damaged} damaged, {repaired} of them repaired"),
     };
-    match done.not_repaired {
+    match response.not_repaired {
         0 if repaired.is_empty() => format!("{read}, all intact"),
         0 => format!("{read}{repaired}"),
         left => format!("{read}{repaired}, {left} without an intact copy"),
     }
 }
 
-fn to_json(member: &MemberView, result: &Result<ScrubNowResponse, Error>) -> Scrubbed {
-    let done = result.as_ref().cloned().unwrap_or_default();
-    let lost = done.named.iter().map(|lost| {
+fn to_json(member: &MemberView, result: &Result<ScrubNowResponse, Error>) -> ScrubReport {
+    let response = result.as_ref().cloned().unwrap_or_default();
+    let lost = response.named.iter().map(|lost| {
         let keys = lost.keys.iter().map(|key| key.to_vec()).collect();
-        let parts = done.parts.iter().filter(|part| part.hash == lost.hash);
+        let parts = response.parts.iter().filter(|part| part.hash == lost.hash);
         let uploads = parts.map(UploadView::of).collect();
-        json_output::Lost::from(&LostView { hash: lost.hash.to_vec(), keys, uploads })
+        json_output::LostBlob::from(&LostView { hash: lost.hash.to_vec(), keys, uploads })
     });
-    Scrubbed {
+    ScrubReport {
         node_id: json_output::node_id(member.node_id),
         name: member.name.clone(),
-        images: done.images,
-        bytes: done.bytes,
-        database_bytes: done.database_bytes,
-        database_damaged: done.database_damaged,
-        damaged: done.damaged,
-        repaired: done.repaired,
-        not_repaired: done.not_repaired,
+        images: response.images,
+        bytes: response.bytes,
+        database_bytes: response.database_bytes,
+        database_damaged: response.database_damaged,
+        damaged: response.damaged,
+        repaired: response.repaired,
+        not_repaired: response.not_repaired,
         lost: lost.collect(),
         error: result.as_ref().err().map(Error::to_string),
     }

@@ -16,9 +16,9 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::{local_path, target::Target},
+    operands::{local_path, target::TargetKey},
     settings::Settings,
-    terminal::{bar::Bar, console::Console, escape::escape, text::span},
+    terminal::{bar::TransferBar, console::Console, escape::escape, text::span},
 };
 use client::{Client, Condition, Error, Meta, Ready, Source, Transacted, Value, Written, standard};
 
@@ -62,15 +62,16 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
         (None, Some(file)) => Source::File(file),
         (None, None) => unreachable!("the grammar asks for one of them"),
     };
-    let (key, condition) = (&args.key.0, args.condition.condition());
+    let key = &args.key.0;
+    let condition = args.condition.condition();
     let client = connect(settings).await?;
     let exit = match args.ttl {
-        Some(ttl) => store_for(key, source, condition, ttl, &client, console).await,
+        Some(ttl) => store_with_ttl(key, source, condition, ttl, &client, console).await,
         None => {
             let value = Ready::of(source).await?;
             // Replacing a value is what `set` is for, and must cost no second request.
             let target =
-                if is_file { Target::find(&client, key, None).await? } else { Target::unchecked(key) };
+                if is_file { TargetKey::find(&client, key, None).await? } else { TargetKey::unchecked(key) };
             store(&target, value, condition, &client, console).await
         }
     }?;
@@ -85,13 +86,14 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
 
 /// Stores a value, and says what it replaces.
 pub async fn store(
-    target: &Target,
+    target: &TargetKey,
     value: Ready,
     condition: Option<Condition>,
     client: &Client,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let (key, bar) = (&target.key[..], Bar::new(console));
+    let key = &target.key[..];
+    let bar = TransferBar::new(console);
     let progress = &mut |done, total| bar.moved(done, total);
     let written = client.put_ready(key, value, condition, progress).await?;
     drop(bar);
@@ -109,14 +111,14 @@ pub async fn store(
             if replaced {
                 target.changes().report_replaced(client, console).await;
             }
-            printed.map(|()| Exit::Done).map_err(|error| not_printed(key, error))
+            printed.map(|()| Exit::Done).map_err(|error| not_printed_error(key, error))
         }
         Written::ConditionFalse(meta) => condition_false(key, meta, console),
     }
 }
 
 /// Stores a small value that is deleted after this time.
-async fn store_for(
+async fn store_with_ttl(
     key: &[u8],
     source: Source,
     condition: Option<Condition>,
@@ -140,7 +142,7 @@ async fn store_for(
             };
             let seconds = ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0);
             console.message(&format!("stored {} for {}: revision {revision}", escape(key), span(seconds)));
-            printed.map(|()| Exit::Done).map_err(|error| not_printed(key, error))
+            printed.map(|()| Exit::Done).map_err(|error| not_printed_error(key, error))
         }
         Transacted::ConditionFalse { .. } => {
             let now = client.get(key).await?;
@@ -154,7 +156,7 @@ fn meta_of(value: Value) -> Meta {
     meta
 }
 
-fn not_printed(key: &[u8], error: Error) -> Error {
+fn not_printed_error(key: &[u8], error: Error) -> Error {
     Error { message: format!("{} is stored, but {}", escape(key), error.message), ..error }
 }
 

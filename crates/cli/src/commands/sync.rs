@@ -16,12 +16,12 @@ use crate::{
     exit::Exit,
     files::{
         conclude, count,
-        prune::{Evidence, History, Inventory, Mirror},
-        report::{Action, Report},
-        roots::Roots,
-        send::Destination,
+        prune::{DeletionEvidence, Inventory, KeyPruner, SyncHistory},
+        report::{TransferAction, TransferReport},
+        roots::UploadRoots,
+        send::FileSender,
         walk::Walk,
-        watch::Watch,
+        watch::FolderWatch,
         with_transfer_timeout,
     },
     folders::as_folder,
@@ -32,7 +32,7 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 
-const CONNECT_PAUSE_MS: u64 = 5_000;
+const CONNECT_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv sync [OPTIONS] <DIR> <PREFIX/>")]
@@ -74,13 +74,15 @@ pub struct Sync {
 }
 
 pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let (folder, prefix) = (&args.folder, as_folder(args.prefix.0));
+    let folder = &args.folder;
+    let prefix = as_folder(args.prefix.0);
     check(folder, &prefix)?;
     local_path::warn_of_destination(&prefix, console);
-    let (history, exclude) = (&History::begin(), &Exclude::new(&args.exclude));
+    let history = &SyncHistory::begin();
+    let exclude = &Exclude::new(&args.exclude);
     if args.watch {
-        let client = with_transfer_timeout(found(settings, console).await?);
-        let watch = Watch {
+        let client = with_transfer_timeout(connect_when_available(settings, console).await?);
+        let watch = FolderWatch {
             client: &client,
             folder,
             prefix: &prefix,
@@ -96,14 +98,14 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             Some(Ok(())) | None => Ok(Exit::Done),
         };
     }
-    let roots = Roots::pin(&[folder.join("")], exclude);
+    let roots = UploadRoots::pin(&[folder.join("")], exclude);
     let client = with_transfer_timeout(connect(settings).await?);
     let bar = FilesBar::new(console);
     if bar.is_shown() {
         count(Walk::within(folder, Vec::new(), exclude), bar.clone());
     }
-    let mut report = Report::default();
-    let to = Destination {
+    let mut report = TransferReport::default();
+    let to = FileSender {
         client: &client,
         prefix: &prefix,
         is_only_new: false,
@@ -116,7 +118,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         console,
         bar: &bar,
     };
-    let mirror = Mirror {
+    let pruner = KeyPruner {
         client: &client,
         folder,
         prefix: &prefix,
@@ -127,7 +129,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         console,
         bar: &bar,
     };
-    let evidence = if args.yes { Evidence::Confirmed } else { Evidence::None };
+    let evidence = if args.yes { DeletionEvidence::Confirmed } else { DeletionEvidence::None };
     let ended = unless_interrupted(async {
         history.survey(folder).await;
         let mut inventory = None;
@@ -135,17 +137,18 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             let walk = Walk::within(folder, Vec::new(), exclude).unordered();
             inventory = Some(spawn_blocking(|| Inventory::take(walk)).await.expect("a walk does not panic"));
         }
-        let to = Destination { inventory: inventory.as_ref(), ..to };
+        let to = FileSender { inventory: inventory.as_ref(), ..to };
         to.send(Walk::within(folder, Vec::new(), exclude), &mut report).await?;
         // An upload can take hours, in which folders are emptied and disks are mounted.
         history.survey(folder).await;
         let Some(inventory) = inventory else { return Ok(()) };
-        mirror.prune_all(evidence, Some(&inventory.finish()), &mut report).await?;
+        pruner.prune_all(evidence, Some(&inventory.finish()), &mut report).await?;
         roots.check()
     });
     let mut ended = ended.await?;
     bar.clear();
-    let (action, changes) = (Action::stored(&prefix, args.dry_run), std::mem::take(&mut report.changes));
+    let action = TransferAction::stored(&prefix, args.dry_run);
+    let changes = std::mem::take(&mut report.changes);
     let has_media = report.has_media;
     // Keys were held back, or the folder has gone. Only repeating the command would not help.
     let exit = if let Some(Err(refusal)) =
@@ -164,7 +167,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
 }
 
 /// Connects, retrying until the cluster is available: a board may start this before the others are up.
-async fn found(settings: &Settings, console: &Console) -> Result<Client, Error> {
+async fn connect_when_available(settings: &Settings, console: &Console) -> Result<Client, Error> {
     let mut is_reported = false;
     loop {
         match connect(settings).await {
@@ -172,7 +175,7 @@ async fn found(settings: &Settings, console: &Console) -> Result<Client, Error> 
                 if !std::mem::replace(&mut is_reported, true) {
                     console.warn(&format!("{}; waiting for the cluster", error.message));
                 }
-                sleep(Duration::from_millis(CONNECT_PAUSE_MS)).await;
+                sleep(CONNECT_PAUSE).await;
             }
             found => return found,
         }

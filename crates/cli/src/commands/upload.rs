@@ -16,19 +16,19 @@ use crate::{
     exit::Exit,
     files::{
         conclude, count,
-        present::{Present, has_bytes_of},
-        report::{Action, Report},
-        roots::Roots,
-        send::Destination,
-        walk::{Visited, Walk},
+        remote_lookup::{RemoteLookup, has_bytes_of},
+        report::{TransferAction, TransferReport},
+        roots::UploadRoots,
+        send::FileSender,
+        walk::{Walk, WalkEntry},
         with_transfer_timeout,
     },
     folders::as_folder,
     interrupt::unless_interrupted,
-    operands::{local_path, target::Target, wildcard},
+    operands::{local_path, target::TargetKey, wildcard},
     settings::Settings,
     terminal::{console::Console, files_bar::FilesBar, quote::quote, spinner::Spinner},
-    undo::{Changes, must_ask},
+    undo::{ChangedKeys, must_ask},
 };
 use client::{Client, Error, Kind, Ready, Source};
 
@@ -87,7 +87,7 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     if let Some(to) = &args.to {
         local_path::warn_of_destination(&to.0, console);
         if !args.is_stdin_only() {
-            return many(&paths, as_folder(to.0.clone()), &args, settings, console).await;
+            return upload_many(&paths, as_folder(to.0.clone()), &args, settings, console).await;
         }
         if args.dry_run {
             return Err(Error::new(Kind::Usage, "--dry-run works on files, not on stdin", "leave it out"));
@@ -95,11 +95,11 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
         return capture::upload_stdin(to.0.clone(), settings, console).await;
     }
     let [key, file] = &args.words[..] else {
-        return Err(wildcard::no_prefix(&paths.iter().map(PathBuf::as_path).collect::<Vec<_>>()));
+        return Err(wildcard::no_prefix_error(&paths.iter().map(PathBuf::as_path).collect::<Vec<_>>()));
     };
     let path = &paths[1];
     wildcard::check(&key.0, path)?;
-    let source = if file.0 == b"-" { stdin()? } else { one(&paths[0], path)? };
+    let source = if file.0 == b"-" { stdin()? } else { open_single_file(&paths[0], path)? };
     local_path::warn_of_destination(&key.0, console);
     let client = connect(settings).await?;
     let value = match source {
@@ -109,10 +109,10 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     // A revision is that of this very key, and what is no regular file has no name worth keeping.
     let is_named_file = file.0 != b"-" && path.is_file() && args.condition.if_revision.is_none();
     let name = path.file_name().filter(|_| is_named_file).map(|name| name.as_bytes());
-    let target = Target::find(&client, &key.0, name).await?;
+    let target = TargetKey::find(&client, &key.0, name).await?;
     let exit = store(&target, value, args.condition.condition(), &client, console).await?;
     if exit == Exit::Done && target.key.ends_with(b"/") {
-        console.message(&no_folder(&paths[0], path));
+        console.message(&no_folder_hint(&paths[0], path));
     } else if exit == Exit::Done && (bucket_hint::is_media(&file.0) || bucket_hint::is_media(&target.key)) {
         bucket_hint::show(&client, &target.key, console).await;
     }
@@ -120,20 +120,20 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
 }
 
 /// The file to store. A folder, or a file that comes first, shows that another form of the command was meant.
-fn one(key: &Path, file: &Path) -> Result<Source, Error> {
+fn open_single_file(key: &Path, file: &Path) -> Result<Source, Error> {
     if file.is_dir() {
         let message = format!("cannot read {}: it is a directory", file.display());
         let prefix = key.to_string_lossy();
         let prefix = if prefix.ends_with('/') { &prefix } else { "PREFIX/" };
-        let next = format!("to store what is in it: {}", wildcard::contents(file, prefix));
+        let next = format!("to store what is in it: {}", wildcard::upload_contents_command(file, prefix));
         return Err(Error::new(Kind::File, message, next));
     }
     if !file.exists() && !file.is_symlink() && key.exists() {
         let message = format!("cannot read {}: there is no such file", file.display());
         let prefix = file.to_string_lossy();
         let line = match key.is_dir() || prefix.ends_with('/') {
-            true => wildcard::many(&[key], &prefix),
-            false => wildcard::one(file, key),
+            true => wildcard::upload_files_command(&[key], &prefix),
+            false => wildcard::upload_file_command(file, key),
         };
         return Err(Error::new(Kind::File, message, format!("the key comes before the file: {line}")));
     }
@@ -142,12 +142,12 @@ fn one(key: &Path, file: &Path) -> Result<Source, Error> {
 
 /// Said after a file was stored under a key that looks like a folder. Keys of this kind are allowed, because
 /// S3 clients create them, but people rarely mean one.
-fn no_folder(key: &Path, file: &Path) -> String {
+fn no_folder_hint(key: &Path, file: &Path) -> String {
     let prefix = key.to_string_lossy();
     let name = quote(&prefix);
     let line = match file == Path::new("-") {
         true => format!("rusty-kv upload {} -", quote(&format!("{prefix}NAME"))),
-        false => wildcard::many(&[file], &prefix),
+        false => wildcard::upload_files_command(&[file], &prefix),
     };
     format!(
         "{name} is a key, not a folder; to store the file below it instead:\n  {line} && rusty-kv delete \
@@ -155,7 +155,7 @@ fn no_folder(key: &Path, file: &Path) -> String {
     )
 }
 
-async fn many(
+async fn upload_many(
     paths: &[PathBuf],
     prefix: Vec<u8>,
     args: &Upload,
@@ -171,7 +171,7 @@ async fn many(
     }
     let exclude = Exclude::new(&args.exclude);
     let walk = || Walk::through(paths, &exclude);
-    let roots = Roots::pin(paths, &exclude);
+    let roots = UploadRoots::pin(paths, &exclude);
     let files = walk()?;
     let client = with_transfer_timeout(connect(settings).await?);
     let is_only_new = args.condition.if_absent;
@@ -185,8 +185,8 @@ async fn many(
     if bar.is_shown() {
         count(walk()?, bar.clone());
     }
-    let mut report = Report::default();
-    let to = Destination {
+    let mut report = TransferReport::default();
+    let to = FileSender {
         client: &client,
         prefix: &prefix,
         is_only_new,
@@ -203,7 +203,7 @@ async fn many(
     bar.clear();
     let has_media = report.has_media;
     let changes = std::mem::take(&mut report.changes);
-    let exit = conclude(ended, report, &Action::stored(&prefix, args.dry_run), console);
+    let exit = conclude(ended, report, &TransferAction::stored(&prefix, args.dry_run), console);
     changes.report(&client, console).await;
     if has_media {
         bucket_hint::show(&client, &prefix, console).await;
@@ -217,13 +217,14 @@ async fn would_replace(
     prefix: &[u8],
     files: Walk,
     console: &Console,
-) -> Result<Changes, Error> {
-    let (mut present, mut changes) = (Present::new(client.clone(), prefix), Changes::default());
+) -> Result<ChangedKeys, Error> {
+    let mut lookup = RemoteLookup::new(client.clone(), prefix);
+    let mut changes = ChangedKeys::default();
     let spinner = Spinner::new(console);
     for visited in files {
-        let Visited::File(file) = visited else { continue };
-        let Some(there) = present.find(&[prefix, &file.name].concat()).await? else { continue };
-        spinner.say(&format!("comparing {}", file.path.display()));
+        let WalkEntry::File(file) = visited else { continue };
+        let Some(there) = lookup.find(&[prefix, &file.name].concat()).await? else { continue };
+        spinner.set_message(&format!("comparing {}", file.path.display()));
         if !has_bytes_of(client, &file, &there).await? {
             changes.add(&there.key);
         }

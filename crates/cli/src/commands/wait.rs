@@ -11,7 +11,7 @@ use crate::{
     exit::Exit,
     local_node::socket,
     settings::Settings,
-    survey::{PAUSE_MS, left, to_own_cluster},
+    survey::{POLL_INTERVAL, time_until, to_own_cluster},
     terminal::console::Console,
 };
 use client::{
@@ -19,9 +19,9 @@ use client::{
     view::{ClusterView, Verdict},
 };
 
-const DEFAULT_MS: u64 = 30_000;
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit for asking all members once.
-const LOOK_MS: u64 = 2_000;
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The key for a read that needs a leader and a quorum. Any key will do, as long as the login allows it.
 const PROBE: &[u8] = b"ready?";
 
@@ -38,15 +38,15 @@ pub struct Wait {
 }
 
 pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let time = settings.timeout.unwrap_or(Duration::from_millis(DEFAULT_MS));
+    let time = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
     let deadline = Instant::now() + time;
     let mut found = find(settings, deadline).await?;
     let result = if args.healthy { "healthy" } else { "ready" };
     if args.healthy {
-        healthy(&found, deadline, time).await?;
+        wait_until_healthy(&found, deadline, time).await?;
     } else {
         let key = found.options.login.as_ref().map_or_else(|| PROBE.to_vec(), Login::readable_key);
-        found.options.timeout = left(deadline);
+        found.options.timeout = time_until(deadline);
         found.get(&key).await?;
     }
     let printed = console.json(&json!({"result": result}));
@@ -57,10 +57,10 @@ pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<
 /// Tries until the deadline, because nodes that are still booting are not in sight yet.
 async fn find(settings: &Settings, deadline: Instant) -> Result<Client, Error> {
     loop {
-        let settings = Settings { timeout: Some(left(deadline)), ..settings.clone() };
+        let settings = Settings { timeout: Some(time_until(deadline)), ..settings.clone() };
         match connect(&of_this_board(settings).await).await {
             Err(error) if error.kind == Kind::NotExecuted && Instant::now() < deadline => {
-                sleep(Duration::from_millis(PAUSE_MS)).await
+                sleep(POLL_INTERVAL).await
             }
             done => return done,
         }
@@ -80,9 +80,9 @@ async fn of_this_board(settings: Settings) -> Settings {
     }
 }
 
-async fn healthy(client: &Client, deadline: Instant, time: Duration) -> Result<(), Error> {
+async fn wait_until_healthy(client: &Client, deadline: Instant, time: Duration) -> Result<(), Error> {
     loop {
-        let survey = client.survey(left(deadline).min(Duration::from_millis(LOOK_MS))).await;
+        let survey = client.survey(time_until(deadline).min(SURVEY_TIMEOUT)).await;
         let nobody = explain::no_answer(&survey);
         if survey.answers.is_empty() && nobody.kind == Kind::Rejected {
             // Waiting does not help a user who is not admitted.
@@ -96,6 +96,6 @@ async fn healthy(client: &Client, deadline: Instant, time: Duration) -> Result<(
             let message = format!("the cluster is not healthy after {} s: {why}", time.as_secs_f32());
             return Err(Error::new(Kind::NotExecuted, message, "`rusty-kv status` shows every member"));
         }
-        sleep(Duration::from_millis(PAUSE_MS).min(left(deadline))).await;
+        sleep(POLL_INTERVAL.min(time_until(deadline))).await;
     }
 }

@@ -15,7 +15,7 @@ use std::{
 use bytes::Bytes;
 
 use crate::files::{
-    eviction::{Dated, Evicting, Incoming, NEW},
+    eviction::{DatedFile, EvictingBuckets, IncomingFile, NEW},
     walk::LocalFile,
 };
 use client::{Client, Error, Item, WallTime};
@@ -33,33 +33,37 @@ const MODIFIED_MIN_MS: u64 = 631_152_000_000;
 /// A file, and what is stored under its key.
 pub type Candidate = (LocalFile, Option<Item>);
 
-pub struct ByAge<'a> {
+pub struct AgeSorter<'a> {
     prefix: &'a [u8],
     is_watching: bool,
-    evicting: Evicting<'a>,
-    held: Vec<Held>,
+    evicting: EvictingBuckets<'a>,
+    held: Vec<PackedCandidate>,
     roots: BTreeSet<PathBuf>,
 }
 
 /// A [`Candidate`] in a compact form.
-struct Held {
-    incoming: Incoming,
+struct PackedCandidate {
+    incoming: IncomingFile,
     name: Box<[u8]>,
     /// The path is this, which the files of a walk share, followed by `name[path_rest_at..]`.
     path_start: Arc<[u8]>,
     path_rest_at: usize,
     size: u64,
     modified: SystemTime,
-    there: Option<Box<Item>>,
+    existing: Option<Box<Item>>,
 }
 
-impl Held {
-    fn new(incoming: Incoming, (file, there): Candidate, previous: Option<&Held>) -> Held {
+impl PackedCandidate {
+    fn new(
+        incoming: IncomingFile,
+        (file, existing): Candidate,
+        previous: Option<&PackedCandidate>,
+    ) -> PackedCandidate {
         let path = file.path.as_os_str().as_bytes();
         let (start, path_rest_at) =
             path.strip_suffix(&file.name[..]).map_or((path, file.name.len()), |start| (start, 0));
         let shared = previous.map(|previous| &previous.path_start).filter(|shared| shared[..] == *start);
-        Held {
+        PackedCandidate {
             incoming,
             name: file.name[..].into(),
             path_start: shared.cloned().unwrap_or_else(|| start.into()),
@@ -67,7 +71,8 @@ impl Held {
             size: file.size,
             modified: file.modified,
             // A listed key would keep its whole page in memory.
-            there: there.map(|there| Box::new(Item { key: Bytes::copy_from_slice(&there.key), ..there })),
+            existing: existing
+                .map(|existing| Box::new(Item { key: Bytes::copy_from_slice(&existing.key), ..existing })),
         }
     }
 
@@ -75,34 +80,38 @@ impl Held {
         let path =
             OsStr::from_bytes(&[&self.path_start[..], &self.name[self.path_rest_at..]].concat()).into();
         let file = LocalFile { name: self.name.into(), path, size: self.size, modified: self.modified };
-        (file, self.there.map(|there| *there))
+        (file, self.existing.map(|existing| *existing))
     }
 }
 
-impl<'a> ByAge<'a> {
-    pub async fn new(client: &'a Client, prefix: &'a [u8], is_watching: bool) -> Result<ByAge<'a>, Error> {
-        let evicting = Evicting::find(client).await?;
-        Ok(ByAge { prefix, is_watching, evicting, held: Vec::new(), roots: BTreeSet::new() })
+impl<'a> AgeSorter<'a> {
+    pub async fn new(
+        client: &'a Client,
+        prefix: &'a [u8],
+        is_watching: bool,
+    ) -> Result<AgeSorter<'a>, Error> {
+        let evicting = EvictingBuckets::find(client).await?;
+        Ok(AgeSorter { prefix, is_watching, evicting, held: Vec::new(), roots: BTreeSet::new() })
     }
 
     /// Holds the file back if it would make such a bucket grow, and otherwise returns it.
-    pub fn hold(&mut self, (file, there): Candidate) -> Option<Candidate> {
+    pub fn hold(&mut self, (file, existing): Candidate) -> Option<Candidate> {
         let Some(bucket) = self.evicting.bucket_of(&[self.prefix, &file.name].concat(), file.size) else {
-            return Some((file, there));
+            return Some((file, existing));
         };
         if self.roots.len() < ROOTS_MAX {
             let depth = file.name.split(|byte| *byte == b'/').count();
             self.roots.extend(file.path.ancestors().nth(depth).map(PathBuf::from));
         }
-        let bytes = file.size.saturating_sub(there.as_ref().map_or(0, |there| there.meta.size));
+        let bytes = file.size.saturating_sub(existing.as_ref().map_or(0, |existing| existing.meta.size));
         if bytes == 0 {
-            return Some((file, there));
+            return Some((file, existing));
         }
         let time_ms = date(&file.path, file.modified);
         let is_new = self.is_watching && time_ms >= millis(SystemTime::now() - RECENT);
         let time_ms = if is_new { NEW } else { time_ms };
-        let incoming = Incoming { bucket, file: Dated { bytes, time_ms }, needs_disk: true };
-        self.held.push(Held::new(incoming, (file, there), self.held.last()));
+        let incoming = IncomingFile { bucket, file: DatedFile { bytes, time_ms }, needs_disk: true };
+        self.held.push(PackedCandidate::new(incoming, (file, existing), self.held.last()));
         None
     }
 
@@ -113,16 +122,16 @@ impl<'a> ByAge<'a> {
     /// Returns the files that were held back, the oldest first, each with whether it would evict newer ones.
     pub async fn release(&mut self) -> Result<impl Iterator<Item = (Candidate, bool)>, Error> {
         // A stable sort would need a second buffer.
-        let age = |held: &Held| (held.incoming.file.time_ms, held.modified);
+        let age = |held: &PackedCandidate| (held.incoming.file.time_ms, held.modified);
         self.held.sort_unstable_by(|a, b| age(a).cmp(&age(b)).then_with(|| a.name.cmp(&b.name)));
-        let incoming: Vec<Incoming> = self.held.iter().map(|held| held.incoming).collect();
+        let incoming: Vec<IncomingFile> = self.held.iter().map(|held| held.incoming).collect();
         if incoming.iter().any(|one| one.file.time_ms != NEW) {
             // The buckets have filled since the walk began.
             self.evicting.refresh().await?;
         }
         let skipped =
             self.evicting.skipped(&incoming, self.prefix, |item, now| self.time_of(item, now)).await?;
-        Ok(self.held.drain(..).map(Held::into_candidate).zip(skipped))
+        Ok(self.held.drain(..).map(PackedCandidate::into_candidate).zip(skipped))
     }
 
     /// By the clock of this machine. `node_now`: what the clock of the listing node says.
@@ -146,7 +155,8 @@ impl<'a> ByAge<'a> {
 }
 
 fn date(path: &Path, modified: SystemTime) -> u64 {
-    let (modified_ms, now_ms) = (millis(modified), millis(SystemTime::now()));
+    let modified_ms = millis(modified);
+    let now_ms = millis(SystemTime::now());
     if (MODIFIED_MIN_MS..=now_ms).contains(&modified_ms) {
         return modified_ms;
     }
@@ -165,8 +175,10 @@ mod tests {
 
     #[test]
     fn impossible_times_count_from_the_arrival() {
-        let (path, now) = (std::env::current_exe().unwrap(), SystemTime::now());
-        let (yesterday, tomorrow) = (now - Duration::from_secs(86_400), now + Duration::from_secs(86_400));
+        let path = std::env::current_exe().unwrap();
+        let now = SystemTime::now();
+        let yesterday = now - Duration::from_secs(86_400);
+        let tomorrow = now + Duration::from_secs(86_400);
         assert_eq!(date(&path, yesterday), millis(yesterday));
         let arrived_s = path.metadata().unwrap().ctime() as u64;
         assert_eq!([UNIX_EPOCH, tomorrow].map(|modified| date(&path, modified) / 1_000), [arrived_s; 2]);
@@ -174,7 +186,7 @@ mod tests {
 
     #[test]
     fn held_files_share_their_root_and_come_back_unchanged() {
-        let incoming = Incoming { bucket: 0, file: Dated { bytes: 1, time_ms: 2 }, needs_disk: true };
+        let incoming = IncomingFile { bucket: 0, file: DatedFile { bytes: 1, time_ms: 2 }, needs_disk: true };
         let files = [("a/1", "/in/a/1"), ("b/2", "/in/b/2"), ("3", "3"), ("c/4", "other/c//4")].map(
             |(name, path)| LocalFile {
                 name: name.into(),
@@ -185,7 +197,7 @@ mod tests {
         );
         let mut held = Vec::new();
         for file in &files {
-            held.push(Held::new(incoming, (file.clone(), None), held.last()));
+            held.push(PackedCandidate::new(incoming, (file.clone(), None), held.last()));
         }
         assert!(Arc::ptr_eq(&held[0].path_start, &held[1].path_start));
         assert_eq!(held.into_iter().map(|held| held.into_candidate().0).collect::<Vec<_>>(), files);

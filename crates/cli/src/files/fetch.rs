@@ -15,20 +15,20 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::{
     files::{
-        report::{Report, is_fatal},
-        source::{Keys, Source},
+        report::{TransferReport, is_fatal},
+        source::{KeyListing, ReadSource},
     },
     json_output,
     terminal::{
         console::Console,
         escape::escape,
-        files_bar::{FilesBar, Share},
+        files_bar::{FileShare, FilesBar},
     },
 };
 use client::{Error, Folder, Item, Kind};
 use transfer::{
-    destination::{Existing, PathMapper, existing},
-    pinned::PinnedFolder,
+    destination::{ExistingFile, PathMapper, existing},
+    folder_identity::PinnedFolder,
 };
 
 /// Maximum number of files in flight. The small ones share one connection.
@@ -40,16 +40,16 @@ const LARGE_MAX: usize = 8;
 const COMPARED_MAX: usize = 4;
 
 /// The downloads in flight. A caller that aborts them must wait until they are removed.
-pub type Tasks = JoinSet<Done>;
+pub type FetchTasks = JoinSet<FetchResult>;
 
-pub struct Done {
+pub struct FetchResult {
     item: Item,
     path: PathBuf,
-    result: Result<Got, Error>,
+    result: Result<FetchOutcome, Error>,
 }
 
 /// The outcome for a key.
-enum Got {
+enum FetchOutcome {
     Written,
     /// Written over a file with other contents.
     Replaced,
@@ -61,7 +61,7 @@ enum Got {
 }
 
 /// What all files in flight share.
-struct Shared {
+struct FetchContext {
     keeps_existing: bool,
     /// Permits for large files.
     large: Semaphore,
@@ -72,8 +72,8 @@ struct Shared {
 }
 
 /// Where files come from and go to, and where progress is reported.
-pub struct Origin<'a> {
-    pub source: &'a Source,
+pub struct FolderFetcher<'a> {
+    pub source: &'a ReadSource,
     pub prefix: &'a [u8],
     pub path: &'a Path,
     pub keeps_existing: bool,
@@ -81,19 +81,19 @@ pub struct Origin<'a> {
     pub bar: &'a FilesBar,
 }
 
-impl Origin<'_> {
+impl FolderFetcher<'_> {
     /// Fetches these keys, which come page by page. An error concerns all that are not written yet.
     pub async fn fetch(
         &self,
         mut page: Vec<Item>,
-        mut listing: Keys,
-        tasks: &mut Tasks,
-        report: &mut Report,
+        mut listing: KeyListing,
+        tasks: &mut FetchTasks,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
         let cannot = |what: &str, error| Error::file(format!("cannot {what} {}", self.path.display()), error);
         let folder = Arc::new(Folder::open(self.path).map_err(|error| cannot("open", error))?);
         let pinned = PinnedFolder::open(self.path).map_err(|error| cannot("open", error))?;
-        let shared = Arc::new(Shared {
+        let context = Arc::new(FetchContext {
             keeps_existing: self.keeps_existing,
             large: Semaphore::new(LARGE_MAX),
             compared: Semaphore::new(COMPARED_MAX),
@@ -112,54 +112,63 @@ impl Origin<'_> {
                     }
                 };
                 while tasks.len() >= FILES_MAX {
-                    self.settle(tasks, &folder, report).await?;
+                    self.record_result(tasks, &folder, report).await?;
                 }
-                let (source, folder, shared) = (self.source.clone(), folder.clone(), shared.clone());
+                let source = self.source.clone();
+                let folder = folder.clone();
+                let context = context.clone();
                 let mut share = self.bar.begin(item.meta.size);
                 tasks.spawn(async move {
-                    let result = get(&source, &folder, &shared, &item, &path, &mut share).await;
+                    let result = get(&source, &folder, &context, &item, &path, &mut share).await;
                     share.end();
-                    Done { item, path, result }
+                    FetchResult { item, path, result }
                 });
             }
             let Some(next) = listing.next_page().await? else { break };
             page = next;
         }
         while !tasks.is_empty() {
-            self.settle(tasks, &folder, report).await?;
+            self.record_result(tasks, &folder, report).await?;
         }
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
         synced.map_err(|error| cannot("sync", error))?;
         pinned.check()
     }
 
-    async fn settle(&self, tasks: &mut Tasks, folder: &Folder, report: &mut Report) -> Result<(), Error> {
+    async fn record_result(
+        &self,
+        tasks: &mut FetchTasks,
+        folder: &Folder,
+        report: &mut TransferReport,
+    ) -> Result<(), Error> {
         let Some(joined) = tasks.join_next().await else { return Ok(()) };
-        let Done { item, path, result } = joined.expect("a download does not panic");
+        let FetchResult { item, path, result } = joined.expect("a download does not panic");
         let path = self.path.join(path);
         let shown = escape(path.as_os_str().as_encoded_bytes());
-        let replaced = matches!(result, Ok(Got::Replaced));
+        let replaced = matches!(result, Ok(FetchOutcome::Replaced));
         let outcome = match result {
-            Ok(Got::Replaced) => {
+            Ok(FetchOutcome::Replaced) => {
                 report.done.add(item.meta.size);
                 report.replaced_files += 1;
-                self.bar.beside(|| self.console.message(&format!("replaced {shown}")));
+                self.bar.print_above(|| self.console.message(&format!("replaced {shown}")));
                 "done"
             }
-            Ok(Got::Kept) => {
+            Ok(FetchOutcome::Kept) => {
                 report.keep();
-                self.bar.beside(|| self.console.message(&format!("{shown} has other contents, and is kept")));
+                self.bar.print_above(|| {
+                    self.console.message(&format!("{shown} has other contents, and is kept"))
+                });
                 "condition_false"
             }
-            Ok(Got::Written) => {
+            Ok(FetchOutcome::Written) => {
                 report.done.add(item.meta.size);
                 "done"
             }
-            Ok(Got::Unchanged) => {
+            Ok(FetchOutcome::Unchanged) => {
                 report.unchanged.add(item.meta.size);
                 "unchanged"
             }
-            Ok(Got::Gone) => return Ok(()),
+            Ok(FetchOutcome::Gone) => return Ok(()),
             Err(error) if is_fatal(&error) || folder.is_full() => return Err(error),
             Err(error) => {
                 let message = match error.kind {
@@ -171,55 +180,58 @@ impl Origin<'_> {
             }
         };
         let line = json_output::File { replaced, ..json_output::file(&item.key, &path, outcome) };
-        report.note_printed(self.console.json(&line));
+        report.record_print_result(self.console.json(&line));
         Ok(())
     }
 
     fn notify_once(&self) -> Box<dyn Fn(&str) + Send + Sync> {
-        let (bar, once) = (self.bar.clone(), Once::new());
+        let bar = self.bar.clone();
+        let once = Once::new();
         // The tasks may outlive what this borrows.
         let console = Console::new(self.console.format, self.console.quiet);
         Box::new(move |text| {
-            once.call_once(|| bar.beside(|| console.message(&format!("rusty-kv: {text}"))));
+            once.call_once(|| bar.print_above(|| console.message(&format!("rusty-kv: {text}"))));
         })
     }
 
-    fn failed(&self, error: &Error, report: &mut Report) {
+    fn failed(&self, error: &Error, report: &mut TransferReport) {
         report.fail(error);
-        self.bar.beside(|| self.console.fail(error));
+        self.bar.print_above(|| self.console.fail(error));
     }
 }
 
 async fn get(
-    source: &Source,
+    source: &ReadSource,
     folder: &Arc<Folder>,
-    shared: &Shared,
+    context: &FetchContext,
     item: &Item,
     path: &Path,
-    share: &mut Share,
-) -> Result<Got, Error> {
+    share: &mut FileShare,
+) -> Result<FetchOutcome, Error> {
     let is_large = item.meta.hash.is_some();
-    let (looking, own) = (folder.clone(), path.to_path_buf());
+    let local_folder = folder.clone();
+    let local_path = path.to_path_buf();
     let size = item.meta.size;
     let comparison = async {
-        let _permit = shared.compared.acquire().await.expect("nobody closes it");
+        let _permit = context.compared.acquire().await.expect("nobody closes it");
         let known = item.hash;
-        let compared = spawn_blocking(move || existing(&looking, &own, size, known));
+        let compared = spawn_blocking(move || existing(&local_folder, &local_path, size, known));
         compared.await.expect("reading a file does not panic")
     };
     let outcome = match comparison.await {
-        Ok(Existing::Same) => return Ok(Got::Unchanged),
-        Ok(Existing::Different) if shared.keeps_existing => return Ok(Got::Kept),
-        Ok(Existing::Different) => Got::Replaced,
-        Ok(Existing::Nothing) => Got::Written,
+        Ok(ExistingFile::Same) => return Ok(FetchOutcome::Unchanged),
+        Ok(ExistingFile::Different) if context.keeps_existing => return Ok(FetchOutcome::Kept),
+        Ok(ExistingFile::Different) => FetchOutcome::Replaced,
+        Ok(ExistingFile::Nothing) => FetchOutcome::Written,
         Err(why) => {
             let message = format!("{} is not written: {why}", escape(&item.key));
             return Err(Error::new(Kind::File, message, ""));
         }
     };
-    let _permit = if is_large { Some(shared.large.acquire().await.expect("nobody closes it")) } else { None };
+    let _permit =
+        if is_large { Some(context.large.acquire().await.expect("nobody closes it")) } else { None };
     let mut sink = folder.sink(path, item.written).await?.with_mtime();
     let mut progress = |moved, _| share.moved(moved);
-    let found = source.download(&item.key, &mut sink, &mut progress, &*shared.notify).await?;
-    Ok(if found.is_some() { outcome } else { Got::Gone })
+    let found = source.download(&item.key, &mut sink, &mut progress, &*context.notify).await?;
+    Ok(if found.is_some() { outcome } else { FetchOutcome::Gone })
 }

@@ -1,6 +1,6 @@
 //! Many files at once, between folders of this machine and the cluster.
 //!
-//! - `walk`: which files there are here; `present`: which keys there are in the cluster;
+//! - `walk`: which files there are here; `remote_lookup`: which keys there are in the cluster;
 //! - `roots`: whether the folders are still there;
 //! - `names`: which file a key becomes, and which key a file;
 //! - `send`: uploads files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
@@ -12,8 +12,8 @@
 
 mod by_age;
 pub mod fetch;
-pub mod present;
 pub mod prune;
+pub mod remote_lookup;
 pub mod report;
 pub mod roots;
 pub mod send;
@@ -30,8 +30,8 @@ use crate::{
     terminal::{console::Console, files_bar::FilesBar},
 };
 use client::{Client, Error};
-use report::{Action, Report};
-use walk::{Visited, Walk};
+use report::{TransferAction, TransferReport};
+use walk::{Walk, WalkEntry};
 
 /// Appended to the summary when a command stops early.
 const GO_ON: &str = "run the same command again to resume";
@@ -47,7 +47,7 @@ pub fn count(files: Walk, bar: FilesBar) {
     spawn_blocking(move || {
         let sizes = files
             .unordered()
-            .filter_map(|visited| if let Visited::File(file) = visited { Some(file.size) } else { None });
+            .filter_map(|visited| if let WalkEntry::File(file) = visited { Some(file.size) } else { None });
         let (files, bytes) = sizes.fold((0, 0), |(files, bytes), size| (files + 1, bytes + size));
         bar.expect(files, bytes);
     });
@@ -56,8 +56,8 @@ pub fn count(files: Walk, bar: FilesBar) {
 /// Prints the summary. `ended` is `None` if the command was interrupted.
 pub fn conclude(
     ended: Option<Result<(), Error>>,
-    mut report: Report,
-    action: &Action,
+    mut report: TransferReport,
+    action: &TransferAction,
     console: &Console,
 ) -> Result<Exit, Error> {
     match ended {

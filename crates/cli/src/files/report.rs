@@ -14,7 +14,7 @@ use crate::{
         escape::escape,
         text::{counted, size},
     },
-    undo::Changes,
+    undo::ChangedKeys,
 };
 use client::{Client, Error};
 pub use transfer::failure::is_fatal;
@@ -24,10 +24,10 @@ const WORST_FIRST: [Exit; 7] =
     [Exit::Unknown, Exit::Verification, Exit::NotExecuted, Exit::Rejected, Exit::File, Exit::Usage, Exit::No];
 
 #[derive(Default)]
-pub struct Report {
-    pub done: Sum,
+pub struct TransferReport {
+    pub done: FileTotals,
     /// They were there with the same bytes.
-    pub unchanged: Sum,
+    pub unchanged: FileTotals,
     /// They were there with other bytes, which had to stay.
     pub kept: u64,
     /// They were skipped because they would evict newer files.
@@ -43,7 +43,7 @@ pub struct Report {
     /// Files and folders that were deleted or renamed while the command ran.
     pub vanished: u64,
     vanished_first: Option<PathBuf>,
-    pub changes: Undoable,
+    pub changes: UndoableChanges,
     skipped: u64,
     /// The first that was skipped, as an example.
     skipped_first: Option<PathBuf>,
@@ -54,21 +54,21 @@ pub struct Report {
 
 /// The keys that have really lost their contents, so none after a dry run.
 #[derive(Default)]
-pub struct Undoable {
-    pub replaced: Changes,
-    pub deleted: Changes,
+pub struct UndoableChanges {
+    pub replaced: ChangedKeys,
+    pub deleted: ChangedKeys,
     /// Keys with other contents whose write is in flight, if its response does not say what it replaced.
     pub replacing: HashSet<bytes::Bytes>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Sum {
+pub struct FileTotals {
     pub files: u64,
     pub bytes: u64,
 }
 
 /// The direction of the transfer, for the summary.
-pub enum Action<'a> {
+pub enum TransferAction<'a> {
     /// Stored below this prefix.
     Stored(&'a [u8]),
     /// The same, in a dry run.
@@ -77,27 +77,27 @@ pub enum Action<'a> {
     Fetched(&'a Path),
 }
 
-impl Action<'_> {
-    pub fn stored(prefix: &[u8], is_dry_run: bool) -> Action<'_> {
-        if is_dry_run { Action::WouldStore(prefix) } else { Action::Stored(prefix) }
+impl TransferAction<'_> {
+    pub fn stored(prefix: &[u8], is_dry_run: bool) -> TransferAction<'_> {
+        if is_dry_run { TransferAction::WouldStore(prefix) } else { TransferAction::Stored(prefix) }
     }
 }
 
-impl Undoable {
+impl UndoableChanges {
     pub async fn report(&self, client: &Client, console: &Console) {
         self.replaced.report_replaced(client, console).await;
         self.deleted.report_deleted(client, console).await;
     }
 }
 
-impl Sum {
+impl FileTotals {
     pub fn add(&mut self, bytes: u64) {
         self.files += 1;
         self.bytes += bytes;
     }
 }
 
-impl Report {
+impl TransferReport {
     pub fn skip(&mut self, path: PathBuf) {
         self.skipped += 1;
         self.skipped_first.get_or_insert(path);
@@ -105,7 +105,7 @@ impl Report {
 
     pub fn add_vanished(&mut self, key: &[u8], path: PathBuf, console: &Console) {
         self.vanished += 1;
-        self.note_printed(console.json(&json_output::file(key, &path, "vanished")));
+        self.record_print_result(console.json(&json_output::file(key, &path, "vanished")));
         self.vanished_first.get_or_insert(path);
     }
 
@@ -145,8 +145,8 @@ impl Report {
         self.ends_with(Exit::from(error.kind));
     }
 
-    /// Notes whether a result could be printed. The files are stored all the same.
-    pub fn note_printed(&mut self, printed: Result<(), Error>) {
+    /// Records whether a result could be printed. The files are stored all the same.
+    pub fn record_print_result(&mut self, printed: Result<(), Error>) {
         if let Err(error) = printed {
             self.print_error.get_or_insert(error);
         }
@@ -184,12 +184,14 @@ impl Report {
     }
 
     /// The summary in one sentence.
-    pub fn summary(&self, action: &Action) -> String {
+    pub fn summary(&self, action: &TransferAction) -> String {
         let done = format!("{} ({})", counted(self.done.files, "file"), size(self.done.bytes));
         let mut text = match action {
-            Action::Stored(prefix) => format!("stored {done} below {}", escape(prefix)),
-            Action::WouldStore(prefix) => format!("dry run: would store {done} below {}", escape(prefix)),
-            Action::Fetched(folder) => format!("wrote {done} to {}", folder.display()),
+            TransferAction::Stored(prefix) => format!("stored {done} below {}", escape(prefix)),
+            TransferAction::WouldStore(prefix) => {
+                format!("dry run: would store {done} below {}", escape(prefix))
+            }
+            TransferAction::Fetched(folder) => format!("wrote {done} to {}", folder.display()),
         };
         let mut add = |count: u64, what: &str| {
             if count > 0 {
@@ -202,7 +204,7 @@ impl Report {
         add(self.too_old, "too old for the bucket");
         add(
             self.deleted,
-            if matches!(action, Action::WouldStore(_)) { "would be deleted" } else { "deleted" },
+            if matches!(action, TransferAction::WouldStore(_)) { "would be deleted" } else { "deleted" },
         );
         add(self.vanished, "vanished");
         add(self.failed, "failed (see above)");
@@ -226,16 +228,16 @@ mod tests {
 
     #[test]
     fn the_summary_says_what_there_is_to_say() {
-        let mut report = Report::default();
+        let mut report = TransferReport::default();
         report.done.add(2 << 20);
-        assert_eq!(report.summary(&Action::Stored(b"cams/")), "stored 1 file (2 MiB) below cams/");
+        assert_eq!(report.summary(&TransferAction::Stored(b"cams/")), "stored 1 file (2 MiB) below cams/");
         report.done.add(1 << 20);
         report.unchanged.add(7);
         report.skip("photos/link".into());
         report.skip("photos/other".into());
         report.fail(&error(Kind::File, Reason::Unspecified));
         assert_eq!(
-            report.summary(&Action::Fetched(Path::new("out"))),
+            report.summary(&TransferAction::Fetched(Path::new("out"))),
             "wrote 2 files (3 MiB) to out; 1 unchanged; 1 failed (see above); 2 skipped (links or \
              devices), such as photos/link"
         );
@@ -244,7 +246,7 @@ mod tests {
     #[test]
     fn the_worst_failure_decides_the_exit_code() {
         let exit = |kinds: &[Kind]| {
-            let mut report = Report::default();
+            let mut report = TransferReport::default();
             kinds.iter().for_each(|kind| report.fail(&error(*kind, Reason::Unspecified)));
             report.exit().unwrap()
         };
@@ -253,7 +255,7 @@ mod tests {
         assert_eq!(exit(&[Kind::File, Kind::Rejected, Kind::File]), Exit::Rejected);
         assert_eq!(exit(&[Kind::Unknown, Kind::File]), Exit::Unknown);
         assert_eq!(exit(&[Kind::NotExecuted, Kind::Verification, Kind::NotExecuted]), Exit::Verification);
-        let mut kept = Report::default();
+        let mut kept = TransferReport::default();
         kept.keep();
         assert_eq!(kept.exit().unwrap(), Exit::No);
         kept.fail(&error(Kind::File, Reason::Unspecified));
@@ -264,7 +266,7 @@ mod tests {
     fn damage_is_not_forgotten_when_the_cluster_is_lost_afterwards() {
         let console = Console::new(Format::Text, true);
         let gone = error(Kind::NotExecuted, Reason::NoLeader);
-        let mut report = Report::default();
+        let mut report = TransferReport::default();
         report.keep();
         assert_eq!(report.ended_by(gone.clone(), &console), Err(gone.clone()));
         report.fail(&error(Kind::Verification, Reason::Unspecified));

@@ -7,7 +7,7 @@ use std::{
 };
 
 use client::Error;
-use transfer::pinned::PinnedFolder;
+use transfer::folder_identity::PinnedFolder;
 
 use super::walk::own_name;
 use crate::exclude::Exclude;
@@ -16,13 +16,13 @@ use crate::exclude::Exclude;
 const HANDLES_MAX: usize = 64;
 
 #[derive(Default)]
-pub struct Roots(Vec<PinnedFolder>);
+pub struct UploadRoots(Vec<PinnedFolder>);
 
-impl Roots {
+impl UploadRoots {
     /// Pins each named folder with the disks below it, and the folder of each named file. The walk reports those
     /// that cannot be opened.
-    pub fn pin(named: &[PathBuf], exclude: &Exclude) -> Roots {
-        let mut roots = Roots::default();
+    pub fn pin(named: &[PathBuf], exclude: &Exclude) -> UploadRoots {
+        let mut roots = UploadRoots::default();
         let mut parents = BTreeSet::new();
         for path in named {
             let Ok(folder) = PinnedFolder::open(path) else {
@@ -60,7 +60,7 @@ mod tests {
         let folders = Vec::from_iter((0..=HANDLES_MAX).map(|number| scratch.path().join(number.to_string())));
         folders.iter().for_each(|folder| fs::create_dir(folder).unwrap());
         let files = Vec::from_iter(folders.iter().map(|folder| folder.join("a.jpg")));
-        let roots = Roots::pin(&files, &Exclude::default());
+        let roots = UploadRoots::pin(&files, &Exclude::default());
         let away = scratch.path().join("away");
         for folder in folders {
             assert_eq!(roots.check(), Ok(()));

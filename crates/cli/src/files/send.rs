@@ -25,19 +25,19 @@ use tokio::time::sleep;
 use crate::{
     bucket_hint,
     files::{
-        by_age::{ByAge, Candidate},
-        present::{Present, has_bytes_of},
+        by_age::{AgeSorter, Candidate},
         prune::Inventory,
-        report::{Report, is_fatal},
-        roots::Roots,
-        unstored::Unstored,
-        walk::{LocalFile, Visited},
+        remote_lookup::{RemoteLookup, has_bytes_of},
+        report::{TransferReport, is_fatal},
+        roots::UploadRoots,
+        unstored::UnstoredFiles,
+        walk::{LocalFile, WalkEntry},
     },
     json_output,
     terminal::{
         console::Console,
         escape::escape,
-        files_bar::{FilesBar, Share},
+        files_bar::{FileShare, FilesBar},
     },
 };
 use client::{Client, Condition, Error, INLINE_VALUE_BYTES, Item, Kind, Ready, Written, view::ClusterView};
@@ -56,16 +56,16 @@ const COMPARED_MAX: usize = 4;
 const FOUND_MAX: usize = 1_024;
 /// A file that changes while it is read, or is still locked, is read again after a pause.
 const READ_TRIES: u32 = 3;
-const READ_PAUSE_MS: u64 = 300;
+const READ_PAUSE: Duration = Duration::from_millis(300);
 /// How often a file waits its turn at nodes that are busy with the uploads of others.
 const BUSY_TRIES: u32 = 20;
 /// How often a file is offered to full disks if its bucket evicts. One try lasts two seconds, and an eviction longer.
 const FULL_TRIES: u32 = 8;
 /// Time limit for asking the nodes which values are lost.
-const SURVEY_MS: u64 = 1_000;
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Where files go, and where progress is reported.
-pub struct Destination<'a> {
+pub struct FileSender<'a> {
     pub client: &'a Client,
     pub prefix: &'a [u8],
     /// Leave keys alone that are there with other bytes.
@@ -77,22 +77,22 @@ pub struct Destination<'a> {
     /// Only say what would be stored.
     pub is_dry_run: bool,
     /// Records the files that are not stored, if keys will be deleted afterwards.
-    pub unstored: Option<&'a Unstored>,
+    pub unstored: Option<&'a UnstoredFiles>,
     /// Records which files vanish, if keys will be deleted after a single run.
     pub inventory: Option<&'a Inventory>,
     /// `None` for a watch, which passes over vanished files, and waits for a folder that is away.
-    pub roots: Option<&'a Roots>,
+    pub roots: Option<&'a UploadRoots>,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
 
 /// The uploads in flight.
 struct Uploads {
-    limits: Arc<Limits>,
-    tasks: JoinSet<Done>,
+    limits: Arc<UploadLimits>,
+    tasks: JoinSet<SendResult>,
 }
 
-struct Limits {
+struct UploadLimits {
     large: Semaphore,
     large_ready: Semaphore,
     compared: Semaphore,
@@ -101,7 +101,7 @@ struct Limits {
 }
 
 /// The outcome for a file.
-enum Sent {
+enum SendOutcome {
     Stored,
     /// Stored over different contents.
     Replaced,
@@ -114,12 +114,12 @@ enum Sent {
     Gone,
 }
 
-struct Task {
+struct SendTask {
     client: Client,
-    limits: Arc<Limits>,
+    limits: Arc<UploadLimits>,
     key: Bytes,
     file: LocalFile,
-    there: Option<Item>,
+    existing: Option<Item>,
     is_only_new: bool,
     is_dry_run: bool,
     when_full: WhenFull,
@@ -131,19 +131,19 @@ enum WhenFull {
     AwaitEviction,
 }
 
-type Done = (Bytes, LocalFile, Result<Sent, Error>);
+type SendResult = (Bytes, LocalFile, Result<SendOutcome, Error>);
 
-impl Destination<'_> {
+impl FileSender<'_> {
     /// Stores these files. An error concerns all that are not stored yet.
     pub async fn send(
         &self,
-        mut files: impl Iterator<Item = Visited> + Send + 'static,
-        report: &mut Report,
+        mut files: impl Iterator<Item = WalkEntry> + Send + 'static,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
         let (found, mut queue) = mpsc::channel(FOUND_MAX);
         spawn_blocking(move || files.try_for_each(|visited| found.blocking_send(visited)).is_ok());
         let mut uploads = Uploads {
-            limits: Arc::new(Limits {
+            limits: Arc::new(UploadLimits {
                 large: Semaphore::new(LARGE_MAX),
                 large_ready: Semaphore::new(LARGE_MAX + LARGE_READY_MAX),
                 compared: Semaphore::new(COMPARED_MAX),
@@ -154,36 +154,36 @@ impl Destination<'_> {
         let skipped_before = report.too_old;
         let mut stopped = self.start_all(&mut queue, &mut uploads, report).await;
         while let Some(joined) = uploads.tasks.join_next().await {
-            let settled = self.settle(joined.expect("an upload does not panic"), report);
+            let settled = self.record_result(joined.expect("an upload does not panic"), report);
             stopped = stopped.and(settled);
         }
         if report.too_old > skipped_before {
-            self.bar.beside(|| report.warn_of_old(self.console));
+            self.bar.print_above(|| report.warn_of_old(self.console));
         }
-        stopped.and_then(|()| self.roots.map_or(Ok(()), Roots::check))
+        stopped.and_then(|()| self.roots.map_or(Ok(()), UploadRoots::check))
     }
 
     async fn start_all(
         &self,
-        queue: &mut mpsc::Receiver<Visited>,
+        queue: &mut mpsc::Receiver<WalkEntry>,
         uploads: &mut Uploads,
-        report: &mut Report,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
-        let mut present = Present::new(self.client.clone(), self.prefix);
+        let mut lookup = RemoteLookup::new(self.client.clone(), self.prefix);
         let mut by_age = None;
         while let Some(visited) = queue.recv().await {
             let Some(file) = self.file_of(visited, report)? else { continue };
-            let there = present.find(&self.key_of(&file)).await?;
-            report.changes.replaced.listed_at(present.now());
-            if self.is_only_new && there.is_some() {
-                self.start((file, there), WhenFull::Fail, uploads, report).await?;
+            let existing = lookup.find(&self.key_of(&file)).await?;
+            report.changes.replaced.listed_at(lookup.now());
+            if self.is_only_new && existing.is_some() {
+                self.start((file, existing), WhenFull::Fail, uploads, report).await?;
                 continue;
             }
             let by_age = match &mut by_age {
                 Some(by_age) => by_age,
-                None => by_age.insert(ByAge::new(self.client, self.prefix, self.is_watching).await?),
+                None => by_age.insert(AgeSorter::new(self.client, self.prefix, self.is_watching).await?),
             };
-            match by_age.hold((file, there)) {
+            match by_age.hold((file, existing)) {
                 Some(candidate) => self.start(candidate, WhenFull::Fail, uploads, report).await?,
                 None if by_age.is_full() => self.start_held(by_age, uploads, report).await?,
                 None => {}
@@ -197,14 +197,14 @@ impl Destination<'_> {
 
     async fn start_held(
         &self,
-        by_age: &mut ByAge<'_>,
+        by_age: &mut AgeSorter<'_>,
         uploads: &mut Uploads,
-        report: &mut Report,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
-        for ((file, there), evicts_newer) in by_age.release().await? {
+        for ((file, existing), evicts_newer) in by_age.release().await? {
             if evicts_newer && !self.evicts_newer {
                 self.bar.begin(file.size).end();
-                self.settle((self.key_of(&file), file, Ok(Sent::TooOld)), report)?;
+                self.record_result((self.key_of(&file), file, Ok(SendOutcome::TooOld)), report)?;
                 continue;
             }
             // Waiting tasks get their permits in any order, and the bucket would evict a new file that came early.
@@ -212,9 +212,9 @@ impl Destination<'_> {
                 && uploads.tasks.len() >= LARGE_MAX
                 && let Some(joined) = uploads.tasks.join_next().await
             {
-                self.settle(joined.expect("an upload does not panic"), report)?;
+                self.record_result(joined.expect("an upload does not panic"), report)?;
             }
-            self.start((file, there), WhenFull::AwaitEviction, uploads, report).await?;
+            self.start((file, existing), WhenFull::AwaitEviction, uploads, report).await?;
         }
         Ok(())
     }
@@ -222,18 +222,18 @@ impl Destination<'_> {
     /// Returns once there is a free slot for the next file.
     async fn start(
         &self,
-        (file, there): Candidate,
+        (file, existing): Candidate,
         when_full: WhenFull,
         uploads: &mut Uploads,
-        report: &mut Report,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
         let Uploads { limits, tasks } = uploads;
-        let task = Task {
+        let task = SendTask {
             client: self.client.clone(),
             limits: limits.clone(),
             key: self.key_of(&file),
             file,
-            there,
+            existing,
             is_only_new: self.is_only_new,
             is_dry_run: self.is_dry_run,
             when_full,
@@ -241,7 +241,7 @@ impl Destination<'_> {
         tasks.spawn(task.run(self.bar.clone()));
         let mut done = if tasks.len() < FILES_MAX { tasks.try_join_next() } else { tasks.join_next().await };
         while let Some(joined) = done {
-            self.settle(joined.expect("an upload does not panic"), report)?;
+            self.record_result(joined.expect("an upload does not panic"), report)?;
             done = tasks.try_join_next();
         }
         Ok(())
@@ -251,12 +251,12 @@ impl Destination<'_> {
         [self.prefix, &file.name].concat().into()
     }
 
-    fn file_of(&self, visited: Visited, report: &mut Report) -> Result<Option<LocalFile>, Error> {
+    fn file_of(&self, visited: WalkEntry, report: &mut TransferReport) -> Result<Option<LocalFile>, Error> {
         match visited {
-            Visited::File(file) => return Ok(Some(file)),
-            Visited::Vanished { name, path } => self.vanished(&name, None, path, report)?,
-            Visited::Skipped(path) => report.skip(path),
-            Visited::Failed(path, error) => {
+            WalkEntry::File(file) => return Ok(Some(file)),
+            WalkEntry::Vanished { name, path } => self.vanished(&name, None, path, report)?,
+            WalkEntry::Skipped(path) => report.skip(path),
+            WalkEntry::Failed(path, error) => {
                 if let Some(unstored) = self.unstored {
                     unstored.add_unreadable(&path);
                 }
@@ -271,7 +271,7 @@ impl Destination<'_> {
         name: &[u8],
         size: Option<u64>,
         path: PathBuf,
-        report: &mut Report,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
         let Some(roots) = self.roots else { return Ok(()) };
         if let Some(inventory) = self.inventory {
@@ -282,52 +282,59 @@ impl Destination<'_> {
         roots.check()
     }
 
-    fn settle(&self, (key, file, result): Done, report: &mut Report) -> Result<(), Error> {
+    fn record_result(
+        &self,
+        (key, file, result): SendResult,
+        report: &mut TransferReport,
+    ) -> Result<(), Error> {
         match (self.unstored, &result) {
             (None, _) => {}
-            (Some(unstored), Ok(Sent::Stored | Sent::Replaced | Sent::Unchanged | Sent::Gone)) => {
-                unstored.remove(&file)
-            }
-            (Some(unstored), Ok(Sent::Kept | Sent::TooOld) | Err(_)) => unstored.add(&file),
+            (
+                Some(unstored),
+                Ok(SendOutcome::Stored | SendOutcome::Replaced | SendOutcome::Unchanged | SendOutcome::Gone),
+            ) => unstored.remove(&file),
+            (Some(unstored), Ok(SendOutcome::Kept | SendOutcome::TooOld) | Err(_)) => unstored.add(&file),
         }
         if let Some(inventory) = self.inventory
-            && !matches!(result, Ok(Sent::Gone))
+            && !matches!(result, Ok(SendOutcome::Gone))
         {
             inventory.mark_handled(&file);
         }
-        if !report.has_media && matches!(result, Ok(Sent::Stored | Sent::Replaced | Sent::Unchanged)) {
+        if !report.has_media
+            && matches!(result, Ok(SendOutcome::Stored | SendOutcome::Replaced | SendOutcome::Unchanged))
+        {
             report.has_media = bucket_hint::is_media(&key);
         }
-        let replaced = matches!(result, Ok(Sent::Replaced));
+        let replaced = matches!(result, Ok(SendOutcome::Replaced));
         let outcome = match result {
-            Ok(Sent::Stored | Sent::Replaced) => {
+            Ok(SendOutcome::Stored | SendOutcome::Replaced) => {
                 report.done.add(file.size);
                 if self.is_dry_run {
                     let verb = if replaced { "replace" } else { "store" };
-                    report.note_printed(self.bar.beside(|| self.console.would(verb, &key)));
+                    report.record_print_result(self.bar.print_above(|| self.console.would(verb, &key)));
                 } else if replaced {
                     report.changes.replaced.add(&key);
                 }
                 if self.is_watching {
-                    self.bar.beside(|| self.console.message(&format!("stored {}", escape(&key))));
+                    self.bar.print_above(|| self.console.message(&format!("stored {}", escape(&key))));
                 }
                 "done"
             }
-            Ok(Sent::Unchanged) => {
+            Ok(SendOutcome::Unchanged) => {
                 report.unchanged.add(file.size);
                 "unchanged"
             }
-            Ok(Sent::Kept) => {
+            Ok(SendOutcome::Kept) => {
                 report.keep();
                 let text = format!("{} exists with a different value, and is kept", escape(&key));
-                self.bar.beside(|| self.console.message(&text));
+                self.bar.print_above(|| self.console.message(&text));
                 "condition_false"
             }
-            Ok(Sent::TooOld) => {
+            Ok(SendOutcome::TooOld) => {
                 report.skip_old(&key);
                 "too_old"
             }
-            Ok(Sent::Gone) => return self.vanished(&file.name, Some(file.size), file.path, report),
+            Ok(SendOutcome::Gone) => return self.vanished(&file.name, Some(file.size), file.path, report),
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) => {
                 let message = match error.kind {
@@ -339,7 +346,7 @@ impl Destination<'_> {
             }
         };
         let line = json_output::file(&key, &file.path, outcome);
-        report.note_printed(self.console.json(&json_output::File {
+        report.record_print_result(self.console.json(&json_output::File {
             replaced,
             dry_run: self.is_dry_run,
             ..line
@@ -347,52 +354,53 @@ impl Destination<'_> {
         Ok(())
     }
 
-    fn failed(&self, error: &Error, report: &mut Report) {
+    fn failed(&self, error: &Error, report: &mut TransferReport) {
         report.fail(error);
-        self.bar.beside(|| self.console.fail(error));
+        self.bar.print_above(|| self.console.fail(error));
     }
 }
 
-impl Task {
-    async fn run(self, bar: FilesBar) -> Done {
+impl SendTask {
+    async fn run(self, bar: FilesBar) -> SendResult {
         let mut share = bar.begin(self.file.size);
         let sent = self.send(&mut share).await;
         share.end();
         (self.key, self.file, sent)
     }
 
-    async fn send(&self, share: &mut Share) -> Result<Sent, Error> {
+    async fn send(&self, share: &mut FileShare) -> Result<SendOutcome, Error> {
         let mut condition = self.is_only_new.then_some(Condition::Absent);
-        let mut stored = Sent::Stored;
-        if let Some(there) = &self.there {
-            if there.meta.size == self.file.size && self.has_bytes_of(there).await? {
-                if !self.is_lost(there).await {
-                    return Ok(Sent::Unchanged);
+        let mut stored = SendOutcome::Stored;
+        if let Some(existing) = &self.existing {
+            if existing.meta.size == self.file.size && self.has_bytes_of(existing).await? {
+                if !self.is_lost(existing).await {
+                    return Ok(SendOutcome::Unchanged);
                 }
-                condition = Some(Condition::Revision(there.meta.modify_revision));
+                condition = Some(Condition::Revision(existing.meta.modify_revision));
             } else if self.is_only_new {
-                return Ok(Sent::Kept);
+                return Ok(SendOutcome::Kept);
             } else {
-                stored = Sent::Replaced;
+                stored = SendOutcome::Replaced;
             }
         }
         if self.is_dry_run {
             return Ok(stored);
         }
-        let (mut reads, mut turns) = (1, 1);
+        let mut reads = 1;
+        let mut turns = 1;
         let mut offers = 1;
         loop {
             let error = match self.put(condition, share).await {
                 Ok(Written::Done(_)) => return Ok(stored),
-                Ok(Written::ConditionFalse(_)) => return Ok(Sent::Kept),
+                Ok(Written::ConditionFalse(_)) => return Ok(SendOutcome::Kept),
                 Err(error) => error,
             };
             share.moved(0);
             if error.kind == Kind::File && is_gone(&self.file.path) {
-                return Ok(Sent::Gone);
+                return Ok(SendOutcome::Gone);
             } else if error.kind == Kind::File && reads < READ_TRIES {
                 reads += 1;
-                sleep(Duration::from_millis(READ_PAUSE_MS)).await;
+                sleep(READ_PAUSE).await;
             } else if (error.kind, error.reason) == (Kind::NotExecuted, Reason::Overloaded)
                 && turns < BUSY_TRIES
             {
@@ -408,7 +416,7 @@ impl Task {
         }
     }
 
-    async fn put(&self, condition: Option<Condition>, share: &mut Share) -> Result<Written, Error> {
+    async fn put(&self, condition: Option<Condition>, share: &mut FileShare) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
         let _ready = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
         let value = Ready::with_mtime(&self.file.path).await?;
@@ -417,18 +425,18 @@ impl Task {
     }
 
     /// The nodes are asked once, and only if some file seems to be there already.
-    async fn is_lost(&self, there: &Item) -> bool {
+    async fn is_lost(&self, existing: &Item) -> bool {
         let lost = self.limits.lost.get_or_init(async || {
-            let survey = self.client.survey(Duration::from_millis(SURVEY_MS)).await;
+            let survey = self.client.survey(SURVEY_TIMEOUT).await;
             ClusterView::of(&survey).lost.into_iter().map(|lost| lost.hash).collect()
         });
         let lost = lost.await;
-        there.hash.is_some_and(|hash| lost.contains(&hash[..]))
+        existing.hash.is_some_and(|hash| lost.contains(&hash[..]))
     }
 
-    async fn has_bytes_of(&self, there: &Item) -> Result<bool, Error> {
+    async fn has_bytes_of(&self, existing: &Item) -> Result<bool, Error> {
         let _permit = acquire(&self.limits.compared).await;
-        has_bytes_of(&self.client, &self.file, there).await
+        has_bytes_of(&self.client, &self.file, existing).await
     }
 }
 

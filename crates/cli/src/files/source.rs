@@ -7,10 +7,10 @@ use bytes::Bytes;
 use crate::{
     connect::connect,
     local_node::socket,
-    lost,
+    lost_blobs,
     settings::Settings,
     terminal::{
-        bar::Bar,
+        bar::TransferBar,
         console::Console,
         text::{clean, timestamp},
     },
@@ -19,22 +19,22 @@ use client::{Client, Error, Item, Kind, Listing, Meta, Progress, Sink, Snapshot}
 
 #[derive(Clone)]
 #[expect(clippy::large_enum_variant, reason = "a command has one, and a copy for each file in flight")]
-pub enum Source {
+pub enum ReadSource {
     Cluster(Client),
     Board(Arc<Snapshot>),
 }
 
 /// The keys below a prefix, with their hashes.
-pub enum Keys {
+pub enum KeyListing {
     Cluster(Box<Listing>),
     Board { snapshot: Arc<Snapshot>, prefix: Vec<u8>, after: Bytes },
 }
 
-impl Source {
+impl ReadSource {
     /// For a stale read, also warns as of when the data is.
-    pub async fn open(is_stale: bool, settings: &Settings, console: &Console) -> Result<Source, Error> {
+    pub async fn open(is_stale: bool, settings: &Settings, console: &Console) -> Result<ReadSource, Error> {
         if !is_stale {
-            return connect(settings).await.map(Source::Cluster);
+            return connect(settings).await.map(ReadSource::Cluster);
         }
         if settings.peers.is_some() {
             let message = "--stale reads only from the node of this board, not over the network";
@@ -49,26 +49,28 @@ impl Source {
             head.revision,
             head.time.map_or(String::new(), |time| format!(", last written {}", timestamp(time.ms))),
         ));
-        Ok(Source::Board(Arc::new(snapshot)))
+        Ok(ReadSource::Board(Arc::new(snapshot)))
     }
 
-    pub fn with_transfer_timeout(self) -> Source {
+    pub fn with_transfer_timeout(self) -> ReadSource {
         match self {
-            Source::Cluster(client) => Source::Cluster(super::with_transfer_timeout(client)),
+            ReadSource::Cluster(client) => ReadSource::Cluster(super::with_transfer_timeout(client)),
             board => board,
         }
     }
 
     /// `None` for a stale read, which must not wait for the cluster.
     pub fn cluster(&self) -> Option<&Client> {
-        if let Source::Cluster(client) = self { Some(client) } else { None }
+        if let ReadSource::Cluster(client) = self { Some(client) } else { None }
     }
 
-    pub fn list(&self, prefix: &[u8]) -> Keys {
+    pub fn list(&self, prefix: &[u8]) -> KeyListing {
         match self {
-            Source::Cluster(client) => Keys::Cluster(Box::new(client.list(prefix, b"", None).with_hashes())),
-            Source::Board(snapshot) => {
-                Keys::Board { snapshot: snapshot.clone(), prefix: prefix.to_vec(), after: Bytes::new() }
+            ReadSource::Cluster(client) => {
+                KeyListing::Cluster(Box::new(client.list(prefix, b"", None).with_hashes()))
+            }
+            ReadSource::Board(snapshot) => {
+                KeyListing::Board { snapshot: snapshot.clone(), prefix: prefix.to_vec(), after: Bytes::new() }
             }
         }
     }
@@ -80,12 +82,12 @@ impl Source {
         sink: &mut Sink<'_>,
         console: &Console,
     ) -> Result<Option<Meta>, Error> {
-        let bar = Bar::new(console);
-        let notify = |text: &str| bar.beside(|| console.message(&format!("rusty-kv: {text}")));
+        let bar = TransferBar::new(console);
+        let notify = |text: &str| bar.print_above(|| console.message(&format!("rusty-kv: {text}")));
         self.download(key, sink, &mut |done, total| bar.moved(done, total), &notify).await
     }
 
-    /// See [`lost::download`].
+    /// See [`lost_blobs::download`].
     pub async fn download(
         &self,
         key: &[u8],
@@ -94,18 +96,18 @@ impl Source {
         notify: &(dyn Fn(&str) + Sync),
     ) -> Result<Option<Meta>, Error> {
         match self {
-            Source::Cluster(client) => lost::download(client, key, sink, progress, notify).await,
-            Source::Board(snapshot) => snapshot.download_key(key, sink, progress).await,
+            ReadSource::Cluster(client) => lost_blobs::download(client, key, sink, progress, notify).await,
+            ReadSource::Board(snapshot) => snapshot.download_key(key, sink, progress).await,
         }
     }
 }
 
-impl Keys {
+impl KeyListing {
     /// At least one key; `None` at the end.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Item>>, Error> {
         match self {
-            Keys::Cluster(listing) => listing.next_page().await,
-            Keys::Board { snapshot, prefix, after } => {
+            KeyListing::Cluster(listing) => listing.next_page().await,
+            KeyListing::Board { snapshot, prefix, after } => {
                 let page = snapshot.items(prefix, after).await?;
                 let Some(last) = page.last() else { return Ok(None) };
                 *after = last.key.clone();

@@ -16,7 +16,7 @@ use super::{names::last_part, walk::LocalFile};
 const ENTRIES_MAX: usize = 400_000;
 
 #[derive(Default)]
-pub struct Unstored(Mutex<Index>);
+pub struct UnstoredFiles(Mutex<Index>);
 
 #[derive(Default)]
 struct Index {
@@ -27,12 +27,12 @@ struct Index {
     overflow: Option<PathBuf>,
 }
 
-/// Paths, each with the number in its [`Matches`]. The two entries of a file share their path.
+/// Paths, each with the number in its [`MatchRule`]. The two entries of a file share their path.
 type Entries = BTreeSet<(u64, Arc<Path>)>;
 
 /// The keys that a path may succeed.
 #[derive(Clone, Copy)]
-enum Matches {
+enum MatchRule {
     Size(u64),
     /// The hash of a file name. A collision only keeps one more key.
     Name(u64),
@@ -40,16 +40,16 @@ enum Matches {
 }
 
 impl Index {
-    fn entries(&mut self, matches: Matches) -> (&mut Entries, u64) {
+    fn entries(&mut self, matches: MatchRule) -> (&mut Entries, u64) {
         match matches {
-            Matches::Size(size) => (&mut self.by_size, size),
-            Matches::Name(hash) => (&mut self.by_name, hash),
-            Matches::All => (&mut self.unreadable, 0),
+            MatchRule::Size(size) => (&mut self.by_size, size),
+            MatchRule::Name(hash) => (&mut self.by_name, hash),
+            MatchRule::All => (&mut self.unreadable, 0),
         }
     }
 }
 
-impl Unstored {
+impl UnstoredFiles {
     pub fn add(&self, file: &LocalFile) {
         let path: Arc<Path> = file.path.as_path().into();
         matches(&file.name, file.size).into_iter().for_each(|matches| self.insert(matches, path.clone()));
@@ -59,7 +59,7 @@ impl Unstored {
     pub fn add_unreadable(&self, path: &Path) {
         // Every ext4 disk has one that only root can read.
         if !path.ends_with("lost+found") {
-            self.insert(Matches::All, path.into());
+            self.insert(MatchRule::All, path.into());
         }
     }
 
@@ -70,7 +70,7 @@ impl Unstored {
 
     /// An unstored path that may be, or contain, the successor of this key. Blocks on the file system.
     pub fn successor_of(&self, key: &[u8], size: u64) -> Option<PathBuf> {
-        for wanted in matches(key, size).into_iter().chain([Matches::All]) {
+        for wanted in matches(key, size).into_iter().chain([MatchRule::All]) {
             while let Some(path) = self.first(wanted) {
                 if still_applies(wanted, &path) {
                     return Some(path);
@@ -87,14 +87,14 @@ impl Unstored {
         recorded.or_else(|| self.successor_of(key, size))
     }
 
-    fn first(&self, wanted: Matches) -> Option<PathBuf> {
+    fn first(&self, wanted: MatchRule) -> Option<PathBuf> {
         let mut index = self.0.lock().unwrap();
         let (entries, number) = index.entries(wanted);
         let (found, path) = entries.range((number, Arc::from(Path::new("")))..).next()?;
         (*found == number).then(|| path.to_path_buf())
     }
 
-    fn insert(&self, matches: Matches, path: Arc<Path>) {
+    fn insert(&self, matches: MatchRule, path: Arc<Path>) {
         let mut index = self.0.lock().unwrap();
         if index.by_size.len() + index.by_name.len() + index.unreadable.len() < ENTRIES_MAX {
             let (entries, number) = index.entries(matches);
@@ -104,26 +104,26 @@ impl Unstored {
         }
     }
 
-    fn forget(&self, matches: Matches, path: &Path) {
+    fn forget(&self, matches: MatchRule, path: &Path) {
         let mut index = self.0.lock().unwrap();
         let (entries, number) = index.entries(matches);
         entries.remove(&(number, path.into()));
     }
 }
 
-fn matches(name: &[u8], size: u64) -> [Matches; 2] {
+fn matches(name: &[u8], size: u64) -> [MatchRule; 2] {
     let mut hasher = DefaultHasher::new();
     hasher.write(last_part(name));
-    [Matches::Size(size), Matches::Name(hasher.finish())]
+    [MatchRule::Size(size), MatchRule::Name(hasher.finish())]
 }
 
 /// During a watch, a path can be deleted, rewritten or made readable after it was recorded.
-fn still_applies(matches: Matches, path: &Path) -> bool {
+fn still_applies(matches: MatchRule, path: &Path) -> bool {
     match (symlink_metadata(path), matches) {
         (Err(error), _) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
-        (Ok(meta), Matches::Size(size)) => meta.len() == size,
-        (Ok(_), Matches::Name(_)) => true,
-        (Ok(meta), Matches::All) => meta.is_dir() && read_dir(path).is_err(),
+        (Ok(meta), MatchRule::Size(size)) => meta.len() == size,
+        (Ok(_), MatchRule::Name(_)) => true,
+        (Ok(meta), MatchRule::All) => meta.is_dir() && read_dir(path).is_err(),
     }
 }
 
@@ -137,7 +137,7 @@ mod tests {
         let path = dir.path().join("1.jpg");
         std::fs::write(&path, "abc").unwrap();
         let file = LocalFile { name: b"new/1.jpg".into(), path, size: 3, modified: std::time::UNIX_EPOCH };
-        let unstored = Unstored::default();
+        let unstored = UnstoredFiles::default();
         let held = || {
             [("old/1.jpg", 9), ("old/2.jpg", 3), ("old/2.jpg", 9)]
                 .map(|(key, size)| unstored.successor_of(key.as_bytes(), size).is_some())
@@ -158,7 +158,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let link = dir.path().join("link");
         std::os::unix::fs::symlink("link", &link).unwrap();
-        let unstored = Unstored::default();
+        let unstored = UnstoredFiles::default();
         unstored.add_unreadable(&link.join("lost+found"));
         assert_eq!(unstored.successor_of(b"old/1.jpg", 9), None);
         unstored.add_unreadable(&link.join("new"));

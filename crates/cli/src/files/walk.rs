@@ -29,7 +29,7 @@ pub struct LocalFile {
 
 /// An entry that a walk visits.
 #[derive(Debug)]
-pub enum Visited {
+pub enum WalkEntry {
     File(LocalFile),
     /// A link, a device or a pipe.
     Skipped(PathBuf),
@@ -63,7 +63,7 @@ type Steps = Box<dyn Iterator<Item = Step> + Send>;
 
 struct Step {
     name: OsString,
-    sort: Sort,
+    entry_kind: EntryKind,
     /// `None` if it lies in its folder.
     path: Option<PathBuf>,
     /// It was named, so it is followed if it is a link, and must be there.
@@ -71,7 +71,7 @@ struct Step {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Sort {
+enum EntryKind {
     File,
     Folder,
     Other,
@@ -90,7 +90,7 @@ impl Walk {
         let mut failed = Vec::new();
         let mut steps: BTreeMap<OsString, Step> = BTreeMap::new();
         for path in named {
-            let found = match look_at(path) {
+            let found = match steps_for_path(path) {
                 Ok(found) => found,
                 Err(error) => {
                     failed.push((path.clone(), error));
@@ -99,7 +99,7 @@ impl Walk {
             };
             for step in found.into_iter().filter(|step| !exclude.has(&step.name_below(b""))) {
                 match steps.get(&step.name) {
-                    Some(other) if other.path != step.path => return Err(same_name(other, &step)),
+                    Some(other) if other.path != step.path => return Err(same_name_error(other, &step)),
                     _ => drop(steps.insert(step.name.clone(), step)),
                 }
             }
@@ -143,32 +143,32 @@ impl Walk {
 impl Step {
     fn of(entry: io::Result<DirEntry>) -> io::Result<Step> {
         let entry = entry?;
-        let sort = match entry.file_type()? {
-            kind if kind.is_dir() => Sort::Folder,
-            kind if kind.is_file() => Sort::File,
-            _ => Sort::Other,
+        let entry_kind = match entry.file_type()? {
+            kind if kind.is_dir() => EntryKind::Folder,
+            kind if kind.is_file() => EntryKind::File,
+            _ => EntryKind::Other,
         };
-        Ok(Step { name: entry.file_name(), sort, path: None, is_named: false })
+        Ok(Step { name: entry.file_name(), entry_kind, path: None, is_named: false })
     }
 
     /// That of a folder ends in a slash.
     fn name_below(&self, folder: &[u8]) -> Vec<u8> {
-        let slash: &[u8] = if self.sort == Sort::Folder { b"/" } else { b"" };
+        let slash: &[u8] = if self.entry_kind == EntryKind::Folder { b"/" } else { b"" };
         [folder, self.name.as_bytes(), slash].concat()
     }
 }
 
 impl Iterator for Walk {
-    type Item = Visited;
+    type Item = WalkEntry;
 
-    fn next(&mut self) -> Option<Visited> {
+    fn next(&mut self) -> Option<WalkEntry> {
         if let Some((path, name)) = self.top.take()
             && let Err(error) = self.enter(&path, name)
         {
-            return Some(Visited::Failed(path, error));
+            return Some(WalkEntry::Failed(path, error));
         }
         if let Some((path, error)) = self.failed.pop() {
-            return Some(Visited::Failed(path, error));
+            return Some(WalkEntry::Failed(path, error));
         }
         loop {
             let folder = self.folders.last_mut()?;
@@ -181,22 +181,23 @@ impl Iterator for Walk {
                 continue;
             }
             let path = step.path.unwrap_or_else(|| folder.path.join(&step.name));
-            let found = match step.sort {
-                Sort::Other => return Some(Visited::Skipped(path)),
-                Sort::Folder => self.enter(&path, name.clone()).map(|()| None),
-                Sort::File => {
+            let found = match step.entry_kind {
+                EntryKind::Other => return Some(WalkEntry::Skipped(path)),
+                EntryKind::Folder => self.enter(&path, name.clone()).map(|()| None),
+                EntryKind::File => {
                     let meta = if step.is_named { metadata(&path) } else { symlink_metadata(&path) };
                     meta.and_then(|meta| match meta.is_file() {
                         true => {
-                            let (size, modified) = (meta.len(), meta.modified()?);
-                            Ok(Some(Visited::File(LocalFile {
+                            let size = meta.len();
+                            let modified = meta.modified()?;
+                            Ok(Some(WalkEntry::File(LocalFile {
                                 name: name.clone(),
                                 path: path.clone(),
                                 size,
                                 modified,
                             })))
                         }
-                        false => Ok(Some(Visited::Skipped(path.clone()))),
+                        false => Ok(Some(WalkEntry::Skipped(path.clone()))),
                     })
                 }
             };
@@ -204,23 +205,25 @@ impl Iterator for Walk {
                 Ok(None) => {}
                 Ok(visited) => return visited,
                 Err(error) if error.kind() == ErrorKind::NotFound && !step.is_named => {
-                    return Some(Visited::Vanished { name, path });
+                    return Some(WalkEntry::Vanished { name, path });
                 }
-                Err(error) => return Some(Visited::Failed(path, error)),
+                Err(error) => return Some(WalkEntry::Failed(path, error)),
             }
         }
     }
 }
 
 /// What a named path stands for: itself, or what is in it.
-fn look_at(path: &Path) -> io::Result<Vec<Step>> {
+fn steps_for_path(path: &Path) -> io::Result<Vec<Step>> {
     let meta = metadata(path)?;
     if !meta.is_dir() && !meta.is_file() {
         return Err(io::Error::new(ErrorKind::InvalidInput, "it is neither a file nor a folder"));
     }
-    let sort = if meta.is_dir() { Sort::Folder } else { Sort::File };
+    let entry_kind = if meta.is_dir() { EntryKind::Folder } else { EntryKind::File };
     match own_name(path) {
-        Some(name) => Ok(vec![Step { name: name.into(), sort, path: Some(path.into()), is_named: true }]),
+        Some(name) => {
+            Ok(vec![Step { name: name.into(), entry_kind, path: Some(path.into()), is_named: true }])
+        }
         None => {
             let with_path = |step: Step| Step { path: Some(path.join(&step.name)), ..step };
             read_dir(path)?.map(|entry| Step::of(entry).map(with_path)).collect()
@@ -242,20 +245,20 @@ fn in_order(steps: impl Iterator<Item = io::Result<Step>>) -> io::Result<Steps> 
     for step in steps {
         let step = step?;
         let start = u32::try_from(names.len()).map_err(|_| ErrorKind::OutOfMemory)?;
-        entries.push((start, step.sort));
+        entries.push((start, step.entry_kind));
         names.extend(step.name_below(b""));
         names.push(0);
     }
     // No name contains a zero, so a comparison is decided by the end of the shorter name.
     entries.sort_unstable_by_key(|(start, _)| &names[*start as usize..]);
-    Ok(Box::new(entries.into_iter().map(move |(start, sort)| {
+    Ok(Box::new(entries.into_iter().map(move |(start, entry_kind)| {
         let name = CStr::from_bytes_until_nul(&names[start as usize..]).expect("a zero follows").to_bytes();
         let name = OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name)).into();
-        Step { name, sort, path: None, is_named: false }
+        Step { name, entry_kind, path: None, is_named: false }
     })))
 }
 
-fn same_name(one: &Step, other: &Step) -> Error {
+fn same_name_error(one: &Step, other: &Step) -> Error {
     let word = |step: &Step| quote(&step.path.as_deref().unwrap_or(Path::new("")).to_string_lossy());
     let message = format!(
         "{} and {} would both be stored as {}; nothing was stored",
@@ -293,14 +296,14 @@ mod tests {
 
     fn names(walk: Walk) -> Vec<String> {
         walk.map(|visited| match visited {
-            Visited::File(file) => {
+            WalkEntry::File(file) => {
                 let written = std::fs::read_to_string(&file.path).unwrap();
                 assert_eq!(Path::new(&written).file_name(), file.path.file_name());
                 String::from_utf8(file.name).unwrap()
             }
-            Visited::Skipped(path) => format!("skipped {}", path.file_name().unwrap().display()),
-            Visited::Vanished { name, .. } => format!("vanished {}", name.escape_ascii()),
-            Visited::Failed(path, _) => format!("failed {}", path.file_name().unwrap().display()),
+            WalkEntry::Skipped(path) => format!("skipped {}", path.file_name().unwrap().display()),
+            WalkEntry::Vanished { name, .. } => format!("vanished {}", name.escape_ascii()),
+            WalkEntry::Failed(path, _) => format!("failed {}", path.file_name().unwrap().display()),
         })
         .collect()
     }

@@ -12,7 +12,7 @@ use discovery::Peer;
 use serde_json::json;
 
 use crate::terminal::text::span;
-use repository::{Key, Repository};
+use repository::{AptRepository, SigningKey};
 
 const DIR: &str = "/var/lib/rusty-kv-first-boot";
 /// The same file as the Ansible collection uses.
@@ -20,7 +20,7 @@ const KEYRING: &str = "/etc/apt/keyrings/rusty-kv.asc";
 
 /// Everything that a new board needs to know, except the token.
 pub struct FirstBoot {
-    pub repository: Repository,
+    pub repository: AptRepository,
     pub hostname: Option<String>,
     /// Empty if members are found by mDNS.
     pub members: Vec<Peer>,
@@ -66,8 +66,8 @@ impl FirstBoot {
             format!("Types: deb\nURIs: {url}\nSuites: stable\nComponents: main\nSigned-By: {KEYRING}");
         file(&format!("{DIR}/sources"), "0644", &sources);
         match &self.repository.key {
-            Key::Pinned(key) => file(KEYRING, "0644", key),
-            Key::Fetched => file(&format!("{DIR}/key-url"), "0644", &format!("{url}/rusty-kv.asc")),
+            SigningKey::Pinned(key) => file(KEYRING, "0644", key),
+            SigningKey::Fetched => file(&format!("{DIR}/key-url"), "0644", &format!("{url}/rusty-kv.asc")),
         }
         file(&format!("{DIR}/run"), "0644", include_str!("run.sh"));
         let unit = include_str!("rusty-kv-first-boot.service");
@@ -83,9 +83,9 @@ mod tests {
 
     const TOKEN: &str = "rkv1.id.secret";
 
-    fn render(key: Key, hostname: Option<&str>, members: &[&str]) -> String {
+    fn render(key: SigningKey, hostname: Option<&str>, members: &[&str]) -> String {
         let first_boot = FirstBoot {
-            repository: Repository { url: "https://example.org/apt".into(), key },
+            repository: AptRepository { url: "https://example.org/apt".into(), key },
             hostname: hostname.map(Into::into),
             members: members.iter().map(|member| member.parse().unwrap()).collect(),
         };
@@ -98,16 +98,16 @@ mod tests {
 
     #[test]
     fn sets_no_key_of_the_imager_unless_asked() {
-        let text = render(Key::Fetched, None, &[]);
+        let text = render(SigningKey::Fetched, None, &[]);
         assert!(text.starts_with("#cloud-config\n") && text.is_ascii(), "{text}");
         assert_eq!(top_level(&text), ["write_files:"]);
-        let text = render(Key::Fetched, Some("no"), &[]);
+        let text = render(SigningKey::Fetched, Some("no"), &[]);
         assert_eq!(top_level(&text), ["hostname: \"no\"", "manage_etc_hosts: true", "write_files:"]);
     }
 
     #[test]
     fn token_is_only_in_a_private_file() {
-        let text = render(Key::Fetched, None, &[]);
+        let text = render(SigningKey::Fetched, None, &[]);
         assert_eq!(text.matches(TOKEN).count(), 1);
         assert!(text.contains(&format!("/token\n  permissions: \"0600\"\n  content: |\n    {TOKEN}\n")));
         assert!(text.contains("within 2h") && text.contains("lies on the card until it expires"), "{text}");
@@ -115,21 +115,21 @@ mod tests {
 
     #[test]
     fn pinned_key_is_not_fetched() {
-        let pinned = render(Key::Pinned("begin\n\nend\n".into()), None, &[]);
+        let pinned = render(SigningKey::Pinned("begin\n\nend\n".into()), None, &[]);
         assert!(
             pinned.contains("    begin\n\n    end\n") && !pinned.contains("apt/rusty-kv.asc"),
             "{pinned}"
         );
-        let fetched = render(Key::Fetched, None, &[]);
+        let fetched = render(SigningKey::Fetched, None, &[]);
         assert!(fetched.contains("    https://example.org/apt/rusty-kv.asc\n"), "{fetched}");
         assert!(!fetched.contains(&format!("path: {KEYRING}")), "{fetched}");
     }
 
     #[test]
     fn names_the_cluster_and_its_members() {
-        let text = render(Key::Fetched, None, &["pi1", "[fd00::2]:7"]);
+        let text = render(SigningKey::Fetched, None, &["pi1", "[fd00::2]:7"]);
         assert!(text.contains("    cluster.name = \"attic\"\n"), "{text}");
         assert!(text.contains("    pi1:50051,[fd00::2]:7\n"), "{text}");
-        assert!(!render(Key::Fetched, None, &[]).contains(&format!("path: {DIR}/addr")));
+        assert!(!render(SigningKey::Fetched, None, &[]).contains(&format!("path: {DIR}/addr")));
     }
 }

@@ -21,32 +21,32 @@ const END: &str = "-----END PGP PUBLIC KEY BLOCK-----";
 /// The first byte of a public key packet, in each of its encodings.
 const PUBLIC_KEY_TAGS: [u8; 4] = [0x98, 0x99, 0x9a, 0xc6];
 
-pub struct Repository {
+pub struct AptRepository {
     /// Without a slash at the end.
     pub url: String,
-    pub key: Key,
+    pub key: SigningKey,
 }
 
 #[derive(Debug, PartialEq)]
-pub enum Key {
+pub enum SigningKey {
     /// In ASCII armor.
     Pinned(String),
     /// The board downloads it from the repository.
     Fetched,
 }
 
-impl Repository {
+impl AptRepository {
     /// Takes the key from `key_file`, or else from `own_sources` if that names the same repository.
-    pub fn find(url: &str, key_file: Option<&Path>, own_sources: &Path) -> Result<Repository, Error> {
+    pub fn find(url: &str, key_file: Option<&Path>, own_sources: &Path) -> Result<AptRepository, Error> {
         let is_own = || -> Result<bool, Error> {
             let sources = if own_sources.exists() { read(own_sources)? } else { String::new() };
             let mut urls = field(&sources, "URIs").unwrap_or_default().split_whitespace();
             Ok(urls.any(|own| own.trim_end_matches('/') == url))
         };
         let key = match key_file {
-            Some(path) => Key::Pinned(key_in(path)?),
-            None if is_own()? => Key::Pinned(key_in(own_sources)?),
-            None if url.starts_with("https://") => Key::Fetched,
+            Some(path) => SigningKey::Pinned(key_in(path)?),
+            None if is_own()? => SigningKey::Pinned(key_in(own_sources)?),
+            None if url.starts_with("https://") => SigningKey::Fetched,
             None => {
                 let message = format!(
                     "the key of {url} is unknown: {} does not name that repository, and a board fetches a \
@@ -56,7 +56,7 @@ impl Repository {
                 return Err(no_key(message));
             }
         };
-        Ok(Repository { url: url.into(), key })
+        Ok(AptRepository { url: url.into(), key })
     }
 }
 
@@ -180,17 +180,18 @@ mod tests {
     #[test]
     fn own_key_is_used_for_the_same_url_only() {
         let dir = tempfile::tempdir().unwrap();
-        let (sources, keyring) = (dir.path().join("own.sources"), dir.path().join("key.asc"));
+        let sources = dir.path().join("own.sources");
+        let keyring = dir.path().join("key.asc");
         fs::write(&keyring, key()).unwrap();
-        let find = |url, file| Repository::find(url, file, &sources).map(|found| found.key);
+        let find = |url, file| AptRepository::find(url, file, &sources).map(|found| found.key);
         assert_eq!(find(URL, None).unwrap_err().kind, Kind::Usage);
         let embedded = format!("\n {}", key().replace("\n\n", "\n.\n").replace('\n', "\n "));
         for signed_by in [embedded, keyring.display().to_string()] {
             fs::write(&sources, format!("Types: deb\nURIs: {URL}/\nSigned-By: {signed_by}")).unwrap();
-            assert_eq!(find(URL, None).unwrap(), Key::Pinned(key()));
+            assert_eq!(find(URL, None).unwrap(), SigningKey::Pinned(key()));
             assert!(find("http://other", None).unwrap_err().next.contains("--repo-key"));
-            assert_eq!(find("https://other", None).unwrap(), Key::Fetched);
-            assert_eq!(find("https://other", Some(&sources)).unwrap(), Key::Pinned(key()));
+            assert_eq!(find("https://other", None).unwrap(), SigningKey::Fetched);
+            assert_eq!(find("https://other", Some(&sources)).unwrap(), SigningKey::Pinned(key()));
         }
     }
 
@@ -198,7 +199,7 @@ mod tests {
     fn bad_key_file_is_no_reason_to_fetch() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key.asc");
-        let error = || Repository::find("https://other", Some(&path), &path).err().unwrap();
+        let error = || AptRepository::find("https://other", Some(&path), &path).err().unwrap();
         assert_eq!(error().kind, Kind::File);
         fs::write(&path, "<html>").unwrap();
         assert!(error().message.contains("no intact public key"));

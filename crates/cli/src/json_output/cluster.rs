@@ -9,7 +9,7 @@ use crate::terminal::text::timestamp;
 use client::view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, UploadView};
 
 #[derive(Serialize)]
-pub struct Lost {
+pub struct LostBlob {
     pub hash: String,
     /// Some of the keys that refer to it, each `{"key"}` or `{"key_b64"}`.
     pub keys: Vec<Map<String, Value>>,
@@ -117,7 +117,7 @@ pub struct SelfReport {
 
 /// A node that belongs to no cluster.
 #[derive(Serialize)]
-pub struct Pending {
+pub struct PendingNode {
     pub node_id: String,
     pub name: String,
     pub address: String,
@@ -130,14 +130,14 @@ pub struct Pending {
     pub earlier_id: Option<String>,
 }
 
-impl From<&LostView> for Lost {
-    fn from(lost: &LostView) -> Lost {
+impl From<&LostView> for LostBlob {
+    fn from(lost: &LostView) -> LostBlob {
         let upload = |upload: &UploadView| {
             let mut shown = bytes("key", &upload.key);
             shown.insert("upload".into(), upload.number.into());
             shown
         };
-        Lost {
+        LostBlob {
             hash: hex::encode(&lost.hash),
             keys: lost.keys.iter().map(|key| bytes("key", key)).collect(),
             uploads: lost.uploads.iter().map(upload).collect(),
@@ -213,9 +213,9 @@ impl From<&proto::v1::StatusResponse> for SelfReport {
     }
 }
 
-impl From<&PendingView> for Pending {
-    fn from(pending: &PendingView) -> Pending {
-        Pending {
+impl From<&PendingView> for PendingNode {
+    fn from(pending: &PendingView) -> PendingNode {
+        PendingNode {
             node_id: node_id(pending.node_id),
             name: pending.name.clone(),
             address: pending.address.clone(),

@@ -21,7 +21,7 @@ pub struct Entry {
 
 /// A key in a listing.
 #[derive(Serialize)]
-pub struct Listed {
+pub struct ListedKey {
     #[serde(flatten)]
     pub entry: Entry,
     /// When the value was written. Absent if that is not known, or if the clock of the node that took the
@@ -79,9 +79,9 @@ pub fn entry(key: &[u8], meta: &Meta) -> Entry {
     Entry { key: bytes("key", key), meta: meta.into() }
 }
 
-pub fn listed(item: &Item) -> Listed {
+pub fn listed(item: &Item) -> ListedKey {
     let time = item.written.and_then(|written| written.certain_ms()).map(timestamp);
-    Listed { entry: entry(&item.key, &item.meta), time }
+    ListedKey { entry: entry(&item.key, &item.meta), time }
 }
 
 pub fn file(key: &[u8], file: &Path, result: &'static str) -> File {

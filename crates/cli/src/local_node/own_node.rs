@@ -31,17 +31,17 @@ pub struct StoppedNode {
     /// The end of its log.
     pub last_index: Option<u64>,
     /// The other members, as it remembers them.
-    pub others: Vec<Other>,
+    pub others: Vec<OtherMember>,
     /// The login for asking them, in a closed cluster.
     pub login: Option<Login>,
     /// Why nothing can be done here.
     pub trouble: Option<Error>,
     /// Why so little is known, as text for the user; empty if no reason was given.
-    pub obscure: String,
+    pub why_unknown: String,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Other {
+pub struct OtherMember {
     pub node_id: u64,
     pub name: String,
     pub addresses: Vec<Peer>,
@@ -72,7 +72,7 @@ struct Remembered {
 impl StoppedNode {
     /// `program` is `rusty-kvd`. `data_dir` is the directory that it examines; `None` means the configured
     /// one.
-    pub async fn look(program: Option<PathBuf>, data_dir: Option<PathBuf>) -> StoppedNode {
+    pub async fn examine(program: Option<PathBuf>, data_dir: Option<PathBuf>) -> StoppedNode {
         if let Some(dir) = data_dir.as_deref().filter(|dir| !dir.is_dir()) {
             let message = format!("there is no directory {}", dir.display());
             let trouble = Error::new(
@@ -87,7 +87,7 @@ impl StoppedNode {
             let dir = description.as_ref().map(|description| description.data_dir.clone()).or(data_dir);
             let own = description.map(StoppedNode::from).unwrap_or_default();
             let Some(dir) = dir else { return own };
-            let (others, login) = remembered(&dir, own.cluster_name.as_deref().unwrap_or_default());
+            let (others, login) = read_cached_members(&dir, own.cluster_name.as_deref().unwrap_or_default());
             StoppedNode { others, login, ..own }
         });
         looking.await.expect("looking at files does not panic")
@@ -125,7 +125,7 @@ impl From<Description> for StoppedNode {
             others: Vec::new(),
             login: None,
             trouble,
-            obscure: message,
+            why_unknown: message,
         }
     }
 }
@@ -141,7 +141,7 @@ fn describe(program: &Path, data_dir: Option<&Path>) -> Option<Description> {
 }
 
 /// The other members as the node of this directory remembers them, and the login for asking them.
-pub fn remembered(data_dir: &Path, cluster_name: &str) -> (Vec<Other>, Option<Login>) {
+pub fn read_cached_members(data_dir: &Path, cluster_name: &str) -> (Vec<OtherMember>, Option<Login>) {
     let others = parse(&read(&data_dir.join(PEERS_FILE)));
     let peers = others.iter().flat_map(|other| &other.addresses).cloned().collect();
     let login = Login::of_node(&read(&data_dir.join(CREDENTIALS_FILE)), cluster_name, peers);
@@ -156,12 +156,12 @@ fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_default()
 }
 
-fn parse(text: &str) -> Vec<Other> {
+fn parse(text: &str) -> Vec<OtherMember> {
     let members: BTreeMap<String, Remembered> = toml::from_str(text).unwrap_or_default();
     let other = |(id, member): (String, Remembered)| {
         let node_id = u64::from_str_radix(&id, 16).ok()?;
         let addresses = member.addresses.iter().filter_map(|address| address.parse().ok()).collect();
-        Some(Other { node_id, name: member.name, addresses })
+        Some(OtherMember { node_id, name: member.name, addresses })
     };
     members.into_iter().filter_map(other).collect()
 }
@@ -174,8 +174,11 @@ mod tests {
     fn the_others_are_read_as_the_node_wrote_them() {
         let text = "[00000000000000ab]\nname = \"pi2\"\naddresses = [\"10.0.0.2:50051\", \"no \
                     address\"]\nboard = \"17\"\n";
-        let pi2 =
-            Other { node_id: 0xab, name: "pi2".into(), addresses: vec!["10.0.0.2:50051".parse().unwrap()] };
+        let pi2 = OtherMember {
+            node_id: 0xab,
+            name: "pi2".into(),
+            addresses: vec!["10.0.0.2:50051".parse().unwrap()],
+        };
         assert_eq!(parse(text), [pi2]);
         assert_eq!(parse("{ not ours"), []);
     }
@@ -200,6 +203,9 @@ mod tests {
             Kind::File
         );
         let damaged = parse("data_dir = '/d'\ntrouble = 'unreadable'\nmessage = 'it is damaged'");
-        assert!(damaged.trouble.is_none() && damaged.obscure == "it is damaged", "rusty-kvd itself decides");
+        assert!(
+            damaged.trouble.is_none() && damaged.why_unknown == "it is damaged",
+            "rusty-kvd itself decides"
+        );
     }
 }

@@ -11,11 +11,11 @@ use client::{Client, Error};
 
 /// The id of the access key that is meant; an error text if several have this name. What nobody is called is
 /// returned as it is, for an id that does not exist.
-pub async fn meant(client: &Client, given: &str) -> Result<Result<String, String>, Error> {
+pub async fn find_id(client: &Client, given: &str) -> Result<Result<String, String>, Error> {
     Ok(resolve(given, &client.list_access_keys().await?))
 }
 
-/// As [`meant`], among these keys.
+/// As [`find_id`], among these keys.
 pub fn resolve(given: &str, keys: &[AccessKey]) -> Result<String, String> {
     if keys.iter().any(|key| key.id == given) {
         return Ok(given.into());

@@ -11,7 +11,7 @@ use client::{Item, WallTime};
 use crate::{args::Ages, terminal::text::counted};
 
 #[derive(Clone)]
-pub struct Selection {
+pub struct AgeFilter {
     older_than: Option<Duration>,
     newer_than: Option<Duration>,
     needs_certainty: bool,
@@ -23,15 +23,15 @@ pub struct Selection {
     uncertain: u64,
 }
 
-impl Selection {
-    pub fn of(ages: &Ages) -> Selection {
+impl AgeFilter {
+    pub fn of(ages: &Ages) -> AgeFilter {
         let Ages { older_than, newer_than } = *ages;
-        Selection { older_than, newer_than, needs_certainty: false, now: None, unknown: 0, uncertain: 0 }
+        AgeFilter { older_than, newer_than, needs_certainty: false, now: None, unknown: 0, uncertain: 0 }
     }
 
     /// Selects only by the times of synchronized clocks.
-    pub fn certain(ages: &Ages) -> Selection {
-        Selection { needs_certainty: true, ..Selection::of(ages) }
+    pub fn certain(ages: &Ages) -> AgeFilter {
+        AgeFilter { needs_certainty: true, ..AgeFilter::of(ages) }
     }
 
     /// Whether anything is left out at all.
@@ -93,9 +93,9 @@ mod tests {
         Item { key: b"k"[..].into(), meta, written, hash: None }
     }
 
-    fn selection(older_s: Option<u64>, newer_s: Option<u64>) -> Selection {
+    fn selection(older_s: Option<u64>, newer_s: Option<u64>) -> AgeFilter {
         let span = |seconds: Option<u64>| seconds.map(Duration::from_secs);
-        Selection::of(&Ages { older_than: span(older_s), newer_than: span(newer_s) })
+        AgeFilter::of(&Ages { older_than: span(older_s), newer_than: span(newer_s) })
     }
 
     #[test]
@@ -144,7 +144,8 @@ mod tests {
         ] {
             let now = Some(WallTime { ms, is_certain: certain_now });
             let aged = |s: u64| item(Some(WallTime { ms: ms - s * 1_000, is_certain: certain_write }));
-            let (mut listed, mut deleted) = (Selection::of(&ages), Selection::certain(&ages));
+            let mut listed = AgeFilter::of(&ages);
+            let mut deleted = AgeFilter::certain(&ages);
             assert!(listed.has(&aged(61), now) && !listed.has(&aged(59), now));
             assert!(!deleted.has(&aged(61), now) && !deleted.has(&aged(59), now));
             assert_eq!(listed.remark(), None);

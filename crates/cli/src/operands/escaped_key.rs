@@ -8,7 +8,7 @@ use client::{Client, Error, Kind};
 
 /// The key that `given` refers to: the key with exactly this name, or else the key that `list` shows like
 /// this.
-pub async fn meant(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Error> {
+pub async fn resolve_key(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Error> {
     let Some(key) = unescape(&given) else { return Ok(given) };
     let is_other = !exists(client, &given).await? && exists(client, &key).await?;
     Ok(if is_other { key } else { given })
@@ -16,11 +16,12 @@ pub async fn meant(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Error> {
 
 /// The same for a key that will be deleted. Fails if there is a key with exactly this name and another one
 /// that `list` shows like this.
-pub async fn meant_alone(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Error> {
+pub async fn resolve_unambiguous_key(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Error> {
     let Some(key) = unescape(&given) else { return Ok(given) };
     match (exists(client, &given).await?, exists(client, &key).await?) {
         (true, true) => {
-            let (shown, own) = (escape(&key), escape(&given));
+            let shown = escape(&key);
+            let own = escape(&given);
             let message = format!(
                 "two keys may be meant by {shown}: one has exactly this name, and list shows the other \
                  one like this"

@@ -32,7 +32,9 @@ fn typed(word: &[u8]) -> String {
 
 /// Fails with the line to type if an operand of `copy` or `move`, which is the `verb`, is a relative path.
 pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
-    let (source, target, moves) = (typed(from), typed(to), verb == "move");
+    let source = typed(from);
+    let target = typed(to);
+    let moves = verb == "move";
     let mut next = match (is_relative(from), is_relative(to)) {
         (false, false) => return Ok(()),
         (true, true) => format!("on this machine: {} {source} {target}", if moves { "mv" } else { "cp -r" }),
@@ -46,9 +48,12 @@ pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
             }
         }
         (true, false) if to.ends_with(b"/") || path(from).is_dir() => {
-            format!("to store it: {}", wildcard::many(&[path(from)], &String::from_utf8_lossy(to)))
+            format!(
+                "to store it: {}",
+                wildcard::upload_files_command(&[path(from)], &String::from_utf8_lossy(to))
+            )
         }
-        (true, false) => format!("to store it: {}", wildcard::one(path(to), path(from))),
+        (true, false) => format!("to store it: {}", wildcard::upload_file_command(path(to), path(from))),
     };
     if is_relative(from) {
         let key = quote(&format!("{DOT}{}", String::from_utf8_lossy(&from[1..]).replace('\\', r"\\")));
@@ -62,7 +67,7 @@ pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
 
 /// The end of the message for a source that is no key, if it is a folder on this machine.
 pub fn upload_hint(from: &[u8], to: &[u8]) -> Option<String> {
-    let line = || wildcard::many(&[path(from)], &String::from_utf8_lossy(to));
+    let line = || wildcard::upload_files_command(&[path(from)], &String::from_utf8_lossy(to));
     path(from).is_dir().then(|| format!("\n  to store the folder on this machine: {}", line()))
 }
 
@@ -106,7 +111,9 @@ fn literal_warning(key: &[u8]) -> Option<String> {
 /// The warning for a value that was stored as text although a file has this name.
 pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
     path(value).is_file().then(|| {
-        let (text, key, file) = (escape(value), typed(key), typed(value));
+        let text = escape(value);
+        let key = typed(key);
+        let file = typed(value);
         format!(
             "rusty-kv: warning: the value is the text \"{text}\", not the file of this name\n  \
              to store the file: rusty-kv set {key} --file {file}"

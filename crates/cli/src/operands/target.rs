@@ -8,10 +8,10 @@ use proto::v1::Reason;
 
 use crate::{
     folders::{as_folder, bucket_of, buckets, folder_named},
-    undo::Changes,
+    undo::ChangedKeys,
 };
 
-pub struct Target {
+pub struct TargetKey {
     pub key: Vec<u8>,
     /// `None` if there is no such key, or it cannot be looked up.
     pub old: Option<Item>,
@@ -19,16 +19,16 @@ pub struct Target {
     listed_at: Option<WallTime>,
 }
 
-impl Target {
-    /// This very key, without a look at it.
-    pub fn unchecked(key: &[u8]) -> Target {
-        Target { key: key.to_vec(), old: None, listed_at: None }
+impl TargetKey {
+    /// This very key, without a lookup.
+    pub fn unchecked(key: &[u8]) -> TargetKey {
+        TargetKey { key: key.to_vec(), old: None, listed_at: None }
     }
 
     /// `file_name`: the name that the file has inside a folder; `None` if only this very key can be meant.
-    pub async fn find(client: &Client, key: &[u8], file_name: Option<&[u8]>) -> Result<Target, Error> {
+    pub async fn find(client: &Client, key: &[u8], file_name: Option<&[u8]>) -> Result<TargetKey, Error> {
         if !(1..=KEY_BYTES).contains(&key.len()) {
-            return Ok(Target::unchecked(key));
+            return Ok(TargetKey::unchecked(key));
         }
         match resolve(client, key, file_name).await {
             // The write may work all the same, and otherwise has the better message.
@@ -36,7 +36,7 @@ impl Target {
                 if matches!(error.kind, Kind::Rejected | Kind::Verification)
                     || matches!(error.reason, Reason::Overloaded | Reason::Unreadable) =>
             {
-                Ok(Target::unchecked(key))
+                Ok(TargetKey::unchecked(key))
             }
             found => found,
         }
@@ -50,8 +50,8 @@ impl Target {
     }
 
     /// The replacement of this key.
-    pub fn changes(&self) -> Changes {
-        let mut changes = Changes::default();
+    pub fn changes(&self) -> ChangedKeys {
+        let mut changes = ChangedKeys::default();
         changes.listed_at(self.listed_at);
         changes.add(&self.key);
         changes
@@ -79,7 +79,7 @@ async fn hash_of(client: &Client, item: &Item) -> Option<[u8; 32]> {
     }
 }
 
-async fn resolve(client: &Client, key: &[u8], file_name: Option<&[u8]>) -> Result<Target, Error> {
+async fn resolve(client: &Client, key: &[u8], file_name: Option<&[u8]>) -> Result<TargetKey, Error> {
     let (target, has_longer_keys) = look_up(client, key).await?;
     let Some(name) = file_name.filter(|name| !name.is_empty() && target.old.is_none()) else {
         return Ok(target);
@@ -94,7 +94,7 @@ async fn resolve(client: &Client, key: &[u8], file_name: Option<&[u8]>) -> Resul
 }
 
 /// Also returns whether any key begins with this one.
-async fn look_up(client: &Client, key: &[u8]) -> Result<(Target, bool), Error> {
+async fn look_up(client: &Client, key: &[u8]) -> Result<(TargetKey, bool), Error> {
     let mut listing = client.list(key, b"", Some(1)).with_hashes();
     let first = listing.next_page().await?.and_then(|page| page.into_iter().next());
     let is_any = first.is_some();
@@ -103,5 +103,5 @@ async fn look_up(client: &Client, key: &[u8]) -> Result<(Target, bool), Error> {
     if let Some(old) = &mut old {
         old.hash = hash_of(client, old).await;
     }
-    Ok((Target { key: key.to_vec(), old, listed_at: listing.now() }, is_any))
+    Ok((TargetKey { key: key.to_vec(), old, listed_at: listing.now() }, is_any))
 }

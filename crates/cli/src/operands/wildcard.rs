@@ -23,10 +23,11 @@ pub fn check(key: &[u8], file: &Path) -> Result<(), Error> {
     let dashes = if [first, file].iter().any(|path| starts_with_dash(path)) { " --" } else { "" };
     let each = match first.file_name() == file.file_name() {
         // Below one prefix, both would have the same name.
-        true => format!("{} && {}", one(first, first), one(file, file)),
-        false => many(&[first, file], SOME_PREFIX),
+        true => format!("{} && {}", upload_file_command(first, first), upload_file_command(file, file)),
+        false => upload_files_command(&[first, file], SOME_PREFIX),
     };
-    let (key, file) = (word(first), word(file));
+    let key = word(first);
+    let file = word(file);
     let message = format!("{key} is a file, too; nothing was stored, as {file} would get its name");
     let next = format!(
         "each under its own name: {each}\n  \
@@ -36,33 +37,37 @@ pub fn check(key: &[u8], file: &Path) -> Result<(), Error> {
 }
 
 /// More or less than a key and a file, and no prefix to store them below.
-pub fn no_prefix(words: &[&Path]) -> Error {
+pub fn no_prefix_error(words: &[&Path]) -> Error {
     let message = match words {
         [key] if !key.exists() => {
             let message = format!("upload needs a key and a file, and there is no file {}", word(key));
-            let next = format!("if that is the key: {}", one(key, Path::new("FILE")));
+            let next = format!("if that is the key: {}", upload_file_command(key, Path::new("FILE")));
             return Error::new(Kind::Usage, message, next);
         }
         [folder] if folder.is_dir() => {
             let name = folder.file_name().map(|name| format!("{}/", name.to_string_lossy()));
-            let line = contents(folder, name.as_deref().unwrap_or(SOME_PREFIX));
+            let line = upload_contents_command(folder, name.as_deref().unwrap_or(SOME_PREFIX));
             let message = "upload needs a prefix to store the files of a folder below";
             return Error::new(Kind::Usage, message, format!("give a destination: {line}"));
         }
         [_] => "upload needs the key to store the file under, or a prefix",
         _ => "several files are stored below a prefix, each under its own name",
     };
-    Error::new(Kind::Usage, message, format!("give a destination: {}", many(words, SOME_PREFIX)))
+    Error::new(
+        Kind::Usage,
+        message,
+        format!("give a destination: {}", upload_files_command(words, SOME_PREFIX)),
+    )
 }
 
 /// The line that stores a file under this key.
-pub fn one(key: &Path, file: &Path) -> String {
+pub fn upload_file_command(key: &Path, file: &Path) -> String {
     let dashes = if [key, file].iter().any(|path| starts_with_dash(path)) { " --" } else { "" };
     format!("rusty-kv upload{dashes} {} {}", word(key), word(file))
 }
 
 /// The line that stores these files below a prefix.
-pub fn many(words: &[&Path], prefix: &str) -> String {
+pub fn upload_files_command(words: &[&Path], prefix: &str) -> String {
     let prefix = quote(prefix);
     let shown = words.iter().take(NAMES_MAX).map(|path| word(path)).collect::<Vec<_>>().join(" ");
     let more = if words.len() > NAMES_MAX { " ..." } else { "" };
@@ -75,8 +80,8 @@ pub fn many(words: &[&Path], prefix: &str) -> String {
 
 /// The line that stores what is in a folder below a prefix. Without the slash at its end, the folder's name
 /// would become a part of the keys.
-pub fn contents(folder: &Path, prefix: &str) -> String {
-    many(&[&folder.join("")], prefix)
+pub fn upload_contents_command(folder: &Path, prefix: &str) -> String {
+    upload_files_command(&[&folder.join("")], prefix)
 }
 
 fn word(path: &Path) -> String {

@@ -6,26 +6,26 @@ use backup::progress::{FileProgress, Progress};
 
 use super::{
     console::Console,
-    files_bar::{FilesBar, Share},
+    files_bar::{FileShare, FilesBar},
 };
 
-struct OnTerminal {
+struct TerminalProgress {
     console: Console,
     bar: FilesBar,
 }
 
 pub fn on_terminal(console: &Console, bar: &FilesBar) -> Arc<dyn Progress> {
     // Tasks may outlive a borrowed console.
-    Arc::new(OnTerminal { console: Console::new(console.format, console.quiet), bar: bar.clone() })
+    Arc::new(TerminalProgress { console: Console::new(console.format, console.quiet), bar: bar.clone() })
 }
 
-impl Progress for OnTerminal {
+impl Progress for TerminalProgress {
     fn message(&self, text: &str) {
-        self.bar.beside(|| self.console.message(text));
+        self.bar.print_above(|| self.console.message(text));
     }
 
     fn warn(&self, text: &str) {
-        self.bar.beside(|| self.console.warn(text));
+        self.bar.print_above(|| self.console.warn(text));
     }
 
     fn begin(&self, size: u64) -> Box<dyn FileProgress> {
@@ -33,12 +33,12 @@ impl Progress for OnTerminal {
     }
 }
 
-impl FileProgress for Share {
+impl FileProgress for FileShare {
     fn moved(&mut self, bytes: u64) {
-        Share::moved(self, bytes);
+        FileShare::moved(self, bytes);
     }
 
     fn end(self: Box<Self>) {
-        Share::end(*self);
+        FileShare::end(*self);
     }
 }

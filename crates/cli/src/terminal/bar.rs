@@ -4,13 +4,13 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 
 use crate::terminal::console::Console;
 
-pub struct Bar {
+pub struct TransferBar {
     bar: ProgressBar,
 }
 
-impl Bar {
-    pub fn new(console: &Console) -> Bar {
-        Bar { bar: shown(console, "{spinner} {bytes} {bytes_per_sec}") }
+impl TransferBar {
+    pub fn new(console: &Console) -> TransferBar {
+        TransferBar { bar: shown(console, "{spinner} {bytes} {bytes_per_sec}") }
     }
 
     /// Called as bytes move.
@@ -23,7 +23,7 @@ impl Bar {
     }
 
     /// Prints something above the bar.
-    pub fn beside(&self, notify: impl FnOnce()) {
+    pub fn print_above(&self, notify: impl FnOnce()) {
         self.bar.suspend(notify);
     }
 }

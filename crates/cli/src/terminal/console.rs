@@ -103,7 +103,7 @@ impl Console {
     /// Prints a status message, unless the output is quiet or JSON.
     pub fn message(&self, text: &str) {
         if self.shows_messages() {
-            say(text);
+            print_stderr(text);
         }
     }
 
@@ -122,15 +122,15 @@ impl Console {
 
     /// Prints a warning, even with `--quiet`.
     pub fn warn(&self, text: &str) {
-        say(text);
+        print_stderr(text);
     }
 
     /// Prints why the answer is no.
     pub fn no(&self, kind: &str, text: &str) -> Exit {
         if self.is_json() {
-            say(&error_json(kind, &Error::new(Kind::Rejected, text, "")).to_string());
+            print_stderr(&error_json(kind, &Error::new(Kind::Rejected, text, "")).to_string());
         } else {
-            say(&format!("rusty-kv: {text}"));
+            print_stderr(&format!("rusty-kv: {text}"));
         }
         Exit::No
     }
@@ -142,17 +142,17 @@ impl Console {
             return exit;
         }
         if self.is_json() {
-            say(&error_json(kind_name(error.kind), error).to_string());
+            print_stderr(&error_json(kind_name(error.kind), error).to_string());
         } else if error.next.is_empty() {
-            say(&format!("rusty-kv: {}", error.message));
+            print_stderr(&format!("rusty-kv: {}", error.message));
         } else {
-            say(&format!("rusty-kv: {}\n  {}", error.message, error.next));
+            print_stderr(&format!("rusty-kv: {}\n  {}", error.message, error.next));
         }
         exit
     }
 
     pub fn interrupted(&self) -> Exit {
-        say("rusty-kv: interrupted; if something was being written, its outcome is unknown");
+        print_stderr("rusty-kv: interrupted; if something was being written, its outcome is unknown");
         Exit::Interrupted
     }
 
@@ -191,7 +191,7 @@ fn is_plain() -> bool {
 
 /// Text from the network must not move the cursor or reverse the direction of the text. If stderr is closed,
 /// the text is dropped.
-fn say(text: &str) {
+fn print_stderr(text: &str) {
     let is_harmful = |c: char| c.is_control() && c != '\n' || is_bidi_control(c);
     let harmless: String = text.chars().map(|c| if is_harmful(c) { '\u{fffd}' } else { c }).collect();
     let _stderr_closed = writeln!(stderr().lock(), "{harmless}");

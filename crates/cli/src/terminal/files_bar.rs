@@ -15,18 +15,18 @@ use crate::terminal::{
 #[derive(Clone)]
 pub struct FilesBar {
     bar: ProgressBar,
-    counts: Arc<Counts>,
+    counts: Arc<FileCounts>,
 }
 
 #[derive(Default)]
-struct Counts {
+struct FileCounts {
     done: AtomicU64,
     /// 0 as long as nobody has counted the files.
     all: AtomicU64,
 }
 
 /// The part of one file. What it has added is taken back if the file begins again.
-pub struct Share {
+pub struct FileShare {
     files: FilesBar,
     size: u64,
     moved: u64,
@@ -56,12 +56,12 @@ impl FilesBar {
     }
 
     /// Begins a file of this size.
-    pub fn begin(&self, size: u64) -> Share {
-        Share { files: self.clone(), size, moved: 0 }
+    pub fn begin(&self, size: u64) -> FileShare {
+        FileShare { files: self.clone(), size, moved: 0 }
     }
 
     /// Prints something above the bar.
-    pub fn beside<T>(&self, print: impl FnOnce() -> T) -> T {
+    pub fn print_above<T>(&self, print: impl FnOnce() -> T) -> T {
         self.bar.suspend(print)
     }
 
@@ -70,7 +70,8 @@ impl FilesBar {
     }
 
     fn update_message(&self) {
-        let (done, all) = (self.counts.done.load(Ordering::Relaxed), self.counts.all.load(Ordering::Relaxed));
+        let done = self.counts.done.load(Ordering::Relaxed);
+        let all = self.counts.all.load(Ordering::Relaxed);
         self.bar.set_message(match all {
             0 => counted(done, "file"),
             all => format!("{done}/{all} files"),
@@ -78,7 +79,7 @@ impl FilesBar {
     }
 }
 
-impl Share {
+impl FileShare {
     /// Called as bytes move; `moved` counts from the beginning of the file.
     pub fn moved(&mut self, moved: u64) {
         match moved.checked_sub(self.moved) {

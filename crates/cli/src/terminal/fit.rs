@@ -21,7 +21,8 @@ fn wrap_line(line: &str, width: usize) -> String {
         is_command ^= c == '`';
         c == ' ' && !is_command
     });
-    let (mut text, mut column) = (" ".repeat(indent), indent);
+    let mut text = " ".repeat(indent);
+    let mut column = indent;
     for (number, word) in words.filter(|word| !word.is_empty()).enumerate() {
         if number > 0 && column + 1 + visible_width(word) > width {
             text += &format!("\n{:hanging$}", "");

@@ -1,11 +1,11 @@
 //! Terminal output and prompts.
 
-pub mod ask;
 pub mod backup_progress;
 pub mod bar;
 pub mod console;
 pub mod files_bar;
 pub mod fit;
+pub mod prompt;
 pub mod qr;
 pub mod spinner;
 

@@ -13,13 +13,13 @@ impl Spinner {
         Spinner { bar: shown(console, "{spinner} {msg}") }
     }
 
-    pub fn say(&self, text: &str) {
+    pub fn set_message(&self, text: &str) {
         self.bar.set_message(escape(text.as_bytes()));
         self.bar.tick();
     }
 
     /// Prints something else above the line.
-    pub fn beside(&self, notify: impl FnOnce()) {
+    pub fn print_above(&self, notify: impl FnOnce()) {
         self.bar.suspend(notify);
     }
 }

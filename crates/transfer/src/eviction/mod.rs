@@ -12,9 +12,9 @@ use std::{cmp::Reverse, time::Duration};
 
 use proto::v1::{Bucket, Reason};
 
-pub use plan::Dated;
-use plan::Space;
-use victims::Victims;
+pub use plan::DatedFile;
+use plan::SpaceLimit;
+use victims::VictimPicker;
 
 use crate::bucket_rules::{buckets, deletes_oldest};
 use client::{Client, Error, Item, WallTime};
@@ -32,26 +32,26 @@ const BURST_FACTOR: u64 = 3;
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The buckets that delete their oldest files.
-pub struct Evicting<'a> {
+pub struct EvictingBuckets<'a> {
     client: &'a Client,
     buckets: Vec<Bucket>,
 }
 
 /// A file that would make a bucket grow by `file.bytes`.
 #[derive(Clone, Copy, Debug)]
-pub struct Incoming {
-    /// From [`Evicting::bucket_of`].
+pub struct IncomingFile {
+    /// From [`EvictingBuckets::bucket_of`].
     pub bucket: u32,
-    pub file: Dated,
+    pub file: DatedFile,
     /// False if its bytes are on the disks already, so that only the size of the bucket matters.
     pub needs_disk: bool,
 }
 
-impl<'a> Evicting<'a> {
-    pub async fn find(client: &'a Client) -> Result<Evicting<'a>, Error> {
+impl<'a> EvictingBuckets<'a> {
+    pub async fn find(client: &'a Client) -> Result<EvictingBuckets<'a>, Error> {
         let mut buckets = buckets(client).await?;
         buckets.retain(deletes_oldest);
-        Ok(Evicting { client, buckets })
+        Ok(EvictingBuckets { client, buckets })
     }
 
     /// Reads again what the buckets hold.
@@ -84,7 +84,7 @@ impl<'a> Evicting<'a> {
     /// the user can list in any case.
     pub async fn skipped(
         &self,
-        incoming: &[Incoming],
+        incoming: &[IncomingFile],
         own_prefix: &[u8],
         time_of: impl Fn(&Item, Option<WallTime>) -> u64,
     ) -> Result<Vec<bool>, Error> {
@@ -126,7 +126,7 @@ impl<'a> Evicting<'a> {
         Ok(skipped)
     }
 
-    async fn space_of_disks(&self, incoming_bytes: u64) -> Option<Space> {
+    async fn space_of_disks(&self, incoming_bytes: u64) -> Option<SpaceLimit> {
         let survey = self.client.survey(SURVEY_TIMEOUT).await;
         let burst_bytes = incoming_bytes.saturating_mul(BURST_FACTOR).min(RESERVE_MAX_BYTES);
         let members =
@@ -135,7 +135,11 @@ impl<'a> Evicting<'a> {
             let reserve_bytes = status.low_mark_bytes.min(RESERVE_MAX_BYTES) + burst_bytes;
             status.available_bytes().saturating_sub(reserve_bytes)
         });
-        Some(Space { free_bytes: signed(free.min().unwrap_or(0)), slack_bytes: 0, capacity_bytes: u64::MAX })
+        Some(SpaceLimit {
+            free_bytes: signed(free.min().unwrap_or(0)),
+            slack_bytes: 0,
+            capacity_bytes: u64::MAX,
+        })
     }
 
     /// The files of these buckets that would go to free so many bytes. Those that the user may not list come last,
@@ -146,13 +150,13 @@ impl<'a> Evicting<'a> {
         evicted_bytes: u64,
         own_prefix: &[u8],
         time_of: impl Fn(&Item, Option<WallTime>) -> u64,
-    ) -> Result<Victims, Error> {
-        let mut victims = Victims::new(evicted_bytes);
+    ) -> Result<VictimPicker, Error> {
+        let mut victims = VictimPicker::new(evicted_bytes);
         let mut list = async |prefix: &[u8]| {
             let mut listing = self.client.list(prefix, b"", None);
             while let Some(page) = listing.next_page().await? {
                 for item in &page {
-                    let file = Dated { bytes: item.meta.size, time_ms: time_of(item, listing.now()) };
+                    let file = DatedFile { bytes: item.meta.size, time_ms: time_of(item, listing.now()) };
                     victims.add(item.meta.modify_revision, file);
                 }
             }
@@ -172,7 +176,7 @@ impl<'a> Evicting<'a> {
             }
         }
         if is_partial {
-            victims.add(u64::MAX, Dated { bytes: u64::MAX, time_ms: NEW });
+            victims.add(u64::MAX, DatedFile { bytes: u64::MAX, time_ms: NEW });
         }
         Ok(victims)
     }
@@ -182,11 +186,11 @@ pub fn max_bytes(bucket: &Bucket) -> Option<u64> {
     bucket.rules.map(|rules| rules.max_bytes).filter(|max| *max > 0)
 }
 
-fn space_of(bucket: &Bucket) -> Option<Space> {
+fn space_of(bucket: &Bucket) -> Option<SpaceLimit> {
     let max = max_bytes(bucket)?;
     // A bucket that is still being counted may be full.
     let used = bucket.usage.filter(|usage| !usage.counting).map_or(max, |usage| usage.bytes);
-    Some(Space {
+    Some(SpaceLimit {
         free_bytes: signed(max) - signed(used),
         slack_bytes: rules::eviction_slack_bytes(max),
         capacity_bytes: max,

@@ -2,7 +2,7 @@
 
 /// A file that is stored, or is to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Dated {
+pub struct DatedFile {
     pub bytes: u64,
     /// Milliseconds since 1970.
     pub time_ms: u64,
@@ -10,7 +10,7 @@ pub struct Dated {
 
 /// A limit beyond which the oldest files are deleted: a bucket's size, or the disks.
 #[derive(Clone, Copy, Debug)]
-pub struct Space {
+pub struct SpaceLimit {
     /// What can be added before anything is deleted. Negative if deletions are already due.
     pub free_bytes: i64,
     /// So much more than the excess is deleted then.
@@ -19,7 +19,7 @@ pub struct Space {
     pub capacity_bytes: u64,
 }
 
-impl Space {
+impl SpaceLimit {
     /// How much is deleted if this much is added.
     pub fn evicted_bytes(&self, added_bytes: u64) -> u64 {
         match u64::try_from(i128::from(added_bytes) - i128::from(self.free_bytes)) {
@@ -30,10 +30,12 @@ impl Space {
 
     /// How many of the `incoming` files, which are sorted from the newest to the oldest, evict none that is newer
     /// than any of them. `stored` is in the order of deletion.
-    pub fn accepts(&self, stored: &[Dated], incoming: impl Iterator<Item = Dated>) -> usize {
+    pub fn accepts(&self, stored: &[DatedFile], incoming: impl Iterator<Item = DatedFile>) -> usize {
         let mut victims = stored.iter();
-        let (mut added, mut freed, mut newest_victim_ms) = (0_u64, 0_u64, 0);
-        let fits = |file: &Dated| {
+        let mut added = 0_u64;
+        let mut freed = 0_u64;
+        let mut newest_victim_ms = 0;
+        let fits = |file: &DatedFile| {
             added = added.saturating_add(file.bytes);
             while freed < self.evicted_bytes(added)
                 && let Some(victim) = victims.next()
@@ -57,17 +59,18 @@ mod tests {
     const MAX_BYTES: u64 = 2_560;
     const SLACK_BYTES: u64 = 100;
 
-    type Plan = fn(Space, &[Dated], &[Dated]) -> usize;
+    type Plan = fn(SpaceLimit, &[DatedFile], &[DatedFile]) -> usize;
 
     /// A bucket whose files were written in any order, and files to store, the newest first.
-    fn case(seed: u64) -> (Space, Vec<Dated>, Vec<Dated>) {
+    fn case(seed: u64) -> (SpaceLimit, Vec<DatedFile>, Vec<DatedFile>) {
         let mut random = fastrand::Rng::with_seed(seed);
-        let mut files = |most: u64| -> Vec<Dated> {
+        let mut files = |most: u64| -> Vec<DatedFile> {
             (0..random.u64(..most))
-                .map(|_| Dated { bytes: random.u64(1..=256), time_ms: random.u64(..256) })
+                .map(|_| DatedFile { bytes: random.u64(1..=256), time_ms: random.u64(..256) })
                 .collect()
         };
-        let (mut stored, mut incoming) = (files(30), files(30));
+        let mut stored = files(30);
+        let mut incoming = files(30);
         while total(&stored) > MAX_BYTES {
             stored.pop();
         }
@@ -76,16 +79,16 @@ mod tests {
         }
         incoming.sort_by_key(|file| std::cmp::Reverse(file.time_ms));
         let free_bytes = (MAX_BYTES - total(&stored)) as i64;
-        (Space { free_bytes, slack_bytes: SLACK_BYTES, capacity_bytes: MAX_BYTES }, stored, incoming)
+        (SpaceLimit { free_bytes, slack_bytes: SLACK_BYTES, capacity_bytes: MAX_BYTES }, stored, incoming)
     }
 
-    fn total<'a>(files: impl IntoIterator<Item = &'a Dated>) -> u64 {
+    fn total<'a>(files: impl IntoIterator<Item = &'a DatedFile>) -> u64 {
         files.into_iter().map(|file| file.bytes).sum()
     }
 
     /// Stores the files, the oldest first, and lets the bucket's rule act.
-    fn evicts_newer(stored: &[Dated], sent: &[Dated]) -> bool {
-        let mut bucket: VecDeque<Dated> = stored.iter().chain(sent.iter().rev()).copied().collect();
+    fn evicts_newer(stored: &[DatedFile], sent: &[DatedFile]) -> bool {
+        let mut bucket: VecDeque<DatedFile> = stored.iter().chain(sent.iter().rev()).copied().collect();
         let mut evicted = 0;
         if total(&bucket) > MAX_BYTES {
             while total(&bucket) > MAX_BYTES - SLACK_BYTES {
@@ -101,7 +104,7 @@ mod tests {
         evicts_newer(&stored, &incoming[..plan(space, &stored, &incoming)])
     }
 
-    fn real(space: Space, stored: &[Dated], incoming: &[Dated]) -> usize {
+    fn real(space: SpaceLimit, stored: &[DatedFile], incoming: &[DatedFile]) -> usize {
         space.accepts(stored, incoming.iter().copied())
     }
 
@@ -121,7 +124,7 @@ mod tests {
         let planted: [(&str, Plan); 3] = [
             ("stores everything", |_, _, incoming| incoming.len()),
             ("forgets the slack", |space, stored, incoming| {
-                real(Space { slack_bytes: 0, ..space }, stored, incoming)
+                real(SpaceLimit { slack_bytes: 0, ..space }, stored, incoming)
             }),
             ("expects deletion by date", |space, stored, incoming| {
                 let mut by_date = stored.to_vec();

@@ -2,9 +2,9 @@
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
-use super::Dated;
+use super::DatedFile;
 
-pub struct Victims {
+pub struct VictimPicker {
     wanted_bytes: u64,
     /// The one that would be deleted last is on top.
     kept: BinaryHeap<Victim>,
@@ -20,13 +20,13 @@ struct Victim {
     bytes: u64,
 }
 
-impl Victims {
+impl VictimPicker {
     /// For a deletion of at most so many bytes.
-    pub fn new(wanted_bytes: u64) -> Victims {
-        Victims { wanted_bytes, kept: BinaryHeap::new(), kept_bytes: 0, listed_bytes: 0 }
+    pub fn new(wanted_bytes: u64) -> VictimPicker {
+        VictimPicker { wanted_bytes, kept: BinaryHeap::new(), kept_bytes: 0, listed_bytes: 0 }
     }
 
-    pub fn add(&mut self, revision: u64, file: Dated) {
+    pub fn add(&mut self, revision: u64, file: DatedFile) {
         self.listed_bytes = self.listed_bytes.saturating_add(file.bytes);
         self.kept_bytes += u128::from(file.bytes);
         self.kept.push(Victim { revision, time_ms: Reverse(file.time_ms), bytes: file.bytes });
@@ -43,9 +43,9 @@ impl Victims {
         self.listed_bytes
     }
 
-    pub fn in_order_of_deletion(self) -> Vec<Dated> {
+    pub fn in_order_of_deletion(self) -> Vec<DatedFile> {
         let sorted = self.kept.into_sorted_vec().into_iter();
-        sorted.map(|victim| Dated { bytes: victim.bytes, time_ms: victim.time_ms.0 }).collect()
+        sorted.map(|victim| DatedFile { bytes: victim.bytes, time_ms: victim.time_ms.0 }).collect()
     }
 }
 
@@ -58,14 +58,14 @@ mod tests {
         for seed in 0..2_000_u64 {
             let random = *blake3::hash(&seed.to_le_bytes()).as_bytes();
             // The time of each file is also its revision.
-            let files: Vec<Dated> = (0..)
+            let files: Vec<DatedFile> = (0..)
                 .zip(random)
-                .map(|(time_ms, byte)| Dated { bytes: u64::from(byte % 8), time_ms })
+                .map(|(time_ms, byte)| DatedFile { bytes: u64::from(byte % 8), time_ms })
                 .collect();
             let mut listing = files.clone();
             listing.sort_by_key(|file| random[file.time_ms as usize]);
             let wanted_bytes = seed % 150;
-            let mut victims = Victims::new(wanted_bytes);
+            let mut victims = VictimPicker::new(wanted_bytes);
             listing.into_iter().for_each(|file| victims.add(file.time_ms, file));
 
             let total = |count: usize| files[..count].iter().map(|file| file.bytes).sum::<u64>();

@@ -17,9 +17,9 @@ use crate::{
 };
 use backup::{
     catalog::Catalog,
-    retention::Summary,
-    store::{Name, Store, Use},
-    verify::{Checked, verify},
+    repository::{ManifestName, OpenMode, Repository},
+    retention::BackupSummary,
+    verify::{VerifyReport, verify},
 };
 use client::{Error, Kind};
 
@@ -28,12 +28,12 @@ const ID_DIGITS: usize = 8;
 
 pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     let read = spawn_blocking(move || {
-        let store = Store::open(&dir, Use::Read)?;
-        let catalog = Catalog::read(&store)?;
-        catalog.policy(&store).map(|policy| (catalog, policy))
+        let repository = Repository::open(&dir, OpenMode::Read)?;
+        let catalog = Catalog::read(&repository)?;
+        catalog.policy(&repository).map(|policy| (catalog, policy))
     });
     let (catalog, policy) = read.await.expect("reading files does not panic")?;
-    let protects = |name: &Name| policy.as_ref().is_some_and(|policy| policy.protects(name));
+    let protects = |name: &ManifestName| policy.as_ref().is_some_and(|policy| policy.protects(name));
     let mut listed: Vec<_> =
         catalog.backups.iter().map(|backup| listed_json(backup, protects(&backup.name))).collect();
     for (name, why) in &catalog.damaged {
@@ -84,7 +84,8 @@ fn row(backup: &ListedBackup) -> [String; 7] {
 pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     let bar = FilesBar::new(console);
     let progress = on_terminal(console, &bar);
-    let verified = spawn_blocking(move || verify(&Store::open(&dir, Use::Verify)?, &*progress)).await;
+    let verified =
+        spawn_blocking(move || verify(&Repository::open(&dir, OpenMode::Verify)?, &*progress)).await;
     let verified = verified.expect("reading files does not panic")?;
     bar.clear();
     console.json(&verified_json(&verified))?;
@@ -121,7 +122,7 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     Ok(Exit::Done)
 }
 
-fn listed_json(backup: &Summary, protected: bool) -> ListedBackup {
+fn listed_json(backup: &BackupSummary, protected: bool) -> ListedBackup {
     let contents = BackupContents {
         time: backup.time.clone(),
         cluster: backup.cluster.clone(),
@@ -136,7 +137,7 @@ fn listed_json(backup: &Summary, protected: bool) -> ListedBackup {
     ListedBackup { number: backup.name.number, state, protected, contents: Some(contents) }
 }
 
-fn verified_json(verified: &Checked) -> VerifiedBackup {
+fn verified_json(verified: &VerifyReport) -> VerifiedBackup {
     let newest = verified.newest.as_ref();
     VerifiedBackup {
         result: match (verified.damage.is_empty() && newest.is_some(), verified.backups) {

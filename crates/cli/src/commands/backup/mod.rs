@@ -18,11 +18,11 @@ use tokio::task::spawn_blocking;
 pub use self::args::Backup;
 use crate::{
     exit::Exit,
-    files::source::Source,
+    files::source::ReadSource,
     interrupt::unless_interrupted,
     local_node::socket,
     settings::Settings,
-    survey::formed,
+    survey::formed_cluster,
     terminal::{
         backup_progress::on_terminal,
         console::Console,
@@ -32,14 +32,15 @@ use crate::{
     },
 };
 use backup::{
-    alert, authority,
+    alert,
+    attempt::UnsavedReason,
+    authority,
     catalog::POLICY_FILE,
     loss::FolderLoss,
-    pass::Cause,
-    prune::{Blocked, Protected, Pruned, Pruner},
-    retention::Summary,
-    save::{self, Saved, Saver},
-    store::{Store, Use},
+    prune::{ProtectedBackup, PruneBlocker, PruneReport, Pruner},
+    repository::{OpenMode, Repository},
+    retention::BackupSummary,
+    save::{self, SavedBackup, Saver},
 };
 use client::{Client, ClusterId, Error, Kind, admission};
 use proto::v1::{RotationStep, SavedAuthority};
@@ -61,25 +62,28 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         return inspect::list(args.dir, console).await;
     }
     umask(OTHERS);
-    let source = Source::open(args.stale, settings, console).await?.with_transfer_timeout();
+    let source = ReadSource::open(args.stale, settings, console).await?.with_transfer_timeout();
     let authority = match source.cluster() {
         Some(client) if args.authority => Some(authority_of(client, settings).await?),
         _ => None,
     };
     let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
-    let (dir, kept_prefix, begun) = (args.dir.clone(), prefix.clone(), Instant::now());
+    let dir = args.dir.clone();
+    let kept_prefix = prefix.clone();
+    let begun = Instant::now();
     let opened = spawn_blocking(move || {
-        let store = Arc::new(Store::open(&dir, Use::Write)?);
-        Pruner::open(store.clone(), args.keep, &kept_prefix, &args.release).map(|pruner| (store, pruner))
+        let repository = Arc::new(Repository::open(&dir, OpenMode::Write)?);
+        Pruner::open(repository.clone(), args.keep, &kept_prefix, &args.release)
+            .map(|pruner| (repository, pruner))
     });
-    let (store, pruner) = opened.await.expect("reading files does not panic")?;
+    let (repository, pruner) = opened.await.expect("reading files does not panic")?;
     let bar = FilesBar::new(console);
     let saver = Saver {
         source: match &source {
-            Source::Cluster(client) => save::Source::Cluster(client),
-            Source::Board(snapshot) => save::Source::Board(snapshot),
+            ReadSource::Cluster(client) => save::BackupSource::Cluster(client),
+            ReadSource::Board(snapshot) => save::BackupSource::Board(snapshot),
         },
-        store: store.clone(),
+        repository: repository.clone(),
         pruner: &pruner,
         prefix: &prefix,
         progress: on_terminal(console, &bar),
@@ -92,11 +96,11 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         && let Some(freed) = &freed
         && let Some(client) = source.cluster()
     {
-        unless_interrupted(alert::report(client, &store, freed, &*on_terminal(console, &bar))).await?;
+        unless_interrupted(alert::report(client, &repository, freed, &*on_terminal(console, &bar))).await?;
     }
     let freed = freed.unwrap_or_default();
     if !freed.deleted.is_empty() {
-        console.warn(&format!("the disk was full; deleted {}", named(&freed.deleted)));
+        console.warn(&format!("the disk was full; deleted {}", describe_backups(&freed.deleted)));
     }
     for backup in &freed.trimmed {
         console.warn(&format!(
@@ -111,7 +115,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             .warn("rusty-kv: interrupted; run the same command again to resume; earlier backups are intact");
         return Ok(Exit::Interrupted);
     };
-    let saved = saved.inspect_err(|_| report_kept(&freed, &store, console))?;
+    let saved = saved.inspect_err(|_| report_kept(&freed, &repository, console))?;
     let time = begun.elapsed();
     if authority.is_none()
         && let Some(client) = source.cluster()
@@ -119,8 +123,8 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         warn_of_outdated_authorities(client, &args.dir, console).await;
     }
     if let Some(authority) = authority {
-        let store = store.clone();
-        let written = spawn_blocking(move || authority::write(&store, &authority)).await;
+        let repository = repository.clone();
+        let written = spawn_blocking(move || authority::write(&repository, &authority)).await;
         let path = written.expect("writing a file does not panic")?;
         console.message(&format!(
             "{} has the private keys of the cluster: whoever can read it can read and change everything",
@@ -133,22 +137,22 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     if let Ok(pruned) = &pruned
         && let Some(client) = source.cluster()
     {
-        unless_interrupted(alert::report(client, &store, pruned, &*on_terminal(console, &bar))).await?;
+        unless_interrupted(alert::report(client, &repository, pruned, &*on_terminal(console, &bar))).await?;
     }
     let pruned = pruned.unwrap_or_else(|error| {
         console.warn(&format!("old files were not deleted: {}", error.message));
-        Pruned::default()
+        PruneReport::default()
     });
     console.message(&summary(&saved, time));
     if !pruned.deleted.is_empty() {
-        console.message(&format!("deleted {}", named(&pruned.deleted)));
+        console.message(&format!("deleted {}", describe_backups(&pruned.deleted)));
     }
-    report_kept(&pruned, &store, console);
-    if store.damaged_files() > 0 {
+    report_kept(&pruned, &repository, console);
+    if repository.damaged_files() > 0 {
         console.warn(&format!(
             "the last --verify found damaged or missing files; those that this backup needs are intact now. Check the \
              disk and its cable, and then: `rusty-kv backup --verify {}`",
-            store.quoted()
+            repository.quoted()
         ));
     }
     console.json(&to_json(&saved, &pruned.after(freed)))?;
@@ -192,19 +196,19 @@ async fn outdated_https(client: &Client, dir: &Path) -> Option<PathBuf> {
     (!saved.https_certificate.ends_with(&client.http_authority().await.ok()?)).then_some(path)
 }
 
-fn named(backups: &[Summary]) -> String {
+fn describe_backups(backups: &[BackupSummary]) -> String {
     let each = backups.iter().map(|backup| format!("backup {} from {}", backup.name.number, backup.time));
     each.collect::<Vec<_>>().join(", ")
 }
 
 /// Says which backups stay beyond `--keep`, and why.
-fn report_kept(pruned: &Pruned, store: &Store, console: &Console) {
-    let dir = store.quoted();
+fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console) {
+    let dir = repository.quoted();
     if pruned.others > 0 {
         let others = counted(pruned.others, "backup");
         console.message(&format!("{others} of another cluster in {dir} will not be deleted by --keep"));
     }
-    for Protected { backup, losses, .. } in &pruned.protected {
+    for ProtectedBackup { backup, losses, .. } in &pruned.protected {
         // Overwritten files are still there, and a plain restore would keep them.
         let overwrite = match losses.iter().find(|loss| loss.changed > 0) {
             Some(_) => {
@@ -221,17 +225,17 @@ fn report_kept(pruned: &Pruned, store: &Store, console: &Console) {
             number = backup.name.number,
         ));
     }
-    let Some(blocked) = pruned.blocked else { return };
-    console.warn(&match blocked {
-        Blocked::DamagedBackup => format!(
+    let Some(blocker) = pruned.blocker else { return };
+    console.warn(&match blocker {
+        PruneBlocker::DamagedBackup => format!(
             "an older backup in {dir} is damaged, so nothing is deleted there; `rusty-kv backup --verify \
              {dir}` lists the damage"
         ),
-        Blocked::DamagedPolicy => format!(
+        PruneBlocker::DamagedPolicy => format!(
             "{POLICY_FILE} in {dir} is damaged, so nothing is deleted there; delete that file, and pass \
              --keep again"
         ),
-        Blocked::UnknownKeep => format!(
+        PruneBlocker::UnknownKeep => format!(
             "{dir} has more backups than the default and does not remember how many to keep, so all are \
              kept; set the number once: `rusty-kv backup {dir} --keep N`"
         ),
@@ -246,7 +250,8 @@ fn why_protected(losses: &[FolderLoss]) -> String {
         let folder = if loss.folder.is_empty() { "the top level" } else { &loss.folder };
         let files = counted(loss.files, "file");
         if loss.has_shrunk() {
-            let (before, after) = (size(loss.bytes), size(loss.next_bytes));
+            let before = size(loss.bytes);
+            let after = size(loss.next_bytes);
             format!("{folder} shrank from {files} ({before}) to {} ({after})", loss.next_files)
         } else if loss.is_rewritten() {
             format!("{folder} had other contents in {} of {files}", loss.changed)
@@ -262,16 +267,16 @@ fn why_protected(losses: &[FolderLoss]) -> String {
 }
 
 /// Names the keys whose values are missing, and fails if there are any.
-fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
-    let Saved { manifest, name, .. } = saved;
+fn report_gaps(saved: &SavedBackup, console: &Console) -> Result<(), Error> {
+    let SavedBackup { manifest, name, .. } = saved;
     for gap in &saved.gaps {
         let key = escape(&gap.key);
         console.warn(&match gap.cause {
-            Cause::Lost if manifest.stale.is_some() => {
+            UnsavedReason::Lost if manifest.stale.is_some() => {
                 format!("{key} is in the backup without its value: this board has no intact copy")
             }
-            Cause::Lost => format!("{key} is in the backup without its value: no node has it"),
-            Cause::TooLarge => {
+            UnsavedReason::Lost => format!("{key} is in the backup without its value: no node has it"),
+            UnsavedReason::TooLarge => {
                 format!("{key} is not saved: {} is too large for a file on this disk", size(gap.size))
             }
         });
@@ -308,9 +313,10 @@ fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
 
 /// What the node of this board says. It must be of the cluster that is saved.
 async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAuthority, Error> {
-    let (socket, time) = (socket::path(None)?, settings.options().timeout);
+    let socket = socket::path(None)?;
+    let time = settings.options().timeout;
     let own = admission::local_status(&socket, time).await?;
-    if ClusterId::from_wire(&own.cluster_id) != formed(client).await?.id {
+    if ClusterId::from_wire(&own.cluster_id) != formed_cluster(client).await?.id {
         let message = "the node of this board belongs to another cluster, and the authority can only be \
                        read from the local node";
         return Err(Error::new(Kind::Usage, message, "run this on a board of the cluster, without --addr"));
@@ -321,8 +327,9 @@ async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAutho
     admission::saved_authority(&socket, time).await
 }
 
-fn summary(saved: &Saved, time: Duration) -> String {
-    let (manifest, written) = (&saved.manifest, saved.written);
+fn summary(saved: &SavedBackup, time: Duration) -> String {
+    let manifest = &saved.manifest;
+    let written = saved.written;
     let rate = if written.bytes > 0 { format!(", {}", rate(written.bytes, time)) } else { String::new() };
     format!(
         "{}backup {} of \"{}\" from {}: {} ({}); new: {} ({}){rate}",
@@ -337,7 +344,7 @@ fn summary(saved: &Saved, time: Duration) -> String {
     )
 }
 
-fn to_json(saved: &Saved, pruned: &Pruned) -> json::Backup {
+fn to_json(saved: &SavedBackup, pruned: &PruneReport) -> json::Backup {
     let stale = saved.manifest.stale.is_some();
     json::Backup {
         result: match (saved.manifest.is_complete(), saved.manifest.lost.is_empty() || stale) {

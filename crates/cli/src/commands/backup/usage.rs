@@ -4,7 +4,7 @@ use clap::Command;
 
 use super::args::Backup;
 use crate::{
-    commands::grammar,
+    commands::parsing,
     terminal::{escape::escape, quote::quote},
 };
 use client::{Error, Kind};
@@ -14,7 +14,7 @@ pub fn check(args: &Backup) -> Result<(), Error> {
         return Ok(());
     }
     // `backup` is the natural name of such a directory.
-    let verb = args.dir.to_str().filter(|word| *word != "backup" && is_verb(&grammar::command(), word));
+    let verb = args.dir.to_str().filter(|word| *word != "backup" && is_verb(&parsing::command(), word));
     match (verb, &args.key) {
         (Some(verb), key) if key.is_some() || !args.verify && !args.dir.exists() => {
             let dir = key.as_ref().map_or("DIR".into(), |dir| quote(&escape(&dir.0)));

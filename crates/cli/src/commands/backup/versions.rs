@@ -16,8 +16,8 @@ use crate::{
 };
 use backup::{
     record::{content_hash, size_of},
-    store::{Store, Use},
-    versions::{Version, version_of},
+    repository::{OpenMode, Repository},
+    versions::{KeyVersion, version_of},
 };
 use client::Error;
 
@@ -25,7 +25,8 @@ use client::Error;
 const VERSION_DIGITS: usize = 8;
 
 pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit, Error> {
-    let (shown_dir, shown_key) = (quote(&dir.display().to_string()), escape(&key));
+    let shown_dir = quote(&dir.display().to_string());
+    let shown_key = escape(&key);
     let read = spawn_blocking(move || read(&dir, &key)).await;
     let (versions, warnings) = read.expect("reading files does not panic")?;
     warnings.iter().for_each(|warning| console.warn(warning));
@@ -51,10 +52,11 @@ pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit,
 
 /// The key in each backup whose prefix covers it, the oldest first, and warnings about unreadable backups.
 fn read(dir: &Path, key: &[u8]) -> Result<(Vec<BackupVersion>, Vec<String>), Error> {
-    let store = Store::open(dir, Use::Read)?;
-    let (mut versions, mut warnings) = (Vec::new(), Vec::new());
-    for name in store.manifests()? {
-        let manifest = match store.manifest(&name)? {
+    let repository = Repository::open(dir, OpenMode::Read)?;
+    let mut versions = Vec::new();
+    let mut warnings = Vec::new();
+    for name in repository.manifests()? {
+        let manifest = match repository.manifest(&name)? {
             Ok(manifest) if key.starts_with(&manifest.prefix()) => manifest,
             Ok(_) => continue,
             Err(why) => {
@@ -62,11 +64,11 @@ fn read(dir: &Path, key: &[u8]) -> Result<(Vec<BackupVersion>, Vec<String>), Err
                 continue;
             }
         };
-        let (state, record) = match version_of(&store, &manifest, key) {
-            Version::Saved(record) => ("saved", Some(record)),
-            Version::Unsaved(record) => ("unsaved", Some(record)),
-            Version::Absent => ("absent", None),
-            Version::Damaged => ("damaged", None),
+        let (state, record) = match version_of(&repository, &manifest, key) {
+            KeyVersion::Saved(record) => ("saved", Some(record)),
+            KeyVersion::Unsaved(record) => ("unsaved", Some(record)),
+            KeyVersion::Absent => ("absent", None),
+            KeyVersion::Damaged => ("damaged", None),
         };
         let written = record.as_ref().and_then(|record| record.written).filter(|written| written.certain);
         versions.push(BackupVersion {

@@ -31,16 +31,16 @@ enum Operation {
     Download,
 }
 
-pub struct Load {
+pub struct LoadGenerator {
     client: Client,
     prefix: String,
     time: Duration,
     stopped: AtomicBool,
 }
 
-impl Load {
-    pub fn new(client: Client, prefix: String, time: Duration) -> Load {
-        Load { client, prefix, time, stopped: AtomicBool::new(false) }
+impl LoadGenerator {
+    pub fn new(client: Client, prefix: String, time: Duration) -> LoadGenerator {
+        LoadGenerator { client, prefix, time, stopped: AtomicBool::new(false) }
     }
 
     /// No further request is sent, and the measurements are incomplete.
@@ -72,9 +72,12 @@ impl Load {
             Operation::Upload => ("upload", "picture", PICTURE_BYTES, UPLOADS_MAX),
             Operation::Download => ("download", "picture", PICTURE_BYTES, REQUESTS_MAX),
         };
-        let (started, next, mut tasks) = (Instant::now(), Arc::new(AtomicUsize::new(0)), JoinSet::new());
+        let started = Instant::now();
+        let next = Arc::new(AtomicUsize::new(0));
+        let mut tasks = JoinSet::new();
         for _ in 0..clients {
-            let (load, next) = (self.clone(), next.clone());
+            let load = self.clone();
+            let next = next.clone();
             tasks.spawn(async move {
                 let mut latencies = Vec::new();
                 while !load.stopped.load(Relaxed) && (latencies.is_empty() || started.elapsed() < load.time) {

@@ -12,7 +12,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 use client::{Client, Error, Kind};
 
 use self::json::Measurement;
-use self::load::Load;
+use self::load::LoadGenerator;
 use crate::{
     args::parse_duration,
     connect::connect,
@@ -40,7 +40,7 @@ pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) 
     let delete = format!("`rusty-kv delete --prefix {prefix} --yes` deletes what is left of the benchmark");
     console.message(&format!("measuring, with temporary keys under {prefix}"));
 
-    let load = Arc::new(Load::new(client.clone(), prefix.clone(), args.time));
+    let load = Arc::new(LoadGenerator::new(client.clone(), prefix.clone(), args.time));
     let mut work = pin!(async {
         let measured = load.measure_all().await;
         (measured, delete_keys(&client, &prefix).await)

@@ -4,7 +4,7 @@ use client::{Client, Error, Kind};
 use proto::v1::{Reason, WhenFull};
 
 use crate::{
-    survey::formed,
+    survey::formed_cluster,
     terminal::text::{clean, size},
 };
 
@@ -16,7 +16,7 @@ const AVAILABLE_MIN_BYTES: u64 = 512 << 20;
 const AVAILABLE_MIN_EVICTING_BYTES: u64 = 3 << 30;
 
 pub async fn check(client: &Client) -> Result<(), Error> {
-    let view = formed(client).await?;
+    let view = formed_cluster(client).await?;
     let buckets = client.list_buckets().await?;
     let mut rules = buckets.iter().filter_map(|bucket| bucket.rules);
     let (needed, risk) = match rules.any(|rules| rules.when_full() == WhenFull::DeleteOldest) {

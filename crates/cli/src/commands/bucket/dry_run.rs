@@ -22,7 +22,9 @@ pub async fn show(
 ) -> Result<Exit, Error> {
     let loss = loss_by(client, buckets, name, rules).await?;
     if console.is_json() {
-        let (objects, bytes, uncertain) = (loss.objects, loss.bytes, loss.uncertain);
+        let objects = loss.objects;
+        let bytes = loss.bytes;
+        let uncertain = loss.uncertain;
         let object = json!({"name": name, "dry_run": true, "objects": objects, "bytes": bytes, "uncertain": uncertain});
         return console.object(&object).map(|()| Exit::Done);
     }

@@ -14,15 +14,15 @@ use tokio::time::Instant;
 pub use self::args::Bucket;
 use self::args::{BucketName, Limit, SetBucket, WhenFull};
 use crate::{
-    bucket_rules::{Loss, can_delete, loss_by, rules_of},
+    bucket_rules::{RuleChangeLoss, can_delete, loss_by, rules_of},
     commands::trash,
     connect::connect,
     exit::Exit,
-    folders::Total,
+    folders::KeyTotals,
     settings::Settings,
     terminal::{
-        ask::{ask, confirm},
         console::Console,
+        prompt::{ask_yes_no, confirm},
         quote::quote,
         spinner::Spinner,
         text::{clean, counted, precise_size, size, span, table},
@@ -47,25 +47,24 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
     let name = &args.name;
     // All questions come first, so that "no" or Ctrl+C leaves no bucket without its rules.
     if !confirm_trash(&client, &args).await? {
-        return Ok(unchanged(console));
+        return Ok(report_unchanged(console));
     }
     let mut rules = None;
     if args.has_rules() {
         rules = confirm_rules(&client, &client.list_buckets().await?, &args).await?;
         if rules.is_none() {
-            return Ok(unchanged(console));
+            return Ok(report_unchanged(console));
         }
     }
-    let created =
-        client.create_bucket_with(name, args.trash.is_none()).await.map_err(|error| {
-            match own_part(name) {
-                Some(bucket) if error.kind == Kind::Rejected => {
-                    let next = format!("leave out the slash: rusty-kv bucket create {}", quote(bucket));
-                    Error { next, ..error }
-                }
-                _ => error,
+    let created = client.create_bucket_with(name, args.trash.is_none()).await.map_err(|error| {
+        match bucket_part(name) {
+            Some(bucket) if error.kind == Kind::Rejected => {
+                let next = format!("leave out the slash: rusty-kv bucket create {}", quote(bucket));
+                Error { next, ..error }
             }
-        })?;
+            _ => error,
+        }
+    })?;
     let is_new = created.created;
     let mut has_changed = set_trash(&client, &args).await?;
     let trash_s = args.trash_s().unwrap_or(created.trash_s);
@@ -120,7 +119,7 @@ async fn set(
     let client = connect(settings).await?;
     let buckets = client.list_buckets().await?;
     if !buckets.iter().any(|bucket| bucket.name == *name) {
-        let next = match own_part(name) {
+        let next = match bucket_part(name) {
             Some(bucket) => {
                 format!(
                     "bucket names have no slash, and rules apply to a whole bucket: use {}",
@@ -133,7 +132,7 @@ async fn set(
                 quote(&clean(name))
             ),
         };
-        return Ok(absent(name, &next, console));
+        return Ok(report_absent(name, &next, console));
     }
     if is_dry_run {
         let rules = args.rules(rules_of(&buckets, name));
@@ -146,7 +145,7 @@ async fn set(
         return dry_run::show(&client, &buckets, name, &rules, console).await;
     }
     if !confirm_trash(&client, &args).await? {
-        return Ok(unchanged(console));
+        return Ok(report_unchanged(console));
     }
     // The trash comes first, so that it takes what the new rules delete.
     let mut has_changed = set_trash(&client, &args).await?;
@@ -154,7 +153,7 @@ async fn set(
         match confirm_rules(&client, &buckets, &args).await? {
             Some(rules) => has_changed |= client.set_bucket(name, rules).await?,
             None if has_changed => console.message("only the trash was changed"),
-            None => return Ok(unchanged(console)),
+            None => return Ok(report_unchanged(console)),
         }
     }
     let result = if has_changed { "done" } else { "unchanged" };
@@ -164,7 +163,7 @@ async fn set(
     Ok(Exit::Done)
 }
 
-fn unchanged(console: &Console) -> Exit {
+fn report_unchanged(console: &Console) -> Exit {
     console.message("nothing was changed");
     Exit::Done
 }
@@ -203,7 +202,7 @@ async fn confirm_rules(
     if !args.yes && can_delete(&rules) {
         // Scripts mean what they say.
         if let Some(question) = args.months_question().filter(|_| std::io::stdin().is_terminal())
-            && !ask(&question).await?
+            && !ask_yes_no(&question).await?
         {
             return Ok(None);
         }
@@ -222,7 +221,7 @@ async fn confirm_rules(
     Ok(Some(rules))
 }
 
-async fn confirm_loss(name: &str, goes: Loss) -> Result<bool, Error> {
+async fn confirm_loss(name: &str, goes: RuleChangeLoss) -> Result<bool, Error> {
     let summary = summary(name, goes);
     let next = match goes.uncertain {
         0 => "add --yes to confirm",
@@ -231,7 +230,7 @@ async fn confirm_loss(name: &str, goes: Loss) -> Result<bool, Error> {
     confirm(&format!("{summary}; continue?"), &format!("{summary}, and"), next).await
 }
 
-fn summary(name: &str, goes: Loss) -> String {
+fn summary(name: &str, goes: RuleChangeLoss) -> String {
     let objects = format!("{} ({}) of {name}", counted(goes.objects, "object"), size(goes.bytes));
     match goes.uncertain {
         0 => format!("{objects} will be deleted now"),
@@ -284,7 +283,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     if console.is_for_humans() && !buckets.is_empty() {
         let spinner = Spinner::new(console);
         for bucket in buckets.iter_mut().filter(|bucket| bucket.usage.is_none()) {
-            spinner.say(&format!("counting the objects of {}", clean(&bucket.name)));
+            spinner.set_message(&format!("counting the objects of {}", clean(&bucket.name)));
             bucket.usage = count(&client, &bucket.name).await?;
         }
         drop(spinner);
@@ -309,7 +308,8 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
 async fn count(client: &Client, name: &str) -> Result<Option<v1::BucketUsage>, Error> {
     let deadline = Instant::now() + client.options.timeout;
     let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
-    let (mut total, mut counting) = (Total::default(), true);
+    let mut total = KeyTotals::default();
+    let mut counting = true;
     while counting && Instant::now() < deadline {
         match listing.next_page().await {
             Ok(Some(page)) => page.iter().for_each(|item| total.count(item)),
@@ -350,12 +350,12 @@ fn row(bucket: &v1::Bucket) -> [String; 7] {
     ]
 }
 
-fn absent(name: &str, next: &str, console: &Console) -> Exit {
+fn report_absent(name: &str, next: &str, console: &Console) -> Exit {
     console.no("absent", &format!("there is no bucket {}; {next}", clean(name)))
 }
 
 /// The bucket's part of a name with a slash, such as `cams` in `cams/front`. People type it like a folder.
-fn own_part(name: &str) -> Option<&str> {
+fn bucket_part(name: &str) -> Option<&str> {
     let bucket = name.split('/').find(|part| !part.is_empty());
     bucket.filter(|bucket| *bucket != name)
 }
@@ -365,14 +365,14 @@ async fn delete(args: BucketName, settings: &Settings, console: &Console) -> Res
     let was_there = connect(settings).await?.delete_bucket(&name).await?;
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": name}))?;
     if !was_there {
-        let next = match own_part(&name) {
+        let next = match bucket_part(&name) {
             Some(_) => {
                 let folder = quote(&clean(&name));
                 format!("`rusty-kv delete --prefix {folder}` deletes the keys with this prefix")
             }
             None => "`rusty-kv bucket list` shows all".into(),
         };
-        return Ok(absent(&name, &next, console));
+        return Ok(report_absent(&name, &next, console));
     }
     console.message(&format!("deleted {name}"));
     Ok(Exit::Done)
@@ -387,7 +387,7 @@ mod tests {
         for (name, bucket) in
             [("cams", None), ("cams/", Some("cams")), ("cams/front", Some("cams")), ("/cams", Some("cams"))]
         {
-            assert_eq!(own_part(name), bucket, "{name}");
+            assert_eq!(bucket_part(name), bucket, "{name}");
         }
     }
 

@@ -24,12 +24,12 @@ use crate::{
     },
 };
 use client::{Client, Error};
-use setup::Setup;
+use setup::CameraSetup;
 
 const BUCKET: &str = "cams";
 const DAY_MS: u64 = 86_400_000;
 /// A board without power delays the list by up to this time.
-const SURVEY_MS: u64 = 2_000;
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub async fn run(command: Camera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match command {
@@ -52,7 +52,7 @@ async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<
         }
         return Ok(console.no("condition_false", &text));
     };
-    let setup = Setup::new(added);
+    let setup = CameraSetup::new(added);
     let printed = match console.is_json() {
         true => console.object(&setup.json()),
         false => {
@@ -66,8 +66,8 @@ async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<
         ..error
     })?;
     console.message(&setup.notes());
-    let survey = client.survey(Duration::from_millis(SURVEY_MS)).await;
-    if let Some(warning) = crate::shared_endpoint::unheld(&client::view::ClusterView::of(&survey)) {
+    let survey = client.survey(SURVEY_TIMEOUT).await;
+    if let Some(warning) = crate::failover::no_holder_warning(&client::view::ClusterView::of(&survey)) {
         console.warn(&warning);
     }
     Ok(Exit::Done)
@@ -77,7 +77,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let v1::ListCamerasResponse { cameras, now } = client.list_cameras().await?;
     let now_ms = now.unwrap_or_default().ms;
-    let survey = client.survey(Duration::from_millis(SURVEY_MS)).await;
+    let survey = client.survey(SURVEY_TIMEOUT).await;
     let listed = alerts::fetch(Some(&client), &survey, settings).await.ok().flatten();
     let alerts = listed.as_ref().map(|listed| &listed.alerts[..]);
     let cameras: Vec<_> =
@@ -136,14 +136,14 @@ async fn set(args: SetCamera, settings: &Settings, console: &Console) -> Result<
     let was_there = client.set_camera(&args.name, args.silent_after_s).await?;
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;
     if !was_there {
-        return Ok(absent(&args.name, console));
+        return Ok(report_absent(&args.name, console));
     }
-    console.message(&watching(&clean(&args.name), args.silent_after_s));
+    console.message(&describe_watch(&clean(&args.name), args.silent_after_s));
     Ok(Exit::Done)
 }
 
 /// Whether the camera is watched, in words.
-fn watching(name: &str, silent_after_s: u64) -> String {
+fn describe_watch(name: &str, silent_after_s: u64) -> String {
     let alert = format!("{name} is watched: the alert camera-silent comes");
     match silent_after_s {
         0 => format!("{alert} after a pause well above its usual ones, or at first after 3 days"),
@@ -152,7 +152,7 @@ fn watching(name: &str, silent_after_s: u64) -> String {
     }
 }
 
-fn absent(name: &str, console: &Console) -> Exit {
+fn report_absent(name: &str, console: &Console) -> Exit {
     console.no("absent", &format!("there is no camera {}; `rusty-kv camera list` shows all", clean(name)))
 }
 
@@ -161,7 +161,7 @@ async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> R
     let was_there = client.remove_camera(&args.name).await?;
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;
     if !was_there {
-        return Ok(absent(&args.name, console));
+        return Ok(report_absent(&args.name, console));
     }
     let name = clean(&args.name);
     let folder = format!("{BUCKET}/{name}/");

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use client::{Client, Peer};
 use proto::v1::{self, WhenFull};
 
-use super::{BUCKET, json::NewCamera, watching};
+use super::{BUCKET, describe_watch, json::NewCamera};
 use crate::terminal::{
     quote::quote,
     text::{clean, size, span},
@@ -18,7 +18,7 @@ use crate::terminal::{
 const HTTP_PORT: u16 = 50080;
 const FTP_PORT: u16 = 50021;
 
-pub struct Setup {
+pub struct CameraSetup {
     camera: v1::Camera,
     added: v1::AddCameraResponse,
     http: Listener,
@@ -71,9 +71,9 @@ impl Listener {
     }
 }
 
-impl Setup {
-    pub fn new(mut added: v1::AddCameraResponse) -> Setup {
-        Setup {
+impl CameraSetup {
+    pub fn new(mut added: v1::AddCameraResponse) -> CameraSetup {
+        CameraSetup {
             camera: added.camera.take().unwrap_or_default(),
             http: Listener::new("http", &added.http_address, &added.host, HTTP_PORT),
             ftp: Listener::new("ftp", &added.ftp_address, &added.host, FTP_PORT),
@@ -83,7 +83,8 @@ impl Setup {
 
     /// What was done.
     pub fn summary(&self) -> String {
-        let (name, folder) = (clean(&self.camera.name), clean(&self.camera.prefix));
+        let name = clean(&self.camera.name);
+        let folder = clean(&self.camera.prefix);
         let camera = match self.added.adopted {
             true => format!("added the camera {name}, with the files that are already in {folder}"),
             false => format!("added the camera {name}; its pictures go to {folder}"),
@@ -112,7 +113,7 @@ impl Setup {
             (false, WhenFull::DeleteOldest) => format!("the bucket {BUCKET} keeps its rule {effect}"),
             (false, WhenFull::Refuse) => format!("the bucket {BUCKET} keeps its rules: {effect}{change}"),
         };
-        let watching = watching(&name, self.camera.silent_after_s);
+        let watching = describe_watch(&name, self.camera.silent_after_s);
         format!(
             "{camera}\n{bucket}\n{watching}\n  to change that: rusty-kv camera set {name} --silent-after TIME\n"
         )
@@ -192,9 +193,11 @@ impl Setup {
 mod tests {
     use super::*;
 
-    fn setup(host: &str, http: &str, ftp: &str) -> Setup {
-        let (name, prefix, key_id) = ("front".into(), "cams/front/".into(), "RKID".into());
-        Setup::new(v1::AddCameraResponse {
+    fn setup(host: &str, http: &str, ftp: &str) -> CameraSetup {
+        let name = "front".into();
+        let prefix = "cams/front/".into();
+        let key_id = "RKID".into();
+        CameraSetup::new(v1::AddCameraResponse {
             camera: Some(v1::Camera { name, prefix, key_id, ..Default::default() }),
             secret: "S3cret".into(),
             node_name: "pi1".into(),
@@ -232,7 +235,8 @@ Pi camera   rpicam-still -n -o - | curl -sS --fail-with-body --data-binary @- ht
     #[test]
     fn listener_that_is_off_gets_the_address_that_the_advice_opens() {
         let setup = setup("fd00::5", "", "");
-        let (settings, notes) = (setup.settings(), setup.notes());
+        let settings = setup.settings();
+        let notes = setup.notes();
         assert!(settings.contains("FTP server  fd00::5\nFTP port    50021\n"), "{settings}");
         assert!(settings.contains("https://[fd00::5]:50080/"), "{settings}");
         assert!(

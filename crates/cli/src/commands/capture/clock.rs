@@ -9,7 +9,7 @@ use std::{
 use proto::v1::StatusResponse;
 use rustix::time::{ClockId, clock_gettime};
 
-use super::dating::{Boot, Reading, TOLERANCE_MS, Uptime};
+use super::timestamp::{BootClock, ClockSample, TOLERANCE_MS, Uptime};
 use client::{Client, WallTime};
 
 /// A late answer is useless, so busy nodes are asked again.
@@ -22,24 +22,24 @@ static BOOT_ID: LazyLock<u64> = LazyLock::new(|| {
     id.map_or_else(|_| getrandom::u64().expect("the system has random numbers"), |id| id as u64)
 });
 
-pub fn read() -> Reading {
+pub fn read() -> ClockSample {
     // First, so that a time from before the synchronization does not count as certain.
     let is_certain = rules::board::is_clock_synchronized();
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // Unlike the monotonic clock, this one continues while the machine is suspended.
     let up = clock_gettime(ClockId::Boottime);
-    Reading {
+    ClockSample {
         uptime: Uptime { boot_id: *BOOT_ID, ms: up.tv_sec as u64 * 1_000 + up.tv_nsec as u64 / 1_000_000 },
         wall: WallTime { ms: wall.as_millis() as u64, is_certain },
     }
 }
 
-pub fn this_boot() -> Boot {
-    Boot::new(*BOOT_ID)
+pub fn this_boot() -> BootClock {
+    BootClock::new(*BOOT_ID)
 }
 
 /// Learns from the clocks of the nodes that answer.
-pub async fn ask_nodes(client: &Client, boot: &mut Boot) {
+pub async fn compare_with_nodes(client: &Client, boot: &mut BootClock) {
     for _ in 0..SURVEYS_MAX {
         let now = read();
         let answers = client.survey(Duration::from_millis(TOLERANCE_MS)).await.answers;

@@ -16,13 +16,13 @@ use tokio::{
 };
 
 use super::{
-    picture::{PICTURE_MAX_BYTES, Picture, Unusable},
+    picture::{PICTURE_MAX_BYTES, Picture, PictureError},
     redact::redact,
 };
 use crate::{
     commands::lock::{
         program::Program,
-        signals::{Event, Signals, means_end},
+        signals::{SignalEvent, Signals, means_end},
     },
     terminal::text::{age, size},
 };
@@ -33,7 +33,7 @@ const GRACE: Duration = Duration::from_secs(1);
 const STDERR_MAX_BYTES: usize = 4096;
 const STDERR_MAX_LINES: usize = 5;
 
-pub enum Outcome {
+pub enum CommandOutcome {
     Picture(Picture),
     /// `what` continues "the command ...". `stderr` is without passwords.
     Failed {
@@ -45,7 +45,7 @@ pub enum Outcome {
 }
 
 /// Must be called on the main thread, as [`Program::start`]. An error means that the command did not start.
-pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> io::Result<Outcome> {
+pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> io::Result<CommandOutcome> {
     let ((stdout, to_stdout), (stderr, to_stderr)) = (pipe()?, pipe()?);
     let mut command = Command::new(&words[0]);
     // In a group of its own, Ctrl+C cannot make it exit with half a picture.
@@ -57,8 +57,8 @@ pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> 
     let said = timeout(GRACE, &mut stderr).await.ok().and_then(Result::ok).unwrap_or_default();
     stderr.abort();
     let what = match ended {
-        Ok(Ok(Some(picture))) => return Ok(Outcome::Picture(picture)),
-        Ok(Ok(None)) => return Ok(Outcome::Interrupted),
+        Ok(Ok(Some(picture))) => return Ok(CommandOutcome::Picture(picture)),
+        Ok(Ok(None)) => return Ok(CommandOutcome::Interrupted),
         Ok(Err(what)) => what,
         Err(_) => {
             let killed = if is_gone { "was killed" } else { "cannot be killed" };
@@ -68,7 +68,10 @@ pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> 
     let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let said = redact(&said, &words);
     let lines: Vec<&str> = said.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).collect();
-    Ok(Outcome::Failed { what, stderr: lines[lines.len().saturating_sub(STDERR_MAX_LINES)..].join("\n  ") })
+    Ok(CommandOutcome::Failed {
+        what,
+        stderr: lines[lines.len().saturating_sub(STDERR_MAX_LINES)..].join("\n  "),
+    })
 }
 
 fn pipe() -> io::Result<(Receiver, PipeWriter)> {
@@ -88,19 +91,21 @@ async fn watch(
         tokio::select! {
             biased;
             event = signals.next() => {
-                if matches!(event, Event::Received(signal) if means_end(signal)) {
+                if matches!(event, SignalEvent::Received(signal) if means_end(signal)) {
                     return Ok(None);
                 }
             }
             read = &mut reading, if output.is_none() => output = Some(read),
         }
         output = match (output, program.ended()) {
-            (Some(Err(Unusable::TooLarge)), _) => {
+            (Some(Err(PictureError::TooLarge)), _) => {
                 return Err(format!("printed more than {}", size(PICTURE_MAX_BYTES)));
             }
-            (Some(Err(Unusable::Unreadable(error))), _) => return Err(format!("cannot be read: {error}")),
+            (Some(Err(PictureError::Unreadable(error))), _) => {
+                return Err(format!("cannot be read: {error}"));
+            }
             (_, Some(code @ 1..)) => return Err(format!("exited with {code}")),
-            (Some(Err(Unusable::Empty)), Some(0)) => return Err("printed nothing".into()),
+            (Some(Err(PictureError::Empty)), Some(0)) => return Err("printed nothing".into()),
             (Some(Ok(picture)), Some(0)) => return Ok(Some(picture)),
             (output, _) => output,
         };
@@ -109,7 +114,8 @@ async fn watch(
 
 /// The last complete lines. A line that was cut could begin with a password that is not recognized as one.
 async fn tail(mut stderr: Receiver) -> String {
-    let (mut kept, mut is_cut) = (Vec::with_capacity(2 * STDERR_MAX_BYTES), false);
+    let mut kept = Vec::with_capacity(2 * STDERR_MAX_BYTES);
+    let mut is_cut = false;
     while stderr.read_buf(&mut kept).await.is_ok_and(|count| count > 0) {
         let excess = kept.len().saturating_sub(STDERR_MAX_BYTES);
         is_cut |= excess > 0;

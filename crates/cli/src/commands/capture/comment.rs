@@ -7,7 +7,8 @@ use crate::terminal::escape::escape;
 pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
     let is_closed = prefix.ends_with(b"/");
     let begins_comment = |at: &usize| {
-        let (before, after) = (&prefix[..*at], &prefix[at + 1..]);
+        let before = &prefix[..*at];
+        let after = &prefix[at + 1..];
         let is_after_space = before.last().is_some_and(u8::is_ascii_whitespace);
         let is_before_space = after.first().is_none_or(u8::is_ascii_whitespace);
         if before.trim_ascii_end().ends_with(b"/") {
@@ -17,7 +18,8 @@ pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
         }
     };
     if let Some(at) = (0..prefix.len()).filter(|at| prefix[*at] == b'#').find(begins_comment) {
-        let (kept, comment) = (prefix[..at].trim_ascii_end(), &prefix[at..]);
+        let kept = prefix[..at].trim_ascii_end();
+        let comment = &prefix[at..];
         return (
             kept,
             Some(format!("ignoring the comment '{}' after the prefix {}", escape(comment), escape(kept))),

@@ -7,7 +7,7 @@ use std::{
 
 use tokio::time::sleep;
 
-use super::{spool::Spool, trouble::Trouble};
+use super::{log_throttle::LogThrottle, spool::Spool};
 use crate::terminal::console::Console;
 use client::Error;
 
@@ -16,12 +16,12 @@ const POLL: Duration = Duration::from_secs(1);
 pub struct DiskWatch<'a> {
     spool: &'a Spool,
     console: &'a Console,
-    failing: Trouble,
+    failing: LogThrottle,
 }
 
 impl<'a> DiskWatch<'a> {
     pub fn new(spool: &'a Spool, console: &'a Console) -> Self {
-        DiskWatch { spool, console, failing: Trouble::default() }
+        DiskWatch { spool, console, failing: LogThrottle::default() }
     }
 
     pub async fn run(&mut self) -> Infallible {
@@ -39,7 +39,7 @@ impl<'a> DiskWatch<'a> {
             ));
         }
         match self.spool.failure() {
-            Some(error) if self.failing.is_news(&error.message, Instant::now()) => {
+            Some(error) if self.failing.should_report(&error.message, Instant::now()) => {
                 let next =
                     "new pictures wait in memory, and are lost if this program ends before they are stored";
                 self.console

@@ -2,19 +2,19 @@
 //! at which it was taken. `upload - --to` stores one picture under such a name.
 //!
 //! `schedule` runs the `command` and fills the `spool`; `uploader` empties it, and `disk_watch` reports its faults.
-//! `dating` decides a picture's time from what `clock` reads.
+//! `timestamp` decides a picture's time from what `clock` reads.
 
 mod args;
 mod clock;
 mod command;
 mod comment;
-mod dating;
 mod disk_watch;
+mod log_throttle;
 mod picture;
 mod redact;
 mod schedule;
 mod spool;
-mod trouble;
+mod timestamp;
 mod uploader;
 
 use std::{
@@ -30,9 +30,9 @@ use tokio::{
 pub use self::args::Capture;
 use self::{
     disk_watch::DiskWatch,
-    picture::{PICTURE_MAX_BYTES, Picture, Unusable, folder},
+    picture::{PICTURE_MAX_BYTES, Picture, PictureError, folder},
     schedule::Schedule,
-    spool::{Remaining, STALL_TIMEOUT, Spool},
+    spool::{RemainingPictures, STALL_TIMEOUT, Spool},
     uploader::Uploader,
 };
 use super::lock::signals::Signals;
@@ -67,8 +67,8 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
     let mut signals = Signals::new()?;
     let dir = args.spool.clone().map_or_else(|| default_spool(&folder), Ok)?;
     let spool = Spool::open(&dir, &folder, args.spool_max, clock::this_boot(), STALL_TIMEOUT).await?;
-    let (mut schedule, mut disk_watch) =
-        (Schedule::new(&args, &spool, console), DiskWatch::new(&spool, console));
+    let mut schedule = Schedule::new(&args, &spool, console);
+    let mut disk_watch = DiskWatch::new(&spool, console);
     let capturing = async {
         schedule.run(&mut signals).await?;
         let drained = async {
@@ -84,7 +84,7 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
         never = Uploader::new(&folder, &spool, settings, console).run() => match never {},
         never = disk_watch.run() => match never {},
     }
-    let Remaining { in_directory, elsewhere, lost } = spool.close().await;
+    let RemainingPictures { in_directory, elsewhere, lost } = spool.close().await;
     disk_watch.report();
     let dir = dir.display();
     if in_directory > 0 {
@@ -119,18 +119,18 @@ pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Consol
     let unreadable = |error| Error::file("cannot read stdin", error);
     let stdin = File::from_std(standard::stdin().map_err(unreadable)?);
     let mut picture = Picture::read(stdin).await.map_err(|why| match why {
-        Unusable::Empty => Error::new(Kind::File, "stdin is empty; nothing was stored", ""),
-        Unusable::Unreadable(error) => unreadable(error),
-        Unusable::TooLarge => {
+        PictureError::Empty => Error::new(Kind::File, "stdin is empty; nothing was stored", ""),
+        PictureError::Unreadable(error) => unreadable(error),
+        PictureError::TooLarge => {
             let message = format!("stdin has more than {}; nothing was stored", size(PICTURE_MAX_BYTES));
             Error::new(Kind::File, message, "give it a name: rusty-kv upload KEY -")
         }
     })?;
     let client = connect(settings).await?;
-    if picture.taken.provisional.is_some() {
+    if picture.captured_at.provisional.is_some() {
         let mut boot = clock::this_boot();
-        clock::ask_nodes(&client, &mut boot).await;
-        picture.taken = boot.correct(picture.taken);
+        clock::compare_with_nodes(&client, &mut boot).await;
+        picture.captured_at = boot.correct(picture.captured_at);
     }
     let mut number = 1;
     let (key, meta) = loop {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use rules::names;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::{clock, dating::Taken};
+use super::{clock, timestamp::CaptureTime};
 use crate::folders::as_folder;
 use client::{Client, Condition, Error, KEY_BYTES, Kind, Meta, Source, Value, Written};
 
@@ -16,11 +16,11 @@ const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100000.webp".len();
 
 pub struct Picture {
     pub bytes: Bytes,
-    pub taken: Taken,
+    pub captured_at: CaptureTime,
 }
 
 /// Why some output is not a picture.
-pub enum Unusable {
+pub enum PictureError {
     Empty,
     TooLarge,
     Unreadable(io::Error),
@@ -28,23 +28,23 @@ pub enum Unusable {
 
 impl Picture {
     /// Reads to the end. The picture has the time of its first byte, because a camera may need seconds to start.
-    pub async fn read(mut output: impl AsyncRead + Unpin) -> Result<Picture, Unusable> {
+    pub async fn read(mut output: impl AsyncRead + Unpin) -> Result<Picture, PictureError> {
         let mut bytes = Vec::new();
-        if output.read_buf(&mut bytes).await.map_err(Unusable::Unreadable)? == 0 {
-            return Err(Unusable::Empty);
+        if output.read_buf(&mut bytes).await.map_err(PictureError::Unreadable)? == 0 {
+            return Err(PictureError::Empty);
         }
-        let taken = clock::read().into();
-        output.take(PICTURE_MAX_BYTES).read_to_end(&mut bytes).await.map_err(Unusable::Unreadable)?;
+        let captured_at = clock::read().into();
+        output.take(PICTURE_MAX_BYTES).read_to_end(&mut bytes).await.map_err(PictureError::Unreadable)?;
         if bytes.len() as u64 > PICTURE_MAX_BYTES {
-            return Err(Unusable::TooLarge);
+            return Err(PictureError::TooLarge);
         }
         bytes.shrink_to_fit();
-        Ok(Picture { bytes: bytes.into(), taken })
+        Ok(Picture { bytes: bytes.into(), captured_at })
     }
 
     /// `number` counts the pictures with this time, from 1.
     pub fn key(&self, folder: &[u8], number: usize) -> Vec<u8> {
-        let name = names::numbered(&names::stem(self.taken.ms), number, names::extension(&self.bytes));
+        let name = names::numbered(&names::stem(self.captured_at.ms), number, names::extension(&self.bytes));
         [folder, name.as_bytes()].concat()
     }
 
@@ -68,7 +68,8 @@ impl Picture {
 
 /// The prefix with a slash at its end, if pictures can be stored there.
 pub fn folder(prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
-    let (folder, most) = (as_folder(prefix), KEY_BYTES - NAME_MAX_BYTES);
+    let folder = as_folder(prefix);
+    let most = KEY_BYTES - NAME_MAX_BYTES;
     if folder.is_empty() {
         return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example cams/front/"));
     }

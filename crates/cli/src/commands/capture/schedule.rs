@@ -9,10 +9,10 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
     args::Capture,
-    command::{self, Outcome},
+    command::{self, CommandOutcome},
+    log_throttle::LogThrottle,
     picture::Picture,
     spool::Spool,
-    trouble::Trouble,
 };
 use crate::{
     commands::lock::signals::Signals,
@@ -32,10 +32,10 @@ pub struct Schedule<'a> {
     args: &'a Capture,
     spool: &'a Spool,
     console: &'a Console,
-    failing: Trouble,
-    truncated: Trouble,
+    failing: LogThrottle,
+    truncated: LogThrottle,
     has_seen_complete: bool,
-    dropping: Trouble,
+    dropping: LogThrottle,
     is_format_reported: bool,
     /// All pictures that were dropped.
     pub dropped: u64,
@@ -71,9 +71,9 @@ impl<'a> Schedule<'a> {
                 _ = ticks.tick() => {}
             }
             match command::run(words, limit, signals).await {
-                Ok(Outcome::Picture(picture)) => self.keep(picture).await,
-                Ok(Outcome::Failed { what, stderr }) => self.report(&what, stderr),
-                Ok(Outcome::Interrupted) => return Ok(()),
+                Ok(CommandOutcome::Picture(picture)) => self.keep(picture).await,
+                Ok(CommandOutcome::Failed { what, stderr }) => self.report(&what, stderr),
+                Ok(CommandOutcome::Interrupted) => return Ok(()),
                 Err(error) if is_first => {
                     let mut error = Error::file(format!("cannot run {}", self.name()), error);
                     if words[0].as_encoded_bytes().contains(&b' ') {
@@ -97,7 +97,7 @@ impl<'a> Schedule<'a> {
     }
 
     fn report(&mut self, what: &str, stderr: String) {
-        if self.failing.is_news(what, Instant::now()) {
+        if self.failing.should_report(what, Instant::now()) {
             let times = match self.failing.count {
                 1 => String::new(),
                 count => format!(" ({count} failures in a row)"),
@@ -111,10 +111,11 @@ impl<'a> Schedule<'a> {
     fn check_end(&mut self, picture: &Picture) {
         if !jpeg::lacks_end(&picture.bytes) {
             self.has_seen_complete = true;
-        } else if self.truncated.is_news("", Instant::now())
+        } else if self.truncated.should_report("", Instant::now())
             && (self.has_seen_complete || self.truncated.count == 1)
         {
-            let (name, count) = (self.name(), self.truncated.count);
+            let name = self.name();
+            let count = self.truncated.count;
             self.console.warn(&format!(
                 "rusty-kv: {name} printed a JPEG without its end marker, which may be truncated ({count} so far); \
                  storing it anyway"
@@ -145,8 +146,9 @@ impl<'a> Schedule<'a> {
                 size(self.args.spool_max)
             )
         };
-        if self.dropping.is_news(&full, Instant::now()) {
-            let (count, time) = (counted(self.dropped, "picture"), timestamp(*newest));
+        if self.dropping.should_report(&full, Instant::now()) {
+            let count = counted(self.dropped, "picture");
+            let time = timestamp(*newest);
             let message = format!("{full}, and drops its oldest pictures: {count} so far, up to {time}");
             self.console.fail(&Error::new(Kind::File, message, ""));
         }

@@ -12,10 +12,10 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     clock,
-    dating::{Boot, Taken},
+    log_throttle::LogThrottle,
     picture::Picture,
-    spool::{Id, Loaded, Spool},
-    trouble::Trouble,
+    spool::{LoadOutcome, PictureId, Spool},
+    timestamp::{BootClock, CaptureTime},
 };
 use crate::{
     bucket_hint,
@@ -52,11 +52,11 @@ pub struct Uploader<'a> {
     settings: &'a Settings,
     console: &'a Console,
     client: Option<(Client, Instant)>,
-    boot: Boot,
+    boot: BootClock,
     clocks_asked: Option<Instant>,
-    unsynchronized: Trouble,
-    postponed: Trouble,
-    unreadable: Trouble,
+    unsynchronized: LogThrottle,
+    postponed: LogThrottle,
+    unreadable: LogThrottle,
     has_hinted: bool,
 }
 
@@ -70,23 +70,24 @@ impl<'a> Uploader<'a> {
             client: None,
             boot: clock::this_boot(),
             clocks_asked: None,
-            unsynchronized: Trouble::default(),
-            postponed: Trouble::default(),
-            unreadable: Trouble::default(),
+            unsynchronized: LogThrottle::default(),
+            postponed: LogThrottle::default(),
+            unreadable: LogThrottle::default(),
             has_hinted: false,
         }
     }
 
     pub async fn run(mut self) -> Infallible {
-        let (mut pause, mut outage) = (PAUSE_MIN, Trouble::default());
+        let mut pause = PAUSE_MIN;
+        let mut outage = LogThrottle::default();
         loop {
             self.boot.observe(clock::read());
             self.spool.redate(self.boot);
-            let Some((id, taken)) = self.spool.next(Instant::now()) else {
+            let Some((id, captured_at)) = self.spool.next(Instant::now()) else {
                 let _some_are_due_again = timeout(IDLE_POLL, self.spool.added.notified()).await;
                 continue;
             };
-            let Err(error) = self.attempt(id, taken).await else {
+            let Err(error) = self.attempt(id, captured_at).await else {
                 if outage.end() {
                     self.console.message("the cluster is available again");
                 }
@@ -95,7 +96,7 @@ impl<'a> Uploader<'a> {
             };
             // The nodes may have other addresses by now, and the user another login.
             self.client = None;
-            if outage.is_news(error.reason.as_str_name(), Instant::now()) {
+            if outage.should_report(error.reason.as_str_name(), Instant::now()) {
                 let error = explain_stopped_node(error, self.settings);
                 let waiting = counted(self.spool.count(), "picture");
                 let message = format!("keeping {waiting} in the spool: {}", error.message);
@@ -124,22 +125,22 @@ impl<'a> Uploader<'a> {
     }
 
     /// Returns whether the picture's time is as good as it will get.
-    async fn date(&mut self, client: &Client, taken: Taken) -> bool {
+    async fn date(&mut self, client: &Client, captured_at: CaptureTime) -> bool {
         let now = clock::read();
         self.boot.observe(now);
         if !now.wall.is_certain && self.clocks_asked.is_none_or(|at| at.elapsed() > CLOCKS_VALID) {
-            clock::ask_nodes(client, &mut self.boot).await;
+            clock::compare_with_nodes(client, &mut self.boot).await;
             self.clocks_asked = Some(Instant::now());
         }
         self.spool.redate(self.boot);
-        !self.boot.should_wait(taken, now)
+        !self.boot.should_wait(captured_at, now)
     }
 
     /// An error concerns all pictures.
-    async fn attempt(&mut self, id: Id, taken: Taken) -> Result<(), Error> {
+    async fn attempt(&mut self, id: PictureId, captured_at: CaptureTime) -> Result<(), Error> {
         let client = self.client().await?;
-        if !self.date(&client, taken).await {
-            if self.unsynchronized.is_news("", Instant::now()) {
+        if !self.date(&client, captured_at).await {
+            if self.unsynchronized.should_report("", Instant::now()) {
                 self.console
                     .warn("rusty-kv: no clock is synchronized yet; pictures wait a few minutes for one");
             }
@@ -147,11 +148,11 @@ impl<'a> Uploader<'a> {
             sleep(CLOCKS_POLL).await;
             return Ok(());
         }
-        match self.upload(&client, id, taken).await {
+        match self.upload(&client, id, captured_at).await {
             Err(error) if error.kind == Kind::File || error.reason == Reason::ValueSize => {
                 self.spool.postpone(id, Instant::now() + POSTPONE);
-                if self.postponed.is_news(error.reason.as_str_name(), Instant::now()) {
-                    let message = format!("the picture of {}: {}", timestamp(taken.ms), error.message);
+                if self.postponed.should_report(error.reason.as_str_name(), Instant::now()) {
+                    let message = format!("the picture of {}: {}", timestamp(captured_at.ms), error.message);
                     let next = "while it is in the spool, it is tried again every hour".into();
                     self.console.fail(&Error { message, next, ..error });
                 }
@@ -161,21 +162,27 @@ impl<'a> Uploader<'a> {
         }
     }
 
-    async fn upload(&mut self, client: &Client, id: Id, taken: Taken) -> Result<(), Error> {
+    async fn upload(
+        &mut self,
+        client: &Client,
+        id: PictureId,
+        captured_at: CaptureTime,
+    ) -> Result<(), Error> {
         let (picture, number) = match self.spool.load(id).await {
-            Loaded::Ready(picture, number) => (picture, number),
-            Loaded::Unavailable => return Ok(()),
-            Loaded::Unreadable(error) => {
-                if self.unreadable.is_news("", Instant::now()) {
-                    let (time, dir) = (timestamp(taken.ms), self.spool.dir.display());
+            LoadOutcome::Ready(picture, number) => (picture, number),
+            LoadOutcome::Unavailable => return Ok(()),
+            LoadOutcome::Unreadable(error) => {
+                if self.unreadable.should_report("", Instant::now()) {
+                    let time = timestamp(captured_at.ms);
+                    let dir = self.spool.dir.display();
                     let error =
                         Error::file(format!("cannot read the picture of {time} in the spool {dir}"), error);
                     self.console.fail(&Error { next: "it is tried again later".into(), ..error });
                 }
                 return Ok(());
             }
-            Loaded::Lost => {
-                let time = timestamp(taken.ms);
+            LoadOutcome::Lost => {
+                let time = timestamp(captured_at.ms);
                 let message =
                     format!("the picture of {time} is lost: its file in the spool is damaged or gone");
                 self.console.fail(&Error::new(Kind::Verification, message, ""));
@@ -198,7 +205,7 @@ impl<'a> Uploader<'a> {
         {
             self.console.fail(&error);
         }
-        let doubt = match picture.taken.provisional {
+        let doubt = match picture.captured_at.provisional {
             Some(_) => "; its time is uncertain, because no clock was synchronized before the last reboot",
             None => "",
         };

@@ -1,12 +1,13 @@
 //! `cluster create|join|set|recover`. The first two are here: they run on the board itself, through the node's own
 //! socket.
 
+mod duplicate_name;
 mod next_steps;
 pub mod recover;
 mod set;
-mod twin;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Subcommand;
 use dial::Channel;
@@ -30,8 +31,8 @@ use backup::authority;
 use client::{ClusterId, Error, Kind, admission, matches_cluster};
 
 /// Time to find a member, and for an election or a membership change in progress.
-const JOIN_TIMEOUT_S: u64 = 60;
-const CREATE_TIMEOUT_S: u64 = 30;
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Subcommand)]
 pub enum Cluster {
@@ -88,24 +89,25 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
     let saved_name = saved.as_ref().map(|saved| saved.cluster_name.clone());
     let named = Settings { cluster: saved_name.or(settings.cluster.clone()), ..settings.clone() };
     let socket = socket::path(args.socket.as_deref())?;
-    let node = own_node(&socket, &named).await?;
-    if !twin::confirm(&socket, settings, console).await? {
+    let node = connect_local_node(&socket, &named).await?;
+    if !duplicate_name::confirm(&socket, settings, console).await? {
         console.message("nothing was changed");
         return Ok(Exit::Done);
     }
     let made = match saved {
         None => {
             let request = v1::CreateClusterRequest { voters: args.voters };
-            within(settings, CREATE_TIMEOUT_S, TrustClient::new(node).create_cluster(request)).await?
+            with_timeout(settings, CREATE_TIMEOUT, TrustClient::new(node).create_cluster(request)).await?
         }
         Some(saved) => {
             let has_logins = !saved.logins.is_empty();
             let request = v1::RecreateClusterRequest { voters: args.voters, authority: Some(saved) };
             if has_logins {
                 let mut node = LoginsClient::new(node);
-                within(settings, CREATE_TIMEOUT_S, node.recreate_cluster_with_logins(request)).await?
+                with_timeout(settings, CREATE_TIMEOUT, node.recreate_cluster_with_logins(request)).await?
             } else {
-                within(settings, CREATE_TIMEOUT_S, TrustClient::new(node).recreate_cluster(request)).await?
+                with_timeout(settings, CREATE_TIMEOUT, TrustClient::new(node).recreate_cluster(request))
+                    .await?
             }
         }
     };
@@ -147,10 +149,10 @@ async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Resu
     // A mistyped token is reported before any node is asked.
     let token = given_token::read(&args.token, console).await?.to_string();
     let socket = socket::path(args.socket.as_deref())?;
-    let mut node = TrustClient::new(own_node(&socket, settings).await?);
+    let mut node = TrustClient::new(connect_local_node(&socket, settings).await?);
     let addresses = settings.peers.iter().flatten().map(ToString::to_string).collect();
     let request = v1::JoinClusterRequest { token, addresses };
-    let joined = within(settings, JOIN_TIMEOUT_S, node.join_cluster(request)).await?;
+    let joined = with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request)).await?;
     let id = ClusterId::from_wire(&joined.cluster_id).map(|id| id.to_string()).unwrap_or_default();
     let result = if joined.joined { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "cluster_name": joined.cluster_name, "cluster_id": id}))?;
@@ -167,12 +169,13 @@ async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Resu
 
 /// Connects to the node of this board, if it belongs to the cluster that is meant. A cluster's name is set in
 /// the node's configuration and not here, because other nodes look for it by mDNS.
-async fn own_node(path: &Path, settings: &Settings) -> Result<Channel, Error> {
+async fn connect_local_node(path: &Path, settings: &Settings) -> Result<Channel, Error> {
     let Some(wanted) = settings.cluster.as_deref() else {
         return admission::local(path).await;
     };
     let own = admission::local_status(path, settings.options().timeout).await?;
-    let (name, id) = (&own.cluster_name, ClusterId::from_wire(&own.cluster_id));
+    let name = &own.cluster_name;
+    let id = ClusterId::from_wire(&own.cluster_id);
     if matches_cluster(Some(wanted), name, id) {
         return admission::local(path).await;
     }
@@ -192,12 +195,12 @@ async fn own_node(path: &Path, settings: &Settings) -> Result<Channel, Error> {
     Err(Error::new(Kind::Usage, message, next))
 }
 
-async fn within<T>(
+async fn with_timeout<T>(
     settings: &Settings,
-    default_s: u64,
+    default: Duration,
     answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T, Error> {
-    let bound = settings.timeout.unwrap_or(std::time::Duration::from_secs(default_s));
+    let bound = settings.timeout.unwrap_or(default);
     match timeout(bound, answer).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => Err(admission::refused(&status)),

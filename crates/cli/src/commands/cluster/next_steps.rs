@@ -11,8 +11,8 @@ use client::{Client, Error, Kind, Options, Targets, admission};
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    membership::becomes,
-    survey::PAUSE_MS,
+    membership::future_role,
+    survey::POLL_INTERVAL,
     terminal::{console::Console, text::clean},
 };
 
@@ -43,9 +43,9 @@ pub async fn report(socket: &Path, console: &Console) {
     let asking = async {
         loop {
             // The node may not have heard from the leader yet.
-            match ask_cluster(socket).await {
+            match fetch_cluster_facts(socket).await {
                 Some(cluster) => return cluster,
-                None => sleep(Duration::from_millis(PAUSE_MS)).await,
+                None => sleep(POLL_INTERVAL).await,
             }
         }
     };
@@ -55,7 +55,7 @@ pub async fn report(socket: &Path, console: &Console) {
     }
 }
 
-async fn ask_cluster(socket: &Path) -> Option<ClusterFacts> {
+async fn fetch_cluster_facts(socket: &Path) -> Option<ClusterFacts> {
     let login = admission::log_in_locally(socket, REQUEST_TIME).await.ok()?;
     let targets = Targets::Given(login.peers.clone());
     let options =
@@ -85,7 +85,7 @@ fn replacements(view: &ClusterView) -> Vec<String> {
         .iter()
         .filter(|member| member.standing == Standing::Learner(Intent::Stay) && !member.is_silent());
     waiting
-        .filter_map(|member| Some(format!("{} {}", clean(&member.label), becomes(member, view)?)))
+        .filter_map(|member| Some(format!("{} {}", clean(&member.label), future_role(member, view)?)))
         .collect()
 }
 

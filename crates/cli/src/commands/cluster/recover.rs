@@ -19,10 +19,10 @@ use crate::{
     json_output,
     local_node::own_node::StoppedNode,
     settings::Settings,
-    survey::{LOOK_MS, left},
+    survey::{SURVEY_TIMEOUT, time_until},
     terminal::{
-        ask::ask_for,
         console::Console,
+        prompt::ask_for_line,
         text::{clean, name_or_id, table},
     },
 };
@@ -77,8 +77,8 @@ pub struct Survivor {
 pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     // Without a terminal, this shows what may be lost and does nothing more.
     let can_ask = args.yes.is_some() || std::io::stdin().is_terminal();
-    let own = StoppedNode::look(program(), args.data_dir.clone()).await;
-    let survey = look(settings, &own).await?;
+    let own = StoppedNode::examine(program(), args.data_dir.clone()).await;
+    let survey = survey_survivors(settings, &own).await?;
     if survey.silent.iter().any(|(_, miss)| matches!(miss, NodeError::Foreign(Reason::Removed, _))) {
         let message = "the node of this machine was removed from its cluster, which continues without it";
         return Err(rejected(message, Reason::Removed));
@@ -92,22 +92,23 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
         ));
     }
     if let Some(trouble) = &own.trouble {
-        return Err(if can_ask { trouble.clone() } else { unasked() });
+        return Err(if can_ask { trouble.clone() } else { unconfirmed_error() });
     }
-    let nodes = remains(&view, &own);
+    let nodes = old_members(&view, &own);
     if console.is_json() {
         console.object(&recovery(&nodes, &view, &own))?;
     } else {
         console.warn(&report(&nodes, &view, &own));
     }
-    if let Some(error) = further(&nodes, &own).filter(|_| !args.even_if_behind) {
+    if let Some(error) = better_node_error(&nodes, &own).filter(|_| !args.even_if_behind) {
         return Err(error);
     }
     let name = match args.yes {
         Some(name) => name,
-        None if !can_ask => return Err(unasked()),
+        None if !can_ask => return Err(unconfirmed_error()),
         None => {
-            ask_for("To start a new cluster from the node of this machine, type the cluster's name:").await?
+            ask_for_line("To start a new cluster from the node of this machine, type the cluster's name:")
+                .await?
         }
     };
     let real = own.cluster_name.as_deref().or(Some(view.name.as_str()).filter(|name| !name.is_empty()));
@@ -118,7 +119,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     run(&name, args.data_dir.as_deref(), console).await
 }
 
-fn unasked() -> Error {
+fn unconfirmed_error() -> Error {
     usage(
         "there is no terminal to confirm on",
         "if you accept the loss that this command shows, add --yes and the cluster's name",
@@ -127,9 +128,9 @@ fn unasked() -> Error {
 
 /// The answers of all nodes in reach, of which there may be none. The nodes that this machine's node
 /// remembers are asked as well.
-async fn look(settings: &Settings, own: &StoppedNode) -> Result<Survey, Error> {
-    let look = std::time::Duration::from_millis(LOOK_MS);
-    let deadline = Instant::now() + settings.timeout.unwrap_or(look);
+async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Survey, Error> {
+    let survey_timeout = SURVEY_TIMEOUT;
+    let deadline = Instant::now() + settings.timeout.unwrap_or(survey_timeout);
     let cluster = own.cluster_id.map(|id| id.to_string()).or(settings.cluster.clone());
     let mut settings = Settings { cluster, login: own.login.clone(), ..settings.clone() };
     let mut peers = match settings.peers.take() {
@@ -146,7 +147,7 @@ async fn look(settings: &Settings, own: &StoppedNode) -> Result<Survey, Error> {
         return Ok(Survey::default());
     }
     let client = connect(&Settings { peers: Some(peers), ..settings }).await?;
-    Ok(client.survey(left(deadline).min(look)).await)
+    Ok(client.survey(time_until(deadline).min(survey_timeout)).await)
 }
 
 /// Why there is nothing to recover.
@@ -162,18 +163,18 @@ fn answering(view: &ClusterView) -> (usize, usize) {
 }
 
 /// A node of the old cluster.
-struct Remnant {
+struct OldMember {
     node_id: u64,
     name: String,
     label: String,
     /// `None` if no node in reach knows.
     voter: Option<bool>,
-    reach: Reach,
+    extent: DataExtent,
 }
 
 /// How far a node's data reaches.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Reach {
+enum DataExtent {
     To(u64),
     /// The node of this machine, which is stopped.
     Here(Option<u64>),
@@ -181,53 +182,53 @@ enum Reach {
     Silent,
 }
 
-impl Reach {
+impl DataExtent {
     fn is_here(self) -> bool {
-        matches!(self, Reach::Here(_))
+        matches!(self, DataExtent::Here(_))
     }
 
     fn index(self) -> Option<u64> {
         match self {
-            Reach::To(index) | Reach::Here(Some(index)) => Some(index),
-            Reach::Here(None) | Reach::Silent => None,
+            DataExtent::To(index) | DataExtent::Here(Some(index)) => Some(index),
+            DataExtent::Here(None) | DataExtent::Silent => None,
         }
     }
 }
 
 /// The members as the nodes in reach know them, or else as the node of this machine remembers them.
-fn remains(view: &ClusterView, own: &StoppedNode) -> Vec<Remnant> {
-    let reach = |member: &MemberView| match &member.status {
-        _ if own.node_id == Some(member.node_id) => Reach::Here(own.last_index),
-        Some(status) => Reach::To(status.last_index.max(status.applied_index)),
-        None => Reach::Silent,
+fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
+    let extent = |member: &MemberView| match &member.status {
+        _ if own.node_id == Some(member.node_id) => DataExtent::Here(own.last_index),
+        Some(status) => DataExtent::To(status.last_index.max(status.applied_index)),
+        None => DataExtent::Silent,
     };
-    let member = |member: &MemberView| Remnant {
+    let member = |member: &MemberView| OldMember {
         node_id: member.node_id,
         name: member.name.clone(),
         label: member.label.clone(),
         voter: Some(member.voter),
-        reach: reach(member),
+        extent: extent(member),
     };
-    let mut nodes: Vec<Remnant> = view.members.iter().map(member).collect();
-    let named = |node_id: u64, name: &str, reach: Reach| Remnant {
+    let mut nodes: Vec<OldMember> = view.members.iter().map(member).collect();
+    let named = |node_id: u64, name: &str, extent: DataExtent| OldMember {
         node_id,
         name: name.into(),
         label: name_or_id(name, node_id),
         voter: None,
-        reach,
+        extent,
     };
     if view.members.is_empty() {
-        nodes.extend(own.others.iter().map(|other| named(other.node_id, &other.name, Reach::Silent)));
+        nodes.extend(own.others.iter().map(|other| named(other.node_id, &other.name, DataExtent::Silent)));
     }
     if let Some(node_id) = own.node_id.filter(|own| nodes.iter().all(|node| node.node_id != *own)) {
-        nodes.push(named(node_id, &own.name, Reach::Here(own.last_index)));
+        nodes.push(named(node_id, &own.name, DataExtent::Here(own.last_index)));
     }
     nodes.sort_by_key(|node| node.node_id);
     nodes
 }
 
 /// The error if it is better to recover from another node.
-fn further(nodes: &[Remnant], own: &StoppedNode) -> Option<Error> {
+fn better_node_error(nodes: &[OldMember], own: &StoppedNode) -> Option<Error> {
     let here = own.last_index?;
     let (other, index) = furthest(nodes).filter(|(_, index)| *index > here)?;
     let message = format!(
@@ -241,33 +242,33 @@ fn further(nodes: &[Remnant], own: &StoppedNode) -> Option<Error> {
     ))
 }
 
-fn furthest(nodes: &[Remnant]) -> Option<(&Remnant, u64)> {
+fn furthest(nodes: &[OldMember]) -> Option<(&OldMember, u64)> {
     nodes
         .iter()
-        .filter_map(|node| Some((node, node.reach.index()?)))
-        .max_by_key(|(node, index)| (*index, node.reach.is_here()))
+        .filter_map(|node| Some((node, node.extent.index()?)))
+        .max_by_key(|(node, index)| (*index, node.extent.is_here()))
 }
 
-fn recovery(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> Recovery {
-    let survivor = |node: &Remnant| Survivor {
+fn recovery(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> Recovery {
+    let survivor = |node: &OldMember| Survivor {
         node_id: json_output::node_id(node.node_id),
         name: node.name.clone(),
-        reachable: matches!(node.reach, Reach::To(_)),
-        here: node.reach.is_here(),
-        reaches: node.reach.index(),
+        reachable: matches!(node.extent, DataExtent::To(_)),
+        here: node.extent.is_here(),
+        reaches: node.extent.index(),
     };
     let cluster_name = own.cluster_name.clone().unwrap_or_else(|| view.name.clone());
     Recovery { cluster_name, nodes: nodes.iter().map(survivor).collect() }
 }
 
-fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
-    let row = |node: &Remnant| {
+fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String {
+    let row = |node: &OldMember| {
         let kind = node.voter.map_or("-", |voter| if voter { "voter" } else { "learner" });
-        let reaches = match node.reach {
-            Reach::To(index) => index.to_string(),
-            Reach::Here(Some(index)) => format!("{index}, this machine (stopped)"),
-            Reach::Here(None) => "this machine (stopped)".into(),
-            Reach::Silent => "does not answer".into(),
+        let reaches = match node.extent {
+            DataExtent::To(index) => index.to_string(),
+            DataExtent::Here(Some(index)) => format!("{index}, this machine (stopped)"),
+            DataExtent::Here(None) => "this machine (stopped)".into(),
+            DataExtent::Silent => "does not answer".into(),
         };
         [name_or_id(&node.name, node.node_id), short_id(node.node_id), kind.to_string(), reaches]
     };
@@ -277,13 +278,13 @@ fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
         rows.push(["-", "-", "-", "this machine (stopped)"].map(String::from));
     }
     let mut text = table(["NAME", "ID", "KIND", "LAST INDEX"], rows);
-    let answers = nodes.iter().any(|node| matches!(node.reach, Reach::To(_)));
+    let answers = nodes.iter().any(|node| matches!(node.extent, DataExtent::To(_)));
     if !answers {
         text += "No other node answers. Everything that the node of this machine does not hold is lost.\n";
     }
     let silent: Vec<String> = nodes
         .iter()
-        .filter(|node| node.reach == Reach::Silent && node.voter != Some(false))
+        .filter(|node| node.extent == DataExtent::Silent && node.voter != Some(false))
         .map(|node| clean(&node.label))
         .collect();
     if !silent.is_empty() {
@@ -295,10 +296,10 @@ fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
         );
     }
     match furthest(nodes) {
-        Some((node, index)) if node.reach.is_here() && answers => {
+        Some((node, index)) if node.extent.is_here() && answers => {
             text += &format!("No reachable node holds more than the one of this machine ({index}).\n");
         }
-        Some((node, index)) if !node.reach.is_here() => {
+        Some((node, index)) if !node.extent.is_here() => {
             let label = clean(&node.label);
             text += &format!(
                 "Do this on the node with the longest log: {label} ({index}). Any later entries are lost, \
@@ -308,7 +309,11 @@ fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
         _ => {}
     }
     if own.last_index.is_none() {
-        let why = if own.obscure.is_empty() { String::new() } else { format!(" ({})", clean(&own.obscure)) };
+        let why = if own.why_unknown.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", clean(&own.why_unknown))
+        };
         text += &format!(
             "The last log index of this machine's node is unknown{why}: compare it yourself before you \
              continue.\n"

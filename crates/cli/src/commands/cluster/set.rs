@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep};
 use crate::{
     connect::connect,
     exit::Exit,
-    json_output::Shared,
+    failover::failover,
+    json_output::FailoverStatus,
     settings::Settings,
-    shared_endpoint::failover,
-    survey::{self, PAUSE_MS},
+    survey::{self, POLL_INTERVAL},
     terminal::{console::Console, text::clean},
 };
 use client::{Client, Error, view::ClusterView};
@@ -50,14 +50,14 @@ pub struct SetCluster {
 
 /// A board with values of its own.
 #[derive(Serialize)]
-struct Override {
+struct BoardOverride {
     board: String,
     /// Such as `--ftp 21`.
     values: Vec<String>,
 }
 
 pub async fn run(args: SetCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let asked = SharedSettings {
+    let requested = SharedSettings {
         address: args.shared_address,
         name: args.shared_name,
         ftp_port: args.ftp,
@@ -65,21 +65,23 @@ pub async fn run(args: SetCluster, settings: &Settings, console: &Console) -> Re
     };
     let client = connect(settings).await?;
     let mut old = SharedSettings::default();
-    let view = if asked == SharedSettings::default() {
-        survey::formed(&client).await?
+    let view = if requested == SharedSettings::default() {
+        survey::formed_cluster(&client).await?
     } else {
         // Without a quorum, this fails while it is still certain that nothing was sent.
         let before = survey::wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
         old = failover(&before).cluster().clone().or(in_files(&before));
-        client.set_settings(SetSettingsRequest { settings: Some(asked.clone()), force: args.force }).await?;
-        followed(&client, &asked).await
+        client
+            .set_settings(SetSettingsRequest { settings: Some(requested.clone()), force: args.force })
+            .await?;
+        wait_until_applied(&client, &requested).await
     };
-    let values = asked.clone().or(failover(&view).cluster().clone());
+    let values = requested.clone().or(failover(&view).cluster().clone());
     let only_in_files = in_files(&view).missing_from(&values);
     let values = values.enabled();
     let overrides = overrides(&view);
     let printed = print(&values, &only_in_files, &overrides, console);
-    report_changes(&old, &asked, console);
+    report_changes(&old, &requested, console);
     if let Some(address) = &values.address {
         report_holder(&view, address, console);
     }
@@ -90,16 +92,16 @@ pub async fn run(args: SetCluster, settings: &Settings, console: &Console) -> Re
 
 /// Waits for the boards, so that the next command finds the new values and a holder wherever it asks. The change is made,
 /// so nothing here is an error.
-async fn followed(client: &Client, asked: &SharedSettings) -> ClusterView {
+async fn wait_until_applied(client: &Client, requested: &SharedSettings) -> ClusterView {
     let started = Instant::now();
     loop {
-        sleep(Duration::from_millis(PAUSE_MS)).await;
+        sleep(POLL_INTERVAL).await;
         let view = ClusterView::of(&client.survey(FOLLOW_TIMEOUT).await);
         let is_applied = endpoints(&view)
             .map(SharedEndpoint::of_cluster)
-            .all(|known| asked.clone().or(known.clone()).enabled() == known);
+            .all(|known| requested.clone().or(known.clone()).enabled() == known);
         let awaits_boards = !is_applied && started.elapsed() < FOLLOW_TIMEOUT;
-        let awaits_holder = may_get_holder(&view, asked.address()) && started.elapsed() < HOLDER_TIMEOUT;
+        let awaits_holder = may_get_holder(&view, requested.address()) && started.elapsed() < HOLDER_TIMEOUT;
         if !awaits_boards && !awaits_holder {
             return view;
         }
@@ -107,12 +109,12 @@ async fn followed(client: &Client, asked: &SharedSettings) -> ClusterView {
 }
 
 fn endpoints(view: &ClusterView) -> impl Iterator<Item = &SharedEndpoint> {
-    Shared::reports(view).into_iter().filter_map(|(_, report)| report)
+    FailoverStatus::reports(view).into_iter().filter_map(|(_, report)| report)
 }
 
 fn holder<'a>(view: &'a ClusterView, address: &str) -> Option<&'a str> {
     let holds = |shared: &SharedEndpoint| shared.holds_address && shared.address == address;
-    Shared::reports(view).into_iter().find_map(|(board, report)| holds(report?).then_some(board))
+    FailoverStatus::reports(view).into_iter().find_map(|(board, report)| holds(report?).then_some(board))
 }
 
 /// Whether no board holds the address yet, but one has a service that tries to take it.
@@ -131,8 +133,8 @@ fn in_files(view: &ClusterView) -> SharedSettings {
     boards.iter().map(|shared| shared.own().enabled()).fold(SharedSettings::default(), SharedSettings::or)
 }
 
-fn report_changes(old: &SharedSettings, asked: &SharedSettings, console: &Console) {
-    for ((label, old), (_, new)) in for_cameras(old).into_iter().zip(for_cameras(asked)) {
+fn report_changes(old: &SharedSettings, requested: &SharedSettings, console: &Console) {
+    for ((label, old), (_, new)) in for_cameras(old).into_iter().zip(for_cameras(requested)) {
         if let Some((old, _)) = old.zip(new).filter(|(old, new)| old != new) {
             console.warn(&clean(&format!(
                 "the {label} was {old}; change it in every camera and other device that uses it"
@@ -148,13 +150,13 @@ fn report_holder(view: &ClusterView, address: &str, console: &Console) {
     }
 }
 
-fn report_overrides(only_in_files: &SharedSettings, overrides: &[Override], console: &Console) {
+fn report_overrides(only_in_files: &SharedSettings, overrides: &[BoardOverride], console: &Console) {
     if let Some(command) = only_in_files.command() {
         console.warn(&clean(&format!(
             "deleting a value that is only in the boards' files turns it off; to keep it, first run `{command}`"
         )));
     }
-    for Override { board, values } in overrides {
+    for BoardOverride { board, values } in overrides {
         console.warn(&clean(&format!(
             "{board} overrides the cluster with its own {}; to follow, delete that in /etc/rusty-kv or its flags, and \
              run `sudo systemctl restart rusty-kv` there",
@@ -178,7 +180,7 @@ fn report_boards(view: &ClusterView, console: &Console) {
         console.warn("no leader answers, so these values may be out of date");
         return;
     }
-    for board in survey::silent(view) {
+    for board in survey::silent_members(view) {
         console.message(&format!(
             "{} does not answer; it follows when it is back, unless it has values of its own",
             clean(board)
@@ -187,10 +189,10 @@ fn report_boards(view: &ClusterView, console: &Console) {
 }
 
 /// Includes equal values, because those boards would miss the next change.
-fn overrides(view: &ClusterView) -> Vec<Override> {
-    let boards = Shared::reports(view).into_iter().filter_map(|(board, report)| {
+fn overrides(view: &ClusterView) -> Vec<BoardOverride> {
+    let boards = FailoverStatus::reports(view).into_iter().filter_map(|(board, report)| {
         let values = report?.own().flags().iter().map(|(flag, value)| format!("{flag} {value}")).collect();
-        Some(Override { board: board.to_owned(), values })
+        Some(BoardOverride { board: board.to_owned(), values })
     });
     boards.filter(|board| !board.values.is_empty()).collect()
 }
@@ -207,7 +209,7 @@ fn for_cameras(values: &SharedSettings) -> [(&'static str, Option<String>); 3] {
 fn print(
     values: &SharedSettings,
     only_in_files: &SharedSettings,
-    overrides: &[Override],
+    overrides: &[BoardOverride],
     console: &Console,
 ) -> Result<(), Error> {
     if console.is_json() {

@@ -11,22 +11,22 @@ use tokio::{
 
 use crate::{
     alerts,
-    commands::doctor::facts::{Cluster, LocalNode},
+    commands::doctor::facts::{ClusterFacts, LocalNode},
     local_node::{own_node, socket},
     settings::Settings,
-    survey::{Surveyed, left, survey_all_or_local, to_own_cluster},
+    survey::{SurveyResult, survey_all_or_local, time_until, to_own_cluster},
 };
 use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::ClusterView};
 
 /// Longest wait for the clocks, the cameras, the mirrors, the receivers, the access keys and the first key.
-const ANSWER_MS: u64 = 2_000;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Long enough for TCP to repeat a lost SYN twice.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const TRASH_LEVEL: u32 = 8;
 /// The first keys of a bucket, among which a picture is looked for.
 const SAMPLED_KEYS: u64 = 200;
 
-pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> Cluster {
+pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> ClusterFacts {
     let was_named = settings.peers.is_some();
     let logins = Logins::of_user()
         .filter(|_| !is_node_named(settings))
@@ -36,10 +36,10 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
         logins.iter().map(|login| format!("\"{}\", {}", login.cluster_name, login.grant())).collect();
     let login = (!logins.is_empty()).then(|| logins.join("; "));
     let settings = Settings { timeout: Some(time), ..settings.clone() };
-    let settings = node.and_then(|node| by_node(&settings, node)).unwrap_or(settings);
+    let settings = node.and_then(|node| settings_from_node(&settings, node)).unwrap_or(settings);
     let late = format!("the nodes do not answer within {:.1} s", time.as_secs_f32());
     let deadline = Instant::now() + time;
-    let mut cluster = Cluster {
+    let mut cluster = ClusterFacts {
         survey: Err(Error::new(Kind::NotExecuted, late, "try again with a longer --timeout")),
         caveat: None,
         login,
@@ -58,23 +58,23 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
         filtered_ports: Vec::new(),
         alerts: None,
     };
-    let Surveyed { survey, caveat, client } = match timeout(time, survey_all_or_local(&settings)).await {
+    let SurveyResult { survey, caveat, client } = match timeout(time, survey_all_or_local(&settings)).await {
         Ok(Ok(surveyed)) => surveyed,
-        Ok(Err(error)) => return Cluster { survey: Err(error), ..cluster },
+        Ok(Err(error)) => return ClusterFacts { survey: Err(error), ..cluster },
         Err(_) => return cluster,
     };
     let view = ClusterView::of(&survey);
     cluster.caveat = caveat.map(|caveat| caveat.describe(&view));
     let alerts = async {
         view.id?;
-        let settings = Settings { timeout: Some(left(deadline)), ..settings.clone() };
+        let settings = Settings { timeout: Some(time_until(deadline)), ..settings.clone() };
         Some(alerts::fetch(client.as_ref(), &survey, &settings).await)
     };
     let details = async {
         // Without a leader, nobody answers.
         let has_leader = survey.answers.iter().any(|(_, status)| status.leader_id != 0);
         let Some(client) = client.as_ref().filter(|_| has_leader) else { return };
-        let time = left(deadline).min(Duration::from_millis(ANSWER_MS));
+        let time = time_until(deadline).min(ANSWER_TIMEOUT);
         let mut keys = client.list(b"", b"", Some(1));
         let (clocks, cameras, mirrors, receivers, access_keys, without_trash, first) = tokio::join!(
             unsynchronized(client, &survey, time),
@@ -102,16 +102,17 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
         cluster.without_trash = without_trash.ok().flatten().unwrap_or_default();
         cluster.has_data = matches!(first, Ok(Ok(Some(_))));
         let unmatched =
-            timeout(time.min(left(deadline)), super::mirrors::unmatched_prefixes(client, &survey));
+            timeout(time.min(time_until(deadline)), super::mirrors::unmatched_prefixes(client, &survey));
         cluster.unmatched_mirrors = unmatched.await.unwrap_or_default();
         if let Some(mirrors) = &mirrors {
             let search =
                 super::mirrors::find_uncopied_buckets(client, mirrors, &mut cluster.uncopied_buckets);
-            let _may_be_partial = timeout(left(deadline), search).await;
+            let _may_be_partial = timeout(time_until(deadline), search).await;
         }
     };
-    let (alerts, filtered_ports, ()) = tokio::join!(alerts, filtered_ports(&survey, left(deadline)), details);
-    Cluster { survey: Ok(survey), alerts, filtered_ports, ..cluster }
+    let (alerts, filtered_ports, ()) =
+        tokio::join!(alerts, filtered_ports(&survey, time_until(deadline)), details);
+    ClusterFacts { survey: Ok(survey), alerts, filtered_ports, ..cluster }
 }
 
 /// A firewall on another board would otherwise show only when the shared address moves there.
@@ -171,7 +172,8 @@ async fn unsynchronized(client: &Client, survey: &Survey, time: Duration) -> Vec
     let mut asking = JoinSet::new();
     // Without a leader, nobody answers.
     for (peer, status) in survey.answers.iter().filter(|(_, status)| status.leader_id != 0) {
-        let (peer, node_id) = (peer.clone(), status.node_id);
+        let peer = peer.clone();
+        let node_id = status.node_id;
         let options = Options { timeout: time, remember: false, ..client.options.clone() };
         asking.spawn(async move {
             let answer = timeout(time, is_synchronized(peer, options)).await;
@@ -199,13 +201,13 @@ async fn is_synchronized(peer: Peer, options: Options) -> Option<bool> {
 
 /// The settings for reaching the cluster of this machine's node. A running node reports its cluster. The disk
 /// of a stopped node holds the last addresses of the other nodes, and the node's credentials.
-fn by_node(settings: &Settings, node: &LocalNode) -> Option<Settings> {
+fn settings_from_node(settings: &Settings, node: &LocalNode) -> Option<Settings> {
     if let Some(Ok(own)) = &node.status_reply {
         // Selecting the cluster by its name could select a login to another cluster of that name.
         return (!own.closed || !is_node_named(settings)).then(|| to_own_cluster(settings, own));
     }
     let config = node.config.as_ref()?.as_ref().ok().filter(|_| settings.peers.is_none())?;
-    let (others, login) = own_node::remembered(&config.data_dir, &config.cluster_name);
+    let (others, login) = own_node::read_cached_members(&config.data_dir, &config.cluster_name);
     let peers: Vec<_> = others.into_iter().flat_map(|other| other.addresses).collect();
     (!peers.is_empty()).then(|| Settings { peers: Some(peers), login, ..settings.clone() })
 }

@@ -19,21 +19,21 @@ use rustix::io::Errno;
 
 use crate::commands::doctor::{
     facts::{Hidden, NoSyncs, Syncs},
-    program::ask_within,
+    program::run_program_within,
 };
 
 const WRITES: usize = 16;
 const WRITE_BYTES: usize = 4096;
 
 /// On a healthy card all writes end long before this.
-const WRITING_MS: u64 = 2_000;
+const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
 /// Environment variables of the measuring process: the directory, and the time in milliseconds.
 const DIR: &str = "RUSTY_KV_MEASURED_DIR";
 const BUDGET: &str = "RUSTY_KV_MEASURED_FOR_MS";
 
 /// Lets a separate process measure, and waits for it no longer than `time_limit`.
 pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
-    let budget = (time_limit / 4).min(Duration::from_millis(WRITING_MS));
+    let budget = (time_limit / 4).min(WRITE_TIME_MAX);
     let hidden = |why: String| {
         Err(NoSyncs::Hidden(Hidden { why: format!("cannot measure the disk: {why}"), next: String::new() }))
     };
@@ -44,7 +44,7 @@ pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
     let start = Instant::now();
     let mut command = Command::new(own);
     command.arg("doctor").env(DIR, dir).env(BUDGET, budget.as_millis().to_string());
-    match ask_within(time_limit, &mut command) {
+    match run_program_within(time_limit, &mut command) {
         Some(answer) => serde_json::from_str(&answer.stdout).unwrap_or_else(|_| hidden(answer.stderr)),
         None if start.elapsed() >= time_limit => Err(NoSyncs::Hangs { waited_s: time_limit.as_secs() }),
         None => hidden("cannot start the measuring process".into()),
@@ -75,7 +75,7 @@ fn measure_here(dir: &Path, budget: Duration) -> Result<Syncs, NoSyncs> {
 }
 
 fn time_writes(dir: &Path, budget: Duration) -> io::Result<Syncs> {
-    let mut file = nameless(dir)?;
+    let mut file = create_unnamed_file(dir)?;
     let end = Instant::now() + budget;
     let mut took = Vec::new();
     while took.len() < WRITES && (took.is_empty() || Instant::now() < end) {
@@ -88,7 +88,7 @@ fn time_writes(dir: &Path, budget: Duration) -> io::Result<Syncs> {
     Ok(Syncs { median_ms: took[took.len() / 2], longest_ms: took[took.len() - 1] })
 }
 
-fn nameless(dir: &Path) -> io::Result<File> {
+fn create_unnamed_file(dir: &Path) -> io::Result<File> {
     let path = dir.join(format!(".doctor.{}", std::process::id()));
     let file = File::options().write(true).create_new(true).open(&path)?;
     fs::remove_file(&path)?;

@@ -1,4 +1,4 @@
-//! What an examination has found, as plain data. The judgement knows nothing else.
+//! What an examination has found, as plain data. The checks know nothing else.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -7,19 +7,19 @@ use std::path::PathBuf;
 use proto::v1::{ListAlertsResponse, StatusResponse};
 use serde::{Deserialize, Serialize};
 
-use super::ufw::{Rules, Subnet};
-use crate::alerts::Listed;
+use super::ufw::{FirewallRules, Subnet};
+use crate::alerts::AlertListResult;
 use client::{Error, Survey, find::Seen};
 
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// `None` if the system did not answer in time.
-    pub machine: Option<Machine>,
+    pub machine: Option<MachineFacts>,
     /// `None` if this machine has no node.
     pub node: Option<LocalNode>,
-    pub cluster: Cluster,
+    pub cluster: ClusterFacts,
     /// Every node that announces itself by mDNS; the error if none does.
-    pub heard: Result<Vec<Seen>, Error>,
+    pub discovered: Result<Vec<Seen>, Error>,
 }
 
 /// Something that could not be examined.
@@ -43,7 +43,7 @@ pub enum NoSyncs {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Machine {
+pub struct MachineFacts {
     /// The name that the firmware of a small board reports: `Raspberry Pi 5 Model B Rev 1.0`.
     pub board: Option<String>,
     /// Whether this is a container. The machine around it is responsible for its clock and its power.
@@ -55,11 +55,11 @@ pub struct Machine {
     /// The features of the processor, as the kernel names them.
     pub features: BTreeSet<String>,
     pub page_bytes: u64,
-    pub clock: Clock,
+    pub clock: ClockFacts,
     /// As `vcgencmd get_throttled` reports it: bits 0 and 16 mean under-voltage now and since the start, bits
     /// 3 and 19 the same for heat.
     pub throttled: Option<u32>,
-    pub wifi: Vec<Wifi>,
+    pub wifi: Vec<WifiInterface>,
     /// Whether NetworkManager keeps trying to connect to the Wi-Fi; `None` if that does not apply.
     pub reconnects: Option<bool>,
     /// The units of mirrors and backups that fail.
@@ -67,7 +67,7 @@ pub struct Machine {
     /// Whether its firewall `ufw` is on.
     pub has_firewall: bool,
     /// Its rules, which only root may read.
-    pub firewall_rules: Option<Rules>,
+    pub firewall_rules: Option<FirewallRules>,
     /// The IPv4 networks of its cable and Wi-Fi interfaces.
     pub subnets: Vec<Subnet>,
     /// Whether avahi-daemon lets no other program use mDNS.
@@ -77,7 +77,7 @@ pub struct Machine {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Clock {
+pub struct ClockFacts {
     /// Seconds since 1970.
     pub now_s: u64,
     /// Whether a time server on the network has set it; `None` if unknown.
@@ -88,7 +88,7 @@ pub struct Clock {
 
 /// An interface that is up.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wifi {
+pub struct WifiInterface {
     pub interface: String,
     pub saves_power: Result<bool, Hidden>,
 }
@@ -97,7 +97,7 @@ pub struct Wifi {
 #[derive(Clone, Debug, Default)]
 pub struct LocalNode {
     /// `None` if systemd knows no such service.
-    pub service: Option<Service>,
+    pub service: Option<ServiceFacts>,
     /// The node's own report; `None` if only root may ask it.
     pub status_reply: Option<Result<StatusResponse, Error>>,
     /// The configuration in effect, or what is wrong with it; `None` if the node's program does not report
@@ -132,13 +132,13 @@ impl LocalNode {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Service {
+pub struct ServiceFacts {
     /// `active`, `activating`, `inactive`, `failed`, ...
     pub state: String,
     /// `running`, `auto-restart`, ...
     pub detail: String,
     /// The status text that the service reports.
-    pub says: String,
+    pub status_text: String,
     /// The exit code of its last run.
     pub exit_code: i32,
     /// Restarts by systemd since the service was last started by hand.
@@ -148,7 +148,7 @@ pub struct Service {
     pub lacks_disk: bool,
 }
 
-impl Service {
+impl ServiceFacts {
     pub fn is_active(&self) -> bool {
         matches!(self.state.as_str(), "active" | "reloading")
     }
@@ -181,7 +181,7 @@ pub struct Syncs {
 }
 
 #[derive(Clone, Debug)]
-pub struct Cluster {
+pub struct ClusterFacts {
     /// The answers of all nodes, or why no node was found.
     pub survey: Result<Survey, Error>,
     /// What the user should know about the survey besides its content.
@@ -213,10 +213,10 @@ pub struct Cluster {
     /// The HTTP and FTP ports of answering nodes that drop connections from here, by the name of the node.
     pub filtered_ports: Vec<(String, u16)>,
     /// `None` if no member of a cluster answers.
-    pub alerts: Option<Listed>,
+    pub alerts: Option<AlertListResult>,
 }
 
-impl Cluster {
+impl ClusterFacts {
     /// The alerts, if a node has listed them.
     pub fn listed(&self) -> Option<&ListAlertsResponse> {
         self.alerts.as_ref()?.as_ref().ok()?.as_ref()

@@ -6,7 +6,7 @@ use rules::health::Condition;
 pub struct Finding {
     /// What was examined. Scripts identify the check by this name.
     pub check: &'static str,
-    pub state: State,
+    pub state: CheckState,
     /// What was found.
     pub detail: String,
     /// What that means for the store; empty if all is well.
@@ -25,7 +25,7 @@ pub struct Finding {
 
 /// A step of the guide that the cluster lacks. It is no fault, so it has no state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
+pub struct GuideStep {
     /// Scripts identify the step by this name.
     pub name: &'static str,
     /// What is missing.
@@ -34,7 +34,7 @@ pub struct Step {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum State {
+pub enum CheckState {
     Ok,
     /// It could not be examined, which is not a fault.
     Unknown,
@@ -44,13 +44,13 @@ pub enum State {
     Broken,
 }
 
-impl State {
+impl CheckState {
     pub fn name(self) -> &'static str {
         match self {
-            State::Ok => "ok",
-            State::Unknown => "unknown",
-            State::Attention => "attention",
-            State::Broken => "broken",
+            CheckState::Ok => "ok",
+            CheckState::Unknown => "unknown",
+            CheckState::Attention => "attention",
+            CheckState::Broken => "broken",
         }
     }
 }
@@ -59,7 +59,7 @@ impl Finding {
     pub fn ok(check: &'static str, detail: impl Into<String>) -> Finding {
         Finding {
             check,
-            state: State::Ok,
+            state: CheckState::Ok,
             detail: detail.into(),
             advice: String::new(),
             next: String::new(),
@@ -79,7 +79,7 @@ impl Finding {
     }
 
     pub fn unknown(check: &'static str, why: impl Into<String>, next: impl Into<String>) -> Finding {
-        Finding { state: State::Unknown, next: next.into(), ..Finding::ok(check, why) }
+        Finding { state: CheckState::Unknown, next: next.into(), ..Finding::ok(check, why) }
     }
 
     pub fn attention(
@@ -89,7 +89,7 @@ impl Finding {
         next: impl Into<String>,
     ) -> Finding {
         Finding {
-            state: State::Attention,
+            state: CheckState::Attention,
             advice: advice.into(),
             next: next.into(),
             ..Finding::ok(check, detail)
@@ -102,6 +102,6 @@ impl Finding {
         advice: impl Into<String>,
         next: impl Into<String>,
     ) -> Finding {
-        Finding { state: State::Broken, ..Finding::attention(check, detail, advice, next) }
+        Finding { state: CheckState::Broken, ..Finding::attention(check, detail, advice, next) }
     }
 }

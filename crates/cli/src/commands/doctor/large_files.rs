@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::commands::doctor::program::ask;
+use crate::commands::doctor::program::run_program;
 
 const SHOWN_MAX: usize = 3;
 /// The unit of `st_blocks`.
@@ -22,9 +22,9 @@ const SEARCH: &str = r#"
 "#;
 
 /// Their sizes on the disk and their paths, the largest first.
-pub fn beside(data_dir: &Path) -> Vec<(u64, String)> {
+pub fn find_on_same_disk(data_dir: &Path) -> Vec<(u64, String)> {
     let Ok(data_dir) = std::path::absolute(data_dir) else { return Vec::new() };
-    let found = ask(Command::new("sh").args(["-c", SEARCH, "sh"]).arg(data_dir));
+    let found = run_program(Command::new("sh").args(["-c", SEARCH, "sh"]).arg(data_dir));
     parse(&found.map(|found| found.stdout).unwrap_or_default())
 }
 

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use crate::commands::doctor::{
-    facts::{Clock, Hidden, Machine, Wifi},
-    program::answer,
+    facts::{ClockFacts, Hidden, MachineFacts, WifiInterface},
+    program::stdout_of,
     reconnect,
-    ufw::{Rules, Subnet},
+    ufw::{FirewallRules, Subnet},
 };
 
 const BOARD: &str = "/proc/device-tree/model";
@@ -23,27 +23,27 @@ const AVAHI: &str = "/etc/avahi/avahi-daemon.conf";
 const JOURNAL: &str = "/var/log/journal";
 
 /// May take some seconds.
-pub fn look() -> Machine {
+pub fn examine() -> MachineFacts {
     let board = read(BOARD)
         .map(|model| model.trim_matches(['\0', '\n']).to_owned())
         .filter(|model| !model.is_empty());
-    Machine {
+    MachineFacts {
         throttled: board.as_ref().filter(|board| board.contains("Raspberry Pi")).and_then(|_| throttled()),
         board,
-        is_container: answer("systemd-detect-virt", &["--container"]).is_some(),
-        kernel: answer("uname", &["-m"]),
-        packages: answer("dpkg", &["--print-architecture"]),
+        is_container: stdout_of("systemd-detect-virt", &["--container"]).is_some(),
+        kernel: stdout_of("uname", &["-m"]),
+        packages: stdout_of("dpkg", &["--print-architecture"]),
         features: read(PROCESSOR).map(|text| features(&text)).unwrap_or_default(),
         page_bytes: rustix::param::page_size() as u64,
         clock: clock(),
         wifi: wifi(),
-        reconnects: reconnect::look(),
+        reconnects: reconnect::examine(),
         failing_units: super::units::failing(),
         has_firewall: read(FIREWALL).is_some_and(|text| is_set(&text, "ENABLED", "yes")),
         firewall_rules: firewall_rules(),
         subnets: subnets(),
         avahi_is_alone: read(AVAHI).is_some_and(|text| is_set(&text, "disallow-other-stacks", "yes")),
-        journal_is_kept: answer("systemd-analyze", &["cat-config", "systemd/journald.conf"])
+        journal_is_kept: stdout_of("systemd-analyze", &["cat-config", "systemd/journald.conf"])
             .and_then(|settings| journal_is_kept(&settings, Path::new(JOURNAL).is_dir())),
     }
 }
@@ -52,8 +52,8 @@ fn read(path: impl AsRef<Path>) -> Option<String> {
     fs::read(path).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn firewall_rules() -> Option<Rules> {
-    Some(Rules::parse(&read(FIREWALL_DEFAULTS)?, &read(FIREWALL_RULES)?))
+fn firewall_rules() -> Option<FirewallRules> {
+    Some(FirewallRules::parse(&read(FIREWALL_DEFAULTS)?, &read(FIREWALL_RULES)?))
 }
 
 fn subnets() -> Vec<Subnet> {
@@ -67,15 +67,15 @@ fn subnets() -> Vec<Subnet> {
     subnets.collect()
 }
 
-fn clock() -> Clock {
+fn clock() -> ClockFacts {
     let now_s = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let output = answer("timedatectl", &["show"]).unwrap_or_default();
+    let output = stdout_of("timedatectl", &["show"]).unwrap_or_default();
     // The kernel forgets that the clock was set when systemd-timesyncd is restarted, but the file stays.
     let was_set = Path::new(SYNCHRONISED).exists().then_some(true);
-    Clock {
+    ClockFacts {
         now_s,
-        is_synchronised: was_set.or(yes(&output, "NTPSynchronized")),
-        is_kept: yes(&output, "NTP"),
+        is_synchronised: was_set.or(parse_yes_no(&output, "NTPSynchronized")),
+        is_kept: parse_yes_no(&output, "NTP"),
     }
 }
 
@@ -90,35 +90,36 @@ fn journal_is_kept(settings: &str, has_directory: bool) -> Option<bool> {
     }
 }
 
-fn wifi() -> Vec<Wifi> {
+fn wifi() -> Vec<WifiInterface> {
     let interfaces = fs::read_dir(INTERFACES).into_iter().flatten().flatten().map(|entry| entry.path());
     let is_up = |path: &Path| read(path.join("operstate")).is_some_and(|state| state.trim() == "up");
     let up = interfaces.filter(|path| path.join("phy80211").exists() && is_up(path));
-    let mut wifi: Vec<Wifi> =
+    let mut wifi: Vec<WifiInterface> =
         up.filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).map(power_save).collect();
     wifi.sort_by(|a, b| a.interface.cmp(&b.interface));
     wifi
 }
 
-fn power_save(interface: String) -> Wifi {
+fn power_save(interface: String) -> WifiInterface {
     let hidden = || Hidden {
         why: "no installed program reports whether it saves power".into(),
         next: "sudo apt install iw".into(),
     };
     let saves_power =
-        answer("iw", &["dev", &interface, "get", "power_save"]).and_then(|output| saves_power(&output));
-    Wifi { interface, saves_power: saves_power.ok_or_else(hidden) }
+        stdout_of("iw", &["dev", &interface, "get", "power_save"]).and_then(|output| saves_power(&output));
+    WifiInterface { interface, saves_power: saves_power.ok_or_else(hidden) }
 }
 
 /// The throttling bits of a Raspberry Pi. The firmware's own tool remembers what has happened since the
 /// start; the kernel's sensor shows only the present.
 fn throttled() -> Option<u32> {
-    let output = answer("vcgencmd", &["get_throttled"]).and_then(|output| bits(&output));
-    output.or_else(|| bits(&read(rules::board::voltage_alarm(rules::board::SENSORS.as_ref())?)?))
+    let output = stdout_of("vcgencmd", &["get_throttled"]).and_then(|output| parse_throttle_bits(&output));
+    output
+        .or_else(|| parse_throttle_bits(&read(rules::board::voltage_alarm(rules::board::SENSORS.as_ref())?)?))
 }
 
 /// Reads `throttled=0x50005`, or the same number alone.
-fn bits(output: &str) -> Option<u32> {
+fn parse_throttle_bits(output: &str) -> Option<u32> {
     let number = output.trim();
     let number = number.strip_prefix("throttled=").unwrap_or(number);
     u32::from_str_radix(number.trim_start_matches("0x"), 16).ok()
@@ -140,7 +141,7 @@ fn saves_power(output: &str) -> Option<bool> {
 }
 
 /// Whether the setting `name` is `yes`, as in `NTP=yes`; `None` if no line has it.
-fn yes(output: &str, name: &str) -> Option<bool> {
+fn parse_yes_no(output: &str, name: &str) -> Option<bool> {
     output.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix('=')? == "yes"))
 }
 
@@ -157,8 +158,15 @@ mod tests {
 
     #[test]
     fn what_the_system_prints_is_understood() {
-        assert_eq!(bits("throttled=0x50005\n"), Some(0x50005));
-        assert_eq!((bits("1\n"), bits("0"), bits("VCHI initialization failed")), (Some(1), Some(0), None));
+        assert_eq!(parse_throttle_bits("throttled=0x50005\n"), Some(0x50005));
+        assert_eq!(
+            (
+                parse_throttle_bits("1\n"),
+                parse_throttle_bits("0"),
+                parse_throttle_bits("VCHI initialization failed")
+            ),
+            (Some(1), Some(0), None)
+        );
         assert_eq!(
             (saves_power("Power save: on\n"), saves_power("Power save: off"), saves_power("")),
             (Some(true), Some(false), None)
@@ -166,7 +174,7 @@ mod tests {
         let show = "Timezone=Etc/UTC\nLocalRTC=no\nCanNTP=yes\nNTP=no\nNTPSynchronized=yes\nTimeUSec=Thu \
                     2026-12-17 18:00:00 UTC\n";
         assert_eq!(
-            (yes(show, "NTP"), yes(show, "NTPSynchronized"), yes("", "NTP")),
+            (parse_yes_no(show, "NTP"), parse_yes_no(show, "NTPSynchronized"), parse_yes_no("", "NTP")),
             (Some(false), Some(true), None)
         );
         assert!(is_set("# ENABLED=yes\nLOGLEVEL=low\nENABLED=yes\n", "ENABLED", "yes"));
@@ -197,7 +205,7 @@ mod tests {
 
     #[test]
     fn every_machine_can_be_looked_at() {
-        let machine = look();
+        let machine = examine();
         assert!(machine.clock.now_s > 0 && machine.kernel.is_some(), "{machine:?}");
     }
 }

@@ -39,7 +39,7 @@ pub async fn find_uncopied_buckets(client: &Client, mirrors: &[Mirror], uncopied
     }
 }
 
-pub fn judge_prefix(sentence: &str) -> Finding {
+pub fn prefix_finding(sentence: &str) -> Finding {
     Finding::attention(
         CHECK,
         sentence,

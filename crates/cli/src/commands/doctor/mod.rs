@@ -2,18 +2,18 @@
 //! it.
 //!
 //! - Everything is examined first, in parallel: `machine`, `node` with `disk`, `cluster`, and the nodes
-//!   heard by mDNS. The result is [`facts::Facts`], from which `judge`, a pure function, derives findings,
+//!   heard by mDNS. The result is [`facts::Facts`], from which the pure functions of `checks` derive findings,
 //!   and the steps of the guide that are missing. `report` prints them.
 //! - Nothing is changed. What cannot be examined, for lack of rights, programs or time, is unknown and not a
 //!   fault.
 //! - It needs no cluster, no node, no root and no Linux, but each of them lets it see more.
 
+mod checks;
 mod cluster;
 mod disk;
 mod facts;
 mod finding;
 mod json;
-mod judge;
 mod large_files;
 mod machine;
 mod mirrors;
@@ -32,17 +32,17 @@ use tokio::time::{Instant, timeout_at};
 use crate::{
     exit::Exit,
     settings::Settings,
-    survey::left,
+    survey::time_until,
     terminal::{console::Console, spinner::Spinner},
 };
 use client::{Error, find};
 use facts::{Facts, LocalNode};
-use finding::State;
+use finding::CheckState;
 
 /// Boards without power take up most of this time.
-const TIME_MS: u64 = 15_000;
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time for two mDNS queries and their answers.
-const HEAR_MS: u64 = 2_500;
+const DISCOVERY_TIME: Duration = Duration::from_millis(2_500);
 
 #[derive(clap::Args)]
 pub struct Doctor {
@@ -57,34 +57,36 @@ pub async fn doctor(settings: &Settings, console: &Console) -> Result<Exit, Erro
         return Ok(Exit::Done);
     }
     let spinner = Spinner::new(console);
-    spinner.say("checking this machine, its network and the cluster");
-    let facts = look(settings, settings.timeout.unwrap_or(Duration::from_millis(TIME_MS))).await;
+    spinner.set_message("checking this machine, its network and the cluster");
+    let facts = gather_facts(settings, settings.timeout.unwrap_or(DEFAULT_TIMEOUT)).await;
     drop(spinner);
-    let findings = judge::judge(&facts);
+    let findings = checks::run_checks(&facts);
     let exit = match findings.iter().map(|finding| finding.state).max() {
-        Some(State::Broken) => Exit::Unavailable,
-        Some(State::Attention) => Exit::Degraded,
+        Some(CheckState::Broken) => Exit::Unavailable,
+        Some(CheckState::Attention) => Exit::Degraded,
         _ => Exit::Done,
     };
-    console.answer(exit, report::write(&findings, &judge::missing_steps(&facts), console))
+    console.answer(exit, report::write(&findings, &checks::missing_steps(&facts), console))
 }
 
-async fn look(settings: &Settings, time: Duration) -> Facts {
+async fn gather_facts(settings: &Settings, time: Duration) -> Facts {
     // A home directory may be on the disk that hangs, and a program that writes there would hang with it.
     let settings = &Settings { remember: false, ..settings.clone() };
     let deadline = Instant::now() + time;
-    let machine = timeout_at(deadline, spawn_blocking(machine::look));
-    let heard = find::discover(None, time.min(Duration::from_millis(HEAR_MS)));
+    let machine = timeout_at(deadline, spawn_blocking(machine::examine));
+    let discovered = find::discover(None, time.min(DISCOVERY_TIME));
     let rest = async {
-        let mut node = node::look().await;
+        let mut node = node::examine().await;
         let config = node.as_ref().and_then(|node| node.config.clone()?.ok());
         let full = config
             .clone()
             .filter(|_| node.as_ref().and_then(LocalNode::space).is_some_and(|(free, low)| free < low));
-        let large_files = full.map(|config| spawn_blocking(move || large_files::beside(&config.data_dir)));
+        let large_files =
+            full.map(|config| spawn_blocking(move || large_files::find_on_same_disk(&config.data_dir)));
         let data_dir = config.as_ref().map(|config| config.data_dir.clone());
-        let disk = async { Some(node::look_at_disk(&config?, left(deadline)).await) };
-        let (disk, cluster) = tokio::join!(disk, cluster::look(settings, node.as_ref(), left(deadline)));
+        let disk = async { Some(node::examine_disk(&config?, time_until(deadline)).await) };
+        let (disk, cluster) =
+            tokio::join!(disk, cluster::examine(settings, node.as_ref(), time_until(deadline)));
         if let Some(node) = &mut node {
             node.disk = disk.or(node.disk.take());
         }
@@ -99,11 +101,11 @@ async fn look(settings: &Settings, time: Duration) -> Facts {
         }
         (node, cluster)
     };
-    let (machine, heard, (node, cluster)) = tokio::join!(machine, heard, rest);
+    let (machine, discovered, (node, cluster)) = tokio::join!(machine, discovered, rest);
     Facts {
-        machine: machine.ok().map(|looked| looked.expect("reading files does not panic")),
+        machine: machine.ok().map(|examined| examined.expect("reading files does not panic")),
         node,
         cluster,
-        heard,
+        discovered,
     }
 }

@@ -19,8 +19,8 @@ use crate::{
         cluster::recover::program,
         doctor::{
             disk,
-            facts::{Config, EXIT_CONFIG, Hidden, LocalNode, NoSyncs, Service, Syncs},
-            program::{answer, ask},
+            facts::{Config, EXIT_CONFIG, Hidden, LocalNode, NoSyncs, ServiceFacts, Syncs},
+            program::{run_program, stdout_of},
         },
     },
     local_node::socket,
@@ -32,16 +32,16 @@ const UNIT: &str = "rusty-kv.service";
 const DISK_UNIT: &str = r"var-lib-rusty\x2dkv.mount";
 /// Every data directory that a node has opened has this file.
 const LOCK_FILE: &str = "LOCK";
-const ANSWER_MS: u64 = 3_000;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The state of a listening socket in the kernel's tables.
 const LISTENS: &str = "0A";
 const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 
 /// Everything except the speed of its disk.
-pub async fn look() -> Option<LocalNode> {
+pub async fn examine() -> Option<LocalNode> {
     let status_reply = async {
         let socket = socket::present()?;
-        Some(admission::local_status(&socket, Duration::from_millis(ANSWER_MS)).await)
+        Some(admission::local_status(&socket, ANSWER_TIMEOUT).await)
     };
     let other = socket::of_another_node();
     let is_service = other.is_none();
@@ -57,9 +57,9 @@ pub async fn look() -> Option<LocalNode> {
         Some(socket) => {
             let status = status_reply.clone().and_then(Result::ok);
             // The directory may be on a disk that hangs.
-            let looking = spawn_blocking(move || config_of(&socket, status.as_ref(), config));
-            let looked = timeout(Duration::from_millis(ANSWER_MS), looking).await;
-            looked.ok().and_then(Result::ok).flatten().map(Ok)
+            let examining = spawn_blocking(move || config_of(&socket, status.as_ref(), config));
+            let examined = timeout(ANSWER_TIMEOUT, examining).await;
+            examined.ok().and_then(Result::ok).flatten().map(Ok)
         }
         None => config,
     };
@@ -111,17 +111,17 @@ fn config_of(
 }
 
 /// How fast its disk is now.
-pub async fn look_at_disk(config: &Config, time: Duration) -> Result<Syncs, NoSyncs> {
+pub async fn examine_disk(config: &Config, time: Duration) -> Result<Syncs, NoSyncs> {
     let dir = config.data_dir.clone();
     spawn_blocking(move || disk::measure(&dir, time)).await.expect("asking a program does not panic")
 }
 
-fn service() -> Option<Service> {
+fn service() -> Option<ServiceFacts> {
     let properties = "LoadState,ActiveState,SubState,StatusText,ExecMainStatus,NRestarts,UnitFileState";
-    let service = parse_service(&answer("systemctl", &["show", "--property", properties, UNIT])?)?;
-    let disk =
-        answer("systemctl", &["show", "--property", "LoadState,ActiveState", DISK_UNIT]).unwrap_or_default();
-    Some(Service { lacks_disk: is_missing(&disk), ..service })
+    let service = parse_service(&stdout_of("systemctl", &["show", "--property", properties, UNIT])?)?;
+    let disk = stdout_of("systemctl", &["show", "--property", "LoadState,ActiveState", DISK_UNIT])
+        .unwrap_or_default();
+    Some(ServiceFacts { lacks_disk: is_missing(&disk), ..service })
 }
 
 fn property<'a>(output: &'a str, name: &str) -> &'a str {
@@ -132,12 +132,12 @@ fn is_missing(disk: &str) -> bool {
     property(disk, "LoadState") == "loaded" && property(disk, "ActiveState") != "active"
 }
 
-fn parse_service(output: &str) -> Option<Service> {
+fn parse_service(output: &str) -> Option<ServiceFacts> {
     let value = |name: &str| property(output, name);
-    (value("LoadState") == "loaded").then(|| Service {
+    (value("LoadState") == "loaded").then(|| ServiceFacts {
         state: value("ActiveState").into(),
         detail: value("SubState").into(),
-        says: value("StatusText").into(),
+        status_text: value("StatusText").into(),
         exit_code: value("ExecMainStatus").parse().unwrap_or_default(),
         restarts: value("NRestarts").parse().unwrap_or_default(),
         starts_at_boot: value("UnitFileState") == "enabled",
@@ -146,7 +146,7 @@ fn parse_service(output: &str) -> Option<Service> {
 }
 
 fn config() -> Option<Result<Config, String>> {
-    let output = ask(Command::new(program()?).arg("--describe-config"))?;
+    let output = run_program(Command::new(program()?).arg("--describe-config"))?;
     match output.exit_code {
         Some(0) => toml::from_str(&output.stdout).ok().map(Ok),
         Some(EXIT_CONFIG) => Some(Err(output.stderr.trim().into())),
@@ -179,7 +179,7 @@ mod tests {
         let output = "NRestarts=2\nExecMainStatus=78\nLoadState=loaded\nActiveState=failed\nSubState=failed\nUnitFileState=enabled\nStatusText=a=b\n";
         let service = parse_service(output).unwrap();
         assert_eq!(
-            (service.state.as_str(), service.exit_code, service.restarts, service.says.as_str()),
+            (service.state.as_str(), service.exit_code, service.restarts, service.status_text.as_str()),
             ("failed", 78, 2, "a=b")
         );
         assert!(service.starts_at_boot);

@@ -8,32 +8,32 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{OFlags, fcntl_setfl};
 
-const ANSWER_MS: u64 = 3_000;
-const POLL_MS: u64 = 5;
+const RUN_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// More than any answer here has. A pipe holds this much even if nobody reads it.
 const ANSWER_BYTES: u64 = 64 << 10;
 /// On Debian, ordinary users do not have all of these in their path.
 const SYSTEM_PATH: &str = "/usr/sbin:/sbin:/usr/bin:/bin";
 
-pub struct Answer {
+pub struct ProgramOutput {
     pub exit_code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
 /// What the program prints if it succeeds; `None` if it does not exist, fails, or takes too long.
-pub fn answer(program: &str, args: &[&str]) -> Option<String> {
-    let answer = ask(Command::new(program).args(args))?;
+pub fn stdout_of(program: &str, args: &[&str]) -> Option<String> {
+    let answer = run_program(Command::new(program).args(args))?;
     (answer.exit_code == Some(0)).then(|| answer.stdout.trim().to_owned())
 }
 
 /// `None` if it cannot be started, or takes too long.
-pub fn ask(command: &mut Command) -> Option<Answer> {
-    ask_within(Duration::from_millis(ANSWER_MS), command)
+pub fn run_program(command: &mut Command) -> Option<ProgramOutput> {
+    run_program_within(RUN_TIMEOUT, command)
 }
 
 /// The same with another time limit.
-pub fn ask_within(time_limit: Duration, command: &mut Command) -> Option<Answer> {
+pub fn run_program_within(time_limit: Duration, command: &mut Command) -> Option<ProgramOutput> {
     let path = std::env::var("PATH").map_or(SYSTEM_PATH.into(), |path| format!("{path}:{SYSTEM_PATH}"));
     let command = command.env("PATH", path).env("LC_ALL", "C");
     let mut child =
@@ -42,7 +42,7 @@ pub fn ask_within(time_limit: Duration, command: &mut Command) -> Option<Answer>
     let status = loop {
         match child.try_wait().ok()? {
             Some(status) => break status,
-            None if Instant::now() < end => std::thread::sleep(Duration::from_millis(POLL_MS)),
+            None if Instant::now() < end => std::thread::sleep(POLL_INTERVAL),
             None => {
                 let _ended_by_itself = child.kill();
                 // This does not wait for the process: one that hangs on a dead disk cannot even be killed.
@@ -51,7 +51,7 @@ pub fn ask_within(time_limit: Duration, command: &mut Command) -> Option<Answer>
             }
         }
     };
-    Some(Answer {
+    Some(ProgramOutput {
         exit_code: status.code(),
         stdout: text(child.stdout.take()),
         stderr: text(child.stderr.take()),
@@ -76,13 +76,13 @@ mod tests {
 
     #[test]
     fn failing_programs_give_no_answer() {
-        assert_eq!(answer("sh", &["-c", "echo yes"]).as_deref(), Some("yes"));
-        assert_eq!(answer("sh", &["-c", "echo no; exit 1"]), None);
-        assert_eq!(answer("no-such-program", &[]), None);
+        assert_eq!(stdout_of("sh", &["-c", "echo yes"]).as_deref(), Some("yes"));
+        assert_eq!(stdout_of("sh", &["-c", "echo no; exit 1"]), None);
+        assert_eq!(stdout_of("no-such-program", &[]), None);
         let start = Instant::now();
-        assert_eq!(answer("sleep", &["60"]), None);
+        assert_eq!(stdout_of("sleep", &["60"]), None);
         assert_eq!(
-            answer("sh", &["-c", "echo yes; sleep 60 &"]).as_deref(),
+            stdout_of("sh", &["-c", "echo yes; sleep 60 &"]).as_deref(),
             Some("yes"),
             "what it started is not waited for"
         );

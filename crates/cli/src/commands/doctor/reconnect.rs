@@ -1,15 +1,15 @@
 //! Whether a board returns to its Wi-Fi after a restart of the router. NetworkManager needs
 //! rusty-kv-reconnect.service for that; `packaging/reconnect` explains why.
 
-use crate::commands::doctor::{finding::Finding, program::answer};
+use crate::commands::doctor::{finding::Finding, program::stdout_of};
 
 const CHECK: &str = "reconnect";
 const UNIT: &str = "rusty-kv-reconnect";
 
 /// `None` if NetworkManager has no Wi-Fi connection, or the unit is not installed.
-pub fn look() -> Option<bool> {
-    let devices = answer("nmcli", &["--get-values", "TYPE,STATE", "device"])?;
-    let unit = answer("systemctl", &["show", "--property=LoadState,ActiveState,UnitFileState", UNIT])?;
+pub fn examine() -> Option<bool> {
+    let devices = stdout_of("nmcli", &["--get-values", "TYPE,STATE", "device"])?;
+    let unit = stdout_of("systemctl", &["show", "--property=LoadState,ActiveState,UnitFileState", UNIT])?;
     reconnects(&devices, &unit)
 }
 
@@ -22,7 +22,7 @@ fn has_line(text: &str, wanted: &str) -> bool {
     text.lines().any(|line| line == wanted)
 }
 
-pub fn judge(reconnects: bool) -> Finding {
+pub fn to_finding(reconnects: bool) -> Finding {
     if reconnects {
         return Finding::ok(CHECK, "NetworkManager keeps trying to connect");
     }

@@ -1,10 +1,10 @@
 //! Prints the findings: one line each, and below those that are not ok what to do. The missing steps of the
 //! guide follow the summary, on stderr, because scripts read the lines of stdout as findings.
 
+use super::checks::has_closed_ports;
 use super::json::{Check, Examination, MissingStep};
-use super::judge::has_closed_ports;
 use crate::{
-    commands::doctor::finding::{Finding, State, Step},
+    commands::doctor::finding::{CheckState, Finding, GuideStep},
     terminal::{
         console::Console,
         text::{clean, counted},
@@ -19,12 +19,12 @@ const LINE_WIDTH: usize = 110;
 const INDENT: usize = STATE_WIDTH + 2;
 
 /// With `--quiet`, only findings that need attention are printed.
-pub fn write(findings: &[Finding], steps: &[Step], console: &Console) -> Result<(), Error> {
+pub fn write(findings: &[Finding], steps: &[GuideStep], console: &Console) -> Result<(), Error> {
     let shown: Vec<&Finding> =
-        findings.iter().filter(|finding| !console.quiet || finding.state >= State::Attention).collect();
+        findings.iter().filter(|finding| !console.quiet || finding.state >= CheckState::Attention).collect();
     if console.is_json() {
         let step =
-            |step: &Step| MissingStep { name: step.name, detail: step.detail.clone(), next: step.next };
+            |step: &GuideStep| MissingStep { name: step.name, detail: step.detail.clone(), next: step.next };
         return console.object(&Examination {
             checks: shown.into_iter().map(check).collect(),
             missing_steps: steps.iter().map(step).collect(),
@@ -33,13 +33,14 @@ pub fn write(findings: &[Finding], steps: &[Step], console: &Console) -> Result<
     let text: String =
         shown.into_iter().map(|finding| entry(finding, console.is_for_humans(), console.colours())).collect();
     console.data(text.as_bytes())?;
-    console.message(&sum(findings));
+    console.message(&summary(findings));
     if !console.quiet && has_closed_ports(findings) {
         console
             .warn("a firewall closes ports that cameras or boards may need; see `firewall` among the checks");
     }
     if !steps.is_empty() {
-        let entry = |Step { name, detail, next }: &Step| format!("\n  {name}: {detail}\n    next: {next}");
+        let entry =
+            |GuideStep { name, detail, next }: &GuideStep| format!("\n  {name}: {detail}\n    next: {next}");
         let entries: String = steps.iter().map(entry).collect();
         console.message(&format!(
             "\nsteps of the guide (guide.md in the manual) that are still missing:{entries}"
@@ -63,7 +64,7 @@ fn check(finding: &Finding) -> Check {
 fn entry(finding: &Finding, is_terminal: bool, colours: bool) -> String {
     let (name, colour) = match finding.state {
         // Scripts see only the four states. A user would not read on after a green "ok".
-        State::Ok if is_terminal && !finding.next.is_empty() => ("note", colour(State::Unknown)),
+        CheckState::Ok if is_terminal && !finding.next.is_empty() => ("note", colour(CheckState::Unknown)),
         state => (state.name(), colour(state)),
     };
     let state = if colours {
@@ -81,12 +82,12 @@ fn entry(finding: &Finding, is_terminal: bool, colours: bool) -> String {
     text
 }
 
-fn colour(state: State) -> u8 {
+fn colour(state: CheckState) -> u8 {
     match state {
-        State::Ok => 32,
-        State::Unknown => 36,
-        State::Attention => 33,
-        State::Broken => 31,
+        CheckState::Ok => 32,
+        CheckState::Unknown => 36,
+        CheckState::Attention => 33,
+        CheckState::Broken => 31,
     }
 }
 
@@ -104,13 +105,13 @@ fn wrapped(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-fn sum(findings: &[Finding]) -> String {
+fn summary(findings: &[Finding]) -> String {
     let count = |state| findings.iter().filter(|finding| finding.state == state).count();
-    let unknown = match count(State::Unknown) {
+    let unknown = match count(CheckState::Unknown) {
         0 => String::new(),
         some => format!("; {some} could not be checked"),
     };
-    match (count(State::Broken), count(State::Attention)) {
+    match (count(CheckState::Broken), count(CheckState::Attention)) {
         (0, 0) => format!("nothing needs attention{unknown}"),
         (0, some) => format!("{}{unknown}", counted(some as u64, "warning")),
         (broken, some) => format!("{broken} broken, {}{unknown}", counted(some as u64, "warning")),
@@ -150,9 +151,9 @@ mod tests {
     #[test]
     fn summary_counts_findings() {
         let broken = Finding::broken("a", "", "", "");
-        assert_eq!(sum(&[Finding::ok("a", "")]), "nothing needs attention");
+        assert_eq!(summary(&[Finding::ok("a", "")]), "nothing needs attention");
         assert_eq!(
-            sum(&[Finding::unknown("a", "", ""), broken]),
+            summary(&[Finding::unknown("a", "", ""), broken]),
             "1 broken, 0 warnings; 1 could not be checked"
         );
     }

@@ -64,7 +64,7 @@ pub enum Packet {
 
 /// Ordered by what it takes to let the packet in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Verdict {
+pub enum PacketVerdict {
     Allowed,
     DeniedByDefault,
     /// Also by `limit`, whose six connections in 30 s are too few.
@@ -72,33 +72,33 @@ pub enum Verdict {
 }
 
 #[derive(Clone, Debug)]
-pub struct Rules {
+pub struct FirewallRules {
     allows_by_default: bool,
-    incoming: Vec<Rule>,
+    incoming: Vec<FirewallRule>,
 }
 
-impl Rules {
+impl FirewallRules {
     /// Takes the texts of `/etc/default/ufw` and `/etc/ufw/user.rules`.
-    pub fn parse(defaults: &str, rules: &str) -> Rules {
+    pub fn parse(defaults: &str, rules: &str) -> FirewallRules {
         let policy = defaults.lines().rev().find_map(|line| line.strip_prefix("DEFAULT_INPUT_POLICY="));
-        Rules {
+        FirewallRules {
             allows_by_default: policy.is_some_and(|policy| policy.contains("ACCEPT")),
-            incoming: rules.lines().filter_map(Rule::parse).collect(),
+            incoming: rules.lines().filter_map(FirewallRule::parse).collect(),
         }
     }
 
-    pub fn verdict(&self, from: &Subnet, packet: Packet) -> Verdict {
+    pub fn verdict(&self, from: &Subnet, packet: Packet) -> PacketVerdict {
         match self.incoming.iter().find(|rule| rule.matches(from, packet)) {
-            Some(rule) if rule.allows => Verdict::Allowed,
-            Some(_) => Verdict::DeniedByRule,
-            None if self.allows_by_default => Verdict::Allowed,
-            None => Verdict::DeniedByDefault,
+            Some(rule) if rule.allows => PacketVerdict::Allowed,
+            Some(_) => PacketVerdict::DeniedByRule,
+            None if self.allows_by_default => PacketVerdict::Allowed,
+            None => PacketVerdict::DeniedByDefault,
         }
     }
 }
 
 #[derive(Clone, Debug)]
-struct Rule {
+struct FirewallRule {
     allows: bool,
     protocol: String,
     /// Empty for any port.
@@ -108,10 +108,10 @@ struct Rule {
     interface: Option<String>,
 }
 
-impl Rule {
+impl FirewallRule {
     /// ufw stores a rule as `### tuple ### allow tcp 22 0.0.0.0/0 any 0.0.0.0/0 in`. `None` for other lines, and for
     /// rules about forwarded or outgoing packets, or a source port.
-    fn parse(line: &str) -> Option<Rule> {
+    fn parse(line: &str) -> Option<FirewallRule> {
         let tuple = line.strip_prefix("### tuple ### ")?.split(" comment=").next()?;
         let fields: Vec<&str> = tuple.split_whitespace().collect();
         let [action, protocol, ports, destination, "any", source, .., direction] = fields[..] else {
@@ -120,7 +120,7 @@ impl Rule {
         if action.starts_with("route:") {
             return None;
         }
-        Some(Rule {
+        Some(FirewallRule {
             allows: action.starts_with("allow"),
             protocol: protocol.into(),
             ports: ports.split(',').filter(|ports| *ports != "any").map(port_range).collect::<Option<_>>()?,
@@ -150,7 +150,7 @@ fn port_range(text: &str) -> Option<RangeInclusive<u16>> {
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::*;
+    use super::PacketVerdict::*;
     use super::*;
 
     #[test]
@@ -174,9 +174,12 @@ mod tests {
             ("limit tcp 50080 * any * in;allow any any * any * in", DeniedByRule),
         ] {
             let text = format!(";{tuples}").replace(';', "\n### tuple ### ").replace('*', "0.0.0.0/0");
-            let rules = Rules::parse("DEFAULT_INPUT_POLICY=\"DROP\"", &text);
+            let rules = FirewallRules::parse("DEFAULT_INPUT_POLICY=\"DROP\"", &text);
             assert_eq!(rules.verdict(&subnet, http), expected, "{tuples}");
         }
-        assert_eq!(Rules::parse("DEFAULT_INPUT_POLICY=\"ACCEPT\"", "").verdict(&subnet, http), Allowed);
+        assert_eq!(
+            FirewallRules::parse("DEFAULT_INPUT_POLICY=\"ACCEPT\"", "").verdict(&subnet, http),
+            Allowed
+        );
     }
 }

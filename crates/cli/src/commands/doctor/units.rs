@@ -2,7 +2,7 @@
 //! succeeded yet.
 
 use crate::{
-    commands::doctor::{finding::Finding, program::answer},
+    commands::doctor::{finding::Finding, program::stdout_of},
     terminal::quote::quote,
 };
 
@@ -10,7 +10,7 @@ const MIRROR: &str = "rusty-kv-mirror@";
 const BACKUP: &str = "rusty-kv-backup@";
 
 pub fn failing() -> Vec<String> {
-    let shown = answer(
+    let shown = stdout_of(
         "systemctl",
         &["show", "--property=Id,SubState,UnitFileState", &format!("{MIRROR}*"), &format!("{BACKUP}*")],
     );
@@ -25,7 +25,7 @@ fn name_if_failing(unit: &str) -> Option<String> {
     property("Id=").filter(|_| has_failed || state.starts_with("auto-restart")).map(str::to_owned)
 }
 
-pub fn judge(unit: &str) -> Finding {
+pub fn to_finding(unit: &str) -> Finding {
     let next = format!("sudo journalctl -n 20 -u {}", quote(unit));
     if unit.starts_with(BACKUP) {
         return Finding::attention(
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn the_name_of_a_backup_unit_survives_the_shell() {
-        let finding = judge(r"rusty-kv-backup@srv-my\x2dpis.service");
+        let finding = to_finding(r"rusty-kv-backup@srv-my\x2dpis.service");
         assert_eq!(finding.check, "backup");
         assert!(finding.next.ends_with(r"'rusty-kv-backup@srv-my\x2dpis.service'"), "{}", finding.next);
     }

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use crate::{
     folders::as_folder,
-    operands::missing::{is_folder, is_key, no_key},
+    operands::did_you_mean::{is_folder, is_key, no_key_message},
     terminal::{console::Console, escape::escape, quote::quote},
 };
 use client::{Client, Error, Kind};
 
-/// The words of a `download`.
-pub struct Asked<'a> {
+/// The arguments of a `download`.
+pub struct DownloadArgs<'a> {
     /// `None` for a stale read, which gets no hints that need a lookup.
     pub client: Option<&'a Client>,
     pub key: &'a [u8],
@@ -20,16 +20,16 @@ pub struct Asked<'a> {
     pub console: &'a Console,
 }
 
-impl Asked<'_> {
+impl DownloadArgs<'_> {
     /// The message for a key that does not exist.
     pub async fn absent(&self) -> String {
         let found = format!("there is no key {}", escape(self.key));
-        if let Some(line) = self.turned_round().await {
+        if let Some(line) = self.swapped_arguments_hint().await {
             return format!("{found}; {line}");
         }
         let Some(client) = self.client else { return format!("{found} on this board") };
         if !is_folder(client, self.key, self.console).await {
-            return no_key(self.key);
+            return no_key_message(self.key);
         }
         let prefix = quote(&escape(&as_folder(self.key.to_vec())));
         let folder = self.file.map_or(".".into(), word);
@@ -38,7 +38,7 @@ impl Asked<'_> {
 
     /// The error for a file that cannot be written, with the next step.
     pub async fn unwritable(&self, file: &Path, error: Error) -> Error {
-        if let Some(next) = self.turned_round().await {
+        if let Some(next) = self.swapped_arguments_hint().await {
             return Error { next, ..error };
         }
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty() && !folder.exists());
@@ -48,7 +48,7 @@ impl Asked<'_> {
 
     /// What to type if the file was named before the key: then there is a key with the name of the file, and
     /// none with that of the key.
-    async fn turned_round(&self) -> Option<String> {
+    async fn swapped_arguments_hint(&self) -> Option<String> {
         let file = self.file?;
         let is_turned = self.is_key(file.as_os_str().as_bytes()).await && !self.is_key(self.key).await;
         let line = || format!("rusty-kv download {} {}", word(file), quote(&escape(self.key)));

@@ -17,24 +17,24 @@ use crate::{
     exit::Exit,
     files::{
         conclude,
-        fetch::{Origin, Tasks},
+        fetch::{FetchTasks, FolderFetcher},
         mounts,
         names::last_part,
-        present::hash_of_file,
-        report::{Action, Report},
-        source::Source,
+        remote_lookup::hash_of_file,
+        report::{TransferAction, TransferReport},
+        source::ReadSource,
     },
     interrupt::unless_interrupted,
     json_output,
-    operands::escaped_key::meant,
+    operands::escaped_key::resolve_key,
     settings::Settings,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
 };
 use client::{Client, Error, Kind, Meta, Sink, standard};
-use hints::Asked;
+use hints::DownloadArgs;
 
 /// How long half-written files may take to be removed after Ctrl+C.
-const REMOVAL_MS: u64 = 1_000;
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv download [OPTIONS] <KEY> [FILE]\n       \
@@ -71,28 +71,28 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
             let next = format!("to write to this one: rusty-kv download {key} .");
             return Err(Error::new(Kind::Usage, "name the folder to write to", next));
         };
-        let source = Source::open(args.stale, settings, console).await?.with_transfer_timeout();
-        return many(&source, &args.key.0, folder, args.no_clobber, console).await;
+        let source = ReadSource::open(args.stale, settings, console).await?.with_transfer_timeout();
+        return download_prefix(&source, &args.key.0, folder, args.no_clobber, console).await;
     }
     if args.file.is_none() {
         own_name(&args.key.0)?;
     }
-    let source = Source::open(args.stale, settings, console).await?;
+    let source = ReadSource::open(args.stale, settings, console).await?;
     let key = match source.cluster() {
-        Some(client) => meant(client, args.key.0).await?,
+        Some(client) => resolve_key(client, args.key.0).await?,
         None => args.key.0,
     };
-    one(&source, &key, args.file, args.no_clobber, console).await
+    download_key(&source, &key, args.file, args.no_clobber, console).await
 }
 
-async fn one(
-    source: &Source,
+async fn download_key(
+    source: &ReadSource,
     key: &[u8],
     file: Option<PathBuf>,
     keeps_existing: bool,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let asked = Asked { client: source.cluster(), key, file: file.as_deref(), console };
+    let download_args = DownloadArgs { client: source.cluster(), key, file: file.as_deref(), console };
     if file.as_deref() == Some(Path::new("-")) {
         return match (source.cluster(), std::io::stdout().is_terminal()) {
             (Some(client), true) => show(client, key, false, console).await,
@@ -101,7 +101,7 @@ async fn one(
             (None, false) => {
                 match source.fetch(key, &mut Sink::file(Path::new("/dev/stdout")).await?, console).await? {
                     Some(_) => Ok(Exit::Done),
-                    None => Ok(console.no("absent", &asked.absent().await)),
+                    None => Ok(console.no("absent", &download_args.absent().await)),
                 }
             }
         };
@@ -122,10 +122,10 @@ async fn one(
     // The file is opened before the value is asked for, so that an error with it is reported at once.
     let mut sink = match Sink::file(&file).await {
         Ok(sink) => sink.with_mtime(),
-        Err(error) => return Err(asked.unwritable(&file, error).await),
+        Err(error) => return Err(download_args.unwritable(&file, error).await),
     };
     let Some(meta) = source.fetch(key, &mut sink, console).await? else {
-        return Ok(console.no("absent", &asked.absent().await));
+        return Ok(console.no("absent", &download_args.absent().await));
     };
     let file_name = file.to_string_lossy();
     console.json(&json_output::with("file", file_name.as_bytes(), json!(json_output::entry(key, &meta))))?;
@@ -176,8 +176,8 @@ fn own_name(key: &[u8]) -> Result<&Path, Error> {
     }
 }
 
-async fn many(
-    source: &Source,
+async fn download_prefix(
+    source: &ReadSource,
     prefix: &[u8],
     folder: &Path,
     keeps_existing: bool,
@@ -189,11 +189,12 @@ async fn many(
     };
     // A key may end in a slash and be a value like any other.
     if first.len() == 1 && first[0].key == prefix && first[0].meta.size > 0 && !folder.is_dir() {
-        return one(source, prefix, Some(folder.into()), keeps_existing, console).await;
+        return download_key(source, prefix, Some(folder.into()), keeps_existing, console).await;
     }
     if folder.exists() && !folder.is_dir() {
-        let asked = Asked { client: source.cluster(), key: prefix, file: Some(folder), console };
-        return Err(asked.no_folder(folder).await);
+        let download_args =
+            DownloadArgs { client: source.cluster(), key: prefix, file: Some(folder), console };
+        return Err(download_args.no_folder(folder).await);
     }
     mounts::check_listed(folder)?;
     let is_new = !folder.exists();
@@ -203,13 +204,14 @@ async fn many(
     {
         tokio::spawn(count(client.clone(), prefix.to_vec(), bar.clone()));
     }
-    let (mut tasks, mut report) = (Tasks::new(), Report::default());
-    let origin = Origin { source, prefix, path: folder, keeps_existing, console, bar: &bar };
-    let ended = unless_interrupted(origin.fetch(first, listing, &mut tasks, &mut report)).await?;
+    let mut tasks = FetchTasks::new();
+    let mut report = TransferReport::default();
+    let fetcher = FolderFetcher { source, prefix, path: folder, keeps_existing, console, bar: &bar };
+    let ended = unless_interrupted(fetcher.fetch(first, listing, &mut tasks, &mut report)).await?;
     // What is half written is removed.
-    let _best_effort = timeout(Duration::from_millis(REMOVAL_MS), tasks.shutdown()).await;
+    let _best_effort = timeout(CLEANUP_TIMEOUT, tasks.shutdown()).await;
     bar.clear();
-    let exit = conclude(ended, report, &Action::Fetched(folder), console)?;
+    let exit = conclude(ended, report, &TransferAction::Fetched(folder), console)?;
     let file = folder.join(folder.file_name().unwrap_or_default());
     if is_new && file.is_file() {
         console.message(&format!(
@@ -223,7 +225,8 @@ async fn many(
 
 /// Counts the keys for the bar. Without their number it shows less.
 async fn count(client: Client, prefix: Vec<u8>, bar: FilesBar) {
-    let (mut files, mut bytes) = (0, 0);
+    let mut files = 0;
+    let mut bytes = 0;
     let mut listing = client.list(&prefix, b"", None);
     while let Ok(page) = listing.next_page().await {
         let Some(page) = page else { return bar.expect(files, bytes) };

@@ -16,9 +16,9 @@ use crate::{
     args::{Bytes, bytes},
     connect::connect,
     exit::Exit,
-    files::source::Source,
+    files::source::ReadSource,
     json_output,
-    operands::{escaped_key::meant, missing::no_key},
+    operands::{did_you_mean::no_key_message, escaped_key::resolve_key},
     settings::Settings,
     terminal::{console::Console, escape::escape, text::precise_size},
 };
@@ -43,11 +43,11 @@ pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Ex
     if args.prefix {
         return prefix::print(&client, &args, console).await;
     }
-    let key = &meant(&client, args.key.0).await?;
+    let key = &resolve_key(&client, args.key.0).await?;
     if !console.is_json() {
         return show(&client, key, args.force, console).await;
     }
-    let Some(value) = client.get(key).await? else { return Ok(absent(key, console)) };
+    let Some(value) = client.get(key).await? else { return Ok(report_absent(key, console)) };
     write_json(&client, key, value, console).await
 }
 
@@ -82,10 +82,10 @@ async fn write_pair(
 pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -> Result<Exit, Error> {
     let terminal = std::io::stdout().is_terminal();
     match client.get(key).await? {
-        None => Ok(absent(key, console)),
+        None => Ok(report_absent(key, console)),
         Some(Value::Inline(_, value)) => {
             if terminal && !force && !is_text(&value) {
-                return Err(binary(key, value.len() as u64));
+                return Err(binary_value_error(key, value.len() as u64));
             }
             console.data(&value)?;
             if terminal && !value.ends_with(b"\n") {
@@ -95,7 +95,7 @@ pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -
         }
         // Nobody reads this much on a terminal, and whether it is text would show only when half of it is
         // there.
-        Some(Value::Large(meta)) if terminal && !force => Err(binary(key, meta.size)),
+        Some(Value::Large(meta)) if terminal && !force => Err(binary_value_error(key, meta.size)),
         Some(Value::Large(_)) => stream(client, key, console).await,
     }
 }
@@ -103,8 +103,8 @@ pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -
 /// Writes a value to stdout, whatever it is.
 pub async fn stream(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
     let mut sink = Sink::stream("stdout", File::from_std(stdout()?));
-    let found = Source::Cluster(client.clone()).fetch(key, &mut sink, console).await?;
-    Ok(if found.is_some() { Exit::Done } else { absent(key, console) })
+    let found = ReadSource::Cluster(client.clone()).fetch(key, &mut sink, console).await?;
+    Ok(if found.is_some() { Exit::Done } else { report_absent(key, console) })
 }
 
 fn stdout() -> Result<std::fs::File, Error> {
@@ -121,11 +121,11 @@ async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console
             // The value comes first, because its revision is certain only when the value has arrived
             // completely.
             console.data(b"{\"value_b64\":\"")?;
-            let mut base64 = Base64 { stdout: stdout()?, rest: Vec::new() };
-            let meta = Source::Cluster(client.clone())
+            let mut base64 = Base64Writer { stdout: stdout()?, rest: Vec::new() };
+            let meta = ReadSource::Cluster(client.clone())
                 .fetch(key, &mut Sink::stream("stdout", &mut base64), console)
                 .await?;
-            let Some(meta) = meta else { return Ok(absent(key, console)) };
+            let Some(meta) = meta else { return Ok(report_absent(key, console)) };
             console.data(STANDARD.encode(&base64.rest).as_bytes())?;
             let entry =
                 serde_json::to_string(&json_output::entry(key, &meta)).expect("our own types are JSON");
@@ -135,12 +135,12 @@ async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console
 }
 
 /// Writes base64 to stdout as bytes arrive, and keeps those that do not fill a group of three.
-struct Base64 {
+struct Base64Writer {
     stdout: std::fs::File,
     rest: Vec<u8>,
 }
 
-impl AsyncWrite for Base64 {
+impl AsyncWrite for Base64Writer {
     fn poll_write(
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
@@ -164,11 +164,11 @@ impl AsyncWrite for Base64 {
 }
 
 /// Reports that there is no such key.
-pub fn absent(key: &[u8], console: &Console) -> Exit {
-    console.no("absent", &no_key(key))
+pub fn report_absent(key: &[u8], console: &Console) -> Exit {
+    console.no("absent", &no_key_message(key))
 }
 
-fn binary(key: &[u8], size: u64) -> Error {
+fn binary_value_error(key: &[u8], size: u64) -> Error {
     let message = format!("{} is binary ({}), and stdout is a terminal", escape(key), precise_size(size));
     Error::new(
         Kind::Usage,

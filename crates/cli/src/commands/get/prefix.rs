@@ -21,7 +21,7 @@ const BUFFER_MAX_BYTES: usize = 32 << 20;
 
 pub async fn print(client: &Client, args: &Get, console: &Console) -> Result<Exit, Error> {
     let mut printer =
-        Printer { client, args, console, buffer: Buffer::default(), has_printed: false, doubt: None };
+        Printer { client, args, console, buffer: ChangeBuffer::default(), has_printed: false, doubt: None };
     if let Some(obstacle) = printer.print_from_watch().await? {
         printer.doubt = Some(obstacle);
         printer.print_one_by_one().await?;
@@ -37,14 +37,14 @@ pub async fn print(client: &Client, args: &Get, console: &Console) -> Result<Exi
 
 /// The newest change of each key that is not printed yet.
 #[derive(Default)]
-struct Buffer {
+struct ChangeBuffer {
     changes: BTreeMap<Bytes, KeyChanged>,
     bytes: usize,
     /// The last key that has left the buffer.
     passed: Bytes,
 }
 
-impl Buffer {
+impl ChangeBuffer {
     /// Returns false if the change comes too late.
     fn add(&mut self, change: KeyChanged) -> bool {
         if change.key <= self.passed {
@@ -78,7 +78,7 @@ struct Printer<'a> {
     client: &'a Client,
     args: &'a Get,
     console: &'a Console,
-    buffer: Buffer,
+    buffer: ChangeBuffer,
     has_printed: bool,
     /// Why the output may not be of one revision.
     doubt: Option<String>,
@@ -113,7 +113,7 @@ impl Printer<'_> {
         for change in changes {
             let key = change.key.clone();
             if !self.buffer.add(change) {
-                self.note_changed(&key);
+                self.record_change(&key);
             }
         }
     }
@@ -130,7 +130,7 @@ impl Printer<'_> {
                 What::Put { meta, value: None, .. } => {
                     self.print_current(&key).await?;
                     if !matches!(self.client.get(&key).await?, Some(Value::Large(now)) if now == meta) {
-                        self.note_changed(&key);
+                        self.record_change(&key);
                     }
                 }
                 What::Deleted(_) => {}
@@ -163,7 +163,7 @@ impl Printer<'_> {
         write_pair(self.client, key, value, self.args.force, self.console).await
     }
 
-    fn note_changed(&mut self, key: &[u8]) {
+    fn record_change(&mut self, key: &[u8]) {
         self.doubt.get_or_insert_with(|| format!("{} has changed meanwhile", escape(key)));
     }
 }
@@ -190,7 +190,7 @@ mod tests {
             revision,
             what: What::Deleted(Cause::Request),
         };
-        let mut buffer = Buffer::default();
+        let mut buffer = ChangeBuffer::default();
         for (key, revision) in [("b", 2), ("c", 1), ("b", 5), ("b", 3)] {
             assert!(buffer.add(change(key, revision)));
         }

@@ -12,7 +12,7 @@ use crate::{
     commands::trash,
     json_output,
     settings::Settings,
-    survey::{Caveat, Surveyed, survey_all_or_local},
+    survey::{SurveyCaveat, SurveyResult, survey_all_or_local},
     terminal::{
         console::Console,
         text::{age, clean, natural_order, precise_size, table},
@@ -48,10 +48,10 @@ pub struct Disk {
 }
 
 pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), Error> {
-    let Surveyed { survey, caveat, client } = survey_all_or_local(settings).await?;
+    let SurveyResult { survey, caveat, client } = survey_all_or_local(settings).await?;
     let mut view = ClusterView::of(&survey);
     match caveat {
-        Some(Caveat::Several(error)) => return Err(error),
+        Some(SurveyCaveat::Several(error)) => return Err(error),
         Some(caveat) => console.message(&caveat.describe(&view)),
         None => {}
     }

@@ -11,7 +11,7 @@ use crate::{
     commands::trash,
     connect::connect,
     exit::Exit,
-    folders::{Total, folder_named, folders_of},
+    folders::{KeyTotals, folder_named, folders_of},
     json_output,
     settings::Settings,
     terminal::{
@@ -44,7 +44,7 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
     if prefixes.is_empty() {
         prefixes.push(Vec::new());
     }
-    let mut rows = Rows { console, has_units: args.units.human_readable, has_heading: false };
+    let mut rows = RowWriter { console, has_units: args.units.human_readable, has_heading: false };
     let mut exit = Exit::Done;
     let trashes = trash::trashes(&client).await;
     for prefix in prefixes {
@@ -63,11 +63,16 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
 }
 
 /// Writes the folders below the prefix, and returns the total.
-async fn measure(client: &Client, prefix: &[u8], depth: usize, rows: &mut Rows<'_>) -> Result<Total, Error> {
+async fn measure(
+    client: &Client,
+    prefix: &[u8],
+    depth: usize,
+    rows: &mut RowWriter<'_>,
+) -> Result<KeyTotals, Error> {
     let mut listing = client.list(prefix, b"", None);
-    let mut total = Total::default();
+    let mut total = KeyTotals::default();
     // The folders of the last key, the outermost first.
-    let mut open: Vec<(Vec<u8>, Total)> = Vec::new();
+    let mut open: Vec<(Vec<u8>, KeyTotals)> = Vec::new();
     while rows.console.is_read()
         && let Some(page) = listing.next_page().await?
     {
@@ -76,7 +81,7 @@ async fn measure(client: &Client, prefix: &[u8], depth: usize, rows: &mut Rows<'
                 rows.write(&folder, total)?;
             }
             let entered = folders_of(&item.key, prefix).take(depth).skip(open.len());
-            open.extend(entered.map(|folder| (folder.to_vec(), Total::default())));
+            open.extend(entered.map(|folder| (folder.to_vec(), KeyTotals::default())));
             open.iter_mut().for_each(|(_, total)| total.count(item));
             total.count(item);
         }
@@ -87,15 +92,15 @@ async fn measure(client: &Client, prefix: &[u8], depth: usize, rows: &mut Rows<'
     Ok(total)
 }
 
-struct Rows<'a> {
+struct RowWriter<'a> {
     console: &'a Console,
     /// Even in a pipe.
     has_units: bool,
     has_heading: bool,
 }
 
-impl Rows<'_> {
-    fn write(&mut self, prefix: &[u8], Total { keys, bytes }: Total) -> Result<(), Error> {
+impl RowWriter<'_> {
+    fn write(&mut self, prefix: &[u8], KeyTotals { keys, bytes }: KeyTotals) -> Result<(), Error> {
         if self.console.is_json() {
             let mut object = json_output::bytes("prefix", prefix);
             object.extend([("keys".into(), keys.into()), ("bytes".into(), bytes.into())]);

@@ -12,7 +12,7 @@ use serde_json::json;
 use self::df::Df;
 use self::du::Du;
 use self::stat::Stat;
-use crate::{commands::grammar, exit::Exit, settings::Settings, terminal::console::Console};
+use crate::{commands::parsing, exit::Exit, settings::Settings, terminal::console::Console};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -53,7 +53,7 @@ pub async fn run(command: Inspect, settings: &Settings, console: &Console) -> Re
         Inspect::Version if console.is_json() => console.object(&json!({"version": VERSION})),
         Inspect::Version => console.data(format!("rusty-kv {VERSION}\n").as_bytes()),
         Inspect::Completion { shell } => {
-            console.data(grammar::completion_script(&mut grammar::command(), shell).as_bytes())
+            console.data(parsing::completion_script(&mut parsing::command(), shell).as_bytes())
         }
     };
     printed.map(|()| Exit::Done)

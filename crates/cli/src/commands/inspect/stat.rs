@@ -10,7 +10,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::{escaped_key::meant, missing::is_folder},
+    operands::{did_you_mean::is_folder, escaped_key::resolve_key},
     settings::Settings,
     terminal::{
         console::Console,
@@ -30,9 +30,10 @@ pub struct Stat {
 
 pub async fn stat(args: Stat, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let (mut exit, mut separator) = (Exit::Done, "");
+    let mut exit = Exit::Done;
+    let mut separator = "";
     for key in args.keys {
-        let key = meant(&client, key.0).await?;
+        let key = resolve_key(&client, key.0).await?;
         // Only a listing has the time. A key comes before all others that begin with it.
         let first = client.list(&key, b"", Some(1)).with_hashes().next_page().await?;
         match first.into_iter().flatten().find(|item| item.key == key) {

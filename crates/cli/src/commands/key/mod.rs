@@ -14,12 +14,12 @@ use self::args::{KeyRole, NewKey, RevokeKey};
 use crate::{
     connect::connect,
     exit::Exit,
-    operands::{access_key, missing},
+    operands::{access_key, did_you_mean},
     settings::Settings,
     terminal::{console::Console, quote::quote, text::clean},
 };
 use client::{Client, Error, Kind, NewAccessKey};
-use recipes::{RESTIC_BUCKET, Scope, caveat, is_for_backups, keeps_all, recipes};
+use recipes::{KeyScope, RESTIC_BUCKET, caveat, is_for_backups, keeps_all, recipes};
 
 /// The bucket in the examples, if there is none.
 const SOME_BUCKET: &str = "photos";
@@ -87,7 +87,7 @@ fn within_bucket(mut prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
 /// What the examples are about.
 struct Examples {
     /// `None` if the prefix is not text.
-    scope: Option<Scope>,
+    scope: Option<KeyScope>,
     /// Whether there is such a bucket.
     has_bucket: bool,
 }
@@ -99,7 +99,7 @@ impl Examples {
         // Reading is safe in any bucket, also in one that deletes.
         let readable = buckets.first().filter(|_| role == v1::AccessRole::Read);
         let any = buckets.iter().find(is_album).or(readable).map_or(SOME_BUCKET, |bucket| &bucket.name);
-        let Some(scope) = Scope::of(prefix, any) else {
+        let Some(scope) = KeyScope::of(prefix, any) else {
             return Ok(Examples { scope: None, has_bucket: false });
         };
         let scope = scope.with_backup(!prefix.is_empty(), &buckets);
@@ -152,14 +152,15 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
 
 async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let meant = access_key::meant(&client, &args.id).await?;
+    let meant = access_key::find_id(&client, &args.id).await?;
     let (id, was_there) = match &meant {
         Ok(id) => (id, client.revoke_access_key(id).await?),
         Err(_) => (&args.id, false),
     };
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "id": id}))?;
-    if !was_there && meant.is_ok() && missing::is_login(&client, &args.id, console).await {
-        let (name, word) = (clean(id), quote(id));
+    if !was_there && meant.is_ok() && did_you_mean::is_login(&client, &args.id, console).await {
+        let name = clean(id);
+        let word = quote(id);
         let text = format!(
             "there is no access key {name}, but a login; to revoke that: rusty-kv login revoke {word}"
         );

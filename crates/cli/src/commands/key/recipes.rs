@@ -23,7 +23,7 @@ pub const RESTIC_BUCKET: &str = "restic";
 
 /// What the access key opens, and what the examples use.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Scope {
+pub struct KeyScope {
     pub bucket: String,
     /// Empty, or ends with a slash.
     pub folder: String,
@@ -40,14 +40,14 @@ pub struct Recipe {
     pub lines: String,
 }
 
-impl Scope {
+impl KeyScope {
     /// The scope of an access key with this prefix; `any`: a bucket for one that opens all. `None` if the
     /// prefix is not a line of text, because most programs could not name such objects.
-    pub fn of(prefix: &[u8], any: &str) -> Option<Scope> {
+    pub fn of(prefix: &[u8], any: &str) -> Option<KeyScope> {
         let prefix = str::from_utf8(prefix).ok().filter(|prefix| !prefix.contains(char::is_control))?;
         let (bucket, folder) = prefix.split_once('/').unwrap_or((any, ""));
         let end = if folder.is_empty() || folder.ends_with('/') { "" } else { "/" };
-        Some(Scope {
+        Some(KeyScope {
             bucket: bucket.into(),
             folder: format!("{folder}{end}"),
             camera: None,
@@ -61,7 +61,7 @@ impl Scope {
     }
 
     /// The scope, with the folder of the first picture among these keys.
-    pub fn with_camera<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> Scope {
+    pub fn with_camera<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> KeyScope {
         let folder = |key: &'a [u8]| {
             let path = str::from_utf8(key).ok()?.strip_prefix(&self.bucket)?.strip_prefix('/')?;
             let name = path.rsplit('/').next().filter(|name| rules::media::is_picture(name, None))?;
@@ -69,12 +69,12 @@ impl Scope {
                 .filter(|folder| !folder.contains(char::is_control))
         };
         let camera = keys.into_iter().find_map(folder);
-        Scope { camera, ..self }
+        KeyScope { camera, ..self }
     }
 
     /// The scope, with a bucket for a repository: no album, and none whose rules would delete parts of it.
     /// `is_limited`: whether the access key opens only this scope.
-    pub fn with_backup(self, is_limited: bool, buckets: &[Bucket]) -> Scope {
+    pub fn with_backup(self, is_limited: bool, buckets: &[Bucket]) -> KeyScope {
         let is_safe = |name: &String| buckets.iter().filter(|bucket| bucket.name == *name).all(keeps_all);
         let backup_bucket = if is_limited {
             Some(self.bucket.clone()).filter(|name| is_for_backups(name) && is_safe(name))
@@ -82,7 +82,7 @@ impl Scope {
             let numbered = (2..).map(|number| format!("{RESTIC_BUCKET}-{number}"));
             std::iter::once(RESTIC_BUCKET.into()).chain(numbered).find(is_safe)
         };
-        Scope { backup_bucket, ..self }
+        KeyScope { backup_bucket, ..self }
     }
 }
 
@@ -97,7 +97,7 @@ pub fn is_for_backups(bucket: &str) -> bool {
 }
 
 /// `address`: where a node serves HTTP.
-pub fn recipes(made: &NewAccessKey, address: &str, scope: &Scope) -> Vec<Recipe> {
+pub fn recipes(made: &NewAccessKey, address: &str, scope: &KeyScope) -> Vec<Recipe> {
     let mut recipes = vec![curl(made, address, scope)];
     let role = made.key.role();
     if role != AccessRole::Add {
@@ -141,7 +141,7 @@ pub fn caveat(address: &str, all: &[String]) -> Option<&'static str> {
     )
 }
 
-fn curl(made: &NewAccessKey, address: &str, scope: &Scope) -> Recipe {
+fn curl(made: &NewAccessKey, address: &str, scope: &KeyScope) -> Recipe {
     let (scheme, trust) = match made.key.allow_http {
         true => ("http", String::new()),
         false => ("https", format!(" --cacert {AUTHORITY_FILE}")),
@@ -183,7 +183,7 @@ fn curl(made: &NewAccessKey, address: &str, scope: &Scope) -> Recipe {
     }
 }
 
-fn rclone(made: &NewAccessKey, address: &str, scope: &Scope, role: AccessRole) -> Recipe {
+fn rclone(made: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
     let remote = remote(&made.key);
     let there = quote(&format!("{remote}:{}/{}", scope.bucket, scope.folder));
     let (what, action) = match role {
@@ -214,8 +214,8 @@ fn remote(key: &AccessKey) -> String {
     }
 }
 
-fn aws(made: &NewAccessKey, address: &str, scope: &Scope, role: AccessRole) -> Recipe {
-    let Scope { bucket, folder, .. } = scope;
+fn aws(made: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
+    let KeyScope { bucket, folder, .. } = scope;
     let there = quote(&format!("s3://{bucket}/{folder}"));
     let login = format!(
         "export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={} AWS_DEFAULT_REGION=us-east-1\n",
@@ -264,7 +264,7 @@ mod tests {
             ..AccessKey::default()
         };
         let made = NewAccessKey { key, secret: "S3cret".into(), addresses: vec![ADDRESS.into()] };
-        let scope = Scope::of(prefix.as_bytes(), "photos").unwrap().with_backup(!prefix.is_empty(), &[]);
+        let scope = KeyScope::of(prefix.as_bytes(), "photos").unwrap().with_backup(!prefix.is_empty(), &[]);
         recipes(&made, ADDRESS, &scope).into_iter().map(|recipe| recipe.lines).collect()
     }
 
@@ -291,7 +291,7 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
         let rules = Some(proto::v1::BucketRules { keep_s: 60, ..Default::default() });
         let buckets = [Bucket { name: "restic".into(), rules, ..Bucket::default() }];
         let chosen = |prefix: &[u8]| {
-            Scope::of(prefix, "photos").unwrap().with_backup(!prefix.is_empty(), &buckets).backup_bucket
+            KeyScope::of(prefix, "photos").unwrap().with_backup(!prefix.is_empty(), &buckets).backup_bucket
         };
         assert_eq!(
             [chosen(b""), chosen(b"restic/"), chosen(b"holiday/")],
@@ -303,7 +303,7 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
     fn s3_clients_get_no_mdns_name() {
         let key = AccessKey { role: AccessRole::Write.into(), ..AccessKey::default() };
         let made = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
-        let all = recipes(&made, "pi1.local:50080", &Scope::of(b"", "photos").unwrap());
+        let all = recipes(&made, "pi1.local:50080", &KeyScope::of(b"", "photos").unwrap());
         assert!(all[0].lines.contains("https://pi1.local:50080/"));
         for Recipe { lines, .. } in &all[1..] {
             assert!(lines.contains("//127.0.0.1:50080") && !lines.contains(".local"), "{lines}");
@@ -333,7 +333,7 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
     #[test]
     fn the_newest_picture_is_asked_for_where_pictures_are() {
         let camera = |prefix: &str, keys: &[&str]| {
-            let scope = Scope::of(prefix.as_bytes(), "photos").unwrap();
+            let scope = KeyScope::of(prefix.as_bytes(), "photos").unwrap();
             scope.with_camera(keys.iter().map(|key| key.as_bytes())).camera
         };
         let keys = ["cams/about.txt", "cams/front door/1.JPG", "cams/yard/2.jpg"];
@@ -343,7 +343,7 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
 
         let key = AccessKey { role: AccessRole::Read.into(), ..AccessKey::default() };
         let made = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
-        let scope = Scope::of(b"cams/", "photos").unwrap().with_camera(keys.map(str::as_bytes));
+        let scope = KeyScope::of(b"cams/", "photos").unwrap().with_camera(keys.map(str::as_bytes));
         assert!(recipes(&made, ADDRESS, &scope)[0].lines.ends_with("/cams/front%20door/latest\n"));
         assert!(lines(AccessRole::Read, "cams/front/", false).contains("/cams/front/latest\n"));
     }
@@ -376,7 +376,7 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
         assert!(text.contains("/cams/my%20cat%27s/\n"), "{text}");
         assert!(text.contains(r"'my_laptop:cams/my cat'\''s/'"), "{text}");
         for prefix in [&b"cams/\xff"[..], b"cams/\x1b[2J", b"cams/a\nb"] {
-            assert_eq!(Scope::of(prefix, "photos"), None);
+            assert_eq!(KeyScope::of(prefix, "photos"), None);
         }
     }
 }

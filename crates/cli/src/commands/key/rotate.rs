@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{Examples, args::RotateKey, json::RotatedKey, show};
 use crate::{
-    commands::camera::setup::Setup,
+    commands::camera::setup::CameraSetup,
     connect::connect,
     exit::Exit,
     operands::access_key,
@@ -36,9 +36,12 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
 
     let camera = as_camera(key, &rotated);
     let made = NewAccessKey { key: key.clone(), secret: rotated.secret, addresses: rotated.addresses };
-    let (id, name) = (clean(&key.id), clean(&key.name));
+    let id = clean(&key.id);
+    let name = clean(&key.name);
     let printed = match camera {
-        _ if console.is_json() => console.object(&RotatedKey::new(&made, camera.as_ref().map(Setup::json))),
+        _ if console.is_json() => {
+            console.object(&RotatedKey::new(&made, camera.as_ref().map(CameraSetup::json)))
+        }
         Some(setup) => {
             console.message(&format!("the camera {name} cannot upload until you enter its new password\n"));
             console.data(setup.settings().as_bytes()).inspect(|()| console.message(&setup.notes()))
@@ -60,7 +63,7 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
     })
 }
 
-fn as_camera(key: &v1::AccessKey, rotated: &v1::RotateAccessKeyResponse) -> Option<Setup> {
+fn as_camera(key: &v1::AccessKey, rotated: &v1::RotateAccessKeyResponse) -> Option<CameraSetup> {
     let name = Some(rotated.camera.clone()).filter(|name| !name.is_empty())?;
     let v1::RotateAccessKeyResponse { secret, node_name, host, http_address, ftp_address, .. } =
         rotated.clone();
@@ -75,5 +78,5 @@ fn as_camera(key: &v1::AccessKey, rotated: &v1::RotateAccessKeyResponse) -> Opti
         ftp_address,
         ..Default::default()
     };
-    Some(Setup::new(added))
+    Some(CameraSetup::new(added))
 }

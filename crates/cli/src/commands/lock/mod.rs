@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 pub use self::args::{ELECT_HELP, Lock};
 use self::{
     program::Program,
-    signals::{Event, Signals},
+    signals::{SignalEvent, Signals},
 };
 use crate::{
     connect::connect,
@@ -58,7 +58,7 @@ const LEFTOVER_POLL: Duration = Duration::from_millis(500);
 
 /// What happens to the processes that a command leaves behind when it ends by itself.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Leftovers {
+enum LeftoverPolicy {
     /// They are part of the job, except for daemons.
     Await,
     /// They are the remains of a service, and must not keep it from starting elsewhere.
@@ -66,7 +66,7 @@ enum Leftovers {
 }
 
 /// How the command ended.
-enum End {
+enum CommandEnd {
     /// By itself, or after a termination signal.
     Ended {
         code: u8,
@@ -87,10 +87,10 @@ pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<
         _ = signals.interrupted() => Err(Error::new(Kind::NotExecuted, "interrupted before the command ran", "")),
     };
     let Some(lock) = or_report(taken, settings, console) else { return Ok(NEVER_RAN) };
-    Ok(match run(&args, lock, Leftovers::Await, &mut signals, console).await {
-        End::Ended { code, .. } => Exit::Passed(code),
-        End::Lost { .. } => LOST,
-        End::NeverRan => NEVER_RAN,
+    Ok(match run(&args, lock, LeftoverPolicy::Await, &mut signals, console).await {
+        CommandEnd::Ended { code, .. } => Exit::Passed(code),
+        CommandEnd::Lost { .. } => LOST,
+        CommandEnd::NeverRan => NEVER_RAN,
     })
 }
 
@@ -104,13 +104,15 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
         };
         let Some(lock) = or_report(taken, settings, console) else { return Ok(NEVER_RAN) };
         let begun = Instant::now();
-        match run(&args, lock, Leftovers::End, &mut signals, console).await {
+        match run(&args, lock, LeftoverPolicy::End, &mut signals, console).await {
             // Dying from the forwarded signal is a clean shutdown.
-            End::Ended { code, stop_signal: Some(signal) } if i32::from(code) == 128 + signal.as_raw() => {
+            CommandEnd::Ended { code, stop_signal: Some(signal) }
+                if i32::from(code) == 128 + signal.as_raw() =>
+            {
                 return Ok(Exit::Done);
             }
-            End::Ended { code, stop_signal: Some(_) } => return Ok(Exit::Passed(code)),
-            End::Ended { code, stop_signal: None } => {
+            CommandEnd::Ended { code, stop_signal: Some(_) } => return Ok(Exit::Passed(code)),
+            CommandEnd::Ended { code, stop_signal: None } => {
                 if begun.elapsed() > AGAIN_MAX {
                     pause = AGAIN_MIN;
                 }
@@ -125,9 +127,9 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
                 }
                 pause = (pause * 2).min(AGAIN_MAX);
             }
-            End::Lost { interrupted: true } => return Ok(LOST),
-            End::Lost { interrupted: false } => {}
-            End::NeverRan => return Ok(NEVER_RAN),
+            CommandEnd::Lost { interrupted: true } => return Ok(LOST),
+            CommandEnd::Lost { interrupted: false } => {}
+            CommandEnd::NeverRan => return Ok(NEVER_RAN),
         }
     }
 }
@@ -173,7 +175,7 @@ async fn wait(
         match queue.acquire(wait_time.min(left)).await {
             Ok(Answer::Taken(lock)) => return Ok(*lock),
             Ok(Answer::Held(holder)) => {
-                let text = held(&args.name, holder);
+                let text = describe_holder(&args.name, holder);
                 if is_late() {
                     return Err(Error::new(
                         Kind::NotExecuted,
@@ -181,14 +183,14 @@ async fn wait(
                         "wait for longer with --timeout, or without it",
                     ));
                 }
-                spinner.say(&text);
+                spinner.set_message(&text);
                 if !std::mem::replace(&mut is_reported, true) {
                     console.message(&format!("rusty-kv: {text}; waiting for it"));
                 }
                 wait_time = WAIT;
             }
             Err(error) if error.kind == Kind::NotExecuted && wait_time == WAIT && !is_late() => {
-                spinner.say(&error.message);
+                spinner.set_message(&error.message);
                 sleep(RETRY_PAUSE).await;
             }
             Err(error) => return Err(error),
@@ -196,7 +198,7 @@ async fn wait(
     }
 }
 
-fn held(name: &str, holder: Option<LockHolder>) -> String {
+fn describe_holder(name: &str, holder: Option<LockHolder>) -> String {
     let Some(holder) = holder else { return format!("others wait for {}, too", clean(name)) };
     let since = holder.since.and_then(|since| since.plausible_ms());
     let since = since.map_or(String::new(), |ms| format!(" since {}", timestamp(ms)));
@@ -207,17 +209,18 @@ fn held(name: &str, holder: Option<LockHolder>) -> String {
 async fn run(
     args: &Lock,
     lock: client::Lock,
-    leftovers: Leftovers,
+    leftovers: LeftoverPolicy,
     signals: &mut Signals,
     console: &Console,
-) -> End {
-    let (name, mut stop_signal) = (clean(&args.name), None);
+) -> CommandEnd {
+    let name = clean(&args.name);
+    let mut stop_signal = None;
     let mut command = Command::new(&args.command[0]);
     command.args(&args.command[1..]).env(FENCE, lock.fence().to_string());
     let end = match Program::start(command) {
         Err(error) => {
             console.fail(&Error::file(format!("cannot run {}", shown(&args.command)), error));
-            End::NeverRan
+            CommandEnd::NeverRan
         }
         Ok(mut program) => {
             let job = async {
@@ -242,10 +245,10 @@ async fn run(
                              with the next holder",
                     );
                 }
-                return End::Lost { interrupted: stop_signal.is_some() };
+                return CommandEnd::Lost { interrupted: stop_signal.is_some() };
             };
             program.release();
-            End::Ended { code, stop_signal }
+            CommandEnd::Ended { code, stop_signal }
         }
     };
     if let Err(error) = lock.release().await {
@@ -260,12 +263,12 @@ async fn run(
 async fn command_end(program: &mut Program, signals: &mut Signals, stop_signal: &mut Option<Signal>) -> u8 {
     loop {
         match signals.next().await {
-            Event::ChildEnded => {
+            SignalEvent::ChildEnded => {
                 if let Some(code) = program.ended() {
                     return code;
                 }
             }
-            Event::Received(signal) => {
+            SignalEvent::Received(signal) => {
                 *stop_signal = stop_signal.or(Some(signal).filter(|signal| signals::means_end(*signal)));
                 program.pass_on(signal);
             }
@@ -278,17 +281,19 @@ async fn command_end(program: &mut Program, signals: &mut Signals, stop_signal: 
 async fn leftovers_end(
     args: &Lock,
     program: &mut Program,
-    leftovers: Leftovers,
+    leftovers: LeftoverPolicy,
     signals: &mut Signals,
     stop_signal: &mut Option<Signal>,
     console: &Console,
 ) -> Option<u8> {
-    let (begun, mut code, mut is_reported) = (Instant::now(), None, false);
+    let begun = Instant::now();
+    let mut code = None;
+    let mut is_reported = false;
     // Always SIGTERM: a shell's background jobs ignore SIGINT and SIGQUIT.
-    if stop_signal.is_some() || leftovers == Leftovers::End {
+    if stop_signal.is_some() || leftovers == LeftoverPolicy::End {
         program.terminate();
     }
-    while let Some(pid) = program.leftover(stop_signal.is_some() || leftovers == Leftovers::End) {
+    while let Some(pid) = program.leftover(stop_signal.is_some() || leftovers == LeftoverPolicy::End) {
         if begun.elapsed() >= LEFTOVER_POLL && !std::mem::replace(&mut is_reported, true) {
             console.message(&format!(
                 "rusty-kv: {} has ended; {} stays locked while what it started still runs (process {pid})",
@@ -296,10 +301,10 @@ async fn leftovers_end(
                 clean(&args.name)
             ));
         }
-        if leftovers == Leftovers::End && begun.elapsed() >= args.ttl.unwrap_or(LEASE_DEFAULT) {
+        if leftovers == LeftoverPolicy::End && begun.elapsed() >= args.ttl.unwrap_or(LEASE_DEFAULT) {
             program.kill();
         }
-        if let Ok(Event::Received(signal)) = timeout(LEFTOVER_POLL, signals.next()).await
+        if let Ok(SignalEvent::Received(signal)) = timeout(LEFTOVER_POLL, signals.next()).await
             && signals::means_end(signal)
         {
             if stop_signal.is_none() {

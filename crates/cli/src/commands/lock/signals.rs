@@ -17,7 +17,7 @@ pub struct Signals {
     streams: Vec<(Signal, unix::Signal)>,
 }
 
-pub enum Event {
+pub enum SignalEvent {
     /// At least one child has ended.
     ChildEnded,
     Received(Signal),
@@ -39,14 +39,14 @@ impl Signals {
         Ok(Signals { child, streams })
     }
 
-    pub async fn next(&mut self) -> Event {
+    pub async fn next(&mut self) -> SignalEvent {
         poll_fn(|cx| {
             for (signal, arrivals) in &mut self.streams {
                 if arrivals.poll_recv(cx).is_ready() {
-                    return Poll::Ready(Event::Received(*signal));
+                    return Poll::Ready(SignalEvent::Received(*signal));
                 }
             }
-            self.child.poll_recv(cx).map(|_| Event::ChildEnded)
+            self.child.poll_recv(cx).map(|_| SignalEvent::ChildEnded)
         })
         .await
     }
@@ -54,7 +54,7 @@ impl Signals {
     /// Waits for a termination signal.
     pub async fn interrupted(&mut self) -> Signal {
         loop {
-            if let Event::Received(signal) = self.next().await
+            if let SignalEvent::Received(signal) = self.next().await
                 && means_end(signal)
             {
                 return signal;

@@ -48,14 +48,16 @@ fn parse(stat: &str) -> Option<Process> {
     let (pid, rest) = stat.split_once(" (")?;
     let mut fields = rest.rsplit_once(") ")?.1.split(' ');
     let state = fields.next()?;
-    let (parent, session) = (fields.next()?.parse().ok()?, fields.nth(1)?.parse().ok()?);
+    let parent = fields.next()?.parse().ok()?;
+    let session = fields.nth(1)?.parse().ok()?;
     let is_over = matches!(state, "Z" | "X");
     (!is_over).then_some(Process { pid: Pid::from_raw(pid.parse().ok()?)?, parent, session })
 }
 
 /// What descends from the roots, without them.
 fn below(roots: &[Pid], all: &[Process]) -> Vec<Process> {
-    let (mut parents, mut found) = (roots.to_vec(), Vec::new());
+    let mut parents = roots.to_vec();
+    let mut found = Vec::new();
     while let Some(parent) = parents.pop() {
         let children = all.iter().filter(|process| process.parent == parent.as_raw_pid());
         for child in children.filter(|child| !roots.contains(&child.pid)) {

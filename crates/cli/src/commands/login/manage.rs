@@ -8,7 +8,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output::{client_role, login_id},
-    operands::missing,
+    operands::did_you_mean,
     settings::Settings,
     terminal::{
         console::Console,
@@ -60,9 +60,10 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
              --finish lock a login out, along with all others, and only if it is not used in between",
         )
     })?;
-    let meant = meant(given, &logins);
-    if meant.is_empty() && missing::is_access_key(&client, given, console).await {
-        let (name, word) = (clean(given), quote(given));
+    let meant = matching_logins(given, &logins);
+    if meant.is_empty() && did_you_mean::is_access_key(&client, given, console).await {
+        let name = clean(given);
+        let word = quote(given);
         let text = format!(
             "there is no login {name}, but an access key; to revoke that: rusty-kv key revoke {word}"
         );
@@ -73,8 +74,10 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
         return Ok(console.no("absent", &text));
     }
     if meant.len() > 1 && !all {
-        let message =
-            format!("nothing was revoked, because several logins have this name: {}", named(&meant));
+        let message = format!(
+            "nothing was revoked, because several logins have this name: {}",
+            describe_logins(&meant)
+        );
         return Err(Error::new(Kind::Usage, message, "give the id of one, or add --all"));
     }
     let tokens = client.list_tokens().await?.tokens;
@@ -94,7 +97,7 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
         console.json(&json!({"result": result, "id": login_id(login.id), "name": login.name}))?;
         console.message(&format!(
             "{} {}",
-            named(&[login]),
+            describe_logins(&[login]),
             if is_new { "is revoked" } else { "was revoked before" }
         ));
     }
@@ -114,7 +117,7 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
     };
     let siblings: Vec<_> = now.iter().filter(is_sibling).collect();
     if !siblings.is_empty() {
-        console.warn(&format!("made with the same token, and still valid: {}", named(&siblings)));
+        console.warn(&format!("made with the same token, and still valid: {}", describe_logins(&siblings)));
     }
     let open = others.iter().filter(|token| token.role() != ClientRole::Unspecified).count() as u64;
     if open > 0 && meant.iter().any(|login| login.token_id.is_empty()) {
@@ -134,7 +137,7 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
 }
 
 /// An id comes before a name, which users can choose. Revoked logins count only if no valid one has the name.
-fn meant<'a>(given: &str, logins: &'a [v1::Login]) -> Vec<&'a v1::Login> {
+fn matching_logins<'a>(given: &str, logins: &'a [v1::Login]) -> Vec<&'a v1::Login> {
     if let Some(login) = logins.iter().find(|login| login_id(login.id).eq_ignore_ascii_case(given)) {
         return vec![login];
     }
@@ -144,7 +147,7 @@ fn meant<'a>(given: &str, logins: &'a [v1::Login]) -> Vec<&'a v1::Login> {
 }
 
 /// `laptop (ID), me@desk (ID)`.
-pub fn named(logins: &[&v1::Login]) -> String {
+pub fn describe_logins(logins: &[&v1::Login]) -> String {
     let each =
         logins.iter().take(NAMED_MAX).map(|login| format!("{} ({})", clean(&login.name), login_id(login.id)));
     let text = each.collect::<Vec<_>>().join(", ");
@@ -179,7 +182,8 @@ mod tests {
             login(5, "old", true),
             login(6, "a\n\x1b[2J", false),
         ];
-        let ids = |given: &str| meant(given, &logins).iter().map(|login| login.id).collect::<Vec<_>>();
+        let ids =
+            |given: &str| matching_logins(given, &logins).iter().map(|login| login.id).collect::<Vec<_>>();
         assert_eq!((ids("000000000000000A"), ids("laptop"), ids("old")), (vec![10], vec![3, 4], vec![5]));
         assert!(ids("nobody").is_empty());
         let [.., shown] = row(&logins[5]);

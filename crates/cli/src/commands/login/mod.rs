@@ -5,7 +5,7 @@ mod export;
 mod json;
 mod manage;
 
-pub use manage::named;
+pub use manage::describe_logins;
 
 use proto::v1::Reason;
 use serde_json::json;
@@ -93,11 +93,13 @@ pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Erro
         Err(error) if error.reason == Reason::NotAdmitted => Ok(()),
         Err(error) => Err(error),
     };
-    let (path, id) = (logins.remove(&login)?, login.id().map(login_id).unwrap_or_default());
+    let path = logins.remove(&login)?;
+    let id = login.id().map(login_id).unwrap_or_default();
     if console.is_json() {
         console.object(&json!({"result": "done", "id": id, "revoked": revoked.is_ok(), "path": path}))?;
     }
-    let (cluster, path) = (clean(&login.cluster_name), path.display());
+    let cluster = clean(&login.cluster_name);
+    let path = path.display();
     match revoked {
         Ok(()) => console.message(&format!("logged out of cluster \"{cluster}\": the login is revoked, and {path} is deleted")),
         Err(error) => console.warn(&format!(
@@ -123,7 +125,8 @@ pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Erro
         }
         return Ok(Exit::Done);
     };
-    let (name, id) = (known.login.map(|known| known.name), login.id().map(login_id).unwrap_or_default());
+    let name = known.login.map(|known| known.name);
+    let id = login.id().map(login_id).unwrap_or_default();
     if console.is_json() {
         let mut object = json!({"kind": "local", "role": login.grant(), "cluster_name": login.cluster_name});
         if !known.local {

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::json_output::{Alerts, Member, Pending, node_id};
+use crate::json_output::{Alerts, Member, PendingNode, node_id};
 use client::view::ClusterView;
 
 /// The members of the cluster.
@@ -12,7 +12,7 @@ pub struct Members {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader_id: Option<String>,
     pub members: Vec<Member>,
-    pub pending: Vec<Pending>,
+    pub pending: Vec<PendingNode>,
     /// The membership change in progress, as text for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<String>,
@@ -45,7 +45,7 @@ impl From<&ClusterView> for Members {
             cluster_name: view.name.clone(),
             leader_id: view.leader_id.map(node_id),
             members: view.members.iter().map(|member| Member::new(member, view)).collect(),
-            pending: view.pending.iter().map(Pending::from).collect(),
+            pending: view.pending.iter().map(PendingNode::from).collect(),
             change: view.change.clone(),
             alerts: None,
         }

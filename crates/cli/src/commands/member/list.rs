@@ -1,18 +1,16 @@
 //! `member list`: the members of the cluster, and the nodes that wait to join. It works without a leader, as
 //! long as some node answers.
 
-use std::time::Duration;
-
 use super::json::Members;
 use crate::{
     alerts,
     connect::connect,
     exit::Exit,
-    membership::becomes,
-    operands::named::distinct_id,
+    membership::future_role,
+    operands::node_name::distinct_id,
     settings::Settings,
     shown_address,
-    survey::{LOOK_MS, everybody},
+    survey::{SURVEY_TIMEOUT, survey_all},
     terminal::{
         console::Console,
         text::{age, clean, name_or_id, natural_order, table, timestamp},
@@ -25,12 +23,12 @@ use client::{
 
 pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let survey = everybody(&client, settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS))).await?;
+    let survey = survey_all(&client, settings.timeout.unwrap_or(SURVEY_TIMEOUT)).await?;
     let mut view = ClusterView::of(&survey);
     if console.is_for_humans() {
         view.members.sort_by_key(|member| natural_order(&member.name));
     }
-    let listed = alerts::beside(Some(&client), &survey, settings).await;
+    let listed = alerts::fetch_best_effort(Some(&client), &survey, settings).await;
     if console.is_json() {
         console.object(&Members { alerts: listed.as_ref().map(Into::into), ..(&view).into() })?;
     } else {
@@ -59,20 +57,21 @@ fn report(view: &ClusterView) -> String {
         text += &format!("change in progress: {}\n", clean(change));
     }
     for member in &view.members {
-        text += &becomes(member, view)
+        text += &future_role(member, view)
             .map_or(String::new(), |becomes| format!("{} {becomes}\n", clean(&member.label)));
     }
     for node in &view.pending {
-        let (name, address, why) =
-            (name_or_id(&node.name, node.node_id), clean(&node.address), clean(&node.why));
+        let name = name_or_id(&node.name, node.node_id);
+        let address = clean(&node.address);
+        let why = clean(&node.why);
         text += &format!("{}: {name} ({}) at {address}: {why}\n", state_of(node), id(node.node_id));
-        text += &to_type(node, view, id);
+        text += &add_commands(node, view, id);
     }
     text
 }
 
 /// The commands that add a pending node.
-fn to_type(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> String) -> String {
+fn add_commands(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> String) -> String {
     if view.members.is_empty() || node.removed {
         return String::new();
     }

@@ -19,11 +19,11 @@ use crate::{
     connect::connect,
     exit::{Exit, rejected},
     json_output,
-    membership::{Goal, Progress, unfit_learner},
-    operands::named::{self, Candidate, meant, nobody},
+    membership::{ChangeProgress, MembershipGoal, unfit_learner},
+    operands::node_name::{self, NodeCandidate, find_node, report_unknown_node},
     settings::Settings,
-    survey::{PAUSE_MS, left, wait_for_leader},
-    terminal::{ask::confirm, console::Console, spinner::Spinner},
+    survey::{POLL_INTERVAL, time_until, wait_for_leader},
+    terminal::{console::Console, prompt::confirm, spinner::Spinner},
 };
 use client::{
     Change, Client, Error, Kind, Stage,
@@ -32,9 +32,9 @@ use client::{
 use proto::v1::Reason;
 
 /// Catching up takes as long as a board's disk and network need.
-const DEFAULT_MS: u64 = 300_000;
+const DEFAULT_TIMEOUT: Duration = Duration::from_mins(5);
 /// How long an accepted change may not be visible yet, because the list of members may be slightly stale.
-const UNSEEN_MS: u64 = 5_000;
+const VISIBLE_WITHIN: Duration = Duration::from_secs(5);
 /// How long a disk may seem too small before the command stops waiting. The space on both boards varies a little.
 const UNFIT_TIME: Duration = Duration::from_secs(15);
 /// With fewer voters, the cluster cannot lose one.
@@ -51,12 +51,14 @@ pub async fn run(command: Member, settings: &Settings, console: &Console) -> Res
 }
 
 async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin("add", settings, console, args.waiting).await?;
-    let among = work.everybody();
-    let Some(node) = meant(&args.node, &among)? else { return Ok(nobody(console, &args.node, &among)) };
+    let operation = MembershipChange::begin("add", settings, console, args.waiting).await?;
+    let among = operation.all_nodes();
+    let Some(node) = find_node(&args.node, &among)? else {
+        return Ok(report_unknown_node(console, &args.node, &among));
+    };
     refuse_removed(&node)?;
     let node_id = node.node_id;
-    let standing = work.view.member(node_id).map(|member| member.standing);
+    let standing = operation.view.member(node_id).map(|member| member.standing);
     let change = match standing {
         None => Some(Change::Add { node_id, as_voter: !args.learner, address: node.address }),
         Some(Standing::Learner(Intent::Stay)) if !args.learner => Some(Change::Promote { node_id }),
@@ -64,65 +66,70 @@ async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<
     };
     let votes = standing.is_some_and(|standing| !matches!(standing, Standing::Learner(_)));
     let what = if args.learner && !votes { "a learner" } else { "a voter" };
-    let goal = if args.learner { Goal::Member(node_id) } else { Goal::Voter(node_id) };
-    work.apply(node_id, change, goal, format!("is {what}")).await
+    let goal = if args.learner { MembershipGoal::Member(node_id) } else { MembershipGoal::Voter(node_id) };
+    operation.apply(node_id, change, goal, format!("is {what}")).await
 }
 
 async fn promote(args: PromoteMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin("promote", settings, console, args.waiting).await?;
-    let members = named::members(&work.view);
-    let Some(node) = meant(&args.node, &members)? else {
-        if let Some(pending) = meant(&args.node, &named::pending(&work.view))? {
-            let message = format!("{} is not a member yet", work.label(pending.node_id));
+    let operation = MembershipChange::begin("promote", settings, console, args.waiting).await?;
+    let members = node_name::members(&operation.view);
+    let Some(node) = find_node(&args.node, &members)? else {
+        if let Some(pending) = find_node(&args.node, &node_name::pending(&operation.view))? {
+            let message = format!("{} is not a member yet", operation.label(pending.node_id));
             let next = format!("to add it: rusty-kv member add {}", args.node);
             return Err(Error::new(Kind::Rejected, message, next).because(Reason::NotAMember));
         }
-        return Ok(nobody(console, &args.node, &members));
+        return Ok(report_unknown_node(console, &args.node, &members));
     };
     let node_id = node.node_id;
-    let stays =
-        work.view.member(node_id).is_some_and(|member| member.standing == Standing::Learner(Intent::Stay));
-    work.apply(
-        node_id,
-        stays.then_some(Change::Promote { node_id }),
-        Goal::Voter(node_id),
-        "is a voter".into(),
-    )
-    .await
+    let stays = operation
+        .view
+        .member(node_id)
+        .is_some_and(|member| member.standing == Standing::Learner(Intent::Stay));
+    operation
+        .apply(
+            node_id,
+            stays.then_some(Change::Promote { node_id }),
+            MembershipGoal::Voter(node_id),
+            "is a voter".into(),
+        )
+        .await
 }
 
 async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin("replace", settings, console, args.waiting).await?;
-    let (voters, learners): (Vec<Candidate>, Vec<Candidate>) = named::members(&work.view)
+    let operation = MembershipChange::begin("replace", settings, console, args.waiting).await?;
+    let (voters, learners): (Vec<NodeCandidate>, Vec<NodeCandidate>) = node_name::members(&operation.view)
         .into_iter()
-        .partition(|member| work.view.member(member.node_id).is_some_and(|member| member.voter));
-    let outside = [named::pending(&work.view), learners.clone()].concat();
+        .partition(|member| operation.view.member(member.node_id).is_some_and(|member| member.voter));
+    let outside = [node_name::pending(&operation.view), learners.clone()].concat();
     // A wiped board has the name of the voter that it replaces, so the voters come last.
-    let new = match meant(&args.new, &outside)? {
+    let new = match find_node(&args.new, &outside)? {
         Some(new) => Some(new),
-        None => meant(&args.new, &voters)?,
+        None => find_node(&args.new, &voters)?,
     };
-    let Some(new) = new else { return Ok(nobody(console, &args.new, &work.everybody())) };
+    let Some(new) = new else { return Ok(report_unknown_node(console, &args.new, &operation.all_nodes())) };
     refuse_removed(&new)?;
     let votes = voters.contains(&new);
-    let Some(old) = meant(&args.old, &voters)? else {
-        if let Some(learner) = meant(&args.old, &learners)? {
-            let message =
-                format!("{} is a learner, and only a voter can be replaced", work.label(learner.node_id));
+    let Some(old) = find_node(&args.old, &voters)? else {
+        if let Some(learner) = find_node(&args.old, &learners)? {
+            let message = format!(
+                "{} is a learner, and only a voter can be replaced",
+                operation.label(learner.node_id)
+            );
             return Err(Error::new(Kind::Rejected, message, "to remove it: rusty-kv member remove NODE")
                 .because(Reason::NotAMember));
         }
-        if !votes || !named::is_full_id(&args.old) {
-            return Ok(nobody(console, &args.old, &work.everybody()));
+        if !votes || !node_name::is_full_id(&args.old) {
+            return Ok(report_unknown_node(console, &args.old, &operation.all_nodes()));
         }
         let state = format!("is a voter, and {} is not", args.old);
-        return work.apply(new.node_id, None, Goal::Voter(new.node_id), state).await;
+        return operation.apply(new.node_id, None, MembershipGoal::Voter(new.node_id), state).await;
     };
-    if votes && !work.view.is_joint() {
+    if votes && !operation.view.is_joint() {
         let message = format!(
             "{} is a voter itself and cannot replace {}",
-            work.label(new.node_id),
-            work.label(old.node_id)
+            operation.label(new.node_id),
+            operation.label(old.node_id)
         );
         return Err(Error::new(
             Kind::Rejected,
@@ -130,26 +137,28 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
             "to reduce the number of voters: rusty-kv member remove OLD",
         ));
     }
-    let (old_id, new_id) = (old.node_id, new.node_id);
-    let in_progress = work
+    let old_id = old.node_id;
+    let new_id = new.node_id;
+    let in_progress = operation
         .view
         .member(new_id)
         .is_some_and(|member| member.standing == Standing::Learner(Intent::Replace(old_id)));
     let change = (!in_progress && !votes).then_some(Change::Replace { old_id, new_id, address: new.address });
-    let state = format!("is the replacement for {}", work.label(old_id));
-    let card = work.left_behind(old_id);
-    let exit = work.apply(new_id, change, Goal::Replaced { old: old_id, new: new_id }, state).await?;
+    let state = format!("is the replacement for {}", operation.label(old_id));
+    let card = operation.left_behind(old_id);
+    let exit =
+        operation.apply(new_id, change, MembershipGoal::Replaced { old: old_id, new: new_id }, state).await?;
     card.into_iter().for_each(|text| console.message(&text));
     Ok(exit)
 }
 
 async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin("remove", settings, console, args.waiting).await?;
-    let members = named::members(&work.view);
-    let Some(node) = meant(&args.node, &members)? else {
+    let operation = MembershipChange::begin("remove", settings, console, args.waiting).await?;
+    let members = node_name::members(&operation.view);
+    let Some(node) = find_node(&args.node, &members)? else {
         // A full id is not a typing mistake: its node has already been removed. A name may be misspelt.
-        if !named::is_full_id(&args.node) {
-            return Ok(nobody(console, &args.node, &members));
+        if !node_name::is_full_id(&args.node) {
+            return Ok(report_unknown_node(console, &args.node, &members));
         }
         console.json(&json::Change {
             result: "unchanged",
@@ -161,15 +170,16 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
         console.message(&format!(
             "{} is already removed; the members are {}",
             args.node,
-            named::list(&members)
+            node_name::list(&members)
         ));
         return Ok(Exit::Done);
     };
     let node_id = node.node_id;
-    let voters = work.view.members.iter().filter(|member| member.standing == Standing::Voter);
+    let voters = operation.view.members.iter().filter(|member| member.standing == Standing::Voter);
     let voters: Vec<u64> = voters.map(|member| member.node_id).collect();
     if voters == [node_id] {
-        let message = format!("{} is the only voter; without it there is no cluster", work.label(node_id));
+        let message =
+            format!("{} is the only voter; without it there is no cluster", operation.label(node_id));
         return Err(rejected(message, Reason::LastVoter));
     }
     let left = voters.len() - 1;
@@ -178,35 +188,40 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
         let voters = voters.len();
         let what = format!(
             "{} is one of {voters} voters, and the {left} left can lose {spare}",
-            work.label(node_id)
+            operation.label(node_id)
         );
         if !confirm(&format!("{what}; remove it?"), &format!("{what};"), "add --yes to confirm").await? {
             console.message("nothing was changed");
             return Ok(Exit::Done);
         }
     }
-    let card = work.left_behind(node_id);
-    let exit = work
-        .apply(node_id, Some(Change::Remove { node_id }), Goal::Gone(node_id), "is not a member".into())
+    let card = operation.left_behind(node_id);
+    let exit = operation
+        .apply(
+            node_id,
+            Some(Change::Remove { node_id }),
+            MembershipGoal::Gone(node_id),
+            "is not a member".into(),
+        )
         .await?;
     card.into_iter().for_each(|text| console.message(&text));
     Ok(exit)
 }
 
 /// A removed id can never be a member again. This is known without asking the node.
-fn refuse_removed(node: &Candidate) -> Result<(), Error> {
-    if node.what != named::REMOVED {
+fn refuse_removed(node: &NodeCandidate) -> Result<(), Error> {
+    if node.what != node_name::REMOVED {
         return Ok(());
     }
     let message = format!(
         "{} was removed from this cluster, and its id cannot be used again",
-        named::list(std::slice::from_ref(node))
+        node_name::list(std::slice::from_ref(node))
     );
     Err(Error::new(Kind::Rejected, message, "wipe its board: it then has a new id").because(Reason::Removed))
 }
 
-/// One membership change, from the first look at the cluster on.
-struct Work<'a> {
+/// One membership change, from the first survey of the cluster on.
+struct MembershipChange<'a> {
     /// The name of the command.
     verb: &'static str,
     client: Client,
@@ -217,23 +232,23 @@ struct Work<'a> {
     time: Duration,
 }
 
-impl<'a> Work<'a> {
+impl<'a> MembershipChange<'a> {
     async fn begin(
         verb: &'static str,
         settings: &Settings,
         console: &'a Console,
         waiting: WaitOptions,
-    ) -> Result<Work<'a>, Error> {
-        let time = settings.timeout.unwrap_or(Duration::from_millis(DEFAULT_MS));
+    ) -> Result<MembershipChange<'a>, Error> {
+        let time = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
         let deadline = Instant::now() + time;
         let client = connect(settings).await?;
         let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
-        Ok(Work { verb, client, console, view, waits: !waiting.no_wait, deadline, time })
+        Ok(MembershipChange { verb, client, console, view, waits: !waiting.no_wait, deadline, time })
     }
 
     /// All nodes that can be named: those outside the cluster, and those that are members already.
-    fn everybody(&self) -> Vec<Candidate> {
-        [named::pending(&self.view), named::members(&self.view)].concat()
+    fn all_nodes(&self) -> Vec<NodeCandidate> {
+        [node_name::pending(&self.view), node_name::members(&self.view)].concat()
     }
 
     fn label(&self, node_id: u64) -> String {
@@ -258,12 +273,12 @@ impl<'a> Work<'a> {
         mut self,
         node_id: u64,
         change: Option<Change>,
-        goal: Goal,
+        goal: MembershipGoal,
         state: String,
     ) -> Result<Exit, Error> {
         let label = self.label(node_id);
         let Some(change) = change else {
-            if goal.progress(&self.view) == Progress::Done {
+            if goal.progress(&self.view) == ChangeProgress::Done {
                 return self.report(node_id, &label, "unchanged", "", &format!("{label} {state} already"));
             }
             if !self.waits {
@@ -276,7 +291,7 @@ impl<'a> Work<'a> {
         // repeated request does not make the change twice.
         let mut lost: Option<Error> = None;
         let changed = loop {
-            self.client.options.timeout = self.client.options.timeout.min(left(self.deadline));
+            self.client.options.timeout = self.client.options.timeout.min(time_until(self.deadline));
             let error = match self.client.change_member(&change).await {
                 Ok(changed) => break changed,
                 Err(error) if error.kind == Kind::Unknown && self.waits => lost.unwrap_or(error),
@@ -301,7 +316,9 @@ impl<'a> Work<'a> {
         if !changed.next.is_empty() {
             let next = match goal {
                 // The node names the old member by its id.
-                Goal::Replaced { old, .. } => changed.next.replace(&format!("{old:016x}"), &self.label(old)),
+                MembershipGoal::Replaced { old, .. } => {
+                    changed.next.replace(&format!("{old:016x}"), &self.label(old))
+                }
                 _ => changed.next,
             };
             self.console.message(&format!("{label}: {next}"));
@@ -313,7 +330,7 @@ impl<'a> Work<'a> {
     async fn wait_for(
         &mut self,
         node_id: u64,
-        goal: Goal,
+        goal: MembershipGoal,
         state: &str,
         result: &'static str,
         unknown: Option<Error>,
@@ -329,15 +346,15 @@ impl<'a> Work<'a> {
                 Err(error) => return Err(unknown.unwrap_or(error)),
             }
             let how_far = match goal.progress(&self.view) {
-                Progress::Done => break label,
-                Progress::Running(how_far) => {
+                ChangeProgress::Done => break label,
+                ChangeProgress::Running(how_far) => {
                     unseen_since = None;
                     how_far
                 }
-                Progress::NotStarted => {
+                ChangeProgress::NotStarted => {
                     let since = *unseen_since.get_or_insert_with(Instant::now);
-                    if since.elapsed() >= Duration::from_millis(UNSEEN_MS) {
-                        return Err(unknown.unwrap_or_else(|| given_up(&label)));
+                    if since.elapsed() >= VISIBLE_WITHIN {
+                        return Err(unknown.unwrap_or_else(|| superseded_error(&label)));
                     }
                     "the leader does not show the change yet".into()
                 }
@@ -350,10 +367,10 @@ impl<'a> Work<'a> {
                 None => last_fit = Instant::now(),
             }
             if past {
-                return Err(unknown.unwrap_or_else(|| not_yet(&label, state, &how_far, self.time)));
+                return Err(unknown.unwrap_or_else(|| not_finished_error(&label, state, &how_far, self.time)));
             }
-            spinner.say(&how_far);
-            sleep(Duration::from_millis(PAUSE_MS).min(left(self.deadline))).await;
+            spinner.set_message(&how_far);
+            sleep(POLL_INTERVAL.min(time_until(self.deadline))).await;
         };
         drop(spinner);
         self.report(node_id, &label, result, "", &format!("{label} {state}"))
@@ -377,7 +394,7 @@ impl<'a> Work<'a> {
     }
 }
 
-fn not_yet(label: &str, state: &str, how_far: &str, time: Duration) -> Error {
+fn not_finished_error(label: &str, state: &str, how_far: &str, time: Duration) -> Error {
     let message =
         format!("timed out after {} s waiting until {label} {state}: {how_far}", time.as_secs_f32());
     let next = "the change continues: `rusty-kv status` shows its progress, and the same command waits \
@@ -391,7 +408,7 @@ fn does_not_fit(message: String) -> Error {
     Error::new(Kind::NotExecuted, message, next)
 }
 
-fn given_up(label: &str) -> Error {
+fn superseded_error(label: &str) -> Error {
     let message = format!(
         "the change of {label} was accepted, but the leader does not show it: another change superseded it"
     );

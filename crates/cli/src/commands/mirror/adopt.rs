@@ -11,18 +11,18 @@ use serde_json::json;
 use super::{
     args::MirrorAdopt,
     audit::{Audit, board_name},
-    batch::Sender,
+    batch::BatchSender,
     bucket::has_deletion_rule,
     disk::LocalDisk,
     open::with_mirror,
-    proof::Identity,
+    proof::CopyIdentity,
+    rclone_log::remote_error,
     record,
-    remote::{Access, sync_disks},
-    report::remote_fails,
+    remote::{RemoteAccess, sync_disks},
 };
 use crate::{
     exit::Exit,
-    terminal::{ask::ask, console::Console, text::clean},
+    terminal::{console::Console, prompt::ask_yes_no, text::clean},
 };
 use client::{Client, Error, Kind};
 
@@ -47,7 +47,7 @@ async fn confirm_and_adopt(
     if is_new {
         check_new_copy(audit, identity, console).await?;
         if !args.yes && stdin().is_terminal() {
-            if !ask("Adopt this copy?").await? {
+            if !ask_yes_no("Adopt this copy?").await? {
                 return Ok(Exit::Done);
             }
             // A board may have come back while the question was open.
@@ -64,20 +64,24 @@ async fn confirm_and_adopt(
     Ok(Exit::Done)
 }
 
-pub fn needs_marker(audit: Audit<'_>, stored: &Mirror, identity: Identity) -> bool {
-    identity != Identity::Same && stored.proof.is_some() && audit.remote.access() != Access::Blind
+pub fn needs_marker(audit: Audit<'_>, stored: &Mirror, identity: CopyIdentity) -> bool {
+    identity != CopyIdentity::Same && stored.proof.is_some() && audit.remote.access() != RemoteAccess::Blind
 }
 
 /// Fails if what this machine sees must not become the copy, and otherwise warns of a mistyped password.
-pub async fn check_new_copy(audit: Audit<'_>, identity: Identity, console: &Console) -> Result<(), Error> {
+pub async fn check_new_copy(
+    audit: Audit<'_>,
+    identity: CopyIdentity,
+    console: &Console,
+) -> Result<(), Error> {
     check_other_boards(audit, identity).await?;
     audit.remote.rclone.check_disk(LocalDisk::check_without_marker).await?;
     console.warn(TEST_PASSWORD);
     Ok(())
 }
 
-async fn check_other_boards(audit: Audit<'_>, identity: Identity) -> Result<(), Error> {
-    if identity != Identity::Other {
+async fn check_other_boards(audit: Audit<'_>, identity: CopyIdentity) -> Result<(), Error> {
+    if identity != CopyIdentity::Other {
         return Ok(());
     }
     let stored = audit.stored().await?;
@@ -109,9 +113,9 @@ async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new: bool) -> Result<(),
     }
     // Without these one or two files, the next check would raise the alert again.
     let sampled = audit.sampled_files(&stored).await?;
-    let sender = Sender::new(audit.client, audit.remote, &audit.settings.prefix);
+    let sender = BatchSender::new(audit.client, audit.remote, &audit.settings.prefix);
     if let Some((_, why)) = sender.send(&sampled).await?.first() {
-        return Err(remote_fails(why));
+        return Err(remote_error(why));
     }
     sync_disks().await;
     let holds_albums = !has_deletion_rule(audit.client, &audit.settings.prefix).await?;

@@ -8,16 +8,16 @@ use rustix::system::uname;
 
 use super::{
     batch::STAGED_MAX_BYTES,
-    compare::{Found, find},
+    compare::{Comparison, find},
     names::{is_folder, name_of_file},
     position::covers,
     proof::{
-        Identity, is_marker_due, is_read_back_due, is_recent_file, judge_absence, marker_name, note_board,
-        now_ms,
+        CopyIdentity, identity_if_absent, is_marker_due, is_read_back_due, is_recent_file, marker_name,
+        now_ms, record_board,
     },
+    rclone_log::remote_error,
     record,
-    remote::{Access, Remote, sync_disks},
-    report::remote_fails,
+    remote::{Remote, RemoteAccess, sync_disks},
 };
 use crate::terminal::escape::escape;
 use client::{Client, Error, Kind};
@@ -40,7 +40,7 @@ impl Audit<'_> {
     /// Fails if the mirror has another prefix or destination by now.
     pub async fn stored(&self) -> Result<Mirror, Error> {
         let stored = record::fetch(self.client, &self.settings.name).await?;
-        stored.filter(|stored| self.is_ours(stored)).ok_or_else(record::changed)
+        stored.filter(|stored| self.is_ours(stored)).ok_or_else(record::changed_error)
     }
 
     fn is_ours(&self, stored: &Mirror) -> bool {
@@ -48,13 +48,15 @@ impl Audit<'_> {
     }
 
     /// The check of a board that waits for the lock.
-    pub async fn check_as_spare(&self) -> Result<Identity, Error> {
+    pub async fn check_as_spare(&self) -> Result<CopyIdentity, Error> {
         self.remote.probe().await?;
         match record::fetch(self.client, &self.settings.name).await? {
             Some(stored) if self.is_ours(&stored) => self.identify_and_record(&stored).await,
             // The boards disagree. This one may still take over, which starts its own copy from the beginning.
-            Some(stored) => self.note(&stored, Identity::Other).await.map(|()| Identity::Unknown),
-            None => Ok(Identity::Unknown),
+            Some(stored) => {
+                self.record_identity(&stored, CopyIdentity::Other).await.map(|()| CopyIdentity::Unknown)
+            }
+            None => Ok(CopyIdentity::Unknown),
         }
     }
 
@@ -67,14 +69,17 @@ impl Audit<'_> {
         // First, because they may have filled the disk.
         self.remote.rclone.delete_stale_parts().await?;
         let mut marked = (proof.copy_id, proof.marked_ms);
-        if self.remote.access() != Access::Blind && (proof.copy_id == 0 || is_marker_due(proof, now_ms())) {
+        if self.remote.access() != RemoteAccess::Blind
+            && (proof.copy_id == 0 || is_marker_due(proof, now_ms()))
+        {
             marked = self.write_marker(proof.copy_id).await?;
         }
         let has_matched = proof.has_matched || has_files(self.client, &self.settings.prefix).await?;
         let is_outdated = self.lacks_newest_file(&stored).await?;
         record::update(self.client, &stored, None, |proof| {
             (proof.copy_id, proof.marked_ms) = marked;
-            proof.is_uncertain |= identity != Identity::Same || self.remote.access() != Access::Read;
+            proof.is_uncertain |=
+                identity != CopyIdentity::Same || self.remote.access() != RemoteAccess::Read;
             proof.is_incomplete |= is_outdated;
             proof.has_matched |= has_matched;
         })
@@ -111,12 +116,12 @@ impl Audit<'_> {
             ));
         }
         let has_sent = !receipts.is_empty();
-        let can_read = self.remote.access() == Access::Read;
+        let can_read = self.remote.access() == RemoteAccess::Read;
         if has_sent && can_read {
             let marker = stored.proof.as_ref().and_then(marker_name);
             if !self.remote.has_all(&Vec::from_iter(receipts.into_iter().chain(marker))).await? {
                 self.require_copy(&stored).await?;
-                return Err(remote_fails("it lacks files that it has just accepted, so they are sent again"));
+                return Err(remote_error("it lacks files that it has just accepted, so they are sent again"));
             }
         } else if has_sent {
             self.require_copy(&stored).await?;
@@ -135,20 +140,20 @@ impl Audit<'_> {
     pub async fn read_back(&self) -> Result<bool, Error> {
         let stored = self.stored().await?;
         let is_due = stored.proof.as_ref().is_some_and(|proof| is_read_back_due(proof, now_ms()));
-        if !is_due || self.remote.access() != Access::Read {
+        if !is_due || self.remote.access() != RemoteAccess::Read {
             return Ok(true);
         }
         let Some((file, found)) = self.find_recent_file(&stored).await? else { return Ok(false) };
-        if self.require_copy(&stored).await? != Identity::Same {
+        if self.require_copy(&stored).await? != CopyIdentity::Same {
             return Ok(true);
         }
         let is_intact = match found {
-            Found::Same => true,
+            Comparison::Same => true,
             // It may have expired, and then the marker is the only recent file. That one has just been read.
-            Found::Nothing => !is_recent_file(&file, now_ms()),
-            Found::Other => false,
-            Found::SameSize => return Ok(true),
-            Found::Failed(why) => return Err(remote_fails(&why)),
+            Comparison::Nothing => !is_recent_file(&file, now_ms()),
+            Comparison::Other => false,
+            Comparison::SameSize => return Ok(true),
+            Comparison::Failed(why) => return Err(remote_error(&why)),
         };
         if is_intact {
             record::update(self.client, &stored, None, |proof| proof.read_back_ms = now_ms()).await?;
@@ -159,42 +164,42 @@ impl Audit<'_> {
         Err(Error::new(Kind::NotExecuted, message, self.repair_command()))
     }
 
-    pub async fn identify(&self, stored: &Mirror) -> Result<Identity, Error> {
-        let Some(proof) = &stored.proof else { return Ok(Identity::Unknown) };
+    pub async fn identify(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
+        let Some(proof) = &stored.proof else { return Ok(CopyIdentity::Unknown) };
         if let Some(marker) = marker_name(proof) {
             return Ok(match self.remote.has_marker(&marker).await? {
-                Some(true) => Identity::Same,
-                Some(false) => Identity::Other,
-                None => Identity::Unknown,
+                Some(true) => CopyIdentity::Same,
+                Some(false) => CopyIdentity::Other,
+                None => CopyIdentity::Unknown,
             });
         }
-        if self.remote.access() != Access::Read {
-            return Ok(Identity::Unknown);
+        if self.remote.access() != RemoteAccess::Read {
+            return Ok(CopyIdentity::Unknown);
         }
         // A position of 0.4.0 has no marker, so a file takes its place.
         Ok(match self.find_recent_file(stored).await? {
-            None | Some((_, Found::Same | Found::SameSize)) => Identity::Same,
-            Some((file, Found::Nothing)) => {
-                judge_absence(proof, file.written.unwrap_or_default().ms, now_ms())
+            None | Some((_, Comparison::Same | Comparison::SameSize)) => CopyIdentity::Same,
+            Some((file, Comparison::Nothing)) => {
+                identity_if_absent(proof, file.written.unwrap_or_default().ms, now_ms())
             }
-            Some((_, Found::Other | Found::Failed(_))) => Identity::Unknown,
+            Some((_, Comparison::Other | Comparison::Failed(_))) => CopyIdentity::Unknown,
         })
     }
 
     /// Records what this board sees, and fails if that is another copy.
-    async fn require_copy(&self, stored: &Mirror) -> Result<Identity, Error> {
+    async fn require_copy(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
         let identity = self.identify_and_record(stored).await?;
-        if identity == Identity::Other { Err(self.other_copy()) } else { Ok(identity) }
+        if identity == CopyIdentity::Other { Err(self.other_copy()) } else { Ok(identity) }
     }
 
-    async fn identify_and_record(&self, stored: &Mirror) -> Result<Identity, Error> {
+    async fn identify_and_record(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
         let identity = self.identify(stored).await?;
-        self.note(stored, identity).await?;
+        self.record_identity(stored, identity).await?;
         Ok(identity)
     }
 
-    async fn note(&self, stored: &Mirror, identity: Identity) -> Result<(), Error> {
-        record::update(self.client, stored, None, |proof| note_board(proof, &board_name(), identity)).await
+    async fn record_identity(&self, stored: &Mirror, identity: CopyIdentity) -> Result<(), Error> {
+        record::update(self.client, stored, None, |proof| record_board(proof, &board_name(), identity)).await
     }
 
     pub fn other_copy(&self) -> Error {
@@ -221,7 +226,7 @@ impl Audit<'_> {
     async fn lacks_newest_file(&self, stored: &Mirror) -> Result<bool, Error> {
         let Some(proof) = &stored.proof else { return Ok(false) };
         let Some(marker) = marker_name(proof) else { return Ok(false) };
-        if proof.is_incomplete || !proof.has_matched || self.remote.access() != Access::Read {
+        if proof.is_incomplete || !proof.has_matched || self.remote.access() != RemoteAccess::Read {
             return Ok(false);
         }
         let files = self.newest_sent_files(stored).await?;
@@ -247,7 +252,7 @@ impl Audit<'_> {
         Ok(sampled)
     }
 
-    async fn find_recent_file(&self, stored: &Mirror) -> Result<Option<(WrittenFile, Found)>, Error> {
+    async fn find_recent_file(&self, stored: &Mirror) -> Result<Option<(WrittenFile, Comparison)>, Error> {
         let Some(file) = file_to_read_back(self.newest_sent_files(stored).await?) else { return Ok(None) };
         let found = find(self.remote, &self.settings.prefix, std::slice::from_ref(&file)).await?.remove(0);
         Ok(Some((file, found)))

@@ -16,21 +16,21 @@ use proto::v1::WrittenFile;
 use tempfile::TempDir;
 
 use super::{
-    compare::{Found, compare},
-    memory::{cannot_stage, in_memory},
+    compare::{Comparison, compare},
+    http_source,
     names::{NAMES_MAX, is_folder, name_of_file, skeleton},
-    rclone::Source,
-    remote::{Access, Remote},
-    report::{Run, Verdict},
-    stream,
+    rclone::UploadSource,
+    rclone_log::{FileVerdict, RcloneResult},
+    remote::{Remote, RemoteAccess},
+    tmpfs::{cannot_stage, temp_dir_in_memory},
 };
-use crate::{files::report::is_fatal, lost};
+use crate::{files::report::is_fatal, lost_blobs};
 use client::{Client, Error, Folder, WallTime};
 
 /// Of a batch. A larger file is streamed.
 pub const STAGED_MAX_BYTES: u64 = 12 << 20;
 
-pub struct Sender<'a> {
+pub struct BatchSender<'a> {
     client: &'a Client,
     remote: &'a Remote<'a>,
     prefix: &'a [u8],
@@ -40,18 +40,18 @@ pub struct Sender<'a> {
 }
 
 /// A file that has not arrived, and why.
-type Failure<'f> = (&'f WrittenFile, String);
+type SendFailure<'f> = (&'f WrittenFile, String);
 
-struct Waiting<'f> {
+struct PendingFile<'f> {
     file: &'f WrittenFile,
     /// `None` if it is streamed.
     staged: Option<PathBuf>,
     name_number: u32,
 }
 
-impl<'a> Sender<'a> {
-    pub fn new(client: &'a Client, remote: &'a Remote<'a>, prefix: &'a [u8]) -> Sender<'a> {
-        Sender { client, remote, prefix, in_flight: RefCell::default(), receipts: RefCell::default() }
+impl<'a> BatchSender<'a> {
+    pub fn new(client: &'a Client, remote: &'a Remote<'a>, prefix: &'a [u8]) -> BatchSender<'a> {
+        BatchSender { client, remote, prefix, in_flight: RefCell::default(), receipts: RefCell::default() }
     }
 
     /// The name of one file from each transfer since the last call.
@@ -59,18 +59,20 @@ impl<'a> Sender<'a> {
         self.receipts.take()
     }
 
-    pub async fn send<'f>(&self, files: &'f [WrittenFile]) -> Result<Vec<Failure<'f>>, Error> {
-        let (mut waiting, mut failures) = (Vec::new(), Vec::new());
+    pub async fn send<'f>(&self, files: &'f [WrittenFile]) -> Result<Vec<SendFailure<'f>>, Error> {
+        let mut waiting = Vec::new();
+        let mut failures = Vec::new();
         if files.is_empty() {
             return Ok(failures);
         }
-        let memory = in_memory()?;
+        let memory = temp_dir_in_memory()?;
         let folder = Arc::new(Folder::open(memory.path()).map_err(cannot_stage)?);
         let access = self.remote.access();
         for (number, file) in files.iter().enumerate().filter(|(_, file)| !is_folder(file)) {
-            let is_plain =
-                access != Access::Blind && !file.overwritten && name_of_file(self.prefix, file, 0).is_some();
-            let mut one = Waiting { file, staged: None, name_number: (!is_plain).into() };
+            let is_plain = access != RemoteAccess::Blind
+                && !file.overwritten
+                && name_of_file(self.prefix, file, 0).is_some();
+            let mut one = PendingFile { file, staged: None, name_number: (!is_plain).into() };
             if file.size <= STAGED_MAX_BYTES {
                 one.staged = Some(memory.path().join(number.to_string()));
                 match self.stage(&folder, number.to_string().as_ref(), file).await {
@@ -100,18 +102,22 @@ impl<'a> Sender<'a> {
             let mut receipt = None;
             for (one, verdict) in round.into_iter().zip(verdicts?) {
                 match verdict {
-                    Some(Verdict::Done | Verdict::Refused { is_same: true }) => {
+                    Some(FileVerdict::Done | FileVerdict::Refused { is_same: true }) => {
                         receipt = Some(self.current_name(&one))
                     }
-                    Some(Verdict::Exists) if one.name_number > 0 => receipt = Some(self.current_name(&one)),
-                    Some(Verdict::Exists | Verdict::Differs | Verdict::Refused { is_same: false }) => {
+                    Some(FileVerdict::Exists) if one.name_number > 0 => {
+                        receipt = Some(self.current_name(&one))
+                    }
+                    Some(
+                        FileVerdict::Exists | FileVerdict::Differs | FileVerdict::Refused { is_same: false },
+                    ) => {
                         if one.name_number < NAMES_MAX {
-                            waiting.push(Waiting { name_number: one.name_number + 1, ..one });
+                            waiting.push(PendingFile { name_number: one.name_number + 1, ..one });
                         } else {
                             failures.push((one.file, "all its names are taken".into()));
                         }
                     }
-                    Some(Verdict::Failed(why)) => failures.push((one.file, why)),
+                    Some(FileVerdict::Failed(why)) => failures.push((one.file, why)),
                     // rclone skips one of two folders with similar names.
                     None => waiting.push(one),
                 }
@@ -124,14 +130,14 @@ impl<'a> Sender<'a> {
     /// Tries each file under its current name. At least one gets a verdict.
     async fn attempt(
         &self,
-        access: Access,
-        round: &[Waiting<'_>],
+        access: RemoteAccess,
+        round: &[PendingFile<'_>],
         memory: &Path,
-    ) -> Result<Vec<Option<Verdict>>, Error> {
+    ) -> Result<Vec<Option<FileVerdict>>, Error> {
         let mut verdicts = vec![None; round.len()];
-        if access == Access::Read {
+        if access == RemoteAccess::Read {
             // A single new picture is the usual batch, and each further run of rclone costs requests.
-            if let [one @ Waiting { staged: Some(staged), .. }] = round
+            if let [one @ PendingFile { staged: Some(staged), .. }] = round
                 && self.remote.rclone.prefers_batches()
             {
                 let run = self.remote.rclone.write_if_free(staged, &self.current_name(one)).await?;
@@ -140,7 +146,7 @@ impl<'a> Sender<'a> {
                     return Ok(vec![Some(verdict)]);
                 }
             }
-            verdicts = self.judge_taken_names(round).await?;
+            verdicts = self.compare_taken_names(round).await?;
         }
         let (free, open): (Vec<_>, Vec<_>) =
             round.iter().zip(&mut verdicts).filter(|(_, verdict)| verdict.is_none()).unzip();
@@ -149,7 +155,7 @@ impl<'a> Sender<'a> {
             let is_stuck = free.iter().all(|one| run.verdict(&self.current_name(one)).is_none());
             for (one, verdict) in free.into_iter().zip(open) {
                 *verdict = if is_stuck {
-                    Some(Verdict::Failed(run.why_unsent().into()))
+                    Some(FileVerdict::Failed(run.why_unsent().into()))
                 } else {
                     run.verdict(&self.current_name(one))
                 };
@@ -159,15 +165,18 @@ impl<'a> Sender<'a> {
     }
 
     /// `None` for a file whose name is free.
-    async fn judge_taken_names(&self, round: &[Waiting<'_>]) -> Result<Vec<Option<Verdict>>, Error> {
+    async fn compare_taken_names(
+        &self,
+        round: &[PendingFile<'_>],
+    ) -> Result<Vec<Option<FileVerdict>>, Error> {
         let named: Vec<_> = round.iter().map(|one| (self.current_name(one), one.file)).collect();
         let results = compare(self.remote, &named).await?;
         let verdicts = results.into_iter().map(|found| match found {
-            Found::Nothing => None,
-            Found::Same => Some(Verdict::Done),
-            Found::SameSize => Some(Verdict::Exists),
-            Found::Other => Some(Verdict::Differs),
-            Found::Failed(why) => Some(Verdict::Failed(why)),
+            Comparison::Nothing => None,
+            Comparison::Same => Some(FileVerdict::Done),
+            Comparison::SameSize => Some(FileVerdict::Exists),
+            Comparison::Other => Some(FileVerdict::Differs),
+            Comparison::Failed(why) => Some(FileVerdict::Failed(why)),
         });
         Ok(verdicts.collect())
     }
@@ -176,19 +185,24 @@ impl<'a> Sender<'a> {
     async fn stage(&self, folder: &Arc<Folder>, path: &Path, file: &WrittenFile) -> Result<bool, Error> {
         let written = file.written.map(|time| WallTime { ms: time.ms, is_certain: time.certain });
         let mut sink = folder.sink(path, written).await?.with_mtime();
-        let found = lost::download(self.client, &file.key, &mut sink, &mut |_, _| {}, &|_| {}).await?;
+        let found = lost_blobs::download(self.client, &file.key, &mut sink, &mut |_, _| {}, &|_| {}).await?;
         Ok(found.is_some_and(|meta| meta.modify_revision == file.revision))
     }
 
     /// Sends only the first large file if there is one.
-    async fn copy(&self, access: Access, waiting: &[&Waiting<'_>], memory: &Path) -> Result<Run, Error> {
+    async fn copy(
+        &self,
+        access: RemoteAccess,
+        waiting: &[&PendingFile<'_>],
+        memory: &Path,
+    ) -> Result<RcloneResult, Error> {
         let tree = TempDir::new_in(memory).map_err(cannot_stage)?;
         let mut unlinked = Vec::new();
         for one in waiting {
             let name = self.current_name(one);
             let Some(staged) = &one.staged else {
-                return stream::serve(self.client, one.file, async |url| {
-                    self.remote.write(access, Source::Stream { url, name: &name }).await
+                return http_source::serve(self.client, one.file, async |url| {
+                    self.remote.write(access, UploadSource::Stream { url, name: &name }).await
                 })
                 .await;
             };
@@ -197,13 +211,13 @@ impl<'a> Sender<'a> {
             if let Err(error) =
                 fs::create_dir_all(path.parent().unwrap_or(&path)).and_then(|()| fs::hard_link(staged, &path))
             {
-                unlinked.push((name, Verdict::Failed(error.to_string())));
+                unlinked.push((name, FileVerdict::Failed(error.to_string())));
             }
         }
-        Ok(self.remote.write(access, Source::Folder(tree.path())).await?.with(unlinked))
+        Ok(self.remote.write(access, UploadSource::Folder(tree.path())).await?.with(unlinked))
     }
 
-    fn current_name(&self, one: &Waiting<'_>) -> String {
+    fn current_name(&self, one: &PendingFile<'_>) -> String {
         name_of_file(self.prefix, one.file, one.name_number).expect("only a plain name can be missing")
     }
 }

@@ -10,14 +10,14 @@ use super::{
     adopt::{check_new_copy, needs_marker},
     args::MirrorCheck,
     audit::Audit,
-    batch::{STAGED_MAX_BYTES, Sender},
-    compare::{Found, find},
+    batch::{BatchSender, STAGED_MAX_BYTES},
+    compare::{Comparison, find},
     names::is_folder,
     open::with_mirror,
     position::covers,
-    proof::{Identity, is_recent_file, now_ms},
+    proof::{CopyIdentity, is_recent_file, now_ms},
     record,
-    remote::{Access, sync_disks},
+    remote::{RemoteAccess, sync_disks},
     worker::first_batch,
 };
 use crate::{
@@ -29,7 +29,7 @@ use client::{Client, Error, Kind};
 
 /// Numbers of files.
 #[derive(Default, Serialize)]
-struct Tally {
+struct CheckTally {
     intact: u64,
     sent: u64,
     missing: u64,
@@ -37,12 +37,12 @@ struct Tally {
     waiting: u64,
 }
 
-struct Check<'a> {
+struct CopyCheck<'a> {
     audit: Audit<'a>,
     console: &'a Console,
     /// `None` without `--send`.
-    sender: Option<Sender<'a>>,
-    tally: Tally,
+    sender: Option<BatchSender<'a>>,
+    tally: CheckTally,
     /// A file was damaged, or was missing although it is too recent to have expired.
     has_loss: bool,
 }
@@ -60,7 +60,7 @@ async fn check_copy(
     stored: Mirror,
     console: &Console,
 ) -> Result<Exit, Error> {
-    if audit.remote.access() != Access::Read && !args.send {
+    if audit.remote.access() != RemoteAccess::Read && !args.send {
         return Err(Error::new(
             Kind::NotExecuted,
             "the remote's credential may not read, so no file was compared",
@@ -68,7 +68,7 @@ async fn check_copy(
         ));
     }
     let identity = audit.identify(&stored).await?;
-    if identity == Identity::Other && !args.send {
+    if identity == CopyIdentity::Other && !args.send {
         let error = audit.other_copy();
         return Ok(console.no("absent", &format!("{}; {}", error.message, error.next)));
     }
@@ -77,8 +77,8 @@ async fn check_copy(
         adopt(audit, &stored).await?;
         console.warn("the mirror's marker is not at this remote, which becomes the mirror's copy now");
     }
-    let sender = args.send.then(|| Sender::new(audit.client, audit.remote, &audit.settings.prefix));
-    let mut check = Check { audit, console, sender, tally: Tally::default(), has_loss: false };
+    let sender = args.send.then(|| BatchSender::new(audit.client, audit.remote, &audit.settings.prefix));
+    let mut check = CopyCheck { audit, console, sender, tally: CheckTally::default(), has_loss: false };
     let stored = audit.stored().await?;
     check.compare_all(&stored).await?;
     check.conclude(&stored).await
@@ -95,7 +95,7 @@ async fn adopt(audit: Audit<'_>, stored: &Mirror) -> Result<(), Error> {
     .await
 }
 
-impl Check<'_> {
+impl CopyCheck<'_> {
     async fn compare_all(&mut self, stored: &Mirror) -> Result<(), Error> {
         let Audit { client, settings, .. } = self.audit;
         let position = stored.position.clone().unwrap_or_default();
@@ -123,11 +123,11 @@ impl Check<'_> {
 
     /// Returns the files that the remote lacks, which are all if it cannot be read.
     async fn compare(&mut self, files: Vec<WrittenFile>) -> Result<Vec<WrittenFile>, Error> {
-        if self.audit.remote.access() != Access::Read {
+        if self.audit.remote.access() != RemoteAccess::Read {
             return Ok(files);
         }
         let spinner = Spinner::new(self.console);
-        spinner.say(&format!(
+        spinner.set_message(&format!(
             "reading the copy back: {} so far",
             counted(self.tally.intact + self.tally.sent, "file")
         ));
@@ -136,13 +136,13 @@ impl Check<'_> {
         let mut missing = Vec::new();
         for (file, found) in files.into_iter().zip(results) {
             match found {
-                Found::Same => self.tally.intact += 1,
-                Found::Nothing | Found::Other => {
-                    self.has_loss |= found == Found::Other || is_recent_file(&file, now_ms());
+                Comparison::Same => self.tally.intact += 1,
+                Comparison::Nothing | Comparison::Other => {
+                    self.has_loss |= found == Comparison::Other || is_recent_file(&file, now_ms());
                     missing.push(file);
                 }
-                Found::SameSize => self.note_unreadable(&file, "the remote does not hand it out")?,
-                Found::Failed(why) => self.note_unreadable(&file, &why)?,
+                Comparison::SameSize => self.record_unreadable(&file, "the remote does not hand it out")?,
+                Comparison::Failed(why) => self.record_unreadable(&file, &why)?,
             }
         }
         Ok(missing)
@@ -153,8 +153,10 @@ impl Check<'_> {
         if let Some(sender) = &self.sender {
             failures = sender.send(missing).await?;
             let receipts = sender.take_receipts();
-            if self.audit.remote.access() == Access::Read && !self.audit.remote.has_all(&receipts).await? {
-                return Err(super::report::remote_fails("it lacks files that it has just accepted"));
+            if self.audit.remote.access() == RemoteAccess::Read
+                && !self.audit.remote.has_all(&receipts).await?
+            {
+                return Err(super::rclone_log::remote_error("it lacks files that it has just accepted"));
             }
         } else {
             failures.extend(missing.iter().map(|file| (file, "the remote has no intact copy".into())));
@@ -164,7 +166,7 @@ impl Check<'_> {
         failures.iter().try_for_each(|(file, why)| self.print("missing", file, why))
     }
 
-    fn note_unreadable(&mut self, file: &WrittenFile, why: &str) -> Result<(), Error> {
+    fn record_unreadable(&mut self, file: &WrittenFile, why: &str) -> Result<(), Error> {
         self.tally.unreadable += 1;
         self.print("unreadable", file, why)
     }
@@ -182,7 +184,7 @@ impl Check<'_> {
 
     /// `before`: the record at the start of the comparison.
     async fn conclude(&self, before: &Mirror) -> Result<Exit, Error> {
-        let Tally { intact, sent, missing, unreadable, waiting } = self.tally;
+        let CheckTally { intact, sent, missing, unreadable, waiting } = self.tally;
         self.record(before).await?;
         self.console.json(&self.tally)?;
         let summary = format!(
@@ -208,17 +210,17 @@ impl Check<'_> {
                 "run the check again",
             ));
         }
-        if self.audit.identify(&stored).await? == Identity::Other {
+        if self.audit.identify(&stored).await? == CopyIdentity::Other {
             return Err(self.audit.other_copy());
         }
-        let Tally { intact, missing, unreadable, .. } = self.tally;
+        let CheckTally { intact, missing, unreadable, .. } = self.tally;
         record::update(self.audit.client, &stored, None, |proof| {
             if missing > 0 {
                 proof.is_incomplete |= self.has_loss;
                 return;
             }
             proof.is_incomplete = false;
-            proof.is_uncertain = unreadable > 0 || self.audit.remote.access() != Access::Read;
+            proof.is_uncertain = unreadable > 0 || self.audit.remote.access() != RemoteAccess::Read;
             // This forgets boards that are gone. The others report again.
             proof.stray_boards.clear();
             if intact > 0 {

@@ -5,10 +5,10 @@ use std::{fs::File, path::Path};
 use proto::v1::WrittenFile;
 
 use super::{
-    memory::in_memory,
     names::{NAMES_MAX, name_of_file},
-    rclone::{Content, LOOKUP_NAMES_MAX, with_retries},
+    rclone::{LOOKUP_NAMES_MAX, ReadOutcome, with_retries},
     remote::Remote,
+    tmpfs::temp_dir_in_memory,
 };
 use client::Error;
 
@@ -16,7 +16,7 @@ use client::Error;
 const FETCHED_MAX_BYTES: u64 = 4 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum Comparison {
     Same,
     /// The remote does not hand the file out, as in an archive tier.
     SameSize,
@@ -27,8 +27,12 @@ pub enum Found {
 }
 
 /// Looks for each file under all its names.
-pub async fn find(remote: &Remote<'_>, prefix: &[u8], files: &[WrittenFile]) -> Result<Vec<Found>, Error> {
-    let mut results = vec![Found::Nothing; files.len()];
+pub async fn find(
+    remote: &Remote<'_>,
+    prefix: &[u8],
+    files: &[WrittenFile],
+) -> Result<Vec<Comparison>, Error> {
+    let mut results = vec![Comparison::Nothing; files.len()];
     let mut open: Vec<usize> = (0..files.len()).collect();
     for number in 0..=NAMES_MAX {
         let (indexes, named): (Vec<_>, Vec<_>) = open
@@ -37,11 +41,11 @@ pub async fn find(remote: &Remote<'_>, prefix: &[u8], files: &[WrittenFile]) -> 
             .unzip();
         for (at, found) in indexes.into_iter().zip(compare(remote, &named).await?) {
             // A file may have skipped its plain name, but no later one.
-            let may_be_later = found == Found::Other || number == 0 && found != Found::Same;
+            let may_be_later = found == Comparison::Other || number == 0 && found != Comparison::Same;
             if !may_be_later {
                 open.retain(|other| *other != at);
             }
-            if found != Found::Nothing {
+            if found != Comparison::Nothing {
                 results[at] = found;
             }
         }
@@ -50,24 +54,27 @@ pub async fn find(remote: &Remote<'_>, prefix: &[u8], files: &[WrittenFile]) -> 
 }
 
 /// What the remote has under each of these names.
-pub async fn compare(remote: &Remote<'_>, named: &[(String, &WrittenFile)]) -> Result<Vec<Found>, Error> {
+pub async fn compare(
+    remote: &Remote<'_>,
+    named: &[(String, &WrittenFile)],
+) -> Result<Vec<Comparison>, Error> {
     let names: Vec<_> = named.iter().map(|(name, _)| name.clone()).collect();
     let lookups = remote.look_up(&names).await?;
     let mut results: Vec<_> = named
         .iter()
         .map(|(name, file)| match lookups.get(name) {
-            None => Found::Nothing,
-            Some(Ok(size)) if u64::try_from(*size) == Ok(file.size) => Found::SameSize,
-            Some(Ok(_)) => Found::Other,
-            Some(Err(why)) if why.contains("is a directory") => Found::Other,
-            Some(Err(why)) => Found::Failed(why.clone()),
+            None => Comparison::Nothing,
+            Some(Ok(size)) if u64::try_from(*size) == Ok(file.size) => Comparison::SameSize,
+            Some(Ok(_)) => Comparison::Other,
+            Some(Err(why)) if why.contains("is a directory") => Comparison::Other,
+            Some(Err(why)) => Comparison::Failed(why.clone()),
         })
         .collect();
-    let mut unread: Vec<_> = (0..named.len()).filter(|at| results[*at] == Found::SameSize).collect();
+    let mut unread: Vec<_> = (0..named.len()).filter(|at| results[*at] == Comparison::SameSize).collect();
     while !unread.is_empty() {
-        let count = fitting(unread.iter().map(|at| named[*at].1.size));
+        let count = batch_len(unread.iter().map(|at| named[*at].1.size));
         let group: Vec<_> = unread.drain(..count).collect();
-        let memory = in_memory()?;
+        let memory = temp_dir_in_memory()?;
         if group.len() > 1 && remote.rclone.prefers_batches() {
             let names: Vec<_> = group.iter().map(|at| names[*at].clone()).collect();
             remote.rclone.fetch(&names, memory.path()).await?;
@@ -75,23 +82,23 @@ pub async fn compare(remote: &Remote<'_>, named: &[(String, &WrittenFile)]) -> R
         for at in group {
             let (name, file) = &named[at];
             let is_fetched = hash_of(&memory.path().join(name)).is_some_and(|hash| hash == file.hash[..]);
-            results[at] = if is_fetched { Found::Same } else { read(remote, name, file).await? };
+            results[at] = if is_fetched { Comparison::Same } else { read(remote, name, file).await? };
         }
     }
     Ok(results)
 }
 
-async fn read(remote: &Remote<'_>, name: &str, file: &WrittenFile) -> Result<Found, Error> {
+async fn read(remote: &Remote<'_>, name: &str, file: &WrittenFile) -> Result<Comparison, Error> {
     Ok(match with_retries(async || remote.rclone.read(name, file.size).await).await? {
-        Content::Hash(hash) if hash == file.hash[..] => Found::Same,
-        Content::Hash(_) | Content::Damaged => Found::Other,
-        Content::Withheld => Found::SameSize,
-        Content::Failed(why) => Found::Failed(why),
+        ReadOutcome::Hash(hash) if hash == file.hash[..] => Comparison::Same,
+        ReadOutcome::Hash(_) | ReadOutcome::Damaged => Comparison::Other,
+        ReadOutcome::Withheld => Comparison::SameSize,
+        ReadOutcome::Failed(why) => Comparison::Failed(why),
     })
 }
 
 /// How many of the first files are read together; at least one.
-fn fitting(sizes: impl Iterator<Item = u64>) -> usize {
+fn batch_len(sizes: impl Iterator<Item = u64>) -> usize {
     let mut bytes = 0;
     let fits = |size: &u64| {
         bytes += size;
@@ -110,8 +117,8 @@ mod tests {
 
     #[test]
     fn what_is_read_together_is_bounded() {
-        assert_eq!(fitting([FETCHED_MAX_BYTES - 1, 1, 1].into_iter()), 2);
-        assert_eq!(fitting([FETCHED_MAX_BYTES + 1, 1].into_iter()), 1);
-        assert_eq!(fitting([0; LOOKUP_NAMES_MAX + 1].into_iter()), LOOKUP_NAMES_MAX);
+        assert_eq!(batch_len([FETCHED_MAX_BYTES - 1, 1, 1].into_iter()), 2);
+        assert_eq!(batch_len([FETCHED_MAX_BYTES + 1, 1].into_iter()), 1);
+        assert_eq!(batch_len([0; LOOKUP_NAMES_MAX + 1].into_iter()), LOOKUP_NAMES_MAX);
     }
 }

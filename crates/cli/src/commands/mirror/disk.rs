@@ -36,7 +36,7 @@ impl LocalDisk {
 
     /// Where no marker vouches for the disk, this also fails if it is probably missing.
     pub fn check_without_marker(&self) -> Result<(), Error> {
-        if mounts::Table::read().lacks_unlisted_disk(&mounts::resolve(&self.folder)) {
+        if mounts::MountTable::read().lacks_unlisted_disk(&mounts::resolve(&self.folder)) {
             return Err(self.unmounted("mount it"));
         }
         if !self.folder.is_dir() {

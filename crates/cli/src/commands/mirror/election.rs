@@ -14,12 +14,12 @@ use super::{
     audit::{Audit, CHECK_PERIOD, board_name},
     bucket::{is_awaited, is_outside_bucket, lacks_expected_files},
     disk::LocalDisk,
-    proof::Identity,
+    proof::CopyIdentity,
     rclone::{Rclone, refused_pause},
+    rclone_log::is_refused,
     record,
     remote::Remote,
-    report::is_refused,
-    worker::Worker,
+    worker::MirrorWorker,
 };
 use crate::{
     connect::connect,
@@ -76,10 +76,10 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
 }
 
 /// Completes when the process is told to stop.
-type Stop = Pin<Box<dyn Future<Output = Result<(), Error>>>>;
+type StopSignal = Pin<Box<dyn Future<Output = Result<(), Error>>>>;
 
 /// Why a process has given the lock back without an error.
-enum TurnEnd {
+enum ReleaseReason {
     Stopped,
     /// It was stray, and it or another one finds the marker now.
     MarkerFound,
@@ -94,7 +94,7 @@ struct Candidate<'a> {
 
 impl<'a> Candidate<'a> {
     async fn run(&self) -> Result<(), Error> {
-        let mut stop: Stop = Box::pin(interrupted());
+        let mut stop: StopSignal = Box::pin(interrupted());
         let mut failing_since = None;
         let mut pause = Duration::ZERO;
         loop {
@@ -104,7 +104,7 @@ impl<'a> Candidate<'a> {
             };
             let elected_at = Instant::now();
             let ended = match elected {
-                Ok((lock, is_stray)) => Box::pin(self.take_turn(lock, is_stray, &mut stop)).await,
+                Ok((lock, is_stray)) => Box::pin(self.work_and_release(lock, is_stray, &mut stop)).await,
                 Err(error) => Err(error),
             };
             // A remote that passes the checks may still fail each transfer.
@@ -112,8 +112,8 @@ impl<'a> Candidate<'a> {
                 failing_since = None;
             }
             pause = match ended {
-                Ok(TurnEnd::Stopped) => return Ok(()),
-                Ok(TurnEnd::MarkerFound) => Duration::ZERO,
+                Ok(ReleaseReason::Stopped) => return Ok(()),
+                Ok(ReleaseReason::MarkerFound) => Duration::ZERO,
                 Err(error) if matches!(error.reason, Reason::Permission | Reason::OtherCluster) => {
                     return Err(error);
                 }
@@ -179,7 +179,7 @@ impl<'a> Candidate<'a> {
 
     /// Fails if a stray process would write below a bare mount point.
     async fn is_stray(&self) -> Result<bool, Error> {
-        if Box::pin(self.audit.check_as_spare()).await? != Identity::Other {
+        if Box::pin(self.audit.check_as_spare()).await? != CopyIdentity::Other {
             return Ok(false);
         }
         if let Err(error) = self.audit.remote.rclone.check_disk(LocalDisk::check_unattended).await {
@@ -189,7 +189,12 @@ impl<'a> Candidate<'a> {
         Ok(true)
     }
 
-    async fn take_turn(&self, lock: Box<Lock>, is_stray: bool, stop: &mut Stop) -> Result<TurnEnd, Error> {
+    async fn work_and_release(
+        &self,
+        lock: Box<Lock>,
+        is_stray: bool,
+        stop: &mut StopSignal,
+    ) -> Result<ReleaseReason, Error> {
         let mut lock = Some(lock);
         let ended = self.work(&mut lock, is_stray, stop).await;
         if let Some(lock) = lock {
@@ -202,13 +207,13 @@ impl<'a> Candidate<'a> {
         &self,
         lock: &mut Option<Box<Lock>>,
         is_stray: bool,
-        stop: &mut Stop,
-    ) -> Result<TurnEnd, Error> {
+        stop: &mut StopSignal,
+    ) -> Result<ReleaseReason, Error> {
         let worker = tokio::select! {
             worker = self.take_over(is_stray) => worker?,
             error = expiry(lock.as_deref()) => return Err(error),
             // Boards are stopped one after the other, so the next one is often just taking over.
-            stopped = &mut *stop => return stopped.map(|()| TurnEnd::Stopped),
+            stopped = &mut *stop => return stopped.map(|()| ReleaseReason::Stopped),
         };
         if is_stray {
             self.console.message("this process sends new files anyway, until a board finds the copy");
@@ -218,9 +223,9 @@ impl<'a> Candidate<'a> {
         }
         let mut work = Box::pin(worker.run());
         let end = tokio::select! {
-            ended = &mut work => return ended.map(|()| TurnEnd::Stopped),
-            held = self.hold(lock, is_stray) => held.map(|()| TurnEnd::MarkerFound)?,
-            _ = stop => TurnEnd::Stopped,
+            ended = &mut work => return ended.map(|()| ReleaseReason::Stopped),
+            held = self.hold(lock, is_stray) => held.map(|()| ReleaseReason::MarkerFound)?,
+            _ = stop => ReleaseReason::Stopped,
         };
         worker.stop();
         let _sent_again_otherwise =
@@ -228,14 +233,14 @@ impl<'a> Candidate<'a> {
         Ok(end)
     }
 
-    async fn take_over(&self, is_stray: bool) -> Result<Worker<'a>, Error> {
+    async fn take_over(&self, is_stray: bool) -> Result<MirrorWorker<'a>, Error> {
         while !self.register().await? {
             sleep(BUCKET_POLL_PERIOD).await;
         }
         if !is_stray {
             self.audit.check_as_worker().await?;
         }
-        Ok(Worker::new(self.audit, self.audit.stored().await?, is_stray, self.console))
+        Ok(MirrorWorker::new(self.audit, self.audit.stored().await?, is_stray, self.console))
     }
 
     /// Keeps the lock. For a stray process, this returns once it or another one finds the marker.
@@ -304,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_refused_connection_outwaits_the_firewall() {
-        let pause = |why| retry_pause(&super::super::report::remote_fails(why), Duration::ZERO).as_secs();
+        let pause = |why| retry_pause(&super::super::rclone_log::remote_error(why), Duration::ZERO).as_secs();
         assert!(pause("dial tcp 192.0.2.1:22: connect: connection refused") > 30);
         assert!(pause("couldn't connect SSH: ssh: handshake failed: EOF") > 30);
         assert!(pause("status code: 500") < 30);

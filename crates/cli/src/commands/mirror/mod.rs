@@ -5,8 +5,8 @@
 //! - `batch`: how files get to the remote without replacing any, under which `names`;
 //! - `audit`: whether the copy is still there, by the rules of `proof`; `record` stores its findings;
 //! - `remote`: lookups and markers; `compare` reads files back;
-//! - `rclone`: one run of rclone, with its `config` and its `report`; `stream` feeds it a file that is too large for
-//!   `memory`;
+//! - `rclone`: one run of rclone, with its `config` and its `rclone_log`; `http_source` feeds it a file that is
+//!   too large for `tmpfs`;
 //! - `session`: the same for SFTP and disks, through a `daemon`; `parts`: temporary names there; `disk`: whether a
 //!   local destination is mounted;
 //! - `adopt`, `check` and `list`: the commands of these names; `open`: how the first two reach the remote.
@@ -22,19 +22,19 @@ mod config;
 mod daemon;
 mod disk;
 mod election;
+mod http_source;
 mod list;
-mod memory;
 mod names;
 mod open;
 mod parts;
 mod position;
 mod proof;
 mod rclone;
+mod rclone_log;
 mod record;
 mod remote;
-mod report;
 mod session;
-mod stream;
+mod tmpfs;
 mod worker;
 
 use serde_json::json;

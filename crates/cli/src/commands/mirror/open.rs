@@ -8,9 +8,9 @@ use super::{
     audit::Audit,
     election::fingerprint_of,
     rclone::{Rclone, with_retries},
+    rclone_log::is_refused,
     record,
     remote::Remote,
-    report::is_refused,
 };
 use crate::{exit::Exit, terminal::console::Console};
 use client::{Client, Error, Kind};

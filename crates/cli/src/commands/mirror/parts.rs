@@ -8,15 +8,15 @@ use std::{cell::Cell, io, path::Path, time::Duration};
 use tokio::time::Instant;
 
 use super::{
-    memory::cannot_stage,
     proof::now_ms,
-    rclone::Source,
-    report::{Run, Verdict, is_denied},
+    rclone::UploadSource,
+    rclone_log::{FileVerdict, RcloneResult, is_denied},
     session::{Session, Upload},
+    tmpfs::cannot_stage,
 };
 use crate::{
     exclude::Exclude,
-    files::walk::{Visited, Walk},
+    files::walk::{Walk, WalkEntry},
 };
 use client::Error;
 
@@ -37,10 +37,10 @@ pub struct PartWriter {
 
 impl PartWriter {
     /// The caller must have found the names free.
-    pub async fn write(&self, session: &Session, source: Source<'_>) -> Result<Run, Error> {
+    pub async fn write(&self, session: &Session, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         let uploads = match source {
-            Source::Folder(folder) => uploads_in(folder)?,
-            Source::Stream { url, name } => vec![Upload::of_stream(url, name)],
+            UploadSource::Folder(folder) => uploads_in(folder)?,
+            UploadSource::Stream { url, name } => vec![Upload::of_stream(url, name)],
         };
         // A disk is synced once for all files. On a slow link, each file should get its name as soon as it can.
         let group_size = if session.is_local() { usize::MAX } else { 1 };
@@ -48,14 +48,14 @@ impl PartWriter {
         for group in uploads.chunks(group_size) {
             verdicts.extend(self.write_group(session, group).await?);
         }
-        Ok(Run::of_verdicts(verdicts))
+        Ok(RcloneResult::of_verdicts(verdicts))
     }
 
     async fn write_group(
         &self,
         session: &Session,
         group: &[Upload],
-    ) -> Result<Vec<(String, Verdict)>, Error> {
+    ) -> Result<Vec<(String, FileVerdict)>, Error> {
         let mut verdicts = Vec::new();
         if self.rename_refused_at.get().is_some_and(|time| time.elapsed() < RENAME_PAUSE) {
             for upload in group {
@@ -73,32 +73,32 @@ impl PartWriter {
             let verdict = match part {
                 Ok(part) => self.rename(session, &part, upload).await?,
                 Err(why) if is_denied(&why) => write_in_place(session, upload).await?,
-                Err(why) => Verdict::Failed(why),
+                Err(why) => FileVerdict::Failed(why),
             };
             verdicts.push((upload.name.clone(), verdict));
         }
         Ok(verdicts)
     }
 
-    async fn rename(&self, session: &Session, part: &str, upload: &Upload) -> Result<Verdict, Error> {
+    async fn rename(&self, session: &Session, part: &str, upload: &Upload) -> Result<FileVerdict, Error> {
         for _ in 0..RENAME_ATTEMPTS {
             // rclone's move overwrites, and the transfer may have taken hours.
             if let Err(why) = check_free(session, &upload.name).await? {
                 discard(session, part).await?;
-                return Ok(Verdict::Failed(why));
+                return Ok(FileVerdict::Failed(why));
             }
             match session.rename(part, &upload.name).await? {
-                Ok(()) => return Ok(Verdict::Done),
+                Ok(()) => return Ok(FileVerdict::Done),
                 // The part is gone, perhaps with its disk.
                 Err(why) if !matches!(session.size(part).await?, Ok(Some(_))) => {
-                    return Ok(Verdict::Failed(why));
+                    return Ok(FileVerdict::Failed(why));
                 }
                 Err(_) => {}
             }
         }
         discard(session, part).await?;
         let verdict = write_in_place(session, upload).await?;
-        if verdict == Verdict::Done {
+        if verdict == FileVerdict::Done {
             self.rename_refused_at.set(Some(Instant::now()));
         }
         Ok(verdict)
@@ -120,7 +120,7 @@ fn uploads_in(folder: &Path) -> Result<Vec<Upload>, Error> {
     let folder = std::path::absolute(folder).map_err(cannot_stage)?;
     let mut uploads = Vec::new();
     for visited in Walk::within(&folder, Vec::new(), &Exclude::default()) {
-        if let Visited::File(file) = visited {
+        if let WalkEntry::File(file) = visited {
             uploads.push(Upload::of_file(&file));
         }
     }
@@ -146,13 +146,13 @@ async fn write_part(session: &Session, upload: &Upload) -> Result<Result<String,
     Ok(Ok(part))
 }
 
-async fn write_in_place(session: &Session, upload: &Upload) -> Result<Verdict, Error> {
+async fn write_in_place(session: &Session, upload: &Upload) -> Result<FileVerdict, Error> {
     if let Err(why) = check_free(session, &upload.name).await? {
-        return Ok(Verdict::Failed(why));
+        return Ok(FileVerdict::Failed(why));
     }
-    let Err(why) = session.copy(upload, &upload.name).await? else { return Ok(Verdict::Done) };
+    let Err(why) = session.copy(upload, &upload.name).await? else { return Ok(FileVerdict::Done) };
     // A lookup takes the name of a folder for a free one.
-    Ok(if session.is_folder(&upload.name).await? { Verdict::Differs } else { Verdict::Failed(why) })
+    Ok(if session.is_folder(&upload.name).await? { FileVerdict::Differs } else { FileVerdict::Failed(why) })
 }
 
 async fn check_free(session: &Session, name: &str) -> Result<Result<(), String>, Error> {

@@ -52,8 +52,8 @@ mod tests {
         let mut has_crossed_limit = false;
         for seed in 0..20_u64 {
             let mut random = fastrand::Rng::with_seed(seed);
-            let (mut position, mut is_sent) =
-                (MirrorPosition::default(), vec![false; REVISIONS as usize + 1]);
+            let mut position = MirrorPosition::default();
+            let mut is_sent = vec![false; REVISIONS as usize + 1];
             let mut is_exact = true;
             for _ in 0..60 {
                 let after = random.u64(..REVISIONS);

@@ -16,7 +16,7 @@ const READ_BACK_PERIOD: Duration = Duration::from_hours(24);
 
 /// Whether a board sees the copy that the position describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Identity {
+pub enum CopyIdentity {
     Same,
     Other,
     /// The board may work, but the mirror is unverified until all files have been compared.
@@ -35,12 +35,12 @@ pub fn marker_name(proof: &MirrorProof) -> Option<String> {
 }
 
 /// What it means that the remote lacks a file that was written at `written_ms`, if the copy has no marker yet.
-pub fn judge_absence(proof: &MirrorProof, written_ms: u64, now_ms: u64) -> Identity {
+pub fn identity_if_absent(proof: &MirrorProof, written_ms: u64, now_ms: u64) -> CopyIdentity {
     // A loss that was noticed in time does not turn into an expiry by waiting.
     if is_recent(written_ms, now_ms) || !proof.stray_boards.is_empty() {
-        Identity::Other
+        CopyIdentity::Other
     } else {
-        Identity::Unknown
+        CopyIdentity::Unknown
     }
 }
 
@@ -71,9 +71,9 @@ pub fn needs_comparison(proof: &MirrorProof) -> bool {
     proof.is_uncertain && proof.read_back_ms > 0
 }
 
-pub fn note_board(proof: &mut MirrorProof, board: &str, identity: Identity) {
+pub fn record_board(proof: &mut MirrorProof, board: &str, identity: CopyIdentity) {
     let boards = &mut proof.stray_boards;
-    if identity != Identity::Other {
+    if identity != CopyIdentity::Other {
         boards.retain(|known| known != board);
     } else if boards.len() < MIRROR_STRAY_BOARDS_MAX && !boards.iter().any(|known| known == board) {
         boards.push(board.into());
@@ -94,10 +94,10 @@ mod tests {
     #[test]
     fn only_a_recent_absence_is_a_loss_and_it_stays_one() {
         let mut proof = MirrorProof::default();
-        assert_eq!(judge_absence(&proof, 0, 22 * HOUR_MS), Identity::Other);
-        assert_eq!(judge_absence(&proof, 0, 24 * HOUR_MS), Identity::Unknown);
-        note_board(&mut proof, "pi1", Identity::Other);
-        assert_eq!(judge_absence(&proof, 0, 24 * HOUR_MS), Identity::Other);
+        assert_eq!(identity_if_absent(&proof, 0, 22 * HOUR_MS), CopyIdentity::Other);
+        assert_eq!(identity_if_absent(&proof, 0, 24 * HOUR_MS), CopyIdentity::Unknown);
+        record_board(&mut proof, "pi1", CopyIdentity::Other);
+        assert_eq!(identity_if_absent(&proof, 0, 24 * HOUR_MS), CopyIdentity::Other);
     }
 
     #[test]
@@ -112,9 +112,9 @@ mod tests {
     fn stray_boards_are_limited_and_each_clears_only_itself() {
         let mut proof = MirrorProof::default();
         for number in 0..=2 * MIRROR_STRAY_BOARDS_MAX {
-            note_board(&mut proof, &format!("pi{}", number / 2), Identity::Other);
+            record_board(&mut proof, &format!("pi{}", number / 2), CopyIdentity::Other);
         }
-        note_board(&mut proof, "pi0", Identity::Same);
+        record_board(&mut proof, "pi0", CopyIdentity::Same);
         assert_eq!(proof.stray_boards.len(), MIRROR_STRAY_BOARDS_MAX - 1);
     }
 }

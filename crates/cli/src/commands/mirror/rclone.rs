@@ -18,10 +18,10 @@ use tokio::{io::AsyncReadExt as _, process::Command, task::spawn_blocking};
 use super::{
     config::{Destination, join, split_remote},
     disk::LocalDisk,
-    memory::{cannot_stage, in_memory},
     parts::{PartWriter, delete_stale_parts},
-    report::{Run, is_damage, is_denied, is_refused, is_withheld, remote_fails},
+    rclone_log::{RcloneResult, is_damage, is_denied, is_refused, is_withheld, remote_error},
     session::Session,
+    tmpfs::{cannot_stage, temp_dir_in_memory},
 };
 use crate::terminal::{console::Console, text::clean};
 use client::{Error, Kind};
@@ -64,13 +64,13 @@ pub struct Rclone {
 }
 
 #[derive(Clone, Copy)]
-pub enum Source<'a> {
+pub enum UploadSource<'a> {
     Folder(&'a Path),
     Stream { url: &'a str, name: &'a str },
 }
 
 /// The result of reading a file. One that is missing reads as empty.
-pub enum Content {
+pub enum ReadOutcome {
     Hash(blake3::Hash),
     /// It cannot be decrypted.
     Damaged,
@@ -165,7 +165,7 @@ impl Rclone {
             self.remote_command("lsjson --recursive --files-only --no-modtime --no-mimetype").await?;
         let _list = select(&mut command, names)?;
         let output = output(command.arg("--").arg(self.root())).await?;
-        if let Some(why) = Run::of(&output).error {
+        if let Some(why) = RcloneResult::of(&output).error {
             return Ok(Err(why));
         }
         Ok(match serde_json::from_slice::<Vec<Listed>>(&output.stdout) {
@@ -181,23 +181,23 @@ impl Rclone {
         output(command.arg("--").arg(self.root()).arg(folder)).await.map(drop)
     }
 
-    pub async fn read(&self, name: &str, expected_bytes: u64) -> Result<Content, Error> {
+    pub async fn read(&self, name: &str, expected_bytes: u64) -> Result<ReadOutcome, Error> {
         if let Some(session) = self.session().await?
             && let Some(hash) = Box::pin(session.hash(name, expected_bytes)).await?
         {
-            return Ok(Content::Hash(hash));
+            return Ok(ReadOutcome::Hash(hash));
         }
         // rclone 1.60 reports a damaged last block like a broken connection, which rarely happens three times in a row.
         for _ in 0..3 {
             match self.read_once(name).await? {
-                Content::Failed(why) if why.ends_with("output: unexpected EOF") => {}
+                ReadOutcome::Failed(why) if why.ends_with("output: unexpected EOF") => {}
                 content => return Ok(content),
             }
         }
-        Ok(Content::Damaged)
+        Ok(ReadOutcome::Damaged)
     }
 
-    async fn read_once(&self, name: &str) -> Result<Content, Error> {
+    async fn read_once(&self, name: &str) -> Result<ReadOutcome, Error> {
         let mut command = self.remote_command("cat").await?;
         let _list = select(&mut command, &[name.into()])?;
         command.arg("--").arg(self.root()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -212,23 +212,23 @@ impl Rclone {
             Ok(hasher.finalize())
         };
         let (hash, output) = tokio::try_join!(hash, child.wait_with_output()).map_err(cannot_run)?;
-        Ok(match Run::of(&output).error {
-            None => Content::Hash(hash),
-            Some(why) if is_refused(&remote_fails(&why)) => return Err(remote_fails(&why)),
-            Some(why) if is_damage(&why) => Content::Damaged,
-            Some(why) if is_withheld(&why) => Content::Withheld,
-            Some(why) => Content::Failed(why),
+        Ok(match RcloneResult::of(&output).error {
+            None => ReadOutcome::Hash(hash),
+            Some(why) if is_refused(&remote_error(&why)) => return Err(remote_error(&why)),
+            Some(why) if is_damage(&why) => ReadOutcome::Damaged,
+            Some(why) if is_withheld(&why) => ReadOutcome::Withheld,
+            Some(why) => ReadOutcome::Failed(why),
         })
     }
 
     /// Looks the name up and writes the file in one run. Unlike `copy`, this stops if the lookup fails.
-    pub async fn write_if_free(&self, file: &Path, name: &str) -> Result<Run, Error> {
+    pub async fn write_if_free(&self, file: &Path, name: &str) -> Result<RcloneResult, Error> {
         let mut command = self.remote_command("copyto --ignore-existing").await?;
-        Ok(Run::of(&output(command.arg("--").arg(file).arg(join(&self.to, name))).await?))
+        Ok(RcloneResult::of(&output(command.arg("--").arg(file).arg(join(&self.to, name))).await?))
     }
 
     /// The caller must have found the names free.
-    pub async fn write_unchecked(&self, source: Source<'_>) -> Result<Run, Error> {
+    pub async fn write_unchecked(&self, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         if let Some(session) = self.session().await? {
             return Box::pin(self.part_writer.write(session, source)).await;
         }
@@ -241,7 +241,7 @@ impl Rclone {
     }
 
     /// For a credential that may not look files up. rclone tries anyway, and takes a failure for a free name.
-    pub async fn add(&self, source: Source<'_>) -> Result<Run, Error> {
+    pub async fn add(&self, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         let run = self.copy("copy --immutable", source).await?;
         // Since 1.72, rclone does not start if it may not look up the folder that `crypt` wraps.
         let is_root_denied =
@@ -252,18 +252,18 @@ impl Rclone {
         Ok(run)
     }
 
-    async fn copy(&self, verb: &str, source: Source<'_>) -> Result<Run, Error> {
+    async fn copy(&self, verb: &str, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         let mut command = self.remote_command(verb).await?;
         let (path, _list) = match source {
-            Source::Folder(folder) => (folder, None),
-            Source::Stream { url, name } => {
+            UploadSource::Folder(folder) => (folder, None),
+            UploadSource::Stream { url, name } => {
                 set_defaults(&mut command, &STREAM_DEFAULTS);
                 // The URL is a secret, so it is no argument.
                 command.env("RCLONE_HTTP_URL", url);
                 (Path::new(":http:"), Some(select(&mut command, &[name.into()])?))
             }
         };
-        Ok(Run::of(&output(command.arg("--").arg(path).arg(self.root())).await?))
+        Ok(RcloneResult::of(&output(command.arg("--").arg(path).arg(self.root())).await?))
     }
 
     /// The final slash saves rclone the request whether it is a file.
@@ -316,7 +316,7 @@ pub async fn with_retries<T>(mut request: impl AsyncFnMut() -> Result<T, Error>)
 
 /// Limits the command to these names. The returned folder has their list, and must outlive the run.
 fn select(command: &mut Command, names: &[String]) -> Result<TempDir, Error> {
-    let folder = in_memory()?;
+    let folder = temp_dir_in_memory()?;
     let list = folder.path().join("names");
     fs::write(&list, names.join("\n")).map_err(cannot_stage)?;
     command.arg(format!("--checkers={}", LOOKUP_NAMES_MAX / 2)).arg("--files-from-raw").arg(list);

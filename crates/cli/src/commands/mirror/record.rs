@@ -18,16 +18,16 @@ pub fn copy_id(stored: &Mirror) -> u64 {
     stored.proof.as_ref().map_or(0, |proof| proof.copy_id)
 }
 
-/// Records a finding about the copy that `judged` describes, and fails if the mirror has another copy by now. Below
+/// Records a finding about the copy that `examined` describes, and fails if the mirror has another copy by now. Below
 /// feature level 9, only the position is recorded.
 pub async fn update(
     client: &Client,
-    judged: &Mirror,
+    examined: &Mirror,
     position: Option<MirrorPosition>,
     change: impl Fn(&mut MirrorProof),
 ) -> Result<(), Error> {
-    let settings = judged.settings.clone().unwrap_or_default();
-    let Some(mut expected) = judged.proof.clone() else {
+    let settings = examined.settings.clone().unwrap_or_default();
+    let Some(mut expected) = examined.proof.clone() else {
         let Some(position) = position else { return Ok(()) };
         return client.save_mirror(&settings.name, settings.fingerprint, position).await;
     };
@@ -52,10 +52,10 @@ pub async fn update(
             .await?
             .and_then(|stored| stored.proof)
             .filter(|proof| proof.copy_id == expected.copy_id && *proof != expected)
-            .ok_or_else(changed)?;
+            .ok_or_else(changed_error)?;
     }
 }
 
-pub fn changed() -> Error {
+pub fn changed_error() -> Error {
     Error::new(Kind::NotExecuted, "the mirror was removed, or another board has other settings for it", "")
 }

@@ -12,9 +12,9 @@ use std::{
 };
 
 use super::{
-    memory::{cannot_stage, in_memory},
-    rclone::{Content, LOOKUP_NAMES_MAX, Rclone, Source},
-    report::{Run, Verdict, is_denied, remote_fails},
+    rclone::{LOOKUP_NAMES_MAX, Rclone, ReadOutcome, UploadSource},
+    rclone_log::{FileVerdict, RcloneResult, is_denied, remote_error},
+    tmpfs::{cannot_stage, temp_dir_in_memory},
 };
 use client::Error;
 
@@ -29,7 +29,7 @@ const PROBE_TIME: Duration = Duration::from_secs(1_700_000_000);
 
 /// What the credential may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
+pub enum RemoteAccess {
     Read,
     /// The role `add` of rusty-kv, which refuses a taken name, and says whether size and time are the same.
     Add,
@@ -42,51 +42,51 @@ pub type Lookups = HashMap<String, Result<i64, String>>;
 
 pub struct Remote<'a> {
     pub rclone: &'a Rclone,
-    access: Cell<Access>,
+    access: Cell<RemoteAccess>,
 }
 
 impl<'a> Remote<'a> {
     pub fn new(rclone: &'a Rclone) -> Remote<'a> {
-        Remote { rclone, access: Access::Read.into() }
+        Remote { rclone, access: RemoteAccess::Read.into() }
     }
 
     /// As the last probe has found it.
-    pub fn access(&self) -> Access {
+    pub fn access(&self) -> RemoteAccess {
         self.access.get()
     }
 
     /// Fails unless the remote responds.
     pub async fn probe(&self) -> Result<(), Error> {
         let access = match self.rclone.look_up(&[FREE_NAME.into()]).await? {
-            Ok(_) => Access::Read,
+            Ok(_) => RemoteAccess::Read,
             Err(why) if is_denied(&why) => self.probe_by_writing().await?,
-            Err(why) => return Err(remote_fails(&why)),
+            Err(why) => return Err(remote_error(&why)),
         };
         self.access.set(access);
         Ok(())
     }
 
-    async fn probe_by_writing(&self) -> Result<Access, Error> {
+    async fn probe_by_writing(&self) -> Result<RemoteAccess, Error> {
         for _ in 0..2 {
-            if matches!(self.write_probe(PROBE_NAME).await?, Verdict::Refused { .. }) {
-                return Ok(Access::Add);
+            if matches!(self.write_probe(PROBE_NAME).await?, FileVerdict::Refused { .. }) {
+                return Ok(RemoteAccess::Add);
             }
         }
-        Ok(Access::Blind)
+        Ok(RemoteAccess::Blind)
     }
 
-    async fn write_probe(&self, name: &str) -> Result<Verdict, Error> {
-        let folder = in_memory()?;
+    async fn write_probe(&self, name: &str) -> Result<FileVerdict, Error> {
+        let folder = temp_dir_in_memory()?;
         let file = create(&folder.path().join(name), PROBE_TEXT).map_err(cannot_stage)?;
         file.set_modified(UNIX_EPOCH + PROBE_TIME).map_err(cannot_stage)?;
-        self.rclone.add(Source::Folder(folder.path())).await?.require(name)
+        self.rclone.add(UploadSource::Folder(folder.path())).await?.require(name)
     }
 
-    /// With [`Access::Read`], the caller must have found the names free.
-    pub async fn write(&self, access: Access, source: Source<'_>) -> Result<Run, Error> {
+    /// With [`RemoteAccess::Read`], the caller must have found the names free.
+    pub async fn write(&self, access: RemoteAccess, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         match access {
-            Access::Read => self.rclone.write_unchecked(source).await,
-            Access::Add | Access::Blind => self.rclone.add(source).await,
+            RemoteAccess::Read => self.rclone.write_unchecked(source).await,
+            RemoteAccess::Add | RemoteAccess::Blind => self.rclone.add(source).await,
         }
     }
 
@@ -97,7 +97,7 @@ impl<'a> Remote<'a> {
             match (self.rclone.look_up(part).await?, part) {
                 (Ok(found), _) => lookups.extend(found.into_iter().map(|(name, size)| (name, Ok(size)))),
                 (Err(why), [name]) => {
-                    self.rclone.look_up(&[FREE_NAME.into()]).await?.map_err(|why| remote_fails(&why))?;
+                    self.rclone.look_up(&[FREE_NAME.into()]).await?.map_err(|why| remote_error(&why))?;
                     lookups.insert(name.clone(), Err(why));
                 }
                 // One bad name fails the whole run, and rclone does not say which.
@@ -109,7 +109,7 @@ impl<'a> Remote<'a> {
 
     pub async fn has_all(&self, names: &[String]) -> Result<bool, Error> {
         for part in names.chunks(LOOKUP_NAMES_MAX) {
-            let found = self.rclone.look_up(part).await?.map_err(|why| remote_fails(&why))?;
+            let found = self.rclone.look_up(part).await?.map_err(|why| remote_error(&why))?;
             if !part.iter().all(|name| found.contains_key(name)) {
                 return Ok(false);
             }
@@ -118,9 +118,9 @@ impl<'a> Remote<'a> {
     }
 
     pub async fn write_marker(&self, name: &str) -> Result<(), Error> {
-        let folder = in_memory()?;
+        let folder = temp_dir_in_memory()?;
         create(&folder.path().join(name), MARKER_TEXT).map_err(cannot_stage)?;
-        self.write(self.access(), Source::Folder(folder.path())).await?.require(name)?;
+        self.write(self.access(), UploadSource::Folder(folder.path())).await?.require(name)?;
         sync_disks().await;
         Ok(())
     }
@@ -128,15 +128,17 @@ impl<'a> Remote<'a> {
     /// `None` if the credential cannot tell.
     pub async fn has_marker(&self, name: &str) -> Result<Option<bool>, Error> {
         match self.access() {
-            Access::Read => match self.rclone.read(name, MARKER_TEXT.len() as u64).await? {
-                Content::Hash(hash) => Ok(Some(hash == blake3::hash(MARKER_TEXT.as_bytes()))),
-                Content::Damaged => Ok(Some(false)),
-                Content::Withheld => self.has_all(&[name.into()]).await.map(Some),
-                Content::Failed(why) => Err(remote_fails(&why)),
+            RemoteAccess::Read => match self.rclone.read(name, MARKER_TEXT.len() as u64).await? {
+                ReadOutcome::Hash(hash) => Ok(Some(hash == blake3::hash(MARKER_TEXT.as_bytes()))),
+                ReadOutcome::Damaged => Ok(Some(false)),
+                ReadOutcome::Withheld => self.has_all(&[name.into()]).await.map(Some),
+                ReadOutcome::Failed(why) => Err(remote_error(&why)),
             },
             // Where the marker is missing, this leaves a probe in its place, which the next attempt finds the same.
-            Access::Add => Ok(Some(self.write_probe(name).await? == Verdict::Refused { is_same: false })),
-            Access::Blind => Ok(None),
+            RemoteAccess::Add => {
+                Ok(Some(self.write_probe(name).await? == FileVerdict::Refused { is_same: false }))
+            }
+            RemoteAccess::Blind => Ok(None),
         }
     }
 }

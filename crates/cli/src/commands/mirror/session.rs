@@ -22,11 +22,11 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{daemon::Daemon, disk::LocalDisk, report::remote_fails};
+use super::{daemon::Daemon, disk::LocalDisk, rclone_log::remote_error};
 use crate::files::walk::LocalFile;
 use client::Error;
 
-/// A board that only waits for its turn keeps no rclone in memory.
+/// A board that only waits for the mirror's lock keeps no rclone in memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 /// A new daemon also reads changed settings.
 const LIFETIME: Duration = Duration::from_hours(1);
@@ -65,12 +65,17 @@ impl Upload {
     }
 }
 
+struct StartedDaemon {
+    daemon: Weak<Daemon>,
+    started_at: Instant,
+}
+
 pub struct Session {
     root: String,
     rclone: Command,
     disk: Option<Arc<LocalDisk>>,
-    /// The daemon and when it was started. A request holds this lock for its turn.
-    current: Mutex<(Weak<Daemon>, Instant)>,
+    /// A request holds this lock while the others have to wait.
+    current: Mutex<StartedDaemon>,
     /// Owns the daemon between requests.
     idle_timer: RefCell<JoinSet<()>>,
 }
@@ -81,7 +86,7 @@ impl Session {
             root,
             rclone,
             disk,
-            current: Mutex::new((Weak::new(), Instant::now())),
+            current: Mutex::new(StartedDaemon { daemon: Weak::new(), started_at: Instant::now() }),
             idle_timer: RefCell::default(),
         }
     }
@@ -195,15 +200,15 @@ impl Session {
     ) -> Result<Result<T, String>, Error> {
         let lifetime = if self.is_local() { LOCAL_LIFETIME } else { LIFETIME };
         let mut current = self.current.lock().await;
-        let daemon = match current.0.upgrade().filter(|_| current.1.elapsed() < lifetime) {
+        let daemon = match current.daemon.upgrade().filter(|_| current.started_at.elapsed() < lifetime) {
             Some(daemon) => daemon,
             None => {
                 let daemon = Arc::new(Daemon::start(self.rclone.as_std()).await?);
-                *current = (Arc::downgrade(&daemon), Instant::now());
+                *current = StartedDaemon { daemon: Arc::downgrade(&daemon), started_at: Instant::now() };
                 daemon
             }
         };
-        let _turn = (transfer_bytes <= EXCLUSIVE_MAX_BYTES).then_some(current);
+        let _exclusive = (transfer_bytes <= EXCLUSIVE_MAX_BYTES).then_some(current);
         let response = send(&daemon).await;
 
         // After an outer error, nothing keeps the daemon. The next one reads settings that were corrected.
@@ -213,7 +218,7 @@ impl Session {
         if let Err(why) = &response
             && why.contains("couldn't connect SSH")
         {
-            return Err(remote_fails(why));
+            return Err(remote_error(why));
         }
         idle_timer.spawn(async move {
             sleep(IDLE_TIMEOUT).await;

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     audit::{Audit, CHECK_PERIOD},
-    batch::{STAGED_MAX_BYTES, Sender},
+    batch::{BatchSender, STAGED_MAX_BYTES},
     position::{complete, newest_gap},
     proof::{is_recent_file, now_ms},
     record,
@@ -35,10 +35,10 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(10);
 const BACK_OFF_DIVISOR: u32 = 4;
 const FAILURE_PAUSE_MAX: Duration = Duration::from_mins(5);
 
-pub struct Worker<'a> {
+pub struct MirrorWorker<'a> {
     client: &'a Client,
     audit: Audit<'a>,
-    sender: Sender<'a>,
+    sender: BatchSender<'a>,
     console: &'a Console,
     settings: MirrorSettings,
     copy_id: u64,
@@ -58,8 +58,8 @@ pub struct Worker<'a> {
     last_warning: RefCell<String>,
 }
 
-impl<'a> Worker<'a> {
-    pub fn new(audit: Audit<'a>, stored: Mirror, is_stray: bool, console: &'a Console) -> Worker<'a> {
+impl<'a> MirrorWorker<'a> {
+    pub fn new(audit: Audit<'a>, stored: Mirror, is_stray: bool, console: &'a Console) -> MirrorWorker<'a> {
         if stored.missed > 0 {
             console.warn(&format!(
                 "the bucket's rules have deleted {} before they were sent",
@@ -72,12 +72,12 @@ impl<'a> Worker<'a> {
             // They would fill a remote again that was emptied because it was full.
             position.gaps.clear();
         }
-        Worker {
+        MirrorWorker {
             copy_id,
             is_stray,
             client: audit.client,
             audit,
-            sender: Sender::new(audit.client, audit.remote, &audit.settings.prefix),
+            sender: BatchSender::new(audit.client, audit.remote, &audit.settings.prefix),
             console,
             settings: stored.settings.unwrap_or_default(),
             position: position.into(),
@@ -91,7 +91,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Returns when the remote or the cluster fails, or after [`Worker::stop`].
+    /// Returns when the remote or the cluster fails, or after [`MirrorWorker::stop`].
     pub async fn run(&self) -> Result<(), Error> {
         let work = async { tokio::try_join!(self.send_new(), self.send_backlog(), self.keep_saving()) };
         tokio::select! {
@@ -232,7 +232,8 @@ impl<'a> Worker<'a> {
                 self.audit.remote.probe().await?;
             }
             if self.last_warning.replace(why.clone()) != *why {
-                let (count, key) = (counted(failures.len() as u64, "file"), escape(&file.key));
+                let count = counted(failures.len() as u64, "file");
+                let key = escape(&file.key);
                 self.console.warn(&format!("rusty-kv: cannot send {count} for now, such as {key}: {why}"));
             }
         }
@@ -264,7 +265,9 @@ pub fn first_batch(
     max_bytes: u64,
     size_of: fn(&WrittenFile) -> u64,
 ) -> Option<(Revisions, Vec<WrittenFile>)> {
-    let (mut range, mut files, mut bytes) = (page.revisions?, Vec::<WrittenFile>::new(), 0_u64);
+    let mut range = page.revisions?;
+    let mut files = Vec::<WrittenFile>::new();
+    let mut bytes = 0_u64;
     for file in page.files {
         let is_first = bytes == 0;
         bytes = bytes.saturating_add(size_of(&file));

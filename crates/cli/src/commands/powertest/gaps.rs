@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 /// A shorter silence is not reported: an election on one machine takes less. The test makes many writes
 /// within this time.
-const QUIET_MS: u64 = 1_000;
+const GAP_MIN: Duration = Duration::from_secs(1);
 
 /// Silences between answers.
-pub struct Gaps {
+pub struct GapTracker {
     last_answer: Instant,
     reported: bool,
     /// Number of silences that were reported.
@@ -15,9 +15,9 @@ pub struct Gaps {
     longest: Duration,
 }
 
-impl Gaps {
-    pub fn new(now: Instant) -> Gaps {
-        Gaps { last_answer: now, reported: false, count: 0, longest: Duration::ZERO }
+impl GapTracker {
+    pub fn new(now: Instant) -> GapTracker {
+        GapTracker { last_answer: now, reported: false, count: 0, longest: Duration::ZERO }
     }
 
     /// Records an answer. Returns the length of the silence before it, if that silence was reported.
@@ -31,7 +31,7 @@ impl Gaps {
 
     /// Whether a silence has just become long enough to report.
     pub fn has_begun(&mut self, now: Instant) -> bool {
-        let begun = !self.reported && self.silence(now) >= Duration::from_millis(QUIET_MS);
+        let begun = !self.reported && self.silence(now) >= GAP_MIN;
         self.reported |= begun;
         self.count += u32::from(begun);
         begun
@@ -60,7 +60,7 @@ mod tests {
     fn reports_each_gap_once() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        let mut gaps = Gaps::new(start);
+        let mut gaps = GapTracker::new(start);
         assert_eq!(gaps.answered(at(100)), None);
         assert!(!gaps.has_begun(at(1_099)));
         assert_eq!(gaps.answered(at(1_099)), None);

@@ -16,7 +16,7 @@ pub struct PowertestRun {
 
 /// Whether everything acknowledged is still there.
 #[derive(Serialize)]
-pub struct Verified {
+pub struct VerifyReport {
     /// Number of acknowledged writes, in all runs of the ledger.
     pub acknowledged: u64,
     pub keys: usize,

@@ -2,7 +2,7 @@
 //! cards.
 //!
 //! Each line holds one record after its checksum: first `ledger FORMAT ID CLUSTER`, then `run N` when a run
-//! begins and `done NAME TURN REVISION` for a write.
+//! begins and `done NAME WRITE_ID REVISION` for a write.
 //!
 //! Invariants:
 //! - Each line is synced before the next is written, so a power cut can damage only the last line, on which
@@ -18,7 +18,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use crate::commands::powertest::{turn::Turn, verdict::Acknowledged};
+use crate::commands::powertest::{verdict::AcknowledgedWrite, write_id::WriteId};
 use client::{ClusterId, Error, Kind};
 
 /// Enough for more than a million writes, which is a day of them.
@@ -29,14 +29,14 @@ const FORMAT: u32 = 1;
 
 /// What a ledger records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct History {
+pub struct LedgerContents {
     pub id: u64,
     pub cluster: ClusterId,
     pub runs: u32,
     /// Number of writes.
     pub acknowledged: u64,
     /// The last write to each key, by the key's name.
-    pub last: BTreeMap<String, Acknowledged>,
+    pub last: BTreeMap<String, AcknowledgedWrite>,
     /// Length of the file up to the end of the last complete line.
     bytes: u64,
 }
@@ -49,30 +49,30 @@ pub struct Ledger {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Record {
+pub enum LedgerRecord {
     Ledger { id: u64, cluster: ClusterId },
     Run(u32),
-    Done { name: String, write: Acknowledged },
+    Done { name: String, write: AcknowledgedWrite },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Damage {
+enum LedgerDamage {
     NoLedger,
     /// Counted from 1.
     Line(usize),
 }
 
-impl History {
+impl LedgerContents {
     /// The history of a ledger that has only its first line.
-    pub fn new(id: u64, cluster: ClusterId) -> History {
-        let bytes = Record::Ledger { id, cluster }.line().len() as u64;
-        History { id, cluster, runs: 0, acknowledged: 0, last: BTreeMap::new(), bytes }
+    pub fn new(id: u64, cluster: ClusterId) -> LedgerContents {
+        let bytes = LedgerRecord::Ledger { id, cluster }.line().len() as u64;
+        LedgerContents { id, cluster, runs: 0, acknowledged: 0, last: BTreeMap::new(), bytes }
     }
 
     /// Reads what is in the file so far. A run may be writing to it.
-    pub fn read(path: &Path) -> Result<Option<History>, Error> {
+    pub fn read(path: &Path) -> Result<Option<LedgerContents>, Error> {
         let file = File::open(path).map_err(|error| failed("read", path, error))?;
-        History::read_all(&file, path)
+        LedgerContents::read_all(&file, path)
     }
 
     /// All keys of the test begin with this.
@@ -80,15 +80,15 @@ impl History {
         format!("powertest/{:016x}/", self.id)
     }
 
-    fn read_all(file: &File, path: &Path) -> Result<Option<History>, Error> {
+    fn read_all(file: &File, path: &Path) -> Result<Option<LedgerContents>, Error> {
         let mut bytes = Vec::new();
         file.take(2 * LEDGER_BYTES).read_to_end(&mut bytes).map_err(|error| failed("read", path, error))?;
         let shown = path.display();
-        History::parse(&bytes).map_err(|damage| match damage {
-            Damage::NoLedger => {
+        LedgerContents::parse(&bytes).map_err(|damage| match damage {
+            LedgerDamage::NoLedger => {
                 Error::new(Kind::File, format!("{shown} is not a powertest ledger"), "name another file")
             }
-            Damage::Line(line) => Error::new(
+            LedgerDamage::Line(line) => Error::new(
                 Kind::File,
                 format!("the ledger {shown} is damaged in line {line}, so it cannot be trusted"),
                 "check this machine's disk, and begin a new ledger",
@@ -97,31 +97,33 @@ impl History {
     }
 
     /// None if there is no line yet.
-    fn parse(bytes: &[u8]) -> Result<Option<History>, Damage> {
+    fn parse(bytes: &[u8]) -> Result<Option<LedgerContents>, LedgerDamage> {
         let mut lines = bytes.split_inclusive(|byte| *byte == b'\n');
         let Some(first) = lines.next() else { return Ok(None) };
-        let Some(Record::Ledger { id, cluster }) = Record::parse(first) else { return Err(Damage::NoLedger) };
-        let mut history = History::new(id, cluster);
+        let Some(LedgerRecord::Ledger { id, cluster }) = LedgerRecord::parse(first) else {
+            return Err(LedgerDamage::NoLedger);
+        };
+        let mut history = LedgerContents::new(id, cluster);
         for (line, number) in lines.zip(2..) {
             let is_last = history.bytes as usize + line.len() == bytes.len();
-            if Record::parse(line).is_some_and(|record| history.take(record)) {
+            if LedgerRecord::parse(line).is_some_and(|record| history.take(record)) {
                 history.bytes += line.len() as u64;
             } else if is_last && line.len() <= LINE_BYTES {
                 break;
             } else {
-                return Err(Damage::Line(number));
+                return Err(LedgerDamage::Line(number));
             }
         }
         Ok(Some(history))
     }
 
     /// Returns false if the record cannot follow the earlier ones.
-    fn take(&mut self, record: Record) -> bool {
+    fn take(&mut self, record: LedgerRecord) -> bool {
         match record {
-            Record::Run(run) if run == self.runs + 1 => self.runs = run,
-            Record::Done { name, write }
-                if write.turn.run == self.runs
-                    && self.last.get(&name).is_none_or(|last| last.turn < write.turn) =>
+            LedgerRecord::Run(run) if run == self.runs + 1 => self.runs = run,
+            LedgerRecord::Done { name, write }
+                if write.write_id.run == self.runs
+                    && self.last.get(&name).is_none_or(|last| last.write_id < write.write_id) =>
             {
                 self.last.insert(name, write);
                 self.acknowledged += 1;
@@ -134,7 +136,7 @@ impl History {
 
 impl Ledger {
     /// Opens an existing ledger to continue it, or a new one, which has no history yet.
-    pub fn open(path: &Path) -> Result<(Ledger, Option<History>), Error> {
+    pub fn open(path: &Path) -> Result<(Ledger, Option<LedgerContents>), Error> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
         let file = file.map_err(|error| failed("open", path, error))?;
         file.try_lock().map_err(|error| match error {
@@ -145,13 +147,13 @@ impl Ledger {
             ),
             TryLockError::Error(error) => failed("lock", path, error),
         })?;
-        let history = History::read_all(&file, path)?;
+        let history = LedgerContents::read_all(&file, path)?;
         let bytes = history.as_ref().map_or(0, |history| history.bytes);
         Ok((Ledger { path: path.to_owned(), file, bytes }, history))
     }
 
     /// Appends a record. When this returns, the record is on the disk.
-    pub fn write(&mut self, record: &Record) -> Result<(), Error> {
+    pub fn write(&mut self, record: &LedgerRecord) -> Result<(), Error> {
         let line = record.line();
         let is_new = self.bytes == 0;
         let written =
@@ -173,40 +175,44 @@ impl Ledger {
     }
 }
 
-impl Record {
+impl LedgerRecord {
     fn line(&self) -> String {
         let text = self.to_string();
         format!("{} {text}\n", checksum(&text))
     }
 
-    fn parse(line: &[u8]) -> Option<Record> {
+    fn parse(line: &[u8]) -> Option<LedgerRecord> {
         let (sum, text) = str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
         if sum != checksum(text) {
             return None;
         }
         let words: Vec<&str> = text.split(' ').collect();
         match words[..] {
-            ["ledger", format, id, cluster] if format.parse() == Ok(FORMAT) => Some(Record::Ledger {
+            ["ledger", format, id, cluster] if format.parse() == Ok(FORMAT) => Some(LedgerRecord::Ledger {
                 id: u64::from_str_radix(id, 16).ok()?,
                 cluster: ClusterId::from_hex(cluster)?,
             }),
-            ["run", run] => Some(Record::Run(run.parse().ok()?)),
-            ["done", name, turn, revision] => {
-                let write =
-                    Acknowledged { turn: turn.parse::<Turn>().ok()?, revision: revision.parse().ok()? };
-                Some(Record::Done { name: name.into(), write })
+            ["run", run] => Some(LedgerRecord::Run(run.parse().ok()?)),
+            ["done", name, write_id, revision] => {
+                let write = AcknowledgedWrite {
+                    write_id: write_id.parse::<WriteId>().ok()?,
+                    revision: revision.parse().ok()?,
+                };
+                Some(LedgerRecord::Done { name: name.into(), write })
             }
             _ => None,
         }
     }
 }
 
-impl fmt::Display for Record {
+impl fmt::Display for LedgerRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Record::Ledger { id, cluster } => write!(f, "ledger {FORMAT} {id:016x} {cluster}"),
-            Record::Run(run) => write!(f, "run {run}"),
-            Record::Done { name, write } => write!(f, "done {name} {} {}", write.turn, write.revision),
+            LedgerRecord::Ledger { id, cluster } => write!(f, "ledger {FORMAT} {id:016x} {cluster}"),
+            LedgerRecord::Run(run) => write!(f, "run {run}"),
+            LedgerRecord::Done { name, write } => {
+                write!(f, "done {name} {} {}", write.write_id, write.revision)
+            }
         }
     }
 }
@@ -230,35 +236,44 @@ mod tests {
 
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 
-    fn done(name: &str, run: u32, count: u32, revision: u64) -> Record {
-        Record::Done { name: name.into(), write: Acknowledged { turn: Turn { run, count }, revision } }
+    fn done(name: &str, run: u32, count: u32, revision: u64) -> LedgerRecord {
+        LedgerRecord::Done {
+            name: name.into(),
+            write: AcknowledgedWrite { write_id: WriteId { run, count }, revision },
+        }
     }
 
-    fn lines(records: &[Record]) -> Vec<u8> {
-        records.iter().map(Record::line).collect::<String>().into_bytes()
+    fn lines(records: &[LedgerRecord]) -> Vec<u8> {
+        records.iter().map(LedgerRecord::line).collect::<String>().into_bytes()
     }
 
     /// Two runs, three writes, the last to `b`.
     fn ledger() -> Vec<u8> {
-        let header = Record::Ledger { id: 0xab, cluster: CLUSTER };
+        let header = LedgerRecord::Ledger { id: 0xab, cluster: CLUSTER };
         lines(&[
             header,
-            Record::Run(1),
+            LedgerRecord::Run(1),
             done("a", 1, 1, 10),
             done("a", 1, 2, 12),
-            Record::Run(2),
+            LedgerRecord::Run(2),
             done("b", 2, 1, 15),
         ])
     }
 
     #[test]
     fn records_last_write_per_key() {
-        let history = History::parse(&ledger()).unwrap().unwrap();
+        let history = LedgerContents::parse(&ledger()).unwrap().unwrap();
         assert_eq!((history.runs, history.acknowledged, history.cluster), (2, 3, CLUSTER));
-        assert_eq!(history.last["a"], Acknowledged { turn: Turn { run: 1, count: 2 }, revision: 12 });
-        assert_eq!(history.last["b"], Acknowledged { turn: Turn { run: 2, count: 1 }, revision: 15 });
+        assert_eq!(
+            history.last["a"],
+            AcknowledgedWrite { write_id: WriteId { run: 1, count: 2 }, revision: 12 }
+        );
+        assert_eq!(
+            history.last["b"],
+            AcknowledgedWrite { write_id: WriteId { run: 2, count: 1 }, revision: 15 }
+        );
         assert_eq!(history.prefix(), "powertest/00000000000000ab/");
-        assert_eq!(History::parse(b""), Ok(None));
+        assert_eq!(LedgerContents::parse(b""), Ok(None));
     }
 
     #[test]
@@ -266,7 +281,7 @@ mod tests {
         let intact = ledger();
         let last = done("b", 2, 1, 15).line().len();
         for torn in 1..=last {
-            let history = History::parse(&intact[..intact.len() - torn]).unwrap().unwrap();
+            let history = LedgerContents::parse(&intact[..intact.len() - torn]).unwrap().unwrap();
             assert_eq!(
                 (history.acknowledged, history.bytes),
                 (2, (intact.len() - last) as u64),
@@ -274,27 +289,27 @@ mod tests {
             );
         }
         let zeros = [&intact[..], &[0; 30]].concat();
-        assert_eq!(History::parse(&zeros).unwrap().unwrap().acknowledged, 3);
+        assert_eq!(LedgerContents::parse(&zeros).unwrap().unwrap().acknowledged, 3);
     }
 
     #[test]
     fn detects_other_damage() {
         let intact = ledger();
-        let first = Record::Ledger { id: 0xab, cluster: CLUSTER }.line().len();
+        let first = LedgerRecord::Ledger { id: 0xab, cluster: CLUSTER }.line().len();
         let last = done("b", 2, 1, 15).line().len();
         // The end of the second-last line is left out: without it the last two lines are one, which looks
         // like a damaged last line.
         for at in 0..intact.len() - last - 1 {
             let mut damaged = intact.clone();
             damaged[at] ^= 1;
-            let found = History::parse(&damaged).unwrap_err();
-            assert_eq!(found == Damage::NoLedger, at < first, "byte {at}: {found:?}");
+            let found = LedgerContents::parse(&damaged).unwrap_err();
+            assert_eq!(found == LedgerDamage::NoLedger, at < first, "byte {at}: {found:?}");
         }
         let long_tail = [&intact[..], &[0; LINE_BYTES + 1]].concat();
-        assert_eq!(History::parse(&long_tail), Err(Damage::Line(7)));
-        let missing_line = [&intact[..first], &intact[first + Record::Run(1).line().len()..]].concat();
-        assert_eq!(History::parse(&missing_line), Err(Damage::Line(2)));
-        assert_eq!(History::parse(b"dear diary\n"), Err(Damage::NoLedger));
+        assert_eq!(LedgerContents::parse(&long_tail), Err(LedgerDamage::Line(7)));
+        let missing_line = [&intact[..first], &intact[first + LedgerRecord::Run(1).line().len()..]].concat();
+        assert_eq!(LedgerContents::parse(&missing_line), Err(LedgerDamage::Line(2)));
+        assert_eq!(LedgerContents::parse(b"dear diary\n"), Err(LedgerDamage::NoLedger));
     }
 
     #[test]
@@ -307,9 +322,9 @@ mod tests {
         assert_eq!(history.unwrap().acknowledged, 2);
         let Err(error) = Ledger::open(&path) else { panic!("two write to it") };
         assert!(error.message.contains("still writing"), "{error}");
-        ledger.write(&Record::Run(3)).unwrap();
+        ledger.write(&LedgerRecord::Run(3)).unwrap();
         drop(ledger);
-        let history = History::read(&path).unwrap().unwrap();
+        let history = LedgerContents::read(&path).unwrap().unwrap();
         assert_eq!((history.runs, history.acknowledged), (3, 2));
     }
 }

@@ -14,12 +14,12 @@ use super::{args::RunPowertest, json::PowertestRun};
 use crate::{
     commands::powertest::{
         boards,
-        gaps::Gaps,
-        ledger::{History, Ledger, Record},
-        reach::reach,
-        reading::read,
-        turn::Turn,
-        verdict::{Acknowledged, KeyStatus, ReadResult, Wrong, judge},
+        connect::connect_to_ledger_cluster,
+        gaps::GapTracker,
+        ledger::{Ledger, LedgerContents, LedgerRecord},
+        read_key::read,
+        verdict::{AcknowledgedWrite, KeyMismatch, KeyStatus, ReadResult, check_key},
+        write_id::WriteId,
     },
     exit::Exit,
     interrupted,
@@ -37,10 +37,10 @@ const VALUE_BYTES: usize = 500;
 const IMAGES: u32 = 8;
 /// Larger than the values that are kept in the database.
 const IMAGE_BYTES: usize = 96 << 10;
-const IMAGE_MS: u64 = 500;
+const IMAGE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often to check whether there is something to report.
-const LOOK_MS: u64 = 100;
-const BOARDS_MS: u64 = 1_000;
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+const BOARD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let verify = format!("rusty-kv powertest verify {}", args.ledger.display());
@@ -58,7 +58,7 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
         let next = format!("verify it, and begin a new one: `{verify}`");
         return Err(Error::new(Kind::Usage, format!("the ledger {} is full", args.ledger.display()), next));
     }
-    let test = Arc::new(Test::begin(ledger, history, settings).await?);
+    let test = Arc::new(TestRun::begin(ledger, history, settings).await?);
     let mut tasks = JoinSet::new();
     for writer in 0..WRITERS {
         let keys = (0..KEYS_EACH).map(|n| format!("value-{:02}", writer * KEYS_EACH + n));
@@ -67,7 +67,7 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
         );
     }
     let images = (0..IMAGES).map(|n| format!("image-{n}"));
-    tasks.spawn(test.clone().write(test.keys(images, IMAGE_BYTES), Duration::from_millis(IMAGE_MS)));
+    tasks.spawn(test.clone().write(test.keys(images, IMAGE_BYTES), IMAGE_INTERVAL));
     tasks.spawn(test.clone().watch_boards());
     console.message("writing; pull a plug. Ctrl+C ends the test");
     let ended = tokio::select! {
@@ -78,7 +78,7 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
     };
     // The outcome of the writes in flight is unknown, which the next run and `verify` can handle.
     tasks.shutdown().await;
-    test.sum(&verify, console)?;
+    test.print_summary(&verify, console)?;
     ended?;
     match test.progress.lock().unwrap().wrong {
         0 => Ok(Exit::Done),
@@ -90,18 +90,18 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
 }
 
 /// What the writers share.
-struct Test {
-    history: History,
+struct TestRun {
+    history: LedgerContents,
     settings: Settings,
     ledger: Mutex<Ledger>,
     /// Replaced by a new one after a call without an answer.
     client: tokio::sync::Mutex<Client>,
     start: Instant,
-    progress: Mutex<Progress>,
+    progress: Mutex<RunProgress>,
 }
 
-struct Progress {
-    gaps: Gaps,
+struct RunProgress {
+    gaps: GapTracker,
     acknowledged: u64,
     /// Number of keys that do not hold what was acknowledged.
     wrong: u64,
@@ -109,30 +109,35 @@ struct Progress {
     why: Option<Error>,
     ledger_is_full: bool,
     /// Messages that have yet to be printed.
-    news: Vec<String>,
+    messages: Vec<String>,
 }
 
-struct Key {
+struct TestKey {
     name: String,
     bytes: usize,
-    last: Option<Acknowledged>,
+    last: Option<AcknowledgedWrite>,
     count: u32,
-    state: State,
+    state: KeyState,
 }
 
 #[derive(Clone, Copy)]
-enum State {
-    /// A write may have taken effect since the last look, or may still do so.
+enum KeyState {
+    /// A write may have taken effect since the last read, or may still do so.
     Unknown,
     /// Nobody has changed the key since, unless something is wrong.
     Known(Condition),
     Wrong,
 }
 
-impl Test {
+impl TestRun {
     /// The cluster has to answer once, to show which one it is.
-    async fn begin(mut ledger: Ledger, history: Option<History>, settings: &Settings) -> Result<Test, Error> {
-        let client = reach(history.as_ref().map(|history| history.cluster), settings).await?;
+    async fn begin(
+        mut ledger: Ledger,
+        history: Option<LedgerContents>,
+        settings: &Settings,
+    ) -> Result<TestRun, Error> {
+        let client =
+            connect_to_ledger_cluster(history.as_ref().map(|history| history.cluster), settings).await?;
         client.get(b"powertest/").await?;
         let mut history = match history {
             Some(history) => history,
@@ -141,23 +146,24 @@ impl Test {
                     Error::file("cannot name the ledger", std::io::Error::other(error.to_string()))
                 })?;
                 let cluster = client.cluster().expect("a node of it has answered");
-                ledger.write(&Record::Ledger { id, cluster })?;
-                History::new(id, cluster)
+                ledger.write(&LedgerRecord::Ledger { id, cluster })?;
+                LedgerContents::new(id, cluster)
             }
         };
         history.runs += 1;
-        ledger.write(&Record::Run(history.runs))?;
+        ledger.write(&LedgerRecord::Run(history.runs))?;
         let start = Instant::now();
-        let progress = Progress {
-            gaps: Gaps::new(start),
+        let progress = RunProgress {
+            gaps: GapTracker::new(start),
             acknowledged: 0,
             wrong: 0,
             why: None,
             ledger_is_full: false,
-            news: Vec::new(),
+            messages: Vec::new(),
         };
-        let (client, ledger) = (tokio::sync::Mutex::new(client), Mutex::new(ledger));
-        Ok(Test {
+        let client = tokio::sync::Mutex::new(client);
+        let ledger = Mutex::new(ledger);
+        Ok(TestRun {
             history,
             settings: settings.clone(),
             ledger,
@@ -167,19 +173,19 @@ impl Test {
         })
     }
 
-    fn keys(&self, names: impl Iterator<Item = String>, bytes: usize) -> Vec<Key> {
-        let key = |name: String| Key {
+    fn keys(&self, names: impl Iterator<Item = String>, bytes: usize) -> Vec<TestKey> {
+        let key = |name: String| TestKey {
             last: self.history.last.get(&name).copied(),
             name,
             bytes,
             count: 0,
-            state: State::Unknown,
+            state: KeyState::Unknown,
         };
         names.map(key).collect()
     }
 
     /// Writes to the keys in turn. Returns only with an error that ends the test.
-    async fn write(self: Arc<Self>, mut keys: Vec<Key>, period: Duration) -> Error {
+    async fn write(self: Arc<Self>, mut keys: Vec<TestKey>, period: Duration) -> Error {
         let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -197,58 +203,58 @@ impl Test {
     }
 
     /// Writes to a key once. If the state of the key is unknown, reads it first.
-    async fn advance(&self, key: &mut Key, client: &Client) -> Result<(), Error> {
+    async fn advance(&self, key: &mut TestKey, client: &Client) -> Result<(), Error> {
         let full = format!("{}{}", self.history.prefix(), key.name);
         let condition = match key.state {
-            State::Wrong => return Ok(()),
-            State::Known(condition) => condition,
-            State::Unknown => {
+            KeyState::Wrong => return Ok(()),
+            KeyState::Known(condition) => condition,
+            KeyState::Unknown => {
                 let found = read(client, &full).await?;
-                match (judge(key.last, found), found) {
+                match (check_key(key.last, found), found) {
                     (KeyStatus::Fine, ReadResult::Value { revision, .. }) => Condition::Revision(revision),
                     (KeyStatus::Fine, _) => Condition::Absent,
                     (verdict, _) => {
-                        key.state = State::Wrong;
-                        let wrong = Wrong { key: full, verdict, last: key.last, found };
+                        key.state = KeyState::Wrong;
+                        let wrong = KeyMismatch { key: full, verdict, last: key.last, found };
                         let mut progress = self.progress.lock().unwrap();
                         progress.wrong += 1;
-                        progress.news.push(format!("{wrong}. The key is left as it is"));
+                        progress.messages.push(format!("{wrong}. The key is left as it is"));
                         return Ok(());
                     }
                 }
             }
         };
-        key.state = State::Unknown;
+        key.state = KeyState::Unknown;
         key.count += 1;
-        let turn = Turn { run: self.history.runs, count: key.count };
-        let value = Source::Bytes(turn.value(&full, key.bytes));
+        let write_id = WriteId { run: self.history.runs, count: key.count };
+        let value = Source::Bytes(write_id.value(&full, key.bytes));
         // A false condition says nothing about this write: an earlier attempt took effect, or something is
         // wrong. The next read shows which.
         if let Written::Done(meta) =
             client.put(full.as_bytes(), value, Some(condition), &mut |_, _| {}).await?
         {
-            let write = Acknowledged { turn, revision: meta.modify_revision };
-            self.note(&key.name, write)?;
+            let write = AcknowledgedWrite { write_id, revision: meta.modify_revision };
+            self.record_write(&key.name, write)?;
             key.last = Some(write);
-            key.state = State::Known(Condition::Revision(write.revision));
+            key.state = KeyState::Known(Condition::Revision(write.revision));
         }
         Ok(())
     }
 
     /// Records an acknowledged write. A write counts only once it is in the ledger.
-    fn note(&self, name: &str, write: Acknowledged) -> Result<(), Error> {
+    fn record_write(&self, name: &str, write: AcknowledgedWrite) -> Result<(), Error> {
         let now = Instant::now();
         // The end of the test does not interrupt this, unlike tasks that wait for the runtime.
         let is_full = tokio::task::block_in_place(|| {
             let mut ledger = self.ledger.lock().unwrap();
-            ledger.write(&Record::Done { name: name.into(), write }).map(|()| ledger.is_full())
+            ledger.write(&LedgerRecord::Done { name: name.into(), write }).map(|()| ledger.is_full())
         })?;
         let mut progress = self.progress.lock().unwrap();
         progress.acknowledged += 1;
         progress.ledger_is_full |= is_full;
         progress.why = None;
         if let Some(gap) = progress.gaps.answered(now) {
-            progress.news.push(format!(
+            progress.messages.push(format!(
                 "{}: writes are acknowledged again, after {:.1} s",
                 self.clock(now),
                 gap.as_secs_f32()
@@ -268,7 +274,7 @@ impl Test {
     async fn reconnect(&self, failed: &Client) {
         let mut client = self.client.lock().await;
         if client.is_clone_of(failed)
-            && let Ok(new) = reach(Some(self.history.cluster), &self.settings).await
+            && let Ok(new) = connect_to_ledger_cluster(Some(self.history.cluster), &self.settings).await
         {
             *client = new;
         }
@@ -278,13 +284,13 @@ impl Test {
         let mut last = String::new();
         loop {
             let client = self.client.lock().await.clone();
-            let view = ClusterView::of(&client.survey(Duration::from_millis(survey::LOOK_MS)).await);
+            let view = ClusterView::of(&client.survey(survey::SURVEY_TIMEOUT).await);
             if let Some(sentence) = boards::sentence(&view).filter(|sentence| *sentence != last) {
-                let news = format!("{}: {sentence}", self.clock(Instant::now()));
-                self.progress.lock().unwrap().news.push(news);
+                let message = format!("{}: {sentence}", self.clock(Instant::now()));
+                self.progress.lock().unwrap().messages.push(message);
                 last = sentence;
             }
-            sleep(Duration::from_millis(BOARDS_MS)).await;
+            sleep(BOARD_CHECK_INTERVAL).await;
         }
     }
 
@@ -292,24 +298,24 @@ impl Test {
     async fn report(&self, console: &Console) {
         let spinner = Spinner::new(console);
         loop {
-            sleep(Duration::from_millis(LOOK_MS)).await;
-            let (news, line, is_full) = self.look(Instant::now());
-            for news in news {
-                spinner.beside(|| console.message(&news));
+            sleep(REPORT_INTERVAL).await;
+            let (messages, line, is_full) = self.take_report(Instant::now());
+            for message in messages {
+                spinner.print_above(|| console.message(&message));
             }
-            spinner.say(&line);
+            spinner.set_message(&line);
             if is_full {
-                spinner.beside(|| console.message("the ledger is full"));
+                spinner.print_above(|| console.message("the ledger is full"));
                 return;
             }
         }
     }
 
     /// The new messages, the status line, and whether the ledger is full.
-    fn look(&self, now: Instant) -> (Vec<String>, String, bool) {
+    fn take_report(&self, now: Instant) -> (Vec<String>, String, bool) {
         let mut progress = self.progress.lock().unwrap();
         if progress.gaps.has_begun(now) {
-            progress.news.push(format!("{}: no write is acknowledged", self.clock(now)));
+            progress.messages.push(format!("{}: no write is acknowledged", self.clock(now)));
         }
         let acknowledged = counted(progress.acknowledged, "write");
         let silence = progress
@@ -319,13 +325,15 @@ impl Test {
             .unwrap_or_default();
         let why = progress.why.as_ref().map(|error| format!(": {}", error.message)).unwrap_or_default();
         let line = format!("{}: {acknowledged} acknowledged{silence}{why}", self.clock(now));
-        (std::mem::take(&mut progress.news), line, progress.ledger_is_full)
+        (std::mem::take(&mut progress.messages), line, progress.ledger_is_full)
     }
 
-    fn sum(&self, verify: &str, console: &Console) -> Result<(), Error> {
-        let (progress, now) = (self.progress.lock().unwrap(), Instant::now());
-        let (acknowledged, gaps, longest) =
-            (progress.acknowledged, progress.gaps.count, progress.gaps.longest(now));
+    fn print_summary(&self, verify: &str, console: &Console) -> Result<(), Error> {
+        let progress = self.progress.lock().unwrap();
+        let now = Instant::now();
+        let acknowledged = progress.acknowledged;
+        let gaps = progress.gaps.count;
+        let longest = progress.gaps.longest(now);
         let longest_gap_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
         console.json(&PowertestRun { acknowledged, gaps, longest_gap_ms, wrong: progress.wrong })?;
         console.message(&format!(

@@ -1,13 +1,13 @@
-//! Judges whether a key holds what it may hold.
+//! Checks whether a key holds what it may hold.
 
 use std::fmt;
 
-use crate::commands::powertest::turn::Turn;
+use crate::commands::powertest::write_id::WriteId;
 
 /// A write that the cluster acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Acknowledged {
-    pub turn: Turn,
+pub struct AcknowledgedWrite {
+    pub write_id: WriteId,
     /// Its index in the cluster's log.
     pub revision: u64,
 }
@@ -18,7 +18,7 @@ pub enum ReadResult {
     Nothing,
     Value {
         /// `None` if the test never wrote it.
-        turn: Option<Turn>,
+        write_id: Option<WriteId>,
         revision: u64,
     },
     /// The key exists, but its bytes are missing or damaged.
@@ -36,24 +36,24 @@ pub enum KeyStatus {
 }
 
 /// A key that does not hold what it may hold.
-pub struct Wrong {
+pub struct KeyMismatch {
     pub key: String,
     pub verdict: KeyStatus,
-    pub last: Option<Acknowledged>,
+    pub last: Option<AcknowledgedWrite>,
     pub found: ReadResult,
 }
 
 /// `last` is the last acknowledged write to the key, if there is one.
-pub fn judge(last: Option<Acknowledged>, found: ReadResult) -> KeyStatus {
+pub fn check_key(last: Option<AcknowledgedWrite>, found: ReadResult) -> KeyStatus {
     match (last, found) {
-        (None, ReadResult::Nothing) | (None, ReadResult::Value { turn: Some(_), .. }) => KeyStatus::Fine,
-        (_, ReadResult::Value { turn: None, .. }) => KeyStatus::Strange,
+        (None, ReadResult::Nothing) | (None, ReadResult::Value { write_id: Some(_), .. }) => KeyStatus::Fine,
+        (_, ReadResult::Value { write_id: None, .. }) => KeyStatus::Strange,
         (Some(_), ReadResult::Nothing) | (_, ReadResult::Broken) => KeyStatus::Lost,
-        (Some(last), ReadResult::Value { turn: Some(turn), revision }) => {
-            if turn < last.turn {
+        (Some(last), ReadResult::Value { write_id: Some(write_id), revision }) => {
+            if write_id < last.write_id {
                 KeyStatus::Lost
-            } else if (turn == last.turn && revision == last.revision)
-                || (turn > last.turn && revision > last.revision)
+            } else if (write_id == last.write_id && revision == last.revision)
+                || (write_id > last.write_id && revision > last.revision)
             {
                 KeyStatus::Fine
             } else {
@@ -63,20 +63,22 @@ pub fn judge(last: Option<Acknowledged>, found: ReadResult) -> KeyStatus {
     }
 }
 
-impl fmt::Display for Wrong {
+impl fmt::Display for KeyMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = if self.verdict == KeyStatus::Lost { "a write is lost" } else { "somebody else wrote" };
         write!(f, "{}: {what}: ", self.key)?;
         match self.last {
-            Some(last) => write!(f, "write {} was acknowledged (revision {}), ", last.turn, last.revision)?,
+            Some(last) => {
+                write!(f, "write {} was acknowledged (revision {}), ", last.write_id, last.revision)?
+            }
             None => f.write_str("no write was acknowledged, ")?,
         }
         match self.found {
             ReadResult::Nothing => f.write_str("there is no such key"),
-            ReadResult::Value { turn: Some(turn), revision } => {
-                write!(f, "there is write {turn} (revision {revision})")
+            ReadResult::Value { write_id: Some(write_id), revision } => {
+                write!(f, "there is write {write_id} (revision {revision})")
             }
-            ReadResult::Value { turn: None, revision } => {
+            ReadResult::Value { write_id: None, revision } => {
                 write!(f, "there is a value that the test never wrote (revision {revision})")
             }
             ReadResult::Broken => f.write_str("its bytes are gone or damaged"),
@@ -88,23 +90,24 @@ impl fmt::Display for Wrong {
 mod tests {
     use super::*;
 
-    const LAST: Option<Acknowledged> = Some(Acknowledged { turn: Turn { run: 2, count: 5 }, revision: 70 });
+    const LAST: Option<AcknowledgedWrite> =
+        Some(AcknowledgedWrite { write_id: WriteId { run: 2, count: 5 }, revision: 70 });
 
     fn value(run: u32, count: u32, revision: u64) -> ReadResult {
-        ReadResult::Value { turn: Some(Turn { run, count }), revision }
+        ReadResult::Value { write_id: Some(WriteId { run, count }), revision }
     }
 
     #[test]
     fn the_last_acknowledged_write_or_a_later_attempt_is_fine() {
         for found in [value(2, 5, 70), value(2, 6, 71), value(2, 9, 400), value(3, 1, 71)] {
-            assert_eq!(judge(LAST, found), KeyStatus::Fine, "{found:?}");
+            assert_eq!(check_key(LAST, found), KeyStatus::Fine, "{found:?}");
         }
     }
 
     #[test]
     fn before_anything_was_acknowledged_an_attempt_may_have_succeeded_or_not() {
         for found in [ReadResult::Nothing, value(1, 1, 3)] {
-            assert_eq!(judge(None, found), KeyStatus::Fine, "{found:?}");
+            assert_eq!(check_key(None, found), KeyStatus::Fine, "{found:?}");
         }
     }
 
@@ -114,16 +117,16 @@ mod tests {
         for found in
             [ReadResult::Nothing, value(2, 4, 69), value(1, 900, 60), value(2, 4, 71), ReadResult::Broken]
         {
-            assert_eq!(judge(LAST, found), KeyStatus::Lost, "{found:?}");
+            assert_eq!(check_key(LAST, found), KeyStatus::Lost, "{found:?}");
         }
     }
 
     #[test]
     fn what_the_test_did_not_write_or_not_at_this_revision_is_strange() {
-        let foreign = ReadResult::Value { turn: None, revision: 71 };
+        let foreign = ReadResult::Value { write_id: None, revision: 71 };
         for found in [value(2, 5, 71), value(2, 5, 69), value(2, 6, 70), value(2, 6, 12), foreign] {
-            assert_eq!(judge(LAST, found), KeyStatus::Strange, "{found:?}");
+            assert_eq!(check_key(LAST, found), KeyStatus::Strange, "{found:?}");
         }
-        assert_eq!(judge(None, foreign), KeyStatus::Strange);
+        assert_eq!(check_key(None, foreign), KeyStatus::Strange);
     }
 }

@@ -7,16 +7,16 @@ use tokio::task::JoinSet;
 
 use super::{
     args::VerifyPowertest,
-    json::{Verified, WrongKey},
+    json::{VerifyReport, WrongKey},
 };
 use crate::{
     commands::{
         delete::delete_prefix,
         powertest::{
-            ledger::{History, Ledger},
-            reach::reach,
-            reading::read,
-            verdict::{KeyStatus, ReadResult, Wrong, judge},
+            connect::connect_to_ledger_cluster,
+            ledger::{Ledger, LedgerContents},
+            read_key::read,
+            verdict::{KeyMismatch, KeyStatus, ReadResult, check_key},
         },
     },
     exit::Exit,
@@ -31,7 +31,7 @@ const READS: usize = 8;
 
 pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let shown = args.ledger.display();
-    let Some(history) = History::read(&args.ledger)?.filter(|history| history.acknowledged > 0) else {
+    let Some(history) = LedgerContents::read(&args.ledger)?.filter(|history| history.acknowledged > 0) else {
         let next = format!("write first: `rusty-kv powertest run --ledger {shown}`");
         return Err(Error::new(
             Kind::Usage,
@@ -41,13 +41,14 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
     };
     // The lock ensures that no run writes while keys are deleted.
     let alone = args.delete.then(|| Ledger::open(&args.ledger)).transpose()?;
-    let client = reach(Some(history.cluster), settings).await.map_err(no_answer)?;
+    let client = connect_to_ledger_cluster(Some(history.cluster), settings).await.map_err(no_answer)?;
     let (wrong, unread) = compare(&client, &history).await;
     if let Some(error) = unread.clone().filter(|_| wrong.is_empty()) {
         return Err(no_answer(error));
     }
-    let (acknowledged, keys) = (history.acknowledged, history.last.len());
-    console.json(&Verified { acknowledged, keys, wrong: wrong.iter().map(as_json).collect() })?;
+    let acknowledged = history.acknowledged;
+    let keys = history.last.len();
+    console.json(&VerifyReport { acknowledged, keys, wrong: wrong.iter().map(as_json).collect() })?;
     if !wrong.is_empty() {
         let count = format!("{} of {}", wrong.len(), counted(keys as u64, "key"));
         let lines: Vec<String> = wrong.iter().map(|wrong| format!("\n  {wrong}")).collect();
@@ -74,14 +75,18 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
 
 /// Returns the wrong keys, and why some keys could not be read. A blob that is on no board in reach does
 /// not hide the loss of another key.
-async fn compare(client: &Client, history: &History) -> (Vec<Wrong>, Option<Error>) {
-    let (mut reading, mut wrong, mut unread) = (JoinSet::new(), Vec::new(), None);
+async fn compare(client: &Client, history: &LedgerContents) -> (Vec<KeyMismatch>, Option<Error>) {
+    let mut reading = JoinSet::new();
+    let mut wrong = Vec::new();
+    let mut unread = None;
     let mut waiting = history.last.iter();
     loop {
         while reading.len() < READS
             && let Some((name, last)) = waiting.next()
         {
-            let (client, key, last) = (client.clone(), format!("{}{name}", history.prefix()), *last);
+            let client = client.clone();
+            let key = format!("{}{name}", history.prefix());
+            let last = *last;
             reading.spawn(async move { read(&client, &key).await.map(|found| (key, last, found)) });
         }
         let Some(read) = reading.join_next().await else { break };
@@ -96,16 +101,16 @@ async fn compare(client: &Client, history: &History) -> (Vec<Wrong>, Option<Erro
                 continue;
             }
         };
-        let verdict = judge(Some(last), found);
+        let verdict = check_key(Some(last), found);
         if verdict != KeyStatus::Fine {
-            wrong.push(Wrong { key, verdict, last: Some(last), found });
+            wrong.push(KeyMismatch { key, verdict, last: Some(last), found });
         }
     }
     wrong.sort_by(|a, b| a.key.cmp(&b.key));
     (wrong, unread)
 }
 
-fn as_json(wrong: &Wrong) -> WrongKey {
+fn as_json(wrong: &KeyMismatch) -> WrongKey {
     WrongKey {
         key: wrong.key.clone(),
         result: if wrong.verdict == KeyStatus::Lost { "lost" } else { "strange" },

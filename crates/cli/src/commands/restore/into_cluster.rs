@@ -3,21 +3,21 @@
 use backup::{
     fence,
     restore::Restorer,
-    table::{Target, is_unsupported},
+    table::{RestoreTarget, is_unsupported},
 };
 use client::{Client, Error};
 
 use super::{
-    Ending, Run,
-    question::{Replacements, must_ask},
+    RestoreEnd, RestoreRun,
+    confirm::{Replacements, must_ask},
 };
 use crate::terminal::backup_progress::on_terminal;
 
-impl Run<'_> {
-    pub(super) async fn write_to_cluster(&mut self, client: &Client) -> Result<Ending, Error> {
+impl RestoreRun<'_> {
+    pub(super) async fn write_to_cluster(&mut self, client: &Client) -> Result<RestoreEnd, Error> {
         let mut restorer = Restorer {
             client,
-            store: self.plan.store.clone(),
+            repository: self.plan.repository.clone(),
             manifest: &self.plan.manifest,
             prefix: self.prefix,
             overwrite: self.args.overwrite,
@@ -28,24 +28,24 @@ impl Run<'_> {
         if self.args.dry_run {
             restorer.buckets(&mut self.tally()).await?;
             restorer.preview(&mut self.tally()).await?;
-            return Ok(Ending::Finished);
+            return Ok(RestoreEnd::Finished);
         }
         if must_ask(self.args) {
             let mut replacements = Replacements::below(self.prefix);
             restorer.preview(&mut replacements).await?;
             if !replacements.confirm(self.console).await? {
-                return Ok(Ending::Declined);
+                return Ok(RestoreEnd::Declined);
             }
         }
         self.begin_writing();
         restorer.progress = on_terminal(self.console, &self.bar);
         self.write_all(&restorer).await?;
-        Ok(Ending::Finished)
+        Ok(RestoreEnd::Finished)
     }
 
     async fn write_all(&mut self, restorer: &Restorer<'_>) -> Result<(), Error> {
         let plan = self.plan;
-        let target = Target {
+        let target = RestoreTarget {
             client: restorer.client,
             origin: &plan.manifest.cluster_id,
             known_until: &plan.known_until,

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 /// What has come back from a backup. Keys that stay are named on stderr.
 #[derive(Serialize)]
-pub struct Restored {
+pub struct RestoreReport {
     /// `done`, or `incomplete` if keys stay as they are, were skipped or failed.
     pub result: &'static str,
     pub keys: u64,

@@ -1,16 +1,16 @@
 //! `restore`: brings a backup back into a cluster, or writes it to a folder.
 
 mod args;
+mod confirm;
 mod into_cluster;
 mod json;
 mod new_boards;
-mod question;
 mod summary;
 mod tally;
 
 use std::{path::Path, time::Instant};
 
-use backup::{export::Exporter, plan::RestorePlan};
+use backup::{export::Exporter, restore_plan::RestorePlan};
 use client::Error;
 use tokio::task::spawn_blocking;
 
@@ -18,16 +18,16 @@ pub use self::args::Restore;
 use crate::{
     connect::connect,
     exit::Exit,
-    files::{report::Report, with_transfer_timeout},
+    files::{report::TransferReport, with_transfer_timeout},
     interrupt::unless_interrupted,
     settings::Settings,
     terminal::{backup_progress::on_terminal, console::Console, escape::escape, files_bar::FilesBar},
 };
-use question::{Replacements, must_ask};
-use tally::Tally;
+use confirm::{Replacements, must_ask};
+use tally::RestoreTally;
 
 /// One restore, and what it has done so far.
-struct Run<'a> {
+struct RestoreRun<'a> {
     args: &'a Restore,
     plan: &'a RestorePlan,
     prefix: &'a [u8],
@@ -35,14 +35,14 @@ struct Run<'a> {
     /// Hidden until the question is answered.
     bar: FilesBar,
     begun: Instant,
-    report: Report,
+    report: TransferReport,
     access_keys: u64,
     cameras: u64,
     receivers: u64,
     is_other_cluster: bool,
 }
 
-enum Ending {
+enum RestoreEnd {
     Finished,
     Declined,
 }
@@ -54,14 +54,14 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let plan = spawn_blocking(move || RestorePlan::read(&dir, args.number, &wanted));
     let plan = plan.await.expect("reading files does not panic")?;
     warn_of_gaps(&plan, console);
-    let mut run = Run {
+    let mut run = RestoreRun {
         args: &args,
         plan: &plan,
         prefix,
         console,
         bar: FilesBar::hidden(),
         begun: Instant::now(),
-        report: Report::default(),
+        report: TransferReport::default(),
         access_keys: 0,
         cameras: 0,
         receivers: 0,
@@ -88,19 +88,19 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     run.conclude(ended)
 }
 
-impl Run<'_> {
-    async fn write_to_folder(&mut self, folder: &Path) -> Result<Ending, Error> {
+impl RestoreRun<'_> {
+    async fn write_to_folder(&mut self, folder: &Path) -> Result<RestoreEnd, Error> {
         let exporter = Exporter::open(self.plan, self.prefix, folder, self.args.overwrite)?;
         if must_ask(self.args) {
             let mut replacements = Replacements::below(self.prefix);
             exporter.preview_replacements(&mut replacements).await?;
             if !replacements.confirm(self.console).await? {
-                return Ok(Ending::Declined);
+                return Ok(RestoreEnd::Declined);
             }
         }
         self.begin_writing();
         exporter.write(&*on_terminal(self.console, &self.bar), &mut self.tally()).await?;
-        Ok(Ending::Finished)
+        Ok(RestoreEnd::Finished)
     }
 
     fn begin_writing(&mut self) {
@@ -108,8 +108,8 @@ impl Run<'_> {
         self.begun = Instant::now();
     }
 
-    fn tally(&mut self) -> Tally<'_> {
-        Tally { report: &mut self.report, console: self.console, bar: &self.bar }
+    fn tally(&mut self) -> RestoreTally<'_> {
+        RestoreTally { report: &mut self.report, console: self.console, bar: &self.bar }
     }
 }
 

@@ -1,7 +1,7 @@
 //! What new boards still lack after a restore. A backup does not record what ran on the old ones, so most steps apply
 //! only if the owner had that.
 
-use backup::plan::RestorePlan;
+use backup::restore_plan::RestorePlan;
 
 pub fn steps(plan: &RestorePlan, has_access_keys: bool) -> Vec<&'static str> {
     let mut steps = Vec::new();

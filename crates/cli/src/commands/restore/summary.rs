@@ -1,9 +1,9 @@
 //! What a restore prints at its end, and its exit code.
 
-use backup::{history::Older, plan::RestorePlan, store::Store};
+use backup::{history::OlderBackup, repository::Repository, restore_plan::RestorePlan};
 use client::Error;
 
-use super::{Ending, Run, json::Restored, new_boards};
+use super::{RestoreEnd, RestoreRun, json::RestoreReport, new_boards};
 use crate::{
     exit::Exit,
     terminal::{
@@ -13,13 +13,13 @@ use crate::{
     },
 };
 
-impl Run<'_> {
+impl RestoreRun<'_> {
     /// `ended` is `None` if the command was interrupted.
-    pub(super) fn conclude(mut self, ended: Option<Result<Ending, Error>>) -> Result<Exit, Error> {
+    pub(super) fn conclude(mut self, ended: Option<Result<RestoreEnd, Error>>) -> Result<Exit, Error> {
         let unfinished = format!("{}; run the same command again to resume", self.summary());
         match ended {
-            Some(Ok(Ending::Finished)) => self.finish(),
-            Some(Ok(Ending::Declined)) => Ok(Exit::Done),
+            Some(Ok(RestoreEnd::Finished)) => self.finish(),
+            Some(Ok(RestoreEnd::Declined)) => Ok(Exit::Done),
             Some(Err(error)) if self.report.is_empty() => Err(error),
             Some(Err(error)) => {
                 self.console.message(&unfinished);
@@ -33,10 +33,10 @@ impl Run<'_> {
     }
 
     fn finish(mut self) -> Result<Exit, Error> {
-        let Run { console, report, prefix, .. } = &self;
-        let RestorePlan { store, number, manifest, older, .. } = self.plan;
+        let RestoreRun { console, report, prefix, .. } = &self;
+        let RestorePlan { repository, number, manifest, older, .. } = self.plan;
         let hints: Vec<String> =
-            older.iter().map(|older| hint(older, *number, store, &self.scope())).collect();
+            older.iter().map(|older| hint(older, *number, repository, &self.scope())).collect();
         let restored = self.to_json();
         console.json(&restored)?;
         if report.is_empty() && !prefix.is_empty() {
@@ -67,7 +67,7 @@ impl Run<'_> {
     }
 
     fn summary(&self) -> String {
-        let Run { args, plan, report, .. } = self;
+        let RestoreRun { args, plan, report, .. } = self;
         let action = match &args.to {
             Some(folder) => format!("verified and written to {}", folder.display()),
             None if args.dry_run => "would be restored".into(),
@@ -138,11 +138,11 @@ impl Run<'_> {
         options
     }
 
-    fn to_json(&self) -> Restored {
-        let Run { args, plan, report, .. } = self;
+    fn to_json(&self) -> RestoreReport {
+        let RestoreRun { args, plan, report, .. } = self;
         let settings = plan.manifest.settings.as_ref().filter(|_| self.is_whole_cluster());
         let is_on_new_boards = self.is_other_cluster && self.is_whole_cluster();
-        Restored {
+        RestoreReport {
             result: if report.kept + report.too_old + report.failed == 0 { "done" } else { "incomplete" },
             keys: report.done.files,
             bytes: report.done.bytes,
@@ -163,13 +163,13 @@ impl Run<'_> {
 }
 
 /// How to get keys that the chosen backup lacks.
-fn hint(older: &Older, chosen: u64, store: &Store, scope: &str) -> String {
+fn hint(older: &OlderBackup, chosen: u64, repository: &Repository, scope: &str) -> String {
     format!(
         "backup {} from {} has {} that backup {chosen} lacks: `rusty-kv restore {} --number {}{scope}`",
         older.number,
         older.time,
         counted(older.keys, "key"),
-        store.quoted(),
+        repository.quoted(),
         older.number,
     )
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::json_output::{Alerts, Lost, Member, Pending, Shared, node_id};
+use crate::json_output::{Alerts, FailoverStatus, LostBlob, Member, PendingNode, node_id};
 use client::view::{ClusterView, Verdict};
 
 /// The state of the cluster.
@@ -22,19 +22,19 @@ pub struct Status {
     pub leader_id: Option<String>,
     /// Absent if the boards share no name and no address.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub shared: Option<Shared>,
+    pub shared: Option<FailoverStatus>,
     /// The active feature level, which all members understand. 0: as in the first release; buckets and access
     /// keys need 1.
     pub feature_level: u32,
     pub members: Vec<Member>,
-    pub pending: Vec<Pending>,
+    pub pending: Vec<PendingNode>,
     pub warnings: Vec<String>,
     pub waits: Vec<String>,
     /// The membership change in progress, as text for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<String>,
     /// Large values that no voter holds.
-    pub blobs_lost: Vec<Lost>,
+    pub blobs_lost: Vec<LostBlob>,
     /// The fields `alerts` and `unchecked`; absent if the nodes are too old to have alerts.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub alerts: Option<Alerts>,
@@ -54,14 +54,14 @@ impl From<&ClusterView> for Status {
             why,
             can_lose,
             leader_id: view.leader_id.map(node_id),
-            shared: Shared::of(view),
+            shared: FailoverStatus::of(view),
             feature_level: view.feature_level,
             members: view.members.iter().map(|member| Member::new(member, view)).collect(),
-            pending: view.pending.iter().map(Pending::from).collect(),
+            pending: view.pending.iter().map(PendingNode::from).collect(),
             warnings: view.warnings.clone(),
             waits: view.waits.iter().map(|wait| wait.text.clone()).collect(),
             change: view.change.clone(),
-            blobs_lost: view.lost.iter().map(Lost::from).collect(),
+            blobs_lost: view.lost.iter().map(LostBlob::from).collect(),
             alerts: None,
         }
     }

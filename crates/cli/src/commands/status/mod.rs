@@ -12,11 +12,11 @@ use crate::{
     alerts,
     commands::member::list::{contact, state_of},
     exit::Exit,
-    json_output, lost,
-    membership::{becomes, catching_up},
+    failover, json_output, lost_blobs,
+    membership::{catching_up, future_role},
     settings::Settings,
-    shared_endpoint, shown_address,
-    survey::{Surveyed, survey_all_or_local},
+    shown_address,
+    survey::{SurveyResult, survey_all_or_local},
     terminal::{
         console::Console,
         escape::escape,
@@ -45,7 +45,7 @@ pub struct Status {
 }
 
 pub async fn status(args: Status, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let Surveyed { survey, caveat, client } = match survey_all_or_local(settings).await {
+    let SurveyResult { survey, caveat, client } = match survey_all_or_local(settings).await {
         Err(error) if args.check && error.kind == Kind::NotExecuted => {
             console.fail(&error);
             return Ok(Exit::Unavailable);
@@ -55,7 +55,7 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
     let mut view = ClusterView::of(&survey);
     // For a board that belongs to no cluster, no other node would know more.
     view.warnings.extend(caveat.filter(|_| view.id.is_some()).map(|caveat| caveat.describe(&view)));
-    let listed = alerts::beside(client.as_ref(), &survey, settings).await;
+    let listed = alerts::fetch_best_effort(client.as_ref(), &survey, settings).await;
     view.verdict = alerts::with_outcomes(view.verdict, listed.as_ref().map_or(&[], |listed| &listed.alerts));
     let printed = if console.is_json() {
         console.object(&json::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })
@@ -82,7 +82,7 @@ fn report(view: &ClusterView, colours: bool, width: Option<usize>) -> String {
     // The exit code of `--check` is about the boards. What is lost has its own words, in the first line.
     let but = match view.lost.len() {
         0 => String::new(),
-        blobs => format!(", but {}", lost::counted(blobs)),
+        blobs => format!(", but {}", lost_blobs::counted(blobs)),
     };
     let mut text = format!("cluster {}{id}: {}{but}\n", clean(&view.name), verdict(&view.verdict, colours));
     if let Verdict::Degraded { why, .. } | Verdict::Unavailable { why } = &view.verdict {
@@ -104,7 +104,7 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
             None => table(HEAD, members.map(|member| row(member, view)).collect()),
         };
     }
-    text += &shared_endpoint::status_lines(view);
+    text += &failover::status_lines(view);
     for node in &view.pending {
         text += &format!(
             "{}: {} ({}) at {}: {}\n",
@@ -119,7 +119,7 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
         text += &format!("membership change in progress: {}\n", clean(change));
     }
     for member in &view.members {
-        let Some(becomes) = becomes(member, view) else { continue };
+        let Some(becomes) = future_role(member, view) else { continue };
         let now =
             if member.lag == Some(0) { String::new() } else { format!("; {}", clean(&catching_up(member))) };
         text += &format!("{} {becomes}{now}\n", clean(&member.label));
@@ -152,7 +152,7 @@ pub fn disk_usage(DiskUsage { store_bytes, other_bytes }: DiskUsage) -> String {
 }
 
 /// Names an upload in parts that is not complete.
-pub fn unfinished(upload: &UploadView) -> String {
+pub fn describe_unfinished_upload(upload: &UploadView) -> String {
     format!("the unfinished upload {} of {}", upload.number, escape(&upload.key))
 }
 
@@ -162,13 +162,13 @@ fn lost_image(lost: &LostView) -> String {
     if lost.keys.len() > LOST_KEYS_SHOWN {
         keys.push(format!("and {} more", lost.keys.len() - LOST_KEYS_SHOWN));
     }
-    let uploads = lost.uploads.iter().take(LOST_KEYS_SHOWN).map(unfinished);
+    let uploads = lost.uploads.iter().take(LOST_KEYS_SHOWN).map(describe_unfinished_upload);
     let stored = match &keys[..] {
         [] => String::new(),
         keys => format!(", stored under {}", keys.join(", ")),
     };
     let part_of: String = uploads.map(|upload| format!(", a part of {upload}")).collect();
-    let next = if keys.is_empty() && !lost.uploads.is_empty() { NEXT_OF_UPLOAD } else { lost::NEXT };
+    let next = if keys.is_empty() && !lost.uploads.is_empty() { NEXT_OF_UPLOAD } else { lost_blobs::NEXT };
     format!(
         "warning: no board that answers has an intact copy of the file {hash}{stored}{part_of}; if a \
          board is off, start it; otherwise {next}"

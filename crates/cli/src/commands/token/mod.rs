@@ -13,12 +13,12 @@ pub use self::args::TokenCommand;
 use self::args::{NewToken, RevokeToken, Role};
 use self::cloud_init::CloudInit;
 use crate::{
-    commands::login::named,
+    commands::login::describe_logins,
     connect::connect,
     exit::Exit,
     first_boot::{
         Admission, FirstBoot,
-        repository::{self, Key, Repository},
+        repository::{self, AptRepository, SigningKey},
     },
     json_output,
     settings::Settings,
@@ -86,7 +86,7 @@ async fn for_blank_card(
     console: &Console,
 ) -> Result<Exit, Error> {
     let url = args.repo.expect("--cloud-init requires it");
-    let repository = Repository::find(&url, args.repo_key.as_deref(), Path::new(repository::SOURCES))?;
+    let repository = AptRepository::find(&url, args.repo_key.as_deref(), Path::new(repository::SOURCES))?;
     let first_boot = FirstBoot { repository, hostname: args.hostname, members: args.join_addr };
     let client = connect(settings).await?;
     let Some(cluster_name) = client.options.login.as_ref().map(|login| login.cluster_name.clone()) else {
@@ -106,7 +106,7 @@ async fn for_blank_card(
         "append this to the file user-data on the card's boot partition, before its first boot; replacing \
          that file would drop the user and the SSH keys that Raspberry Pi Imager has put there",
     );
-    if first_boot.repository.key == Key::Fetched {
+    if first_boot.repository.key == SigningKey::Fetched {
         console.message(&format!("the board will trust the key at {url}/rusty-kv.asc; --repo-key pins one"));
     }
     console.message(&format!(
@@ -206,8 +206,10 @@ async fn logins_that_stay(client: &Client, token: u64, existed: bool) -> Option<
     let text = match (&made[..], &unknown[..]) {
         ([], _) if !existed => return None,
         ([], []) => return Some("no listed login was made with it".into()),
-        ([], _) => format!("these logins may have been made with it, and stay valid: {}", named(&unknown)),
-        _ => format!("these logins were made with it, and stay valid: {}", named(&made)),
+        ([], _) => {
+            format!("these logins may have been made with it, and stay valid: {}", describe_logins(&unknown))
+        }
+        _ => format!("these logins were made with it, and stay valid: {}", describe_logins(&made)),
     };
     Some(format!("{text}; `rusty-kv login revoke NAME` ends one"))
 }

@@ -10,7 +10,7 @@ const SECOND_MS: u64 = 1_000;
 
 /// Which contents a key gets back.
 #[derive(Clone, Copy, Debug)]
-pub enum Wanted {
+pub enum VersionSelector {
     Last,
     FirstSince(u64),
     /// As `FirstSince`, even if they are live under another name.
@@ -19,22 +19,22 @@ pub enum Wanted {
 
 /// The choice among the entries of one key so far.
 #[derive(Debug, Default)]
-pub struct Choice {
+pub struct VersionChoice {
     entry: Option<TrashEntry>,
     is_final: bool,
     /// The end of the last gap between the wanted time and the chosen entry.
     gap_until: Option<WallTime>,
 }
 
-impl Choice {
+impl VersionChoice {
     /// The entry has `gap_until` only if a purged version would have been chosen instead.
     pub fn chosen(self) -> Option<TrashEntry> {
         self.entry.map(|entry| TrashEntry { gap_until: self.gap_until, ..entry })
     }
 
     /// Entries come oldest first.
-    pub fn consider(&mut self, entry: TrashEntry, wanted: Wanted) {
-        if let Wanted::FirstSince(ms) | Wanted::AsAt(ms) = wanted
+    pub fn consider(&mut self, entry: TrashEntry, wanted: VersionSelector) {
+        if let VersionSelector::FirstSince(ms) | VersionSelector::AsAt(ms) = wanted
             && !self.is_final
         {
             self.gap_until = entry.gap_until.filter(|until| until.ms >= ms).or(self.gap_until);
@@ -42,16 +42,19 @@ impl Choice {
         let state = EntryState { is_hidden: entry.hidden, is_restored: entry.restored };
         match wanted {
             _ if self.is_final => {}
-            Wanted::Last => match last_lost(state) {
+            VersionSelector::Last => match last_lost(state) {
                 Choose::ThisEntry => self.entry = Some(entry),
                 Choose::Nothing => self.entry = None,
                 Choose::AsBefore => {}
             },
-            Wanted::FirstSince(ms) | Wanted::AsAt(ms) if deleted_ms(&entry) < ms => {}
-            Wanted::FirstSince(_) if entry.hidden => self.is_final = entry.restored,
+            VersionSelector::FirstSince(ms) | VersionSelector::AsAt(ms) if deleted_ms(&entry) < ms => {}
+            VersionSelector::FirstSince(_) if entry.hidden => self.is_final = entry.restored,
             // Such as an upload under a temporary name. The key had nothing then.
-            Wanted::AsAt(ms) if entry.hidden && entry.moved && written_ms(&entry) >= ms + SECOND_MS => {}
-            Wanted::FirstSince(_) | Wanted::AsAt(_) => (self.entry, self.is_final) = (Some(entry), true),
+            VersionSelector::AsAt(ms)
+                if entry.hidden && entry.moved && written_ms(&entry) >= ms + SECOND_MS => {}
+            VersionSelector::FirstSince(_) | VersionSelector::AsAt(_) => {
+                (self.entry, self.is_final) = (Some(entry), true)
+            }
         }
     }
 }
@@ -61,12 +64,13 @@ mod tests {
     use super::*;
 
     /// Entry `n` was written at second `2n - 1` and deleted at second `2n`. `h`: hidden, `m`: moved, `r`: restored.
-    fn chosen(entries: &[&str], wanted: Wanted) -> Option<u64> {
-        let mut choice = Choice::default();
+    fn chosen(entries: &[&str], wanted: VersionSelector) -> Option<u64> {
+        let mut choice = VersionChoice::default();
         for (id, flags) in (1..).zip(entries) {
             let at = |seconds: u64| Some(WallTime { ms: seconds * 1_000, certain: true });
             let [hidden, moved, restored] = ['h', 'm', 'r'].map(|flag| flags.contains(flag));
-            let (written, deleted) = (at(2 * id - 1), at(2 * id));
+            let written = at(2 * id - 1);
+            let deleted = at(2 * id);
             choice.consider(
                 TrashEntry { id, written, deleted, hidden, moved, restored, ..Default::default() },
                 wanted,
@@ -77,26 +81,26 @@ mod tests {
 
     #[test]
     fn last_lost_contents_come_back_once() {
-        assert_eq!(chosen(&["", "", "hm"], Wanted::Last), Some(2));
-        assert_eq!(chosen(&["", "hr"], Wanted::Last), None);
-        assert_eq!(chosen(&["hr", ""], Wanted::Last), Some(2));
+        assert_eq!(chosen(&["", "", "hm"], VersionSelector::Last), Some(2));
+        assert_eq!(chosen(&["", "hr"], VersionSelector::Last), None);
+        assert_eq!(chosen(&["hr", ""], VersionSelector::Last), Some(2));
     }
 
     #[test]
     fn since_chooses_the_first_contents_that_were_lost() {
-        assert_eq!(chosen(&["", "h", "", ""], Wanted::FirstSince(3_000)), Some(3));
-        assert_eq!(chosen(&["", "hr", ""], Wanted::FirstSince(3_000)), None);
-        assert_eq!(chosen(&["", ""], Wanted::FirstSince(4_001)), None);
+        assert_eq!(chosen(&["", "h", "", ""], VersionSelector::FirstSince(3_000)), Some(3));
+        assert_eq!(chosen(&["", "hr", ""], VersionSelector::FirstSince(3_000)), None);
+        assert_eq!(chosen(&["", ""], VersionSelector::FirstSince(4_001)), None);
     }
 
     #[test]
     fn overwrite_undoes_moves_but_not_itself() {
-        assert_eq!(chosen(&["", "hm", ""], Wanted::AsAt(3_000)), Some(2));
+        assert_eq!(chosen(&["", "hm", ""], VersionSelector::AsAt(3_000)), Some(2));
         assert_eq!(
-            chosen(&["hr", ""], Wanted::AsAt(1_500)),
+            chosen(&["hr", ""], VersionSelector::AsAt(1_500)),
             Some(1),
             "the second one is what the restore replaced"
         );
-        assert_eq!(chosen(&["hm", "hm"], Wanted::AsAt(0)), None, "temporary names");
+        assert_eq!(chosen(&["hm", "hm"], VersionSelector::AsAt(0)), None, "temporary names");
     }
 }

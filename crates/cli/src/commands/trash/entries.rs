@@ -12,7 +12,7 @@ use crate::{
 use client::{Client, Error};
 
 /// By key, and the oldest of each key first.
-pub struct Entries<'a> {
+pub struct TrashListing<'a> {
     client: &'a Client,
     prefix: Vec<u8>,
     /// The prefix is a whole key, and longer ones do not count.
@@ -23,17 +23,23 @@ pub struct Entries<'a> {
     pub now_ms: u64,
 }
 
-impl<'a> Entries<'a> {
+impl<'a> TrashListing<'a> {
     /// The name is a folder or a key if there is one, so that it does not take its neighbours along.
-    pub async fn named(client: &'a Client, name: Vec<u8>) -> Result<Entries<'a>, Error> {
-        let mut entries =
-            Entries { client, prefix: name, is_key: false, page: VecDeque::new(), last: None, now_ms: 0 };
+    pub async fn named(client: &'a Client, name: Vec<u8>) -> Result<TrashListing<'a>, Error> {
+        let mut entries = TrashListing {
+            client,
+            prefix: name,
+            is_key: false,
+            page: VecDeque::new(),
+            last: None,
+            now_ms: 0,
+        };
         entries.fetch().await?;
         if entries.prefix.is_empty() || entries.prefix.ends_with(b"/") {
             return Ok(entries);
         }
         entries.is_key = entries.page.front().is_some_and(|first| first.key == entries.prefix);
-        let mut folder = Entries { prefix: as_folder(entries.prefix.clone()), ..entries.again() };
+        let mut folder = TrashListing { prefix: as_folder(entries.prefix.clone()), ..entries.again() };
         if !entries.is_key && !entries.page.is_empty() {
             folder.fetch().await?;
         }
@@ -41,8 +47,8 @@ impl<'a> Entries<'a> {
     }
 
     /// From the beginning, as they are now.
-    pub fn again(&self) -> Entries<'a> {
-        Entries { prefix: self.prefix.clone(), page: VecDeque::new(), last: None, ..*self }
+    pub fn again(&self) -> TrashListing<'a> {
+        TrashListing { prefix: self.prefix.clone(), page: VecDeque::new(), last: None, ..*self }
     }
 
     pub async fn next(&mut self) -> Result<Option<TrashEntry>, Error> {

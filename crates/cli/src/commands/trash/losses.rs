@@ -36,12 +36,12 @@ fn last_ms(loss: &PurgedFiles) -> u64 {
 
 /// The keys that get a later version than `--since` asks for, because that one was purged.
 #[derive(Default)]
-pub struct Gaps {
+pub struct VersionGaps {
     keys: u64,
     lines: Vec<String>,
 }
 
-impl Gaps {
+impl VersionGaps {
     pub fn add(&mut self, key: &[u8], until_ms: u64) {
         self.keys += 1;
         if self.lines.len() < NAMED_MAX {

@@ -2,8 +2,8 @@
 
 mod args;
 mod choice;
+mod dry_run;
 mod entries;
-mod forecast;
 mod json;
 mod losses;
 mod restore;
@@ -13,16 +13,16 @@ use serde_json::json;
 
 pub use self::args::Trash;
 use self::args::{EmptyTrash, ListTrash};
-use self::entries::{Entries, bucket_name, deleted_ms};
+use self::entries::{TrashListing, bucket_name, deleted_ms};
 use crate::{
     connect::connect,
     exit::Exit,
-    folders::{Total, buckets_for_hint},
+    folders::{KeyTotals, buckets_for_hint},
     settings::Settings,
     terminal::{
-        ask::confirm,
         console::Console,
         escape::escape,
+        prompt::confirm,
         text::{clean, counted, more_columns, precise_size, size, timestamp},
     },
 };
@@ -41,7 +41,8 @@ pub async fn run(command: Trash, settings: &Settings, console: &Console) -> Resu
 }
 
 async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exit, Error> {
-    let mut entries = Entries::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
+    let mut entries =
+        TrashListing::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
     let since_ms = args.since.map_or(0, |since| since.ms(entries.now_ms));
     let is_table = console.is_for_humans();
     let mut lines = vec![Vec::from(["KEY", "SIZE", "DELETED", "BY"].map(String::from))];
@@ -82,25 +83,28 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
 
 /// Some entries of a trash, counted.
 #[derive(Default)]
-pub struct Extent {
+pub struct TrashTotals {
     /// Without the hidden ones, whose contents are live.
-    pub total: Total,
+    pub total: KeyTotals,
     hidden: u64,
     last_id: Option<u64>,
 }
 
-impl Extent {
-    async fn of(mut entries: Entries<'_>, counts: impl Fn(&TrashEntry) -> bool) -> Result<Extent, Error> {
-        let mut extent = Extent::default();
+impl TrashTotals {
+    async fn of(
+        mut entries: TrashListing<'_>,
+        counts: impl Fn(&TrashEntry) -> bool,
+    ) -> Result<TrashTotals, Error> {
+        let mut totals = TrashTotals::default();
         while let Some(entry) = entries.next().await? {
-            extent.last_id = extent.last_id.max(Some(entry.id));
-            extent.hidden += u64::from(entry.hidden);
+            totals.last_id = totals.last_id.max(Some(entry.id));
+            totals.hidden += u64::from(entry.hidden);
             if !entry.hidden && counts(&entry) {
-                extent.total.keys += 1;
-                extent.total.bytes = extent.total.bytes.saturating_add(entry.size);
+                totals.total.keys += 1;
+                totals.total.bytes = totals.total.bytes.saturating_add(entry.size);
             }
         }
-        Ok(extent)
+        Ok(totals)
     }
 
     pub fn files(&self) -> String {
@@ -109,32 +113,34 @@ impl Extent {
 }
 
 /// What the trash of a bucket loses at once if it gets this time.
-pub async fn purged_by(client: &Client, bucket: &str, keep_s: u64) -> Result<Extent, Error> {
+pub async fn purged_by(client: &Client, bucket: &str, keep_s: u64) -> Result<TrashTotals, Error> {
     if !trashes(client).await.iter().any(|trash| trash.bucket == bucket && trash.keep_s > keep_s) {
-        return Ok(Extent::default());
+        return Ok(TrashTotals::default());
     }
-    let entries = Entries::named(client, format!("{bucket}/").into()).await?;
+    let entries = TrashListing::named(client, format!("{bucket}/").into()).await?;
     let until_ms = entries.now_ms.saturating_sub(keep_s.saturating_mul(1_000));
-    Extent::of(entries, |entry| keep_s == 0 || deleted_ms(entry) <= until_ms).await
+    TrashTotals::of(entries, |entry| keep_s == 0 || deleted_ms(entry) <= until_ms).await
 }
 
 /// Only what was counted is purged, not what enters the trash meanwhile.
 async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<Exit, Error> {
-    let counted = Entries::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
-    let (mut entries, scope) = (counted.again(), counted.scope());
-    let extent = Extent::of(counted, |_| true).await?;
-    let mut what = format!("{} in {scope} will be deleted for good", extent.files());
-    if extent.hidden > 0 {
+    let counted = TrashListing::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
+    let mut entries = counted.again();
+    let scope = counted.scope();
+    let totals = TrashTotals::of(counted, |_| true).await?;
+    let mut what = format!("{} in {scope} will be deleted for good", totals.files());
+    if totals.hidden > 0 {
         what.push_str(", along with the hidden entries of files that still exist, such as moved ones");
     }
-    if extent.last_id.is_some()
+    if totals.last_id.is_some()
         && !args.yes
         && !confirm(&format!("{what}; continue?"), &format!("{what}, and"), "add --yes to confirm").await?
     {
         console.message("nothing was deleted");
         return Ok(Exit::Done);
     }
-    let (mut bucket, mut ids) = (String::new(), Vec::new());
+    let mut bucket = String::new();
+    let mut ids = Vec::new();
     loop {
         let entry = entries.next().await?;
         let is_same_bucket = entry.as_ref().is_some_and(|entry| bucket_name(entry) == bucket);
@@ -143,10 +149,10 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
         }
         let Some(entry) = entry else { break };
         bucket = bucket_name(&entry);
-        ids.extend(Some(entry.id).filter(|id| Some(*id) <= extent.last_id));
+        ids.extend(Some(entry.id).filter(|id| Some(*id) <= totals.last_id));
     }
-    console.json(&json!({"result": "done", "files": extent.total.keys, "bytes": extent.total.bytes}))?;
-    console.message(&format!("deleted {} from {scope}", extent.files()));
+    console.json(&json!({"result": "done", "files": totals.total.keys, "bytes": totals.total.bytes}))?;
+    console.message(&format!("deleted {} from {scope}", totals.files()));
     Ok(Exit::Done)
 }
 
@@ -161,6 +167,7 @@ pub async fn trashes(client: &Client) -> Vec<BucketTrash> {
 
 /// A line for `du` and `df`, unless the trash is empty.
 pub fn remark(trash: &BucketTrash) -> Option<String> {
-    let (name, files) = (escape(trash.bucket.as_bytes()), counted(trash.files, "file"));
+    let name = escape(trash.bucket.as_bytes());
+    let files = counted(trash.files, "file");
     (trash.files > 0).then(|| format!("the trash of {name} holds {files} ({})", precise_size(trash.bytes)))
 }

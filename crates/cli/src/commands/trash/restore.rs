@@ -10,18 +10,18 @@ use proto::v1::{BucketRules, RestoredEntry, TrashEntry};
 
 use super::{
     args::RestoreTrash,
-    choice::{Choice, Wanted},
-    entries::{Entries, bucket_name},
-    forecast::Forecast,
+    choice::{VersionChoice, VersionSelector},
+    dry_run::DryRun,
+    entries::{TrashListing, bucket_name},
     json::RestoredFile,
-    losses::{Gaps, created_warning, purged_warning},
+    losses::{VersionGaps, created_warning, purged_warning},
 };
 use crate::{
     disk_space,
+    eviction_guard::EvictionGuard,
     exit::Exit,
     folders::{buckets, buckets_for_hint, trashes_for_hint},
     json_output,
-    second_copies::SecondCopies,
     terminal::{
         console::Console,
         escape::escape,
@@ -33,42 +33,42 @@ use client::{Client, Error, Kind};
 
 const RAISE_MAX: &str = "raise its limit with `rusty-kv bucket set BUCKET --max SIZE`";
 
-struct Restorer<'a> {
+struct TrashRestorer<'a> {
     client: &'a Client,
     args: &'a RestoreTrash,
     console: &'a Console,
     spinner: Spinner,
     /// Takes the place of the nodes in a dry run.
-    forecast: Option<Forecast>,
-    second_copies: SecondCopies,
+    dry_run: Option<DryRun>,
+    eviction_guard: EvictionGuard,
     /// The buckets that a restore would create again, with their last rules if these are known.
     deleted_buckets: BTreeMap<String, Option<BucketRules>>,
     /// All in one bucket.
     batch: Vec<TrashEntry>,
-    tally: Tally,
+    tally: TrashRestoreTally,
 }
 
 #[derive(Default)]
-struct Tally {
+struct TrashRestoreTally {
     restored: u64,
     renamed: u64,
     unchanged: u64,
     failed: u64,
-    gaps: Gaps,
+    gaps: VersionGaps,
 }
 
 pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> Result<Exit, Error> {
-    let entries = Entries::named(client, args.prefix.0.clone()).await?;
+    let entries = TrashListing::named(client, args.prefix.0.clone()).await?;
     let scope = entries.again();
     let since_ms = args.since.map(|since| since.ms(entries.now_ms));
     let wanted = match since_ms {
-        None => Wanted::Last,
-        Some(ms) if args.overwrite => Wanted::AsAt(ms),
-        Some(ms) => Wanted::FirstSince(ms),
+        None => VersionSelector::Last,
+        Some(ms) if args.overwrite => VersionSelector::AsAt(ms),
+        Some(ms) => VersionSelector::FirstSince(ms),
     };
-    let mut restorer = Restorer::new(client, &args, console).await?;
+    let mut restorer = TrashRestorer::new(client, &args, console).await?;
     let result = restorer.run(entries, wanted).await;
-    let Restorer { spinner, tally, .. } = restorer;
+    let TrashRestorer { spinner, tally, .. } = restorer;
     drop(spinner);
     // Read only now, because files may have been purged during the restore.
     let trashes = trashes_for_hint(client).await;
@@ -78,7 +78,7 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
     let seen = match result {
         Ok(seen) => seen,
         Err(error) if args.dry_run => return Err(error),
-        Err(error) => return Err(disk_space::stopped(error, &tally.summary("restored"))),
+        Err(error) => return Err(disk_space::stopped_halfway_error(error, &tally.summary("restored"))),
     };
     if tally.restored + tally.unchanged + tally.failed > 0 {
         return tally.report(args.dry_run, console);
@@ -90,7 +90,7 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
     Ok(console.no("absent", &scope.nothing(args.since.is_some()).await))
 }
 
-impl Tally {
+impl TrashRestoreTally {
     fn summary(&self, verb: &str) -> String {
         let mut summary = format!("{verb} {}", counted(self.restored, "file"));
         if self.renamed > 0 {
@@ -119,39 +119,43 @@ impl Tally {
 }
 
 #[derive(Default)]
-struct Seen {
+struct PassSummary {
     has_moved: bool,
     has_restored: bool,
 }
 
-impl<'a> Restorer<'a> {
+impl<'a> TrashRestorer<'a> {
     async fn new(client: &'a Client, args: &'a RestoreTrash, console: &'a Console) -> Result<Self, Error> {
         let buckets = buckets(client).await?;
         let mut trashes = client.list_trashes().await?;
         trashes.retain(|trash| buckets.iter().all(|bucket| bucket.name != trash.bucket));
-        Ok(Restorer {
+        Ok(TrashRestorer {
             client,
             args,
             console,
             spinner: Spinner::new(console),
-            forecast: if args.dry_run {
-                Some(Forecast::new(client, &buckets, args.overwrite).await)
+            dry_run: if args.dry_run {
+                Some(DryRun::new(client, &buckets, args.overwrite).await)
             } else {
                 None
             },
-            second_copies: if args.dry_run {
-                SecondCopies::default()
+            eviction_guard: if args.dry_run {
+                EvictionGuard::default()
             } else {
-                SecondCopies::budget(client).await
+                EvictionGuard::budget(client).await
             },
             deleted_buckets: trashes.into_iter().map(|trash| (trash.bucket, trash.last_rules)).collect(),
             batch: Vec::new(),
-            tally: Tally::default(),
+            tally: TrashRestoreTally::default(),
         })
     }
 
     /// Restoring a file under its last name hides the entries of its moves, and replacing it there shows them.
-    async fn run(&mut self, entries: Entries<'_>, wanted: Wanted) -> Result<Seen, Error> {
+    async fn run(
+        &mut self,
+        entries: TrashListing<'_>,
+        wanted: VersionSelector,
+    ) -> Result<PassSummary, Error> {
         let again = entries.again();
         let seen = self.pass(entries, wanted, false).await?;
         if seen.has_moved {
@@ -163,11 +167,13 @@ impl<'a> Restorer<'a> {
     /// Restores the chosen entries that moves have made, or all others.
     async fn pass(
         &mut self,
-        mut entries: Entries<'_>,
-        wanted: Wanted,
+        mut entries: TrashListing<'_>,
+        wanted: VersionSelector,
         takes_moved: bool,
-    ) -> Result<Seen, Error> {
-        let (mut seen, mut key, mut choice) = (Seen::default(), None, Choice::default());
+    ) -> Result<PassSummary, Error> {
+        let mut seen = PassSummary::default();
+        let mut key = None;
+        let mut choice = VersionChoice::default();
         loop {
             let entry = entries.next().await?;
             if entry.as_ref().map(|entry| &entry.key) != key.as_ref()
@@ -177,7 +183,7 @@ impl<'a> Restorer<'a> {
                 self.push(chosen).await?;
             }
             let Some(mut entry) = entry else { break };
-            entry.hidden |= self.forecast.as_ref().is_some_and(|forecast| forecast.hides(&entry));
+            entry.hidden |= self.dry_run.as_ref().is_some_and(|dry_run| dry_run.hides(&entry));
             seen.has_moved |= entry.moved;
             seen.has_restored |= entry.hidden && entry.restored;
             key = Some(entry.key.clone());
@@ -192,7 +198,7 @@ impl<'a> Restorer<'a> {
         if is_other_bucket || self.batch.len() == rules::TRASH_RESTORED_MAX {
             self.flush().await?;
         }
-        if let Err(no_space) = self.second_copies.take(entry.size) {
+        if let Err(no_space) = self.eviction_guard.take(entry.size) {
             self.flush().await?;
             return Err(no_space);
         }
@@ -215,14 +221,14 @@ impl<'a> Restorer<'a> {
                     self.report(&entry, result)?;
                 }
             }
-            self.spinner.say(&format!("restored {}", counted(self.tally.restored, "file")));
+            self.spinner.set_message(&format!("restored {}", counted(self.tally.restored, "file")));
         }
         Ok(())
     }
 
     async fn send(&mut self, bucket: &str, batch: &[TrashEntry]) -> Result<Vec<RestoredEntry>, Error> {
-        if let Some(forecast) = &mut self.forecast {
-            return forecast.restore(self.client, batch).await;
+        if let Some(dry_run) = &mut self.dry_run {
+            return dry_run.restore(self.client, batch).await;
         }
         let ids = batch.iter().map(|entry| entry.id).collect();
         self.client.restore_trash_entries(bucket, ids, self.args.overwrite).await
@@ -235,17 +241,19 @@ impl<'a> Restorer<'a> {
             || buckets_for_hint(self.client).await.iter().flatten().any(|bucket| bucket.name == name);
         if is_created {
             self.deleted_buckets.remove(name);
-            self.spinner.beside(|| self.console.warn(&created_warning(name, last_rules, self.args.dry_run)));
+            self.spinner
+                .print_above(|| self.console.warn(&created_warning(name, last_rules, self.args.dry_run)));
         }
     }
 
     fn report(&mut self, entry: &TrashEntry, done: RestoredEntry) -> Result<(), Error> {
-        let (console, key) = (self.console, escape(&entry.key));
+        let console = self.console;
+        let key = escape(&entry.key);
         let is_renamed = done.failure.is_empty() && done.key != entry.key;
         let result = if !done.failure.is_empty() {
             self.tally.failed += 1;
             self.spinner
-                .beside(|| console.warn(&format!("rusty-kv: cannot restore {key}: {}", done.failure)));
+                .print_above(|| console.warn(&format!("rusty-kv: cannot restore {key}: {}", done.failure)));
             "failed"
         } else if !done.changed {
             self.tally.unchanged += 1;
@@ -258,7 +266,8 @@ impl<'a> Restorer<'a> {
             self.tally.restored += 1;
             if is_renamed {
                 self.tally.renamed += 1;
-                self.spinner.beside(|| console.message(&format!("{key} is back as {}", escape(&done.key))));
+                self.spinner
+                    .print_above(|| console.message(&format!("{key} is back as {}", escape(&done.key))));
             }
             "restored"
         };

@@ -1,14 +1,14 @@
 //! `txn`: changes several keys at once, if all conditions hold.
 
+mod lexer;
 mod steps;
-mod words;
 
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use tokio::{fs::File, io::AsyncReadExt as _};
 
-use self::steps::Steps;
+use self::steps::ParsedTransaction;
 use crate::{
     connect::connect,
     encoding::decode,
@@ -31,7 +31,7 @@ pub struct Txn {
 }
 
 pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let steps = Steps::parse(&read(&args.file).await?)?;
+    let steps = ParsedTransaction::parse(&read(&args.file).await?)?;
     if let Some(line) = steps.not_utf8 {
         console.warn(&format!(
             "rusty-kv: warning: line {line} is not UTF-8; its quoted bytes are used as they are"
@@ -41,7 +41,8 @@ pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Ex
         Transacted::Done { revision } => {
             let printed = console.json(&json!({"result": "done", "revision": revision}));
             // A key to delete may not have been there.
-            let (sets, deletes) = (counted(steps.sets, "set"), counted(steps.deletes, "delete"));
+            let sets = counted(steps.sets, "set");
+            let deletes = counted(steps.deletes, "delete");
             console.message(&format!("committed: {sets}, {deletes}; revision {revision}"));
             let not_printed =
                 |error: Error| Error { message: format!("all is written, but {}", error.message), ..error };

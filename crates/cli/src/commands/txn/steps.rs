@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::words::{Line, lines};
+use super::lexer::{Line, lines};
 use crate::{exit::rejected, terminal::escape::escape};
 use client::{Check, Error, INLINE_VALUE_BYTES, KEY_BYTES, Kind, Reason, Transaction};
 
@@ -19,7 +19,7 @@ const SHOWN_MAX: usize = 64;
 
 /// A transaction, and what its lines say.
 #[derive(Debug)]
-pub struct Steps {
+pub struct ParsedTransaction {
     pub transaction: Transaction,
     /// The lines of the conditions, and their keys.
     pub conditions: Vec<(usize, Vec<u8>)>,
@@ -29,18 +29,24 @@ pub struct Steps {
     pub not_utf8: Option<usize>,
 }
 
-impl Steps {
-    pub fn parse(text: &[u8]) -> Result<Steps, Error> {
-        let (lines, odd) = lines(text);
-        if lines.len() > LINES_MAX && odd.is_none() {
+impl ParsedTransaction {
+    pub fn parse(text: &[u8]) -> Result<ParsedTransaction, Error> {
+        let (lines, lex_error) = lines(text);
+        if lines.len() > LINES_MAX && lex_error.is_none() {
             let message = format!("the transaction has {} lines; at most {LINES_MAX}", lines.len());
             return Err(Error::new(Kind::Rejected, message, "split it into several"));
         }
         let not_utf8 = lines.iter().find(|line| line.words.iter().any(|word| is_legacy_text(word)));
         let not_utf8 = not_utf8.map(|line| line.number);
-        let mut steps =
-            Steps { transaction: Transaction::new(), conditions: Vec::new(), sets: 0, deletes: 0, not_utf8 };
-        let (mut written, mut bytes) = (BTreeMap::new(), 0);
+        let mut steps = ParsedTransaction {
+            transaction: Transaction::new(),
+            conditions: Vec::new(),
+            sets: 0,
+            deletes: 0,
+            not_utf8,
+        };
+        let mut written = BTreeMap::new();
+        let mut bytes = 0;
         for Line { number, words } in lines {
             let wrong = |message: &str| Error::new(Kind::Usage, format!("line {number}: {message}"), GRAMMAR);
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
@@ -79,8 +85,8 @@ impl Steps {
                 steps.deletes += 1;
             }
         }
-        if let Some(odd) = odd {
-            return Err(Error::new(Kind::Usage, odd.to_string(), odd.next()));
+        if let Some(lex_error) = lex_error {
+            return Err(Error::new(Kind::Usage, lex_error.to_string(), lex_error.next()));
         }
         if written.is_empty() {
             return Err(Error::new(Kind::Usage, "the transaction writes nothing", GRAMMAR));
@@ -128,7 +134,7 @@ mod tests {
         let text =
             b"# pay\nif anna value 10\nif 'b o b' absent\n\nif c revision 7\nset anna 7\nset 'b o b' ''\n\
                      delete c\n";
-        let steps = Steps::parse(text).unwrap();
+        let steps = ParsedTransaction::parse(text).unwrap();
         let expected = Transaction::new()
             .require(b"anna", Check::Value(b"10"[..].into()))
             .require(b"b o b", Check::Absent)
@@ -165,12 +171,12 @@ mod tests {
             (&format!("set a {long}"), Kind::Rejected, "line 1: the value has 65537 bytes; at most 64 KiB"),
             (&"delete a\n".repeat(129), Kind::Rejected, "the transaction has 129 lines; at most 128"),
         ] {
-            let error = Steps::parse(text.as_bytes()).unwrap_err();
+            let error = ParsedTransaction::parse(text.as_bytes()).unwrap_err();
             assert_eq!((error.kind, &error.message[..]), (kind, message));
         }
-        let zeros = Steps::parse(&vec![0; 300_000]).unwrap_err();
+        let zeros = ParsedTransaction::parse(&vec![0; 300_000]).unwrap_err();
         assert_eq!(zeros.message, format!("line 1: \"{}...\" is not a valid step", "\\x00".repeat(16)));
         let large: String = (0..17).map(|key| format!("set {key} {}\n", &long[2..])).collect();
-        assert_eq!(Steps::parse(large.as_bytes()).unwrap_err().reason, Reason::ValueSize);
+        assert_eq!(ParsedTransaction::parse(large.as_bytes()).unwrap_err().reason, Reason::ValueSize);
     }
 }

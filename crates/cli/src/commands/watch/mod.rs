@@ -39,14 +39,14 @@ use client::{
     watch::{KeyChanged, Watched, What},
 };
 
-const AWAY_PAUSE_MS: u64 = 1_000;
+const AWAY_PAUSE: Duration = Duration::from_secs(1);
 /// Pause between two questions whether the cluster has a majority. A watch itself shows that only after 10 to
 /// 20 s, because a node keeps its streams while it looks for a leader.
 const QUESTION_PERIOD: Duration = Duration::from_secs(2);
 /// Time for the answer: enough for the election of another leader.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(6);
 /// How often to look whether anybody still reads stdout.
-const READER_PERIOD_MS: u64 = 500;
+const READER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Changes whose command has not run yet. When there are more, the watch waits.
 const COMMANDS_WAITING_MAX: usize = 65_536;
 
@@ -70,13 +70,13 @@ pub struct Watch {
 }
 
 /// A command that runs once for each change, one after the other.
-struct Commands {
+struct CommandRunner {
     changes: mpsc::Sender<KeyChanged>,
     runs: JoinHandle<()>,
 }
 
 pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let commands = args.exec.clone().map(|line| Commands::start(line, console.is_json()));
+    let commands = args.exec.clone().map(|line| CommandRunner::start(line, console.is_json()));
     let work = async {
         tokio::select! {
             ended = follow(&args, commands.as_ref(), settings, console) => ended,
@@ -96,31 +96,31 @@ pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Resul
 
 async fn follow(
     args: &Watch,
-    commands: Option<&Commands>,
+    commands: Option<&CommandRunner>,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
     let prefix = args.prefix.as_ref().map(|prefix| prefix.0.clone()).unwrap_or_default();
-    let presence = Presence { console, is_away: AtomicBool::new(false) };
-    let client = found(settings, &presence).await?;
+    let outages = OutageReporter { console, is_away: AtomicBool::new(false) };
+    let client = connect_when_available(settings, &outages).await?;
     let watch = client.watch(&prefix, args.from);
     tokio::select! {
-        ended = print_changes(watch, args.values, commands, &presence, console) => ended,
-        never = question(&client, &prefix, &presence) => match never {},
+        ended = print_changes(watch, args.values, commands, &outages, console) => ended,
+        never = probe_quorum(&client, &prefix, &outages) => match never {},
     }
 }
 
 /// Periodically lists one key, which only succeeds with a majority.
-async fn question(client: &Client, prefix: &[u8], presence: &Presence<'_>) -> Infallible {
+async fn probe_quorum(client: &Client, prefix: &[u8], outages: &OutageReporter<'_>) -> Infallible {
     let mut client = client.clone();
     client.options.timeout = QUESTION_TIMEOUT;
     loop {
         sleep(QUESTION_PERIOD).await;
         match client.list(prefix, b"", Some(1)).next_page().await {
-            Ok(_) => presence.seen(),
+            Ok(_) => outages.report_available(),
             // A busy node is there.
             Err(error) if error.kind == Kind::NotExecuted && error.reason != Reason::Overloaded => {
-                presence.away(&error);
+                outages.report_unavailable(&error);
             }
             Err(_) => {}
         }
@@ -131,19 +131,19 @@ async fn question(client: &Client, prefix: &[u8], presence: &Presence<'_>) -> In
 async fn print_changes(
     mut watch: client::watch::Watch,
     has_values: bool,
-    commands: Option<&Commands>,
-    presence: &Presence<'_>,
+    commands: Option<&CommandRunner>,
+    outages: &OutageReporter<'_>,
     console: &Console,
 ) -> Result<Exit, Error> {
     while console.is_read() {
         let event = match watch.next().await {
             Ok(event) => event,
             Err(error) => {
-                presence.missed(error).await?;
+                outages.pause_or_fail(error).await?;
                 continue;
             }
         };
-        presence.seen();
+        outages.report_available();
         match event {
             Watched::Changes(changes) => {
                 let mut lines = Vec::new();
@@ -164,43 +164,43 @@ async fn print_changes(
 }
 
 /// Connects, retrying until the cluster is available.
-async fn found(settings: &Settings, presence: &Presence<'_>) -> Result<Client, Error> {
+async fn connect_when_available(settings: &Settings, outages: &OutageReporter<'_>) -> Result<Client, Error> {
     loop {
         match connect(settings).await {
             Ok(mut client) => {
                 client.options.timeout = settings.options().timeout;
                 return Ok(client);
             }
-            Err(error) => presence.missed(error).await?,
+            Err(error) => outages.pause_or_fail(error).await?,
         }
     }
 }
 
 /// Reports when the cluster becomes unavailable, and when it is back.
-struct Presence<'a> {
+struct OutageReporter<'a> {
     console: &'a Console,
     is_away: AtomicBool,
 }
 
-impl Presence<'_> {
+impl OutageReporter<'_> {
     /// Pauses if waiting may help; otherwise returns the error.
-    async fn missed(&self, error: Error) -> Result<(), Error> {
+    async fn pause_or_fail(&self, error: Error) -> Result<(), Error> {
         // Busy: some members are of a version that cannot do this. That may last for weeks.
         if error.kind != Kind::NotExecuted || error.reason == Reason::Busy {
             return Err(error);
         }
-        self.away(&error);
-        sleep(Duration::from_millis(AWAY_PAUSE_MS)).await;
+        self.report_unavailable(&error);
+        sleep(AWAY_PAUSE).await;
         Ok(())
     }
 
-    fn away(&self, error: &Error) {
+    fn report_unavailable(&self, error: &Error) {
         if !self.is_away.swap(true, Ordering::Relaxed) {
             self.console.warn(&format!("{}; waiting for the cluster", error.message));
         }
     }
 
-    fn seen(&self) {
+    fn report_available(&self) {
         if self.is_away.swap(false, Ordering::Relaxed) {
             self.console.warn("the cluster is back");
         }
@@ -253,7 +253,7 @@ async fn reader_gone() {
             && streams[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
     };
     while !is_gone() {
-        sleep(Duration::from_millis(READER_PERIOD_MS)).await;
+        sleep(READER_CHECK_INTERVAL).await;
     }
 }
 
@@ -265,9 +265,9 @@ fn without_value(mut change: KeyChanged) -> KeyChanged {
     change
 }
 
-impl Commands {
+impl CommandRunner {
     /// `is_json`: stdout is for JSON only, so what the commands print goes to stderr.
-    fn start(line: OsString, is_json: bool) -> Commands {
+    fn start(line: OsString, is_json: bool) -> CommandRunner {
         let (changes, mut waiting) = mpsc::channel(COMMANDS_WAITING_MAX);
         let runs = spawn_blocking(move || {
             while let Some(change) = waiting.blocking_recv() {
@@ -277,7 +277,7 @@ impl Commands {
                 }
             }
         });
-        Commands { changes, runs }
+        CommandRunner { changes, runs }
     }
 
     async fn finish(self) {

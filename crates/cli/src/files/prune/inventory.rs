@@ -8,25 +8,25 @@ use std::{collections::BTreeSet, sync::Mutex};
 use crate::{
     files::{
         names::last_part,
-        walk::{LocalFile, Visited},
+        walk::{LocalFile, WalkEntry},
     },
     folders::folders_of,
 };
 
-pub struct Inventory(Mutex<Files>);
+pub struct Inventory(Mutex<InventoryEntries>);
 
 #[derive(Default)]
-struct Files {
+struct InventoryEntries {
     /// Those from before the upload, sorted by their ids.
-    initial: Vec<Entry>,
+    initial: Vec<InventoryEntry>,
     /// Those that only the upload has found, and the folders that it has missed.
-    later: Vec<Entry>,
+    later: Vec<InventoryEntry>,
 }
 
 /// What the inventory knows after the upload. It is asked only about keys whose files are missing.
 pub struct VanishedFiles {
     /// Sorted by their ids.
-    entries: Vec<Entry>,
+    entries: Vec<InventoryEntry>,
     unsent_names: BTreeSet<Fingerprint>,
     unsent_sizes: BTreeSet<Fingerprint>,
 }
@@ -37,10 +37,10 @@ type Fingerprint = [u8; 3];
 /// The size of a file that vanished before it could be measured.
 const UNKNOWN_SIZE: u64 = u64::MAX;
 
-struct Entry {
+struct InventoryEntry {
     id: FileId,
     size: Fingerprint,
-    state: State,
+    state: UploadState,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,19 +50,19 @@ struct FileId {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
+enum UploadState {
     NotReached,
-    /// It is stored, or `Unstored` has it.
+    /// It is stored, or `UnstoredFiles` has it.
     Handled,
     ReportedVanished,
 }
 
 impl Inventory {
-    pub fn take(walk: impl Iterator<Item = Visited>) -> Inventory {
-        let mut files = Files::default();
+    pub fn take(walk: impl Iterator<Item = WalkEntry>) -> Inventory {
+        let mut files = InventoryEntries::default();
         for visited in walk {
-            if let Visited::File(file) = visited {
-                files.initial.push(Entry::new(&file.name, file.size, State::NotReached));
+            if let WalkEntry::File(file) = visited {
+                files.initial.push(InventoryEntry::new(&file.name, file.size, UploadState::NotReached));
             }
         }
         files.initial.sort_unstable_by_key(|entry| entry.id);
@@ -72,15 +72,15 @@ impl Inventory {
     }
 
     pub fn mark_handled(&self, file: &LocalFile) {
-        self.update(Entry::new(&file.name, file.size, State::Handled));
+        self.update(InventoryEntry::new(&file.name, file.size, UploadState::Handled));
     }
 
     /// The name of a folder ends in a slash.
     pub fn mark_vanished(&self, name: &[u8], size: Option<u64>) {
-        self.update(Entry::new(name, size.unwrap_or(UNKNOWN_SIZE), State::ReportedVanished));
+        self.update(InventoryEntry::new(name, size.unwrap_or(UNKNOWN_SIZE), UploadState::ReportedVanished));
     }
 
-    fn update(&self, entry: Entry) {
+    fn update(&self, entry: InventoryEntry) {
         let mut files = self.0.lock().unwrap();
         match position(&files.initial, entry.id) {
             Some(index) => files.initial[index].state = entry.state,
@@ -89,10 +89,10 @@ impl Inventory {
     }
 
     pub fn finish(self) -> VanishedFiles {
-        let Files { initial: mut entries, later } = self.0.into_inner().unwrap();
+        let InventoryEntries { initial: mut entries, later } = self.0.into_inner().unwrap();
         entries.extend(later);
         entries.sort_unstable_by_key(|entry| entry.id);
-        let unsent = entries.iter().filter(|entry| entry.state != State::Handled);
+        let unsent = entries.iter().filter(|entry| entry.state != UploadState::Handled);
         let (unsent_names, unsent_sizes) = unsent.map(|entry| (entry.id.file_name, entry.size)).unzip();
         VanishedFiles { entries, unsent_names, unsent_sizes }
     }
@@ -108,20 +108,20 @@ impl VanishedFiles {
 
     /// Whether the key's own file has vanished, and the upload has not said so.
     pub fn is_unreported(&self, name: &[u8]) -> bool {
-        self.state_of(name).is_some_and(|state| state != State::ReportedVanished)
+        self.state_of(name).is_some_and(|state| state != UploadState::ReportedVanished)
     }
 
     /// A vanished folder stands for all that was in it.
-    fn state_of(&self, name: &[u8]) -> Option<State> {
+    fn state_of(&self, name: &[u8]) -> Option<UploadState> {
         let mut paths = folders_of(name, b"").chain([name]);
         let index = paths.find_map(|path| position(&self.entries, FileId::of(path)))?;
         Some(self.entries[index].state)
     }
 }
 
-impl Entry {
-    fn new(name: &[u8], size: u64, state: State) -> Entry {
-        Entry { id: FileId::of(name), size: digest(&size.to_le_bytes()), state }
+impl InventoryEntry {
+    fn new(name: &[u8], size: u64, state: UploadState) -> InventoryEntry {
+        InventoryEntry { id: FileId::of(name), size: digest(&size.to_le_bytes()), state }
     }
 }
 
@@ -131,7 +131,7 @@ impl FileId {
     }
 }
 
-fn position(sorted: &[Entry], id: FileId) -> Option<usize> {
+fn position(sorted: &[InventoryEntry], id: FileId) -> Option<usize> {
     sorted.binary_search_by_key(&id, |entry| entry.id).ok()
 }
 
@@ -148,7 +148,7 @@ mod tests {
     }
 
     fn with_file() -> Inventory {
-        Inventory::take([Visited::File(file())].into_iter())
+        Inventory::take([WalkEntry::File(file())].into_iter())
     }
 
     fn empty() -> Inventory {
@@ -191,6 +191,6 @@ mod tests {
 
     #[test]
     fn a_file_takes_twelve_bytes() {
-        assert_eq!(size_of::<Entry>(), 12);
+        assert_eq!(size_of::<InventoryEntry>(), 12);
     }
 }

@@ -8,16 +8,16 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use super::decision::{Entry, Source};
-use crate::files::mounts::{Mounts, Table};
+use super::decision::{FolderFacts, PathKind};
+use crate::files::mounts::{MountTable, MountTracker};
 
 /// File managers and tools leave these in folders that are otherwise empty.
 const CLUTTER: [&str; 6] = [".DS_Store", ".directory", ".gitkeep", ".keep", "Thumbs.db", "desktop.ini"];
 
 /// Serves one page of keys, and must be newer than that page.
-pub struct Local<'a> {
+pub struct LocalFolder<'a> {
     top: &'a Path,
-    mounts: &'a Mutex<Mounts>,
+    mounts: &'a Mutex<MountTracker>,
     ordinary: &'a BTreeSet<PathBuf>,
     /// The opposite is never cached, because a disk can be unplugged at any time.
     empty: HashSet<PathBuf>,
@@ -25,9 +25,13 @@ pub struct Local<'a> {
     names: HashMap<PathBuf, Option<HashSet<OsString>>>,
 }
 
-impl<'a> Local<'a> {
-    pub fn new(top: &'a Path, mounts: &'a Mutex<Mounts>, ordinary: &'a BTreeSet<PathBuf>) -> Local<'a> {
-        Local { top, mounts, ordinary, empty: HashSet::new(), names: HashMap::new() }
+impl<'a> LocalFolder<'a> {
+    pub fn new(
+        top: &'a Path,
+        mounts: &'a Mutex<MountTracker>,
+        ordinary: &'a BTreeSet<PathBuf>,
+    ) -> LocalFolder<'a> {
+        LocalFolder { top, mounts, ordinary, empty: HashSet::new(), names: HashMap::new() }
     }
 
     /// FAT and SMB still find `A.JPG` after it was renamed to `a.jpg`, which is another key.
@@ -46,19 +50,19 @@ impl<'a> Local<'a> {
     }
 }
 
-impl Source for Local<'_> {
-    fn entry(&mut self, path: &Path) -> Entry {
+impl FolderFacts for LocalFolder<'_> {
+    fn entry(&mut self, path: &Path) -> PathKind {
         let path = self.top.join(path);
         let meta = match symlink_metadata(&path) {
-            Ok(meta) if meta.is_symlink() => metadata(&path).map_err(|error| (error, Entry::DanglingLink)),
-            meta => meta.map_err(|error| (error, Entry::Missing)),
+            Ok(meta) if meta.is_symlink() => metadata(&path).map_err(|error| (error, PathKind::DanglingLink)),
+            meta => meta.map_err(|error| (error, PathKind::Missing)),
         };
         match meta {
-            Ok(_) if self.is_spelled_otherwise(&path) => Entry::Missing,
-            Ok(meta) if meta.is_dir() => Entry::Folder,
-            Ok(_) => Entry::File,
+            Ok(_) if self.is_spelled_otherwise(&path) => PathKind::Missing,
+            Ok(meta) if meta.is_dir() => PathKind::Folder,
+            Ok(_) => PathKind::File,
             Err((error, absent)) if is_absent(&error) => absent,
-            Err(_) => Entry::Unreadable,
+            Err(_) => PathKind::Unreadable,
         }
     }
 
@@ -77,7 +81,7 @@ impl Source for Local<'_> {
     fn unreliable_mount(&mut self, missing: &Path) -> Option<PathBuf> {
         let folder = self.top.join(missing.parent().unwrap_or(missing)).canonicalize().ok()?;
         let mut mounts = self.mounts.lock().unwrap();
-        mounts.update(Table::read());
+        mounts.update(MountTable::read());
         mounts.unreliable_for(&folder.join(missing.file_name().unwrap_or_default()))
     }
 }

@@ -5,16 +5,16 @@
 //!   cannot be read, the keys are held back and counted; the other keys are still deleted.
 //! - Keys that were held back for an empty folder stay so while the command runs, even if files appear in it:
 //!   a camera goes on writing to the mount point.
-//! - A key stays if its file may have been renamed to one that was not uploaded ([`Unstored`]).
+//! - A key stays if its file may have been renamed to one that was not uploaded ([`UnstoredFiles`]).
 //! - Except in a watch, a key stays if it may be the only copy of a file that has vanished during the run ([`Inventory`]).
 //! - A key that was written after it was listed stays, and so does one that is excluded.
 
 mod decision;
 mod inventory;
+mod known_folders;
 mod local;
 #[cfg(test)]
 mod properties;
-mod seen;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -27,18 +27,18 @@ use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use crate::{
     exclude::Exclude,
     files::{
-        mounts::Mounts,
-        report::{Report, is_fatal},
-        unstored::Unstored,
+        mounts::MountTracker,
+        report::{TransferReport, is_fatal},
+        unstored::UnstoredFiles,
     },
     json_output,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, text::counted},
 };
 use client::{Client, Condition, Deleted, Error, Item, Kind, home};
-pub use decision::Evidence;
-use decision::{Doubt, PruneAction, decide};
+pub use decision::DeletionEvidence;
+use decision::{HoldReason, PruneAction, decide};
 pub use inventory::{Inventory, VanishedFiles};
-use local::Local;
+use local::LocalFolder;
 pub use local::has_files;
 
 const DELETES_MAX: usize = 64;
@@ -46,14 +46,14 @@ const DELETES_MAX: usize = 64;
 const NAMED_MAX: usize = 5;
 
 /// A delete that has ended.
-type Done = (Result<Deleted, Error>, Item);
+type DeleteResult = (Result<Deleted, Error>, Item);
 
 /// What is mirrored, and where progress is reported.
-pub struct Mirror<'a> {
+pub struct KeyPruner<'a> {
     pub client: &'a Client,
     pub folder: &'a Path,
     pub prefix: &'a [u8],
-    pub history: &'a Arc<History>,
+    pub history: &'a Arc<SyncHistory>,
     pub exclude: &'a Exclude,
     pub reports_each: bool,
     /// Only say what would be deleted.
@@ -63,9 +63,9 @@ pub struct Mirror<'a> {
 }
 
 /// What the command has seen of the disks and files since its start.
-pub struct History {
-    pub mounts: Mutex<Mounts>,
-    pub unstored: Unstored,
+pub struct SyncHistory {
+    pub mounts: Mutex<MountTracker>,
+    pub unstored: UnstoredFiles,
     /// The empty folders that earlier runs saw to be ordinary.
     ordinary: Mutex<BTreeSet<PathBuf>>,
     /// The folders that were found empty, each with the newest revision among the keys that were held back.
@@ -74,34 +74,34 @@ pub struct History {
 
 /// The keys that were held back.
 #[derive(Default)]
-pub struct Held {
+pub struct WithheldKeys {
     /// How many, for each path and reason.
-    doubts: BTreeMap<(PathBuf, Doubt), u64>,
+    doubts: BTreeMap<(PathBuf, HoldReason), u64>,
     /// How many more may have been renamed to a file that is not stored, and one such file.
     pub renamed: u64,
     successor: Option<PathBuf>,
 }
 
-impl Mirror<'_> {
+impl KeyPruner<'_> {
     /// Deletes the keys at and below `within`, a path in the folder, whose files are missing.
     pub async fn prune(
         &self,
         within: &[u8],
-        evidence: Evidence,
-        held: &mut Held,
-        report: &mut Report,
+        evidence: DeletionEvidence,
+        withheld: &mut WithheldKeys,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
-        self.run(within, evidence, None, held, report).await.map(drop)
+        self.run(within, evidence, None, withheld, report).await.map(drop)
     }
 
     /// Returns how many keys were spared for vanished files. A watch has none of these.
     async fn run(
         &self,
         within: &[u8],
-        evidence: Evidence,
+        evidence: DeletionEvidence,
         vanished: Option<&VanishedFiles>,
-        held: &mut Held,
-        report: &mut Report,
+        withheld: &mut WithheldKeys,
+        report: &mut TransferReport,
     ) -> Result<u64, Error> {
         let is_watching = vanished.is_none();
         let mut spared = 0;
@@ -112,15 +112,17 @@ impl Mirror<'_> {
             // The name of `within` may be the beginning of other names, too.
             page.retain(|item| match item.key.get(start.len()) {
                 None => true,
-                Some(next) => evidence != Evidence::Observed && (within.is_empty() || *next == b'/'),
+                Some(next) => evidence != DeletionEvidence::Observed && (within.is_empty() || *next == b'/'),
             });
             page.retain(|item| !self.exclude.has(&item.key[self.prefix.len()..]));
             report.changes.deleted.listed_at(listing.now());
-            let (folder, prefix, history) =
-                (self.folder.to_path_buf(), self.prefix.len(), self.history.clone());
-            let judged =
-                spawn_blocking(move || history.judge(&folder, prefix, page, evidence, is_watching)).await;
-            for (item, verdict) in judged.expect("looking at files does not panic") {
+            let folder = self.folder.to_path_buf();
+            let prefix = self.prefix.len();
+            let history = self.history.clone();
+            let decisions =
+                spawn_blocking(move || history.decide_page(&folder, prefix, page, evidence, is_watching))
+                    .await;
+            for (item, verdict) in decisions.expect("looking at files does not panic") {
                 let name = &item.key[self.prefix.len()..];
                 if verdict != PruneAction::Keep && vanished.is_some_and(|files| files.is_unreported(name)) {
                     report.add_vanished(&item.key, self.folder.join(OsStr::from_bytes(name)), self.console);
@@ -133,14 +135,14 @@ impl Mirror<'_> {
                         spared += 1
                     }
                     PruneAction::Renamed(path) => {
-                        held.renamed += 1;
-                        held.successor.get_or_insert(path);
+                        withheld.renamed += 1;
+                        withheld.successor.get_or_insert(path);
                     }
-                    PruneAction::Hold(path, doubt) => *held.doubts.entry((path, doubt)).or_default() += 1,
+                    PruneAction::Hold(path, doubt) => *withheld.doubts.entry((path, doubt)).or_default() += 1,
                     PruneAction::Delete if self.is_dry_run => self.count(&item.key, report),
                     PruneAction::Delete => {
                         while deleting.len() >= DELETES_MAX {
-                            self.settle(deleting.join_next().await, report)?;
+                            self.record_result(deleting.join_next().await, report)?;
                         }
                         let client = self.client.clone();
                         deleting.spawn(async move {
@@ -152,7 +154,7 @@ impl Mirror<'_> {
             }
         }
         while !deleting.is_empty() {
-            self.settle(deleting.join_next().await, report)?;
+            self.record_result(deleting.join_next().await, report)?;
         }
         Ok(spared)
     }
@@ -160,39 +162,43 @@ impl Mirror<'_> {
     /// Prunes the whole folder. Fails if keys were held back.
     pub async fn prune_all(
         &self,
-        evidence: Evidence,
+        evidence: DeletionEvidence,
         vanished: Option<&VanishedFiles>,
-        report: &mut Report,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
-        let mut held = Held::default();
-        let spared = self.run(b"", evidence, vanished, &mut held, report).await?;
+        let mut withheld = WithheldKeys::default();
+        let spared = self.run(b"", evidence, vanished, &mut withheld, report).await?;
         // Not a failure: files vanish from a camera's folder during every run, and there is nothing to fix.
         if spared > 0 {
             let keys = counted(spared, "key");
             let warning = format!(
                 "rusty-kv: warning: {keys} not deleted, because files of the same name or size vanished during this run"
             );
-            self.bar.beside(|| self.console.warn(&warning));
+            self.bar.print_above(|| self.console.warn(&warning));
         }
-        held.refusal(self.folder, self.prefix, self.exclude).map_or(Ok(()), Err)
+        withheld.refusal(self.folder, self.prefix, self.exclude).map_or(Ok(()), Err)
     }
 
-    fn count(&self, key: &[u8], report: &mut Report) {
+    fn count(&self, key: &[u8], report: &mut TransferReport) {
         report.deleted += 1;
         if self.is_dry_run {
-            report.note_printed(self.bar.beside(|| self.console.would("delete", key)));
+            report.record_print_result(self.bar.print_above(|| self.console.would("delete", key)));
         } else {
             report.changes.deleted.add(key);
         }
         if self.reports_each {
-            self.bar.beside(|| self.console.message(&format!("deleted {}", escape(key))));
+            self.bar.print_above(|| self.console.message(&format!("deleted {}", escape(key))));
         }
         let line =
             json_output::Write { dry_run: self.is_dry_run, ..json_output::write(key, "deleted", None) };
-        report.note_printed(self.console.json(&line));
+        report.record_print_result(self.console.json(&line));
     }
 
-    fn settle(&self, joined: Option<Result<Done, JoinError>>, report: &mut Report) -> Result<(), Error> {
+    fn record_result(
+        &self,
+        joined: Option<Result<DeleteResult, JoinError>>,
+        report: &mut TransferReport,
+    ) -> Result<(), Error> {
         let Some(joined) = joined else { return Ok(()) };
         let (result, item) = joined.expect("a delete does not panic");
         match result {
@@ -201,30 +207,31 @@ impl Mirror<'_> {
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) => {
                 report.fail(&error);
-                self.bar.beside(|| self.console.fail(&error));
+                self.bar.print_above(|| self.console.fail(&error));
             }
         }
         Ok(())
     }
 }
 
-impl History {
-    pub fn begin() -> Arc<History> {
-        Arc::new(History {
-            mounts: Mutex::new(Mounts::read()),
-            unstored: Unstored::default(),
+impl SyncHistory {
+    pub fn begin() -> Arc<SyncHistory> {
+        Arc::new(SyncHistory {
+            mounts: Mutex::new(MountTracker::read()),
+            unstored: UnstoredFiles::default(),
             ordinary: Mutex::default(),
             emptied: Mutex::default(),
         })
     }
 
-    /// Notes for later runs which subfolders are ordinary, and learns it from earlier ones. Even a run that deletes
+    /// Records for later runs which subfolders are ordinary, and learns it from earlier ones. Even a run that deletes
     /// nothing must do so before it uploads, because a folder may have become a mount point.
     pub async fn survey(self: &Arc<Self>, folder: &Path) {
-        let (history, folder) = (self.clone(), folder.to_path_buf());
+        let history = self.clone();
+        let folder = folder.to_path_buf();
         let surveyed = spawn_blocking(move || {
             let emptied = home::state().and_then(|state| {
-                let emptied = seen::update(&state.join("sync"), &folder);
+                let emptied = known_folders::update(&state.join("sync"), &folder);
                 emptied.inspect_err(|error| log::debug!("cannot keep a record of the folders: {error}")).ok()
             });
             *history.ordinary.lock().unwrap() = emptied.unwrap_or_default();
@@ -232,21 +239,25 @@ impl History {
         surveyed.await.expect("looking at files does not panic");
     }
 
-    fn judge(
+    fn decide_page(
         &self,
         folder: &Path,
         prefix: usize,
         page: Vec<Item>,
-        evidence: Evidence,
+        evidence: DeletionEvidence,
         is_watching: bool,
     ) -> Vec<(Item, PruneAction)> {
         let ordinary = self.ordinary.lock().unwrap();
-        let mut source = Local::new(folder, &self.mounts, &ordinary);
-        let judge = |item: Item| {
+        let mut source = LocalFolder::new(folder, &self.mounts, &ordinary);
+        let decide_key = |item: Item| {
             let name = &item.key[prefix..];
             let mut verdict = decide(&mut source, name, evidence);
-            if evidence == Evidence::None {
-                verdict = self.recall(Path::new(OsStr::from_bytes(name)), item.meta.modify_revision, verdict);
+            if evidence == DeletionEvidence::None {
+                verdict = self.apply_emptied_folders(
+                    Path::new(OsStr::from_bytes(name)),
+                    item.meta.modify_revision,
+                    verdict,
+                );
             }
             if verdict == PruneAction::Delete {
                 let successor = if is_watching {
@@ -258,14 +269,14 @@ impl History {
             }
             (item, verdict)
         };
-        page.into_iter().map(judge).collect()
+        page.into_iter().map(decide_key).collect()
     }
 
     /// Remembers an empty folder, and holds back what was held back for one before.
-    fn recall(&self, path: &Path, revision: u64, verdict: PruneAction) -> PruneAction {
+    fn apply_emptied_folders(&self, path: &Path, revision: u64, verdict: PruneAction) -> PruneAction {
         let mut emptied = self.emptied.lock().unwrap();
         match &verdict {
-            PruneAction::Hold(folder, Doubt::Empty) => {
+            PruneAction::Hold(folder, HoldReason::Empty) => {
                 let newest = emptied.entry(folder.clone()).or_default();
                 *newest = revision.max(*newest);
             }
@@ -273,7 +284,7 @@ impl History {
                 let was_held =
                     |folder: &&Path| emptied.get(*folder).is_some_and(|newest| revision <= *newest);
                 if let Some(folder) = path.ancestors().find(was_held) {
-                    return PruneAction::Hold(folder.into(), Doubt::Empty);
+                    return PruneAction::Hold(folder.into(), HoldReason::Empty);
                 }
             }
             _ => {}
@@ -282,7 +293,7 @@ impl History {
     }
 }
 
-impl Held {
+impl WithheldKeys {
     pub fn keys(&self) -> u64 {
         self.doubts.values().sum()
     }
@@ -310,12 +321,12 @@ impl Held {
     }
 
     fn unplugged(&self, folder: &Path, prefix: &[u8], exclude: &Exclude) -> Option<Error> {
-        let reason = |((path, doubt), keys): (&(PathBuf, Doubt), &u64)| {
+        let reason = |((path, doubt), keys): (&(PathBuf, HoldReason), &u64)| {
             let why = match doubt {
-                Doubt::Empty => "is empty",
-                Doubt::Unmounted => "is not mounted, or was mounted or unmounted meanwhile",
-                Doubt::DanglingLink => "is a dangling link",
-                Doubt::Unreadable => "cannot be read",
+                HoldReason::Empty => "is empty",
+                HoldReason::Unmounted => "is not mounted, or was mounted or unmounted meanwhile",
+                HoldReason::DanglingLink => "is a dangling link",
+                HoldReason::Unreadable => "cannot be read",
             };
             let path: PathBuf = folder.join(path).components().collect();
             format!("{} {why} ({})", escape(path.as_os_str().as_bytes()), counted(*keys, "key"))
@@ -324,7 +335,7 @@ impl Held {
         if self.doubts.len() > NAMED_MAX {
             reasons.push(format!("and {} more", self.doubts.len() - NAMED_MAX));
         }
-        let readable = self.doubts.iter().filter(|((_, doubt), _)| *doubt != Doubt::Unreadable);
+        let readable = self.doubts.iter().filter(|((_, doubt), _)| *doubt != HoldReason::Unreadable);
         let next = match readable.map(|(_, keys)| keys).sum() {
             0 => "check the disk and the permissions; keys stay while their files cannot be looked up".into(),
             keys => format!(
@@ -335,7 +346,8 @@ impl Held {
                 exclude.options()
             ),
         };
-        let (keys, reasons) = (counted(self.keys(), "key"), reasons.join(", "));
+        let keys = counted(self.keys(), "key");
+        let reasons = reasons.join(", ");
         let message = format!("{keys} not deleted, because an unplugged disk looks like this: {reasons}");
         (!self.doubts.is_empty()).then(|| Error::new(Kind::File, message, next))
     }

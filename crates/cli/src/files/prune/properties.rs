@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use fastrand::Rng;
 
-use super::decision::{Doubt, Entry, Evidence, PruneAction, Source, decide};
+use super::decision::{DeletionEvidence, FolderFacts, HoldReason, PathKind, PruneAction, decide};
 
 const SEEDS: u64 = 3_000;
 
@@ -99,7 +99,8 @@ impl World {
         let disk = random.choice(&folders).cloned().expect("the top is never removed");
         // If the top itself is missing or cannot be read, the command does not get this far.
         let outage = OUTAGES[random.usize(..if disk.parent().is_none() { 3 } else { OUTAGES.len() })];
-        let (is_away, changes_in) = (random.bool(), random.bool().then(|| random.usize(..60)));
+        let is_away = random.bool();
+        let changes_in = random.bool().then(|| random.usize(..60));
         let (had_files, was_missing) = Default::default();
         let is_recorded = random.bool();
         World {
@@ -122,34 +123,37 @@ impl World {
         self.changes_in = self.changes_in.and_then(|calls| calls.checked_sub(1));
     }
 
-    fn visible(&self, path: &Path) -> Entry {
+    fn visible(&self, path: &Path) -> PathKind {
         let real = match (self.files.contains(path), self.folders.contains(path)) {
-            (true, _) => Entry::File,
-            (_, true) => Entry::Folder,
-            _ => Entry::Missing,
+            (true, _) => PathKind::File,
+            (_, true) => PathKind::Folder,
+            _ => PathKind::Missing,
         };
         match self.outage {
             _ if !self.is_away || !path.starts_with(&self.disk) => real,
-            Outage::DanglingLink if path == self.disk => Entry::DanglingLink,
-            Outage::NoMountPoint => Entry::Missing,
-            _ if path == self.disk => Entry::Folder,
-            Outage::Unreadable => Entry::Unreadable,
-            Outage::EmptyFolders if real == Entry::Folder => real,
-            _ => Entry::Missing,
+            Outage::DanglingLink if path == self.disk => PathKind::DanglingLink,
+            Outage::NoMountPoint => PathKind::Missing,
+            _ if path == self.disk => PathKind::Folder,
+            Outage::Unreadable => PathKind::Unreadable,
+            Outage::EmptyFolders if real == PathKind::Folder => real,
+            _ => PathKind::Missing,
         }
     }
 
-    fn verdict(&mut self, key: &Path, evidence: Evidence) -> PruneAction {
-        let evidence = if self.bug == Some(Bug::IgnoresConfirmation) { Evidence::None } else { evidence };
+    fn verdict(&mut self, key: &Path, evidence: DeletionEvidence) -> PruneAction {
+        let evidence =
+            if self.bug == Some(Bug::IgnoresConfirmation) { DeletionEvidence::None } else { evidence };
         self.was_missing.clear();
         match (decide(self, key.as_os_str().as_bytes(), evidence), self.bug) {
             (_, Some(Bug::KeepsWhatBecameAFolder)) if self.folders.contains(key) => PruneAction::Keep,
             (PruneAction::Delete, Some(Bug::DistrustsMissingFolders))
-                if evidence == Evidence::None && !self.folders.contains(key.parent().unwrap()) =>
+                if evidence == DeletionEvidence::None && !self.folders.contains(key.parent().unwrap()) =>
             {
-                PruneAction::Hold(key.into(), Doubt::Empty)
+                PruneAction::Hold(key.into(), HoldReason::Empty)
             }
-            (PruneAction::Hold(..), Some(Bug::ConfirmsUnreadable)) if evidence == Evidence::Confirmed => {
+            (PruneAction::Hold(..), Some(Bug::ConfirmsUnreadable))
+                if evidence == DeletionEvidence::Confirmed =>
+            {
                 PruneAction::Delete
             }
             (verdict, _) => verdict,
@@ -157,16 +161,16 @@ impl World {
     }
 }
 
-impl Source for World {
-    fn entry(&mut self, path: &Path) -> Entry {
+impl FolderFacts for World {
+    fn entry(&mut self, path: &Path) -> PathKind {
         self.tick();
         match (self.visible(path), self.bug) {
-            (_, Some(Bug::DoesNotLookAgain)) if self.was_missing.contains(path) => Entry::Missing,
-            (Entry::DanglingLink, Some(Bug::DanglingMeansMissing))
-            | (Entry::Unreadable, Some(Bug::UnreadableMeansMissing))
-            | (Entry::Missing, _) => {
+            (_, Some(Bug::DoesNotLookAgain)) if self.was_missing.contains(path) => PathKind::Missing,
+            (PathKind::DanglingLink, Some(Bug::DanglingMeansMissing))
+            | (PathKind::Unreadable, Some(Bug::UnreadableMeansMissing))
+            | (PathKind::Missing, _) => {
                 self.was_missing.insert(path.into());
-                Entry::Missing
+                PathKind::Missing
             }
             (entry, _) => entry,
         }
@@ -178,9 +182,9 @@ impl Source for World {
         let has = |all: &BTreeSet<PathBuf>, sort| {
             all.iter().any(|path| path != folder && path.starts_with(folder) && self.visible(path) == sort)
         };
-        let has_files = has(&self.files, Entry::File)
+        let has_files = has(&self.files, PathKind::File)
             || self.is_away && self.outage == Outage::StrayFile && self.disk.starts_with(folder)
-            || self.bug == Some(Bug::CountsFoldersAsFiles) && has(&self.folders, Entry::Folder)
+            || self.bug == Some(Bug::CountsFoldersAsFiles) && has(&self.folders, PathKind::Folder)
             || self.bug == Some(Bug::RemembersThatThereWereFiles) && self.had_files.contains(folder);
         if has_files {
             self.had_files.insert(folder.into());
@@ -211,11 +215,13 @@ impl Source for World {
 fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
     let mut random = Rng::with_seed(seed);
     let mut world = World::new(&mut random, bug);
-    let evidence = if random.usize(..4) == 0 { Evidence::Confirmed } else { Evidence::None };
-    let (was_away, is_steady) = (world.is_away, world.changes_in.is_none());
+    let evidence = if random.usize(..4) == 0 { DeletionEvidence::Confirmed } else { DeletionEvidence::None };
+    let was_away = world.is_away;
+    let is_steady = world.changes_in.is_none();
     for key in world.keys.clone() {
         let verdict = world.verdict(&key, evidence);
-        let (is_deleted, exists) = (verdict == PruneAction::Delete, world.files.contains(&key));
+        let is_deleted = verdict == PruneAction::Delete;
+        let exists = world.files.contains(&key);
         let is_affected = (was_away || !is_steady) && key.starts_with(&world.disk);
         let is_unreadable = is_affected && world.outage == Outage::Unreadable;
         let nearest = key.ancestors().skip(1).find(|folder| world.folders.contains(*folder)).unwrap();
@@ -230,17 +236,19 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
                 "a file that is there keeps its key"
             }
             _ if exists && is_unreadable && is_deleted => "what cannot be read is never deleted",
-            Evidence::None if exists && is_deleted => "a disk that is away loses no key",
-            Evidence::None if exists && is_affected && is_steady && verdict == PruneAction::Keep => {
+            DeletionEvidence::None if exists && is_deleted => "a disk that is away loses no key",
+            DeletionEvidence::None if exists && is_affected && is_steady && verdict == PruneAction::Keep => {
                 "a key that is held back is reported"
             }
-            Evidence::None if !exists && !is_affected && has_neighbours && !is_deleted => {
+            DeletionEvidence::None if !exists && !is_affected && has_neighbours && !is_deleted => {
                 "an ordinary deletion needs no confirmation"
             }
-            Evidence::None if !exists && is_known_ordinary && !is_deleted => {
+            DeletionEvidence::None if !exists && is_known_ordinary && !is_deleted => {
                 "an emptied ordinary folder is mirrored"
             }
-            Evidence::Confirmed if is_steady && !is_unreadable && (!exists || is_affected) && !is_deleted => {
+            DeletionEvidence::Confirmed
+                if is_steady && !is_unreadable && (!exists || is_affected) && !is_deleted =>
+            {
                 "a confirmed mirror is exact"
             }
             _ => continue,

@@ -29,32 +29,32 @@ use crate::{
     bucket_hint,
     exclude::Exclude,
     files::{
-        mounts::Table,
-        prune::{Evidence, Held, History, Mirror, has_files},
-        report::{Action, Report},
-        send::Destination,
-        walk::{LocalFile, Visited, Walk},
+        mounts::MountTable,
+        prune::{DeletionEvidence, KeyPruner, SyncHistory, WithheldKeys, has_files},
+        report::{TransferAction, TransferReport},
+        send::FileSender,
+        walk::{LocalFile, Walk, WalkEntry},
     },
     terminal::{console::Console, files_bar::FilesBar},
 };
 use client::{Client, Error, Kind};
-use queue::Sign;
-use watcher::{Noted, Watcher, is_denied};
+use queue::ChangeKind;
+use watcher::{PendingChanges, Watcher, is_denied};
 
 /// How often the folder itself, the mounts in it and its unreadable paths are checked.
-const FOLDER_CHECK_MS: u64 = 2_000;
+const FOLDER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Pauses while the cluster is unavailable: the first, and the longest.
-const FIRST_PAUSE_MS: u64 = 1_000;
-const LONGEST_PAUSE_MS: u64 = 30_000;
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 /// What is watched, and where its files go.
-pub struct Watch<'a> {
+pub struct FolderWatch<'a> {
     pub client: &'a Client,
     pub folder: &'a Path,
     pub prefix: &'a [u8],
     pub deletes: bool,
     pub exclude: &'a Exclude,
-    pub history: &'a Arc<History>,
+    pub history: &'a Arc<SyncHistory>,
     /// The hint about the bucket is given only once.
     pub has_hinted: AtomicBool,
     pub console: &'a Console,
@@ -63,29 +63,29 @@ pub struct Watch<'a> {
 /// An outage of the cluster, which is reported once.
 struct Outage<'a> {
     console: &'a Console,
-    pause_ms: Option<u64>,
+    last_pause: Option<Duration>,
 }
 
-/// What has become of the paths that were noted.
+/// What has become of the changed paths.
 #[derive(Default)]
-struct Sorted {
+struct ClassifiedPaths {
     files: Vec<LocalFile>,
     folders: Vec<PathBuf>,
-    gone: Vec<(PathBuf, Sign)>,
+    gone: Vec<(PathBuf, ChangeKind)>,
     denied: Vec<PathBuf>,
     /// They still change.
-    later: Vec<(PathBuf, Sign)>,
+    later: Vec<(PathBuf, ChangeKind)>,
 }
 
-impl Watch<'_> {
+impl FolderWatch<'_> {
     /// Ends only with a permanent error.
     pub async fn run(&self) -> Result<(), Error> {
         let first = identity(self.folder).await;
         // Most likely the disk is not mounted yet. A service manager starts the command again.
         if self.deletes && !has_files(self.folder) {
             match self
-                .mirror(&FilesBar::hidden())
-                .prune_all(Evidence::None, None, &mut Report::default())
+                .pruner(&FilesBar::hidden())
+                .prune_all(DeletionEvidence::None, None, &mut TransferReport::default())
                 .await
             {
                 Err(refusal) if refusal.kind == Kind::File => return Err(refusal),
@@ -95,12 +95,13 @@ impl Watch<'_> {
         }
         loop {
             let Some(folder) = identity(self.folder).await else {
-                sleep(Duration::from_millis(FOLDER_CHECK_MS)).await;
+                sleep(FOLDER_CHECK_INTERVAL).await;
                 continue;
             };
-            let noted = Arc::new(Noted::default());
-            let (path, notes) = (self.folder.to_path_buf(), noted.clone());
-            let begun = spawn_blocking(move || Watcher::begin(&path, &notes)).await;
+            let changes = Arc::new(PendingChanges::default());
+            let path = self.folder.to_path_buf();
+            let watcher_changes = changes.clone();
+            let begun = spawn_blocking(move || Watcher::begin(&path, &watcher_changes)).await;
             let watcher = match begun.expect("watching a folder does not panic") {
                 Ok(begun) => begun,
                 // It vanished a moment ago.
@@ -119,8 +120,8 @@ impl Watch<'_> {
                 self.console.warn("the folder was replaced: nothing is deleted until you start this again");
             }
             tokio::select! {
-                ended = self.scan(&noted, deletes) => return ended,
-                ended = self.follow(&noted, deletes) => return ended,
+                ended = self.scan(&changes, deletes) => return ended,
+                ended = self.follow(&changes, deletes) => return ended,
                 () = self.maintain(watcher, folder) => {}
             }
             self.console.warn(&format!(
@@ -139,16 +140,17 @@ impl Watch<'_> {
     }
 
     /// Keeps the watch complete. Returns when the folder has vanished or was replaced.
-    async fn maintain(&self, mut watcher: Watcher, known: Identity) {
+    async fn maintain(&self, mut watcher: Watcher, known: FolderIdentity) {
         let mut is_failing = false;
         loop {
-            sleep(Duration::from_millis(FOLDER_CHECK_MS)).await;
+            sleep(FOLDER_CHECK_INTERVAL).await;
             if identity(self.folder).await != Some(known) {
                 return;
             }
-            let (history, before) = (self.history.clone(), watcher.polls_because);
+            let history = self.history.clone();
+            let before = watcher.polls_because;
             let maintained = spawn_blocking(move || {
-                let mounts = Table::read();
+                let mounts = MountTable::read();
                 history.mounts.lock().unwrap().update(mounts.clone());
                 (watcher.maintain(mounts), watcher)
             });
@@ -166,30 +168,33 @@ impl Watch<'_> {
     }
 
     /// Scans the whole folder whenever that is due.
-    async fn scan(&self, noted: &Arc<Noted>, deletes: bool) -> Result<(), Error> {
-        let mut outage = Outage { console: self.console, pause_ms: None };
+    async fn scan(&self, changes: &Arc<PendingChanges>, deletes: bool) -> Result<(), Error> {
+        let mut outage = Outage { console: self.console, last_pause: None };
         let mut last_refusal = None;
         loop {
-            noted.wait(|queue, now| queue.take_scan(now).then_some(())).await;
-            let (mut held, mut report) = (Held::default(), Report::default());
+            changes.wait(|queue, now| queue.take_scan(now).then_some(())).await;
+            let mut withheld = WithheldKeys::default();
+            let mut report = TransferReport::default();
             self.history.survey(self.folder).await;
             let within = Walk::within(self.folder, Vec::new(), self.exclude);
-            let mut looked = self.send(within, noted, &mut report).await;
-            if looked.is_ok() && deletes {
-                looked =
-                    self.mirror(&FilesBar::hidden()).prune(b"", Evidence::None, &mut held, &mut report).await;
+            let mut scanned = self.send(within, changes, &mut report).await;
+            if scanned.is_ok() && deletes {
+                scanned = self
+                    .pruner(&FilesBar::hidden())
+                    .prune(b"", DeletionEvidence::None, &mut withheld, &mut report)
+                    .await;
             }
             if !report.is_empty() {
-                self.console.message(&report.summary(&Action::Stored(self.prefix)));
+                self.console.message(&report.summary(&TransferAction::Stored(self.prefix)));
             }
             self.show_notices(&report).await;
-            if let Err(error) = looked {
+            if let Err(error) = scanned {
                 let pause = outage.pause(error)?;
-                noted.change(|queue| queue.scan(Instant::now() + pause));
+                changes.update_queue(|queue| queue.scan(Instant::now() + pause));
                 continue;
             }
             outage.end();
-            let refusal = held.refusal(self.folder, self.prefix, self.exclude);
+            let refusal = withheld.refusal(self.folder, self.prefix, self.exclude);
             if let Some(new) = refusal.as_ref().filter(|_| refusal != last_refusal) {
                 self.console.fail(new);
             }
@@ -198,28 +203,30 @@ impl Watch<'_> {
     }
 
     /// Stores single files as they appear.
-    async fn follow(&self, noted: &Arc<Noted>, deletes: bool) -> Result<(), Error> {
-        let mut outage = Outage { console: self.console, pause_ms: None };
+    async fn follow(&self, changes: &Arc<PendingChanges>, deletes: bool) -> Result<(), Error> {
+        let mut outage = Outage { console: self.console, last_pause: None };
         let mut last_files = Vec::new();
         loop {
-            let due = noted.wait(|queue, now| Some(queue.take_due(now)).filter(|due| !due.is_empty())).await;
-            let mut report = Report::default();
-            let synced = self.sync_paths(due.clone(), &mut last_files, noted, deletes, &mut report).await;
+            let due =
+                changes.wait(|queue, now| Some(queue.take_due(now)).filter(|due| !due.is_empty())).await;
+            let mut report = TransferReport::default();
+            let synced = self.sync_paths(due.clone(), &mut last_files, changes, deletes, &mut report).await;
             self.show_notices(&report).await;
             match synced {
                 Ok(()) => outage.end(),
                 Err(error) => {
                     let now = Instant::now();
                     let later = now + outage.pause(error)?;
-                    noted.change(|queue| {
-                        due.into_iter().for_each(|(path, sign)| queue.put_back(path, sign, now, later))
+                    changes.update_queue(|queue| {
+                        due.into_iter()
+                            .for_each(|(path, change_kind)| queue.put_back(path, change_kind, now, later))
                     });
                 }
             }
         }
     }
 
-    async fn show_notices(&self, report: &Report) {
+    async fn show_notices(&self, report: &TransferReport) {
         report.changes.report(self.client, self.console).await;
         if report.has_media && !self.has_hinted.swap(true, Ordering::Relaxed) {
             bucket_hint::show(self.client, self.prefix, self.console).await;
@@ -230,59 +237,63 @@ impl Watch<'_> {
     /// empty; their keys go when it has files again.
     async fn sync_paths(
         &self,
-        mut due: Vec<(PathBuf, Sign)>,
+        mut due: Vec<(PathBuf, ChangeKind)>,
         last_files: &mut Vec<PathBuf>,
-        noted: &Arc<Noted>,
+        changes: &Arc<PendingChanges>,
         deletes: bool,
-        report: &mut Report,
+        report: &mut TransferReport,
     ) -> Result<(), Error> {
         due.retain(|(path, _)| !self.exclude.has(&name_of(self.folder, path)));
         let folder = self.folder.to_path_buf();
-        let mut sorted = spawn_blocking(move || sort(&folder, due, SystemTime::now()))
+        let mut classified = spawn_blocking(move || classify(&folder, due, SystemTime::now()))
             .await
             .expect("looking at files does not panic");
-        sorted.folders.retain(|path| !self.exclude.has(&self.folder_name(path)));
+        classified.folders.retain(|path| !self.exclude.has(&self.folder_name(path)));
         let now = Instant::now();
-        noted.change(|queue| sorted.later.into_iter().for_each(|(path, sign)| queue.note(path, sign, now)));
-        for path in sorted.denied {
+        changes.update_queue(|queue| {
+            classified.later.into_iter().for_each(|(path, change_kind)| queue.record(path, change_kind, now))
+        });
+        for path in classified.denied {
             if deletes {
                 self.history.unstored.add_unreadable(&path);
             }
-            noted.deny(path);
+            changes.deny(path);
         }
-        if !sorted.files.is_empty() || !sorted.folders.is_empty() {
-            noted.change(|queue| {
-                last_files.drain(..).for_each(|path| queue.put_back(path, Sign::Removed, now, now))
+        if !classified.files.is_empty() || !classified.folders.is_empty() {
+            changes.update_queue(|queue| {
+                last_files.drain(..).for_each(|path| queue.put_back(path, ChangeKind::Removed, now, now))
             });
         }
         // A file that cannot be stored is named, and tried again when it changes or becomes readable.
-        let (mut held, bar) = (Held::default(), FilesBar::hidden());
-        let mirror = self.mirror(&bar);
-        self.destination(&bar).send(sorted.files.into_iter().map(Visited::File), report).await?;
-        for path in &sorted.folders {
+        let mut withheld = WithheldKeys::default();
+        let bar = FilesBar::hidden();
+        let pruner = self.pruner(&bar);
+        self.sender(&bar).send(classified.files.into_iter().map(WalkEntry::File), report).await?;
+        for path in &classified.folders {
             let within = Walk::within(path, self.folder_name(path), self.exclude);
-            self.send(within, noted, report).await?;
+            self.send(within, changes, report).await?;
         }
         if !deletes {
             return Ok(());
         }
         // In reverse, so that the files of a folder come before it.
-        for (path, sign) in sorted.gone.into_iter().rev() {
-            let (name, before) = (name_of(self.folder, &path), (report.deleted, held.keys(), held.renamed));
-            if sign == Sign::Removed {
-                mirror.prune(&name, Evidence::Observed, &mut held, report).await?;
+        for (path, change_kind) in classified.gone.into_iter().rev() {
+            let name = name_of(self.folder, &path);
+            let before = (report.deleted, withheld.keys(), withheld.renamed);
+            if change_kind == ChangeKind::Removed {
+                pruner.prune(&name, DeletionEvidence::Observed, &mut withheld, report).await?;
             }
-            if held.keys() > before.1 {
+            if withheld.keys() > before.1 {
                 last_files.push(path);
-            } else if report.deleted == before.0 && held.renamed == before.2 {
-                mirror.prune(&name, Evidence::None, &mut held, report).await?;
+            } else if report.deleted == before.0 && withheld.renamed == before.2 {
+                pruner.prune(&name, DeletionEvidence::None, &mut withheld, report).await?;
             }
         }
         // A folder may have replaced a file or another folder.
-        for path in &sorted.folders {
-            mirror.prune(&name_of(self.folder, path), Evidence::None, &mut held, report).await?;
+        for path in &classified.folders {
+            pruner.prune(&name_of(self.folder, path), DeletionEvidence::None, &mut withheld, report).await?;
         }
-        if let Some(refusal) = held.refusal(self.folder, self.prefix, self.exclude) {
+        if let Some(refusal) = withheld.refusal(self.folder, self.prefix, self.exclude) {
             self.console.fail(&refusal);
         }
         Ok(())
@@ -292,31 +303,36 @@ impl Watch<'_> {
         [&name_of(self.folder, path)[..], b"/"].concat()
     }
 
-    /// Stores what a walk finds. Files that may still be written to, and what may not be read, are noted for
+    /// Stores what a walk finds. Files that may still be written to, and what may not be read, are queued for
     /// later.
-    async fn send(&self, walk: Walk, noted: &Arc<Noted>, report: &mut Report) -> Result<(), Error> {
-        let noted = noted.clone();
+    async fn send(
+        &self,
+        walk: Walk,
+        changes: &Arc<PendingChanges>,
+        report: &mut TransferReport,
+    ) -> Result<(), Error> {
+        let changes = changes.clone();
         let at_rest = walk.filter(move |visited| {
             match visited {
-                Visited::File(file)
-                    if may_change(file.modified, Sign::Changed.pause(), SystemTime::now()) =>
+                WalkEntry::File(file)
+                    if may_change(file.modified, ChangeKind::Changed.pause(), SystemTime::now()) =>
                 {
-                    noted.change(|queue| queue.note_found(file.path.clone(), Instant::now()));
+                    changes.update_queue(|queue| queue.record_found(file.path.clone(), Instant::now()));
                     return false;
                 }
-                Visited::File(file) if is_denied(&file.path) => noted.deny(file.path.clone()),
-                Visited::Failed(path, error) if error.kind() == ErrorKind::PermissionDenied => {
-                    noted.deny(path.clone())
+                WalkEntry::File(file) if is_denied(&file.path) => changes.deny(file.path.clone()),
+                WalkEntry::Failed(path, error) if error.kind() == ErrorKind::PermissionDenied => {
+                    changes.deny(path.clone())
                 }
                 _ => {}
             }
             true
         });
-        self.destination(&FilesBar::hidden()).send(at_rest, report).await
+        self.sender(&FilesBar::hidden()).send(at_rest, report).await
     }
 
-    fn mirror<'b>(&'b self, bar: &'b FilesBar) -> Mirror<'b> {
-        Mirror {
+    fn pruner<'b>(&'b self, bar: &'b FilesBar) -> KeyPruner<'b> {
+        KeyPruner {
             client: self.client,
             folder: self.folder,
             prefix: self.prefix,
@@ -329,8 +345,8 @@ impl Watch<'_> {
         }
     }
 
-    fn destination<'b>(&'b self, bar: &'b FilesBar) -> Destination<'b> {
-        Destination {
+    fn sender<'b>(&'b self, bar: &'b FilesBar) -> FileSender<'b> {
+        FileSender {
             client: self.client,
             prefix: self.prefix,
             is_only_new: false,
@@ -352,30 +368,30 @@ impl Outage<'_> {
         if !matches!(error.kind, Kind::NotExecuted | Kind::Unknown) {
             return Err(error);
         }
-        let pause_ms = match self.pause_ms {
-            Some(pause_ms) => (2 * pause_ms).min(LONGEST_PAUSE_MS),
+        let pause = match self.last_pause {
+            Some(pause) => (2 * pause).min(LONGEST_PAUSE),
             None => {
                 self.console.warn(&format!("{}; the files wait here until it works again", error.message));
-                FIRST_PAUSE_MS
+                FIRST_PAUSE
             }
         };
-        self.pause_ms = Some(pause_ms);
-        Ok(Duration::from_millis(pause_ms))
+        self.last_pause = Some(pause);
+        Ok(pause)
     }
 
     fn end(&mut self) {
-        if self.pause_ms.take().is_some() {
+        if self.last_pause.take().is_some() {
             self.console.warn("the cluster works again");
         }
     }
 }
 
 /// Device, inode and creation time of a folder. The inode of a removed folder is reused at once.
-type Identity = (u64, u64, Option<SystemTime>);
+type FolderIdentity = (u64, u64, Option<SystemTime>);
 
 /// The folder that lies at this path now. Another one, such as the bare mount point of a disk, has other
 /// numbers.
-async fn identity(folder: &Path) -> Option<Identity> {
+async fn identity(folder: &Path) -> Option<FolderIdentity> {
     let folder = folder.to_path_buf();
     // A disk of another machine may not answer for a long time.
     let meta =
@@ -388,17 +404,17 @@ fn name_of(folder: &Path, path: &Path) -> Vec<u8> {
     path.strip_prefix(folder).unwrap_or(path).as_os_str().as_bytes().to_vec()
 }
 
-fn sort(folder: &Path, due: Vec<(PathBuf, Sign)>, now: SystemTime) -> Sorted {
-    let mut sorted = Sorted::default();
-    for (path, sign) in due {
+fn classify(folder: &Path, due: Vec<(PathBuf, ChangeKind)>, now: SystemTime) -> ClassifiedPaths {
+    let mut classified = ClassifiedPaths::default();
+    for (path, change_kind) in due {
         let meta = match symlink_metadata(&path) {
             Ok(meta) => meta,
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-                sorted.gone.push((path, sign));
+                classified.gone.push((path, change_kind));
                 continue;
             }
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                sorted.denied.push(path);
+                classified.denied.push(path);
                 continue;
             }
             // The next scan of the whole folder reports it.
@@ -406,20 +422,24 @@ fn sort(folder: &Path, due: Vec<(PathBuf, Sign)>, now: SystemTime) -> Sorted {
         };
         let modified = meta.modified().unwrap_or(SystemTime::UNIX_EPOCH);
         if meta.is_dir() {
-            sorted.folders.push(path);
-        } else if meta.is_file() && sign != Sign::Ended && may_change(modified, sign.pause(), now) {
-            sorted.later.push((path, sign));
+            classified.folders.push(path);
+        } else if meta.is_file()
+            && change_kind != ChangeKind::Ended
+            && may_change(modified, change_kind.pause(), now)
+        {
+            classified.later.push((path, change_kind));
         } else if meta.is_file() {
-            sorted.denied.extend(is_denied(&path).then(|| path.clone()));
-            let (name, size) = (name_of(folder, &path), meta.len());
-            sorted.files.push(LocalFile { name, path, size, modified });
+            classified.denied.extend(is_denied(&path).then(|| path.clone()));
+            let name = name_of(folder, &path);
+            let size = meta.len();
+            classified.files.push(LocalFile { name, path, size, modified });
         }
     }
-    sorted.files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    classified.files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     // The folder itself is no path in it.
-    sorted.folders.retain(|path| path != folder);
-    sorted.gone.retain(|(path, _)| path != folder);
-    sorted
+    classified.folders.retain(|path| path != folder);
+    classified.gone.retain(|(path, _)| path != folder);
+    classified
 }
 
 /// Whether the last change is younger than this, so that another one may follow. A time far in the future is
@@ -446,34 +466,36 @@ mod tests {
         }
         std::os::unix::fs::symlink("a", dir.join("link")).unwrap();
         let due = [
-            ("b", Sign::Changed),
-            ("a", Sign::Ended),
-            ("growing", Sign::Changed),
-            ("sea", Sign::Ended),
-            ("sea/gone", Sign::Ended),
-            ("link", Sign::Ended),
+            ("b", ChangeKind::Changed),
+            ("a", ChangeKind::Ended),
+            ("growing", ChangeKind::Changed),
+            ("sea", ChangeKind::Ended),
+            ("sea/gone", ChangeKind::Ended),
+            ("link", ChangeKind::Ended),
         ];
-        let due =
-            due.map(|(name, sign)| (dir.join(name), sign)).into_iter().chain([(dir.clone(), Sign::Ended)]);
-        let sorted = sort(&dir, due.collect(), now);
-        let names: Vec<&[u8]> = sorted.files.iter().map(|file| &file.name[..]).collect();
+        let due = due
+            .map(|(name, change_kind)| (dir.join(name), change_kind))
+            .into_iter()
+            .chain([(dir.clone(), ChangeKind::Ended)]);
+        let classified = classify(&dir, due.collect(), now);
+        let names: Vec<&[u8]> = classified.files.iter().map(|file| &file.name[..]).collect();
         assert_eq!(names, [b"a", b"b"]);
-        assert_eq!(sorted.folders, [dir.join("sea")]);
-        assert_eq!(sorted.gone, [(dir.join("sea/gone"), Sign::Ended)]);
-        assert_eq!(sorted.later, [(dir.join("growing"), Sign::Changed)]);
+        assert_eq!(classified.folders, [dir.join("sea")]);
+        assert_eq!(classified.gone, [(dir.join("sea/gone"), ChangeKind::Ended)]);
+        assert_eq!(classified.later, [(dir.join("growing"), ChangeKind::Changed)]);
     }
 
     #[test]
     fn only_a_missing_cluster_is_waited_for() {
         let console = Console::new(crate::terminal::console::Format::Text, true);
-        let mut outage = Outage { console: &console, pause_ms: None };
-        let mut pause = |kind| outage.pause(Error::new(kind, "m", "")).map(|pause| pause.as_millis() as u64);
-        assert_eq!(pause(Kind::NotExecuted), Ok(FIRST_PAUSE_MS));
-        assert_eq!(pause(Kind::Unknown), Ok(2 * FIRST_PAUSE_MS));
+        let mut outage = Outage { console: &console, last_pause: None };
+        let mut pause = |kind| outage.pause(Error::new(kind, "m", ""));
+        assert_eq!(pause(Kind::NotExecuted), Ok(FIRST_PAUSE));
+        assert_eq!(pause(Kind::Unknown), Ok(2 * FIRST_PAUSE));
         for _ in 0..8 {
             pause(Kind::NotExecuted).unwrap();
         }
-        assert_eq!(pause(Kind::NotExecuted), Ok(LONGEST_PAUSE_MS));
+        assert_eq!(pause(Kind::NotExecuted), Ok(LONGEST_PAUSE));
         assert!(pause(Kind::Rejected).is_err());
     }
 }

@@ -24,24 +24,24 @@ use rustix::io::Errno;
 use tokio::sync::Notify;
 use tokio::time::sleep_until;
 
-use super::queue::{Queue, Sign};
-use crate::files::mounts::Table;
+use super::queue::{ChangeKind, ChangeQueue};
+use crate::files::mounts::MountTable;
 
-const POLL_MS: u64 = 10_000;
-const PAUSE_MS: u64 = 100;
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of paths that wait to become readable. Beyond that, the whole folder is scanned every
-/// [`RESCAN_MS`].
+/// [`RESCAN_INTERVAL`].
 const DENIED_MAX: usize = 1_000;
-const RESCAN_MS: u64 = 600_000;
+const RESCAN_INTERVAL: Duration = Duration::from_mins(10);
 /// File systems whose files other machines may write: 9p, AFS, Ceph, CIFS, FUSE, NFS, SMB and SMB2.
 const SHARED: [u32; 8] =
     [0x0102_1997, 0x5346_414f, 0x00c3_6400, 0xff53_4d42, 0x6573_5546, 0x0000_6969, 0x0000_517b, 0xfe53_4d42];
 
-/// What is to be done, as the watcher notes it.
+/// The changes that the watcher has recorded, and that are still to be synced.
 #[derive(Default)]
-pub struct Noted {
-    queue: Mutex<Queue>,
-    news: Notify,
+pub struct PendingChanges {
+    queue: Mutex<ChangeQueue>,
+    wakeup: Notify,
     /// Files and folders that this user could not read.
     denied: Mutex<BTreeSet<PathBuf>>,
     /// The kernel's watches may not cover all folders any more.
@@ -51,17 +51,17 @@ pub struct Noted {
 /// Watches until it is dropped.
 pub struct Watcher {
     folder: PathBuf,
-    noted: Arc<Noted>,
+    changes: Arc<PendingChanges>,
     native: Option<RecommendedWatcher>,
     polling: Option<PollWatcher>,
     /// The mounts in the folder when the watches were set up, and the time of that.
-    mounts: Table,
+    mounts: MountTable,
     begun: Instant,
     /// Why the whole folder has to be polled, if it does.
     pub polls_because: Option<&'static str>,
 }
 
-impl Noted {
+impl PendingChanges {
     /// Tries a path again once this user may read it.
     pub fn deny(&self, path: PathBuf) {
         let mut denied = self.denied.lock().unwrap();
@@ -70,16 +70,16 @@ impl Noted {
         }
     }
 
-    pub fn change<T>(&self, change: impl FnOnce(&mut Queue) -> T) -> T {
+    pub fn update_queue<T>(&self, change: impl FnOnce(&mut ChangeQueue) -> T) -> T {
         let changed = change(&mut self.queue.lock().unwrap());
-        self.news.notify_waiters();
+        self.wakeup.notify_waiters();
         changed
     }
 
     /// Waits until `take` finds something to do.
-    pub async fn wait<T>(&self, mut take: impl FnMut(&mut Queue, Instant) -> Option<T>) -> T {
+    pub async fn wait<T>(&self, mut take: impl FnMut(&mut ChangeQueue, Instant) -> Option<T>) -> T {
         loop {
-            let news = self.news.notified();
+            let wakeup = self.wakeup.notified();
             let next = {
                 let mut queue = self.queue.lock().unwrap();
                 if let Some(taken) = take(&mut queue, Instant::now()) {
@@ -88,7 +88,7 @@ impl Noted {
                 queue.next()
             };
             // What is due may be for somebody else to take, who is busy.
-            let soon = Instant::now() + Duration::from_millis(PAUSE_MS);
+            let soon = Instant::now() + PAUSE;
             let later = async {
                 match next {
                     Some(next) => sleep_until(next.max(soon).into()).await,
@@ -96,7 +96,7 @@ impl Noted {
                 }
             };
             tokio::select! {
-                () = news => {}
+                () = wakeup => {}
                 () = later => {}
             }
         }
@@ -105,13 +105,13 @@ impl Noted {
 
 impl Watcher {
     /// Begins to watch, and asks for a scan of the whole folder.
-    pub fn begin(folder: &Path, noted: &Arc<Noted>) -> notify::Result<Watcher> {
+    pub fn begin(folder: &Path, changes: &Arc<PendingChanges>) -> notify::Result<Watcher> {
         let mut watcher = Watcher {
             folder: folder.into(),
-            noted: noted.clone(),
+            changes: changes.clone(),
             native: None,
             polling: None,
-            mounts: Table::default(),
+            mounts: MountTable::default(),
             begun: Instant::now(),
             polls_because: None,
         };
@@ -120,14 +120,13 @@ impl Watcher {
 
     /// Extends the watch to what has been mounted or has become readable. After an error, the next call tries
     /// again.
-    pub fn maintain(&mut self, mounts: Table) -> notify::Result<()> {
-        let denied = self.noted.denied.lock().unwrap().clone();
-        let is_overdue =
-            denied.len() >= DENIED_MAX && self.begun.elapsed() >= Duration::from_millis(RESCAN_MS);
+    pub fn maintain(&mut self, mounts: MountTable) -> notify::Result<()> {
+        let denied = self.changes.denied.lock().unwrap().clone();
+        let is_overdue = denied.len() >= DENIED_MAX && self.begun.elapsed() >= RESCAN_INTERVAL;
         let is_remounted = mounts.below(&self.folder.canonicalize()?) != self.mounts;
         let allowed: Vec<PathBuf> = denied.into_iter().filter(|path| !is_denied(path)).collect();
-        self.noted.denied.lock().unwrap().retain(|path| allowed.binary_search(path).is_err());
-        let mut is_stale = self.noted.is_stale.swap(false, Ordering::Relaxed) || is_remounted || is_overdue;
+        self.changes.denied.lock().unwrap().retain(|path| allowed.binary_search(path).is_err());
+        let mut is_stale = self.changes.is_stale.swap(false, Ordering::Relaxed) || is_remounted || is_overdue;
         if !is_stale
             && allowed.iter().any(|path| path.is_dir())
             && let Some(native) = &mut self.native
@@ -136,10 +135,10 @@ impl Watcher {
             is_stale = native.watch(&self.folder, RecursiveMode::Recursive).is_err();
         }
         if is_stale {
-            return self.restart().inspect_err(|_| self.noted.is_stale.store(true, Ordering::Relaxed));
+            return self.restart().inspect_err(|_| self.changes.is_stale.store(true, Ordering::Relaxed));
         }
         let now = Instant::now();
-        self.noted.change(|queue| allowed.into_iter().for_each(|path| queue.note_found(path, now)));
+        self.changes.update_queue(|queue| allowed.into_iter().for_each(|path| queue.record_found(path, now)));
         Ok(())
     }
 
@@ -147,7 +146,7 @@ impl Watcher {
         // The old watches count against the kernel's limit. The scan finds what happens meanwhile.
         (self.native, self.polling) = (None, None);
         let absolute = self.folder.canonicalize()?;
-        (self.mounts, self.begun) = (Table::read().below(&absolute), Instant::now());
+        (self.mounts, self.begun) = (MountTable::read().below(&absolute), Instant::now());
         self.polls_because = is_shared(&self.folder).then_some("other machines may write to it");
         if self.polls_because.is_none() {
             match self.watch_natively() {
@@ -169,12 +168,12 @@ impl Watcher {
             }
         };
         if !polled.is_empty() {
-            let config = Config::default().with_poll_interval(Duration::from_millis(POLL_MS));
+            let config = Config::default().with_poll_interval(POLL_INTERVAL);
             let mut polling = PollWatcher::new(self.handler(false), config.with_follow_symlinks(false))?;
             polled.iter().try_for_each(|folder| polling.watch(folder, RecursiveMode::Recursive))?;
             self.polling = Some(polling);
         }
-        self.noted.change(|queue| queue.scan(Instant::now()));
+        self.changes.update_queue(|queue| queue.scan(Instant::now()));
         Ok(())
     }
 
@@ -190,28 +189,29 @@ impl Watcher {
     }
 
     fn handler(&self, is_native: bool) -> impl notify::EventHandler + use<> {
-        let (noted, folder) = (self.noted.clone(), self.folder.clone());
+        let changes = self.changes.clone();
+        let folder = self.folder.clone();
         move |event: notify::Result<Event>| {
             let now = Instant::now();
             match event {
                 Ok(event) if is_native && loses_watches(&event, &folder) => {
-                    noted.is_stale.store(true, Ordering::Relaxed);
+                    changes.is_stale.store(true, Ordering::Relaxed);
                 }
                 Ok(event) => {
-                    if let Some(sign) = sign(event.kind, is_native) {
-                        noted.change(|queue| {
-                            event.paths.into_iter().for_each(|path| queue.note(path, sign, now))
+                    if let Some(change_kind) = classify_event(event.kind, is_native) {
+                        changes.update_queue(|queue| {
+                            event.paths.into_iter().for_each(|path| queue.record(path, change_kind, now))
                         });
                     }
                 }
-                Err(error) if is_limit(&error) => noted.is_stale.store(true, Ordering::Relaxed),
+                Err(error) if is_limit(&error) => changes.is_stale.store(true, Ordering::Relaxed),
                 Err(notify::Error { kind: notify::ErrorKind::Io(error), paths, .. })
                     if error.kind() == ErrorKind::PermissionDenied && !paths.is_empty() =>
                 {
-                    paths.into_iter().for_each(|path| noted.deny(path));
+                    paths.into_iter().for_each(|path| changes.deny(path));
                 }
-                // Something was missed. Where a folder cannot be watched, a look at everything finds its files.
-                Err(_) => noted.change(|queue| queue.scan(now + Duration::from_millis(POLL_MS))),
+                // Something was missed. Where a folder cannot be watched, a full scan finds its files.
+                Err(_) => changes.update_queue(|queue| queue.scan(now + POLL_INTERVAL)),
             }
         }
     }
@@ -235,20 +235,20 @@ fn loses_watches(event: &Event, folder: &Path) -> bool {
 }
 
 /// What an event means for its paths; `None` if it means nothing.
-fn sign(event: EventKind, is_native: bool) -> Option<Sign> {
+fn classify_event(event: EventKind, is_native: bool) -> Option<ChangeKind> {
     match event {
         EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(RenameMode::From)) if is_native => {
-            Some(Sign::Removed)
+            Some(ChangeKind::Removed)
         }
         // Each of the two names has an event of its own.
         EventKind::Modify(ModifyKind::Name(RenameMode::Both)) => None,
         EventKind::Access(AccessKind::Close(AccessMode::Write))
         | EventKind::Create(CreateKind::Folder)
         | EventKind::Modify(ModifyKind::Name(_))
-        | EventKind::Remove(_) => Some(Sign::Ended),
-        EventKind::Create(CreateKind::File) => Some(Sign::Created),
+        | EventKind::Remove(_) => Some(ChangeKind::Ended),
+        EventKind::Create(CreateKind::File) => Some(ChangeKind::Created),
         // Only the polling watcher reports these.
-        EventKind::Create(_) | EventKind::Modify(_) => Some(Sign::Changed),
+        EventKind::Create(_) | EventKind::Modify(_) => Some(ChangeKind::Changed),
         _ => None,
     }
 }

@@ -13,11 +13,11 @@ use rules::names;
 
 use super::{
     super::{
-        dating::{Boot, Taken},
         picture::{PICTURE_MAX_BYTES, Picture},
+        timestamp::{BootClock, CaptureTime},
     },
     directory::DirectoryId,
-    name::{Name, checksum},
+    name::{SpoolFileName, checksum},
 };
 
 /// On the disk, and again in memory. Also the files that wait to be deleted.
@@ -28,44 +28,44 @@ const REREAD_MIN: Duration = Duration::from_secs(1);
 const REREAD_MAX: Duration = Duration::from_secs(3_600);
 
 /// Orders the pictures. It is never reused, and never written to a disk.
-pub type Id = i64;
+pub type PictureId = i64;
 
 #[derive(Clone, Debug)]
-pub struct File {
+pub struct SpoolFile {
     pub directory: DirectoryId,
-    pub name: Name,
+    pub name: SpoolFileName,
 }
 
 #[derive(Clone, Debug)]
-pub enum Place {
+pub enum SpoolLocation {
     Memory(Bytes),
-    Disk(File),
+    Disk(SpoolFile),
     /// Its file was deleted or damaged.
     Lost,
 }
 
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub struct BacklogEntry {
     /// What its file should be called.
-    pub name: Name,
+    pub name: SpoolFileName,
     pub size: u64,
-    pub place: Place,
+    pub location: SpoolLocation,
     postponed_until: Option<Instant>,
     /// Zero unless its file was unreadable.
     reread_after: Duration,
 }
 
-impl Entry {
-    fn new(name: Name, size: u64, place: Place) -> Entry {
-        Entry { name, size, place, postponed_until: None, reread_after: Duration::ZERO }
+impl BacklogEntry {
+    fn new(name: SpoolFileName, size: u64, location: SpoolLocation) -> BacklogEntry {
+        BacklogEntry { name, size, location, postponed_until: None, reread_after: Duration::ZERO }
     }
 
     pub fn is_in_memory(&self) -> bool {
-        matches!(self.place, Place::Memory(_))
+        matches!(self.location, SpoolLocation::Memory(_))
     }
 
-    pub fn file(&self) -> Option<&File> {
-        if let Place::Disk(file) = &self.place { Some(file) } else { None }
+    pub fn file(&self) -> Option<&SpoolFile> {
+        if let SpoolLocation::Disk(file) = &self.location { Some(file) } else { None }
     }
 
     pub fn is_due(&self, now: Instant) -> bool {
@@ -80,7 +80,7 @@ impl Entry {
 
 /// Pictures that were dropped for a new one.
 #[derive(Debug, Default)]
-pub struct Dropped {
+pub struct DroppedPictures {
     /// Their times, oldest first.
     pub times_ms: Vec<u64>,
     pub is_from_memory: bool,
@@ -88,63 +88,64 @@ pub struct Dropped {
 
 pub struct Backlog {
     pub max_bytes: u64,
-    boot: Boot,
-    entries: BTreeMap<Id, Entry>,
+    boot: BootClock,
+    entries: BTreeMap<PictureId, BacklogEntry>,
     /// The lowest and the highest id so far.
-    ids: (Id, Id),
+    ids: (PictureId, PictureId),
     last_sequence: u64,
     /// A copy of the newest picture, so that uploads to a cluster that is up do not depend on reading the disk.
-    newest: Option<(Id, Bytes)>,
+    newest: Option<(PictureId, Bytes)>,
     /// Files to delete.
-    pub garbage: VecDeque<File>,
+    pub garbage: VecDeque<SpoolFile>,
 }
 
 impl Backlog {
-    pub fn new(max_bytes: u64, boot: Boot) -> Backlog {
+    pub fn new(max_bytes: u64, boot: BootClock) -> Backlog {
         let (entries, garbage) = Default::default();
         Backlog { max_bytes, boot, entries, ids: (0, 0), last_sequence: 0, newest: None, garbage }
     }
 
     /// Oldest first.
-    pub fn entries(&self) -> impl ExactSizeIterator<Item = (Id, &Entry)> {
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = (PictureId, &BacklogEntry)> {
         self.entries.iter().map(|(id, entry)| (*id, entry))
     }
 
-    pub fn get(&self, id: Id) -> Option<&Entry> {
+    pub fn get(&self, id: PictureId) -> Option<&BacklogEntry> {
         self.entries.get(&id)
     }
 
     /// The picture, if no disk is needed for it.
-    pub fn bytes(&self, id: Id) -> Option<&Bytes> {
-        match &self.get(id)?.place {
-            Place::Memory(bytes) => Some(bytes),
+    pub fn bytes(&self, id: PictureId) -> Option<&Bytes> {
+        match &self.get(id)?.location {
+            SpoolLocation::Memory(bytes) => Some(bytes),
             _ => self.newest.as_ref().filter(|(newest, _)| *newest == id).map(|(_, bytes)| bytes),
         }
     }
 
-    pub fn add(&mut self, Picture { bytes, taken }: Picture) -> Id {
+    pub fn add(&mut self, Picture { bytes, captured_at }: Picture) -> PictureId {
         self.ids.1 += 1;
         self.last_sequence = self.last_sequence.saturating_add(1);
-        let name = Name {
+        let name = SpoolFileName {
             sequence: self.last_sequence,
-            taken: self.boot.correct(taken),
+            captured_at: self.boot.correct(captured_at),
             number: 1,
             checksum: checksum(&bytes),
             extension: names::extension(&bytes).into(),
         };
         self.newest = Some((self.ids.1, bytes.clone()));
-        self.entries.insert(self.ids.1, Entry::new(name, bytes.len() as u64, Place::Memory(bytes)));
+        self.entries
+            .insert(self.ids.1, BacklogEntry::new(name, bytes.len() as u64, SpoolLocation::Memory(bytes)));
         self.ids.1
     }
 
     /// Takes over the pictures of a directory that has appeared at the spool's path. They come before all others.
-    pub fn adopt(&mut self, directory: DirectoryId, found: Vec<(Name, u64)>) {
+    pub fn adopt(&mut self, directory: DirectoryId, found: Vec<(SpoolFileName, u64)>) {
         self.last_sequence = found.iter().map(|(name, _)| name.sequence).max().unwrap_or(0);
         let mut found: BTreeMap<_, _> =
             found.into_iter().map(|(name, size)| ((name.sequence, name.to_string()), (name, size))).collect();
         for entry in self.entries.values_mut() {
             // A disk that was unplugged returns as another device, with files that are known already.
-            if let Place::Disk(file) = &mut entry.place
+            if let SpoolLocation::Disk(file) = &mut entry.location
                 && found.remove(&(file.name.sequence, file.name.to_string())).is_some()
             {
                 (file.directory, entry.name.sequence) = (directory, file.name.sequence);
@@ -156,63 +157,69 @@ impl Backlog {
         }
         for (name, size) in found.into_values().rev() {
             self.ids.0 -= 1;
-            let corrected = Name { taken: self.boot.correct(name.taken), ..name.clone() };
-            self.entries
-                .insert(self.ids.0, Entry::new(corrected, size, Place::Disk(File { directory, name })));
+            let corrected =
+                SpoolFileName { captured_at: self.boot.correct(name.captured_at), ..name.clone() };
+            self.entries.insert(
+                self.ids.0,
+                BacklogEntry::new(corrected, size, SpoolLocation::Disk(SpoolFile { directory, name })),
+            );
         }
     }
 
     /// Drops the oldest pictures in memory or on the disk, wherever `new` is, until the rest is within the limits.
-    pub fn trim(&mut self, new: Id) -> Dropped {
-        let is_from_memory = self.get(new).is_none_or(Entry::is_in_memory);
+    pub fn trim(&mut self, new: PictureId) -> DroppedPictures {
+        let is_from_memory = self.get(new).is_none_or(BacklogEntry::is_in_memory);
         let max_bytes = if is_from_memory { MEMORY_MAX_BYTES } else { self.max_bytes };
         let newest_first = self.entries.iter().rev().filter(|(_, one)| one.is_in_memory() == is_from_memory);
-        let (mut bytes, mut excess) = (0, Vec::new());
+        let mut bytes = 0;
+        let mut excess = Vec::new();
         for (newer, (id, entry)) in newest_first.enumerate() {
             bytes += entry.size;
             if bytes > max_bytes || newer >= PICTURES_MAX {
-                excess.push((*id, entry.name.taken.ms));
+                excess.push((*id, entry.name.captured_at.ms));
             }
         }
         excess.iter().for_each(|(id, _)| self.remove(*id));
-        Dropped { times_ms: excess.into_iter().rev().map(|(_, ms)| ms).collect(), is_from_memory }
+        DroppedPictures { times_ms: excess.into_iter().rev().map(|(_, ms)| ms).collect(), is_from_memory }
     }
 
     /// Corrects the times of the pictures. Returns whether the clock has changed.
-    pub fn redate(&mut self, boot: Boot) -> bool {
+    pub fn redate(&mut self, boot: BootClock) -> bool {
         let is_new = std::mem::replace(&mut self.boot, boot) != boot;
         if is_new {
-            self.entries.values_mut().for_each(|entry| entry.name.taken = boot.correct(entry.name.taken));
+            self.entries
+                .values_mut()
+                .for_each(|entry| entry.name.captured_at = boot.correct(entry.name.captured_at));
         }
         is_new
     }
 
     /// The oldest picture that is not postponed.
-    pub fn next(&self, now: Instant, only_in_memory: bool) -> Option<(Id, Taken)> {
+    pub fn next(&self, now: Instant, only_in_memory: bool) -> Option<(PictureId, CaptureTime)> {
         let mut due = self.entries().filter(|(_, entry)| entry.is_due(now));
         let (id, entry) = due.find(|(id, _)| !only_in_memory || self.bytes(*id).is_some())?;
-        Some((id, entry.name.taken))
+        Some((id, entry.name.captured_at))
     }
 
     /// Makes the picture's time final, and returns its name.
-    pub fn finalize(&mut self, id: Id) -> Option<Name> {
+    pub fn finalize(&mut self, id: PictureId) -> Option<SpoolFileName> {
         let name = &mut self.entries.get_mut(&id)?.name;
-        if self.boot.may_correct(name.taken) {
-            name.taken.provisional = None;
+        if self.boot.may_correct(name.captured_at) {
+            name.captured_at.provisional = None;
         }
         Some(name.clone())
     }
 
     /// Gives the picture the next key, because another picture has this one.
-    pub fn renumber(&mut self, id: Id) {
+    pub fn renumber(&mut self, id: PictureId) {
         self.entries.entry(id).and_modify(|entry| entry.name.number += 1);
     }
 
-    pub fn postpone(&mut self, id: Id, until: Instant) {
+    pub fn postpone(&mut self, id: PictureId, until: Instant) {
         self.entries.entry(id).and_modify(|entry| entry.postponed_until = Some(until));
     }
 
-    pub fn note_unreadable(&mut self, id: Id, now: Instant) {
+    pub fn record_unreadable(&mut self, id: PictureId, now: Instant) {
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.reread_after = (entry.reread_after * 2).clamp(REREAD_MIN, REREAD_MAX);
             entry.postponed_until = Some(now + entry.reread_after);
@@ -221,31 +228,31 @@ impl Backlog {
 
     /// Records where the picture is now. Its earlier file is deleted, and so is the new one if the picture was removed
     /// meanwhile.
-    pub fn relocate(&mut self, id: Id, place: Place) {
+    pub fn relocate(&mut self, id: PictureId, location: SpoolLocation) {
         let obsolete = match self.entries.get_mut(&id) {
-            Some(entry) => std::mem::replace(&mut entry.place, place),
-            None => place,
+            Some(entry) => std::mem::replace(&mut entry.location, location),
+            None => location,
         };
         self.discard(obsolete);
     }
 
-    pub fn note_renamed(&mut self, id: Id, file: File) {
+    pub fn record_rename(&mut self, id: PictureId, file: SpoolFile) {
         match self.entries.get_mut(&id) {
-            Some(entry) => entry.place = Place::Disk(file),
-            None => self.discard(Place::Disk(file)),
+            Some(entry) => entry.location = SpoolLocation::Disk(file),
+            None => self.discard(SpoolLocation::Disk(file)),
         }
     }
 
-    pub fn remove(&mut self, id: Id) {
+    pub fn remove(&mut self, id: PictureId) {
         self.newest.take_if(|(newest, _)| *newest == id);
         if let Some(entry) = self.entries.remove(&id) {
-            self.discard(entry.place);
+            self.discard(entry.location);
         }
     }
 
-    fn discard(&mut self, place: Place) {
+    fn discard(&mut self, location: SpoolLocation) {
         // A file that is forgotten here is found again at the next start.
-        if let Place::Disk(file) = place
+        if let SpoolLocation::Disk(file) = location
             && self.garbage.len() < PICTURES_MAX
         {
             self.garbage.push_back(file);
@@ -258,33 +265,40 @@ mod tests {
     use super::*;
 
     const DISK: DirectoryId = DirectoryId(1, 1);
-    const TAKEN: Taken = Taken { ms: 1, provisional: None };
+    const TAKEN: CaptureTime = CaptureTime { ms: 1, provisional: None };
 
-    fn files(count: usize) -> Vec<(Name, u64)> {
-        let name =
-            |sequence| Name { sequence, taken: TAKEN, number: 1, checksum: 0, extension: "jpg".into() };
+    fn files(count: usize) -> Vec<(SpoolFileName, u64)> {
+        let name = |sequence| SpoolFileName {
+            sequence,
+            captured_at: TAKEN,
+            number: 1,
+            checksum: 0,
+            extension: "jpg".into(),
+        };
         (1..=count as u64).map(|sequence| (name(sequence), 1)).collect()
     }
 
     #[test]
     fn pictures_and_undeleted_files_are_bounded() {
-        let mut backlog = Backlog::new(u64::MAX, Boot::new(1));
+        let mut backlog = Backlog::new(u64::MAX, BootClock::new(1));
         backlog.adopt(DISK, files(PICTURES_MAX + 2));
         assert_eq!(backlog.trim(-1).times_ms.len(), 2);
-        let ids: Vec<Id> = backlog.entries().map(|(id, _)| id).collect();
+        let ids: Vec<PictureId> = backlog.entries().map(|(id, _)| id).collect();
         ids.into_iter().for_each(|id| backlog.remove(id));
         assert_eq!(backlog.garbage.len(), PICTURES_MAX);
     }
 
     #[test]
     fn disk_that_returns_as_another_device_adds_no_picture() {
-        let (mut backlog, now, returned) = (Backlog::new(9, Boot::new(1)), Instant::now(), DirectoryId(2, 1));
+        let mut backlog = Backlog::new(9, BootClock::new(1));
+        let now = Instant::now();
+        let returned = DirectoryId(2, 1);
         backlog.adopt(DISK, files(2));
-        backlog.note_unreadable(-2, now);
-        backlog.add(Picture { bytes: "new".into(), taken: TAKEN });
+        backlog.record_unreadable(-2, now);
+        backlog.add(Picture { bytes: "new".into(), captured_at: TAKEN });
         backlog.adopt(returned, files(2));
-        let place = |entry: &Entry| (entry.name.sequence, entry.file().map(|file| file.directory));
-        let places: Vec<_> = backlog.entries().map(|(_, entry)| place(entry)).collect();
+        let location = |entry: &BacklogEntry| (entry.name.sequence, entry.file().map(|file| file.directory));
+        let places: Vec<_> = backlog.entries().map(|(_, entry)| location(entry)).collect();
         assert_eq!(places, [(1, Some(returned)), (2, Some(returned)), (3, None)]);
         assert_eq!(backlog.next(now, false), Some((-2, TAKEN)));
     }

@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstatvfs, openat, renameat, statat, unlinkat};
 
-use super::name::{Name, checksum};
+use super::name::{SpoolFileName, checksum};
 use crate::{files::mounts, terminal::escape::escape};
 use backup::disk::sync_folder;
 use client::{Error, Kind, home};
@@ -49,9 +49,9 @@ pub struct Directory {
 impl Directory {
     /// Creates it if it is missing, and returns its pictures with their sizes. It may be full or read-only. The error
     /// is of the kind `Usage` if the directory belongs to another capture.
-    pub fn open(path: &Path, prefix: &[u8]) -> Result<(Directory, Vec<(Name, u64)>), Error> {
+    pub fn open(path: &Path, prefix: &[u8]) -> Result<(Directory, Vec<(SpoolFileName, u64)>), Error> {
         let failed = |error| Error::file(format!("cannot use the spool {}", path.display()), error);
-        let taken = |by: String, next: String| {
+        let in_use_error = |by: String, next: String| {
             Error::new(Kind::Usage, format!("the spool {} {by}", path.display()), next)
         };
         let locked = home::make(path).and_then(|()| File::open(path)).map_err(failed)?;
@@ -60,9 +60,10 @@ impl Directory {
             TryLockError::WouldBlock if is_locked_by_zombie(id) => {
                 failed(io::Error::other("a capture that was killed still waits for its disk"))
             }
-            TryLockError::WouldBlock => {
-                taken("is in use by another capture".into(), "stop that one, or give another --spool".into())
-            }
+            TryLockError::WouldBlock => in_use_error(
+                "is in use by another capture".into(),
+                "stop that one, or give another --spool".into(),
+            ),
             TryLockError::Error(error) => failed(error),
         })?;
         let mount_depth = mounts::depth(path, id.0).map_err(failed)?;
@@ -76,7 +77,7 @@ impl Directory {
                     "give another --spool; or, to store them below {}, delete the file {OWNER} there",
                     escape(prefix)
                 );
-                return Err(taken(format!("has pictures for {}", escape(&owner)), next));
+                return Err(in_use_error(format!("has pictures for {}", escape(&owner)), next));
             }
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(error)),
             _ => {}
@@ -88,11 +89,11 @@ impl Directory {
         Ok((directory, pictures))
     }
 
-    fn scan(&self) -> io::Result<Vec<(Name, u64)>> {
+    fn scan(&self) -> io::Result<Vec<(SpoolFileName, u64)>> {
         let mut pictures = Vec::new();
         for file in Dir::read_from(&self.locked)? {
             let file = file?;
-            if let Some(name) = file.file_name().to_str().ok().and_then(Name::parse) {
+            if let Some(name) = file.file_name().to_str().ok().and_then(SpoolFileName::parse) {
                 // One damaged inode must not hide the other pictures. Reading it will fail too.
                 let stat = statat(&self.locked, file.file_name(), AtFlags::empty());
                 pictures.push((name, stat.map_or(0, |stat| stat.st_size.unsigned_abs())));
@@ -102,7 +103,7 @@ impl Directory {
     }
 
     /// `None` if the file is gone or damaged.
-    pub fn read(&self, name: &Name) -> io::Result<Option<Bytes>> {
+    pub fn read(&self, name: &SpoolFileName) -> io::Result<Option<Bytes>> {
         match self.read_file(&name.to_string()) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             read => read.map(|bytes| (checksum(&bytes) == name.checksum).then(|| bytes.into())),
@@ -128,7 +129,7 @@ impl Directory {
         Ok(())
     }
 
-    pub fn write(&mut self, name: &Name, bytes: &[u8]) -> io::Result<()> {
+    pub fn write(&mut self, name: &SpoolFileName, bytes: &[u8]) -> io::Result<()> {
         self.claim()?;
         self.write_file(&name.to_string(), bytes)
     }
@@ -160,13 +161,13 @@ impl Directory {
         written
     }
 
-    pub fn rename(&mut self, from: &Name, to: &Name) -> io::Result<()> {
+    pub fn rename(&mut self, from: &SpoolFileName, to: &SpoolFileName) -> io::Result<()> {
         self.is_synced = false;
         Ok(renameat(&self.locked, from.to_string(), &self.locked, to.to_string())?)
     }
 
     /// Needs no sync: if the file returns, its key shows that it was stored.
-    pub fn remove(&self, name: &Name) -> io::Result<()> {
+    pub fn remove(&self, name: &SpoolFileName) -> io::Result<()> {
         match unlinkat(&self.locked, name.to_string(), AtFlags::empty()) {
             Err(rustix::io::Errno::NOENT) => Ok(()),
             removed => Ok(removed?),

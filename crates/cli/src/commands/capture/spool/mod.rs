@@ -24,15 +24,15 @@ use std::{
 
 use tokio::{sync::Notify, time::timeout};
 
-pub use self::backlog::{Dropped, Id};
+pub use self::backlog::{DroppedPictures, PictureId};
 use self::{
-    backlog::{Backlog, Place},
-    state::{Shared, State},
-    worker::Worker,
+    backlog::{Backlog, SpoolLocation},
+    state::{SharedSpoolState, SpoolState},
+    worker::DiskWorker,
 };
 use super::{
-    dating::{Boot, Taken},
     picture::Picture,
+    timestamp::{BootClock, CaptureTime},
 };
 use client::{Error, Kind};
 
@@ -42,7 +42,7 @@ pub const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub struct Spool {
-    shared: Arc<Shared>,
+    shared: Arc<SharedSpoolState>,
     stall_timeout: Duration,
     /// For messages.
     pub dir: PathBuf,
@@ -50,7 +50,7 @@ pub struct Spool {
     pub added: Notify,
 }
 
-pub enum Loaded {
+pub enum LoadOutcome {
     /// With its number among the pictures of its time.
     Ready(Picture, usize),
     /// It was dropped meanwhile, or its disk does not respond.
@@ -63,7 +63,7 @@ pub enum Loaded {
 
 /// Where the pictures are when the spool is closed.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Remaining {
+pub struct RemainingPictures {
     pub in_directory: u64,
     /// In a directory that is no longer at the spool's path.
     pub elsewhere: u64,
@@ -76,18 +76,21 @@ impl Spool {
         dir: &Path,
         prefix: &[u8],
         max_bytes: u64,
-        boot: Boot,
+        boot: BootClock,
         stall_timeout: Duration,
     ) -> Result<Spool, Error> {
         let failed = |error| Error::file(format!("cannot use the spool {}", dir.display()), error);
-        let shared = Arc::new(Shared::new(Backlog::new(max_bytes, boot)));
-        let worker = Worker::new(shared.clone(), std::path::absolute(dir).map_err(failed)?, prefix.into());
+        let shared = Arc::new(SharedSpoolState::new(Backlog::new(max_bytes, boot)));
+        let worker =
+            DiskWorker::new(shared.clone(), std::path::absolute(dir).map_err(failed)?, prefix.into());
         thread::Builder::new().name("spool".into()).spawn(|| worker.run()).map_err(failed)?;
         let spool = Spool { shared, stall_timeout, dir: dir.into(), added: Notify::new() };
         spool.flush().await;
-        let Some(taken) = spool.failure().filter(|error| error.kind == Kind::Usage) else { return Ok(spool) };
+        let Some(captured_at) = spool.failure().filter(|error| error.kind == Kind::Usage) else {
+            return Ok(spool);
+        };
         spool.close().await;
-        Err(taken)
+        Err(captured_at)
     }
 
     /// Wakes the thread, and returns the number of this request.
@@ -104,7 +107,7 @@ impl Spool {
         self.wait_until(|state| state.served >= request).await;
     }
 
-    async fn wait_until(&self, is_done: impl Fn(&State) -> bool) {
+    async fn wait_until(&self, is_done: impl Fn(&SpoolState) -> bool) {
         loop {
             let progressed = pin!(self.shared.progressed.notified());
             let left = {
@@ -118,7 +121,7 @@ impl Spool {
         }
     }
 
-    fn until_stall(&self, state: &State) -> Duration {
+    fn until_stall(&self, state: &SpoolState) -> Duration {
         self.stall_timeout.saturating_sub(state.busy_since.map_or(Duration::ZERO, |since| since.elapsed()))
     }
 
@@ -145,7 +148,7 @@ impl Spool {
         self.shared.lock().backlog.entries().len() as u64
     }
 
-    pub async fn add(&self, picture: Picture) -> Dropped {
+    pub async fn add(&self, picture: Picture) -> DroppedPictures {
         let id = self.shared.lock().backlog.add(picture);
         self.flush().await;
         let dropped = self.shared.lock().backlog.trim(id);
@@ -157,14 +160,14 @@ impl Spool {
     }
 
     /// Corrects the times of the pictures, also in their files' names, so that they survive a power cut.
-    pub fn redate(&self, boot: Boot) {
+    pub fn redate(&self, boot: BootClock) {
         if self.shared.lock().backlog.redate(boot) {
             self.request();
         }
     }
 
     /// The oldest picture that is due. Those in memory pass those on a disk that cannot be read.
-    pub fn next(&self, now: Instant) -> Option<(Id, Taken)> {
+    pub fn next(&self, now: Instant) -> Option<(PictureId, CaptureTime)> {
         let state = self.shared.lock();
         let is_stalled = self.until_stall(&state).is_zero();
         let in_memory = state.has_last_read_failed.then(|| state.backlog.next(now, true)).flatten();
@@ -172,47 +175,50 @@ impl Spool {
     }
 
     /// Makes the picture's time final, and reads it for an upload.
-    pub async fn load(&self, id: Id) -> Loaded {
+    pub async fn load(&self, id: PictureId) -> LoadOutcome {
         let (name, in_memory) = {
             let mut state = self.shared.lock();
-            let Some(name) = state.backlog.finalize(id) else { return Loaded::Unavailable };
+            let Some(name) = state.backlog.finalize(id) else { return LoadOutcome::Unavailable };
             state.wanted = Some(id);
             (name, state.backlog.bytes(id).cloned())
         };
         self.flush().await;
         let mut state = self.shared.lock();
         let read = state.read.take().filter(|(read, _)| *read == id).map(|(_, bytes)| bytes);
-        let Some(entry) = state.backlog.get(id) else { return Loaded::Unavailable };
+        let Some(entry) = state.backlog.get(id) else { return LoadOutcome::Unavailable };
         match in_memory.map(Ok).or(read) {
-            Some(Ok(bytes)) => Loaded::Ready(Picture { bytes, taken: name.taken }, name.number),
-            Some(Err(error)) => Loaded::Unreadable(error),
-            None if matches!(entry.place, Place::Lost) => {
-                state.backlog.remove(id);
-                Loaded::Lost
+            Some(Ok(bytes)) => {
+                LoadOutcome::Ready(Picture { bytes, captured_at: name.captured_at }, name.number)
             }
-            None => Loaded::Unavailable,
+            Some(Err(error)) => LoadOutcome::Unreadable(error),
+            None if matches!(entry.location, SpoolLocation::Lost) => {
+                state.backlog.remove(id);
+                LoadOutcome::Lost
+            }
+            None => LoadOutcome::Unavailable,
         }
     }
 
     /// Gives the picture the next key, because another picture has this one.
-    pub fn renumber(&self, id: Id) {
+    pub fn renumber(&self, id: PictureId) {
         self.shared.lock().backlog.renumber(id);
     }
 
-    pub fn postpone(&self, id: Id, until: Instant) {
+    pub fn postpone(&self, id: PictureId, until: Instant) {
         self.shared.lock().backlog.postpone(id, until);
     }
 
-    pub fn remove(&self, id: Id) {
+    pub fn remove(&self, id: PictureId) {
         self.shared.lock().backlog.remove(id);
         self.request();
     }
 
     /// Brings all pictures into the directory, as far as the disk allows, and unlocks it.
-    pub async fn close(&self) -> Remaining {
+    pub async fn close(&self) -> RemainingPictures {
         self.begin_closing();
         let _the_rest_is_counted = timeout(CLOSE_TIMEOUT, self.wait_until(|state| state.is_closed)).await;
-        let (state, mut remaining) = (self.shared.lock(), Remaining::default());
+        let state = self.shared.lock();
+        let mut remaining = RemainingPictures::default();
         for (_, entry) in state.backlog.entries() {
             match entry.file() {
                 Some(file) if Some(file.directory) == state.current => remaining.in_directory += 1,

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use super::super::dating::{Taken, Uptime};
+use super::super::timestamp::{CaptureTime, Uptime};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Name {
+pub struct SpoolFileName {
     /// The order within a directory, which no clock affects.
     pub sequence: u64,
-    pub taken: Taken,
+    pub captured_at: CaptureTime,
     /// Counts the pictures with this time in the cluster, from 1.
     pub number: usize,
     pub checksum: u64,
@@ -16,27 +16,28 @@ pub struct Name {
 }
 
 /// `SEQUENCE_TIME_NUMBER_CHECKSUM.jpg`, or with a provisional time `SEQUENCE_TIME_NUMBER_CHECKSUM_BOOT_UPTIME.jpg`.
-impl fmt::Display for Name {
+impl fmt::Display for SpoolFileName {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Name { sequence, taken, number, checksum, extension } = self;
-        let uptime = taken.provisional.map(|uptime| format!("_{}_{}", uptime.boot_id, uptime.ms));
+        let SpoolFileName { sequence, captured_at, number, checksum, extension } = self;
+        let uptime = captured_at.provisional.map(|uptime| format!("_{}_{}", uptime.boot_id, uptime.ms));
         write!(
             out,
             "{sequence:010}_{}_{number}_{checksum}{}.{extension}",
-            taken.ms,
+            captured_at.ms,
             uptime.unwrap_or_default()
         )
     }
 }
 
-impl Name {
-    pub fn parse(text: &str) -> Option<Name> {
+impl SpoolFileName {
+    pub fn parse(text: &str) -> Option<SpoolFileName> {
         let (stem, extension) = text.split_once('.')?;
         let fields: Vec<u64> = stem.split('_').map(|field| field.parse().ok()).collect::<Option<_>>()?;
         let (&[sequence, ms, number, checksum], rest) = fields.split_first_chunk::<4>()?;
         let provisional = rest.first_chunk::<2>().map(|&[boot_id, ms]| Uptime { boot_id, ms });
-        let (taken, number) = (Taken { ms, provisional }, number.try_into().ok()?);
-        let name = Name { sequence, taken, number, checksum, extension: extension.into() };
+        let captured_at = CaptureTime { ms, provisional };
+        let number = number.try_into().ok()?;
+        let name = SpoolFileName { sequence, captured_at, number, checksum, extension: extension.into() };
         (name.to_string() == text).then_some(name)
     }
 }

@@ -10,27 +10,27 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 
 use super::{
-    backlog::{Backlog, Id},
+    backlog::{Backlog, PictureId},
     directory::DirectoryId,
 };
 use client::Error;
 
-pub struct Shared {
-    state: Mutex<State>,
+pub struct SharedSpoolState {
+    state: Mutex<SpoolState>,
     /// Wakes the thread.
     pub requested: Condvar,
     /// Wakes those who wait for the thread.
     pub progressed: Notify,
 }
 
-pub struct State {
+pub struct SpoolState {
     pub backlog: Backlog,
     /// The number of the last request, and of the last one that the thread has served.
     pub requested: u64,
     pub served: u64,
     /// The picture that is about to be uploaded, and the result of reading it.
-    pub wanted: Option<Id>,
-    pub read: Option<(Id, io::Result<Bytes>)>,
+    pub wanted: Option<PictureId>,
+    pub read: Option<(PictureId, io::Result<Bytes>)>,
     pub has_last_read_failed: bool,
     /// When the thread began its current step. `None` while it sleeps.
     pub busy_since: Option<Instant>,
@@ -43,9 +43,9 @@ pub struct State {
     pub is_closed: bool,
 }
 
-impl Shared {
-    pub fn new(backlog: Backlog) -> Shared {
-        let state = State {
+impl SharedSpoolState {
+    pub fn new(backlog: Backlog) -> SharedSpoolState {
+        let state = SpoolState {
             backlog,
             requested: 0,
             served: 0,
@@ -59,10 +59,10 @@ impl Shared {
             is_closing: false,
             is_closed: false,
         };
-        Shared { state: Mutex::new(state), requested: Condvar::new(), progressed: Notify::new() }
+        SharedSpoolState { state: Mutex::new(state), requested: Condvar::new(), progressed: Notify::new() }
     }
 
-    pub fn lock(&self) -> MutexGuard<'_, State> {
+    pub fn lock(&self) -> MutexGuard<'_, SpoolState> {
         self.state.lock().expect("the spool does not panic")
     }
 }

@@ -8,7 +8,7 @@ use rustix::fs::{CWD, Mode, mkfifoat};
 use tempfile::tempdir;
 
 use super::{
-    super::dating::{Reading, Uptime},
+    super::timestamp::{ClockSample, Uptime},
     backlog::MEMORY_MAX_BYTES,
     directory::TEMPORARY,
     *,
@@ -18,28 +18,28 @@ const TRUE_MS: u64 = 1_797_759_492_000;
 const NEVER: Duration = Duration::from_secs(3_600);
 
 async fn open_for(dir: &Path, prefix: &str, boot_id: u64) -> Result<Spool, Error> {
-    Spool::open(dir, prefix.as_bytes(), 10, Boot::new(boot_id), NEVER).await
+    Spool::open(dir, prefix.as_bytes(), 10, BootClock::new(boot_id), NEVER).await
 }
 
 async fn open(dir: &Path, boot_id: u64) -> Spool {
     open_for(dir, "cams/a/", boot_id).await.unwrap()
 }
 
-fn reading(boot_id: u64, uptime_ms: u64, ms: u64, is_certain: bool) -> Reading {
-    Reading { uptime: Uptime { boot_id, ms: uptime_ms }, wall: WallTime { ms, is_certain } }
+fn clock_sample(boot_id: u64, uptime_ms: u64, ms: u64, is_certain: bool) -> ClockSample {
+    ClockSample { uptime: Uptime { boot_id, ms: uptime_ms }, wall: WallTime { ms, is_certain } }
 }
 
-async fn add_taken(spool: &Spool, text: &str, taken: Reading) -> Vec<u64> {
-    spool.add(Picture { bytes: text.to_owned().into(), taken: taken.into() }).await.times_ms
+async fn add_captured(spool: &Spool, text: &str, captured_at: ClockSample) -> Vec<u64> {
+    spool.add(Picture { bytes: text.to_owned().into(), captured_at: captured_at.into() }).await.times_ms
 }
 
 /// Returns the times of the pictures that were dropped.
 async fn add(spool: &Spool, text: &str, ms: u64) -> Vec<u64> {
-    add_taken(spool, text, reading(1, 0, ms, true)).await
+    add_captured(spool, text, clock_sample(1, 0, ms, true)).await
 }
 
-fn synchronize(spool: &Spool, now: Reading) {
-    let mut boot = Boot::new(now.uptime.boot_id);
+fn synchronize(spool: &Spool, now: ClockSample) {
+    let mut boot = BootClock::new(now.uptime.boot_id);
     boot.observe(now);
     spool.redate(boot);
 }
@@ -48,8 +48,8 @@ fn synchronize(spool: &Spool, now: Reading) {
 async fn drain(spool: Spool) -> Vec<(u64, usize, Bytes)> {
     let mut all = Vec::new();
     while let Some((id, _)) = spool.next(Instant::now()) {
-        if let Loaded::Ready(picture, number) = spool.load(id).await {
-            all.push((picture.taken.ms, number, picture.bytes));
+        if let LoadOutcome::Ready(picture, number) = spool.load(id).await {
+            all.push((picture.captured_at.ms, number, picture.bytes));
         }
         spool.remove(id);
     }
@@ -66,21 +66,21 @@ fn pictures(dir: &Path) -> Vec<PathBuf> {
 async fn times_and_order_survive_restarts() {
     let dir = tempdir().unwrap();
     // The second boot begins in 1970, and a later run learns its time.
-    for (text, taken) in [
-        ("a", reading(1, 500, TRUE_MS, true)),
-        ("b", reading(2, 1_000, 1_000, false)),
-        ("", reading(2, 9_000, TRUE_MS + 60_000, true)),
-        ("c", reading(3, 700, 700, false)),
+    for (text, captured_at) in [
+        ("a", clock_sample(1, 500, TRUE_MS, true)),
+        ("b", clock_sample(2, 1_000, 1_000, false)),
+        ("", clock_sample(2, 9_000, TRUE_MS + 60_000, true)),
+        ("c", clock_sample(3, 700, 700, false)),
     ] {
-        let spool = open(dir.path(), taken.uptime.boot_id).await;
+        let spool = open(dir.path(), captured_at.uptime.boot_id).await;
         match text {
-            "" => synchronize(&spool, taken),
-            _ => drop(add_taken(&spool, text, taken).await),
+            "" => synchronize(&spool, captured_at),
+            _ => drop(add_captured(&spool, text, captured_at).await),
         }
         spool.close().await;
     }
     let spool = open(dir.path(), 4).await;
-    synchronize(&spool, reading(4, 100, TRUE_MS + 999_000, true));
+    synchronize(&spool, clock_sample(4, 100, TRUE_MS + 999_000, true));
     let expected = [(TRUE_MS, 1, "a".into()), (TRUE_MS + 52_000, 1, "b".into()), (700, 1, "c".into())];
     assert_eq!(drain(spool).await, expected);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "only the prefix is left");
@@ -90,14 +90,15 @@ async fn times_and_order_survive_restarts() {
 async fn key_is_final_after_the_first_attempt() {
     let dir = tempdir().unwrap();
     let spool = open(dir.path(), 1).await;
-    add_taken(&spool, "a", reading(1, 500, 500, false)).await;
+    add_captured(&spool, "a", clock_sample(1, 500, 500, false)).await;
     spool.renumber(1);
     spool.load(1).await;
-    let on_disk = name::Name::parse(pictures(dir.path())[0].file_name().unwrap().to_str().unwrap()).unwrap();
-    assert_eq!((on_disk.taken.provisional, on_disk.number), (None, 2));
+    let on_disk =
+        name::SpoolFileName::parse(pictures(dir.path())[0].file_name().unwrap().to_str().unwrap()).unwrap();
+    assert_eq!((on_disk.captured_at.provisional, on_disk.number), (None, 2));
     spool.close().await;
     let spool = open(dir.path(), 1).await;
-    synchronize(&spool, reading(1, 900, TRUE_MS, true));
+    synchronize(&spool, clock_sample(1, 900, TRUE_MS, true));
     assert_eq!(drain(spool).await, [(500, 2, "a".into())]);
 }
 
@@ -111,7 +112,7 @@ async fn full_spool_drops_the_oldest() {
         assert_eq!(add(&spool, text, ms).await, dropped);
     }
     assert!(add(&spool, "larger than the spool", 5).await.is_empty() && spool.failure().is_some());
-    assert_eq!(spool.close().await, Remaining { in_directory: 2, elsewhere: 0, lost: 1 });
+    assert_eq!(spool.close().await, RemainingPictures { in_directory: 2, elsewhere: 0, lost: 1 });
     assert_eq!(drain(open(dir.path(), 1).await).await, [(7, 1, "cc".into()), (6, 1, "ddddd".into())]);
 }
 
@@ -128,7 +129,8 @@ async fn failing_disk_drops_nothing() {
 #[tokio::test]
 async fn pictures_in_memory_follow_those_on_a_disk_that_appears() {
     let home = tempdir().unwrap();
-    let (dir, away) = (home.path().join("spool"), home.path().join("away"));
+    let dir = home.path().join("spool");
+    let away = home.path().join("away");
     let spool = open(&away, 1).await;
     add(&spool, "a", 1).await;
     add(&spool, "b", 2).await;
@@ -140,7 +142,7 @@ async fn pictures_in_memory_follow_those_on_a_disk_that_appears() {
     fs::rename(&away, home.path().join("disk")).unwrap();
     add(&spool, "d", 4).await;
     assert!(spool.failure().is_none());
-    assert_eq!(spool.close().await, Remaining { in_directory: 4, ..Remaining::default() });
+    assert_eq!(spool.close().await, RemainingPictures { in_directory: 4, ..RemainingPictures::default() });
     let times: Vec<u64> = drain(open(&dir, 1).await).await.iter().map(|(ms, ..)| *ms).collect();
     assert_eq!(times, [1, 2, 3, 4]);
 }
@@ -148,12 +150,13 @@ async fn pictures_in_memory_follow_those_on_a_disk_that_appears() {
 #[tokio::test]
 async fn pictures_follow_the_path_to_another_directory() {
     let home = tempdir().unwrap();
-    let (dir, covered) = (home.path().join("spool"), home.path().join("covered"));
+    let dir = home.path().join("spool");
+    let covered = home.path().join("covered");
     let spool = open(&dir, 1).await;
     add(&spool, "a", 1).await;
     add(&spool, "b", 2).await;
     fs::rename(&dir, &covered).unwrap();
-    assert_eq!(spool.close().await, Remaining { in_directory: 2, ..Remaining::default() });
+    assert_eq!(spool.close().await, RemainingPictures { in_directory: 2, ..RemainingPictures::default() });
     assert!(pictures(&covered).is_empty() && spool.take_replacement());
     assert_eq!(drain(open(&dir, 1).await).await, [(1, 1, "a".into()), (2, 1, "b".into())]);
 }
@@ -168,19 +171,20 @@ async fn directory_of_another_capture_gets_no_pictures() {
     };
     fs::create_dir(&own).unwrap();
     point_to(&own);
-    let (spool, second) = (open(&dir, 1).await, open_for(&other, "cams/b/", 1).await.unwrap());
+    let spool = open(&dir, 1).await;
+    let second = open_for(&other, "cams/b/", 1).await.unwrap();
     point_to(&other);
     add(&spool, "a", 1).await;
     assert!(spool.failure().is_some() && pictures(&other).is_empty());
     second.close().await;
     point_to(&own);
-    assert_eq!(spool.close().await, Remaining { in_directory: 1, ..Remaining::default() });
+    assert_eq!(spool.close().await, RemainingPictures { in_directory: 1, ..RemainingPictures::default() });
 }
 
 #[tokio::test]
 async fn hung_disk_holds_up_no_new_picture_and_memory_is_bounded() {
     let dir = tempdir().unwrap();
-    let mut spool = Spool::open(dir.path(), b"cams/a/", u64::MAX, Boot::new(1), NEVER).await.unwrap();
+    let mut spool = Spool::open(dir.path(), b"cams/a/", u64::MAX, BootClock::new(1), NEVER).await.unwrap();
     add(&spool, "on the disk", 1).await;
     // Writes to it block, because nobody reads.
     mkfifoat(CWD, dir.path().join(TEMPORARY), Mode::RWXU).unwrap();
@@ -200,19 +204,20 @@ async fn hung_disk_holds_up_no_new_picture_and_memory_is_bounded() {
 #[tokio::test]
 async fn unreadable_file_is_passed_and_tried_again() {
     let home = tempdir().unwrap();
-    let (dir, saved) = (home.path().join("spool"), home.path().join("saved"));
+    let dir = home.path().join("spool");
+    let saved = home.path().join("saved");
     let spool = open(&dir, 1).await;
     add(&spool, "a", 1).await;
     let file = pictures(&dir).remove(0);
     add(&spool, "b", 2).await;
     fs::rename(&file, &saved).and_then(|()| fs::create_dir(&file)).unwrap();
     let before = Instant::now();
-    assert!(matches!(spool.load(1).await, Loaded::Unreadable(_)));
+    assert!(matches!(spool.load(1).await, LoadOutcome::Unreadable(_)));
     assert_eq!(spool.next(before + NEVER).unwrap().0, 2);
     spool.remove(2);
     fs::remove_dir(&file).and_then(|()| fs::rename(&saved, &file)).unwrap();
     assert!(spool.next(before).is_none() && spool.next(before + NEVER).is_some());
-    assert!(matches!(spool.load(1).await, Loaded::Ready(..)));
+    assert!(matches!(spool.load(1).await, LoadOutcome::Ready(..)));
 }
 
 #[tokio::test]
@@ -226,8 +231,8 @@ async fn damaged_and_foreign_files_are_not_uploaded() {
     fs::write(&damaged, "ab").unwrap();
     foreign.iter().for_each(|path| fs::write(path, "x").unwrap());
     let spool = open(dir.path(), 1).await;
-    assert!(matches!(spool.load(spool.next(Instant::now()).unwrap().0).await, Loaded::Lost));
-    assert_eq!(spool.close().await, Remaining::default());
+    assert!(matches!(spool.load(spool.next(Instant::now()).unwrap().0).await, LoadOutcome::Lost));
+    assert_eq!(spool.close().await, RemainingPictures::default());
     assert!(foreign.iter().all(|path| path.exists()) && !damaged.exists());
 }
 
@@ -258,6 +263,6 @@ async fn lock_of_a_killed_capture_stops_no_pictures() {
     add(&spool, "a", 1).await;
     assert!(spool.failure().is_some() && spool.next(Instant::now()).is_some());
     shared.unlock().unwrap();
-    assert_eq!(spool.close().await, Remaining { in_directory: 1, ..Remaining::default() });
+    assert_eq!(spool.close().await, RemainingPictures { in_directory: 1, ..RemainingPictures::default() });
     killed.wait().unwrap();
 }

@@ -15,17 +15,17 @@ use std::{
 use bytes::Bytes;
 
 use super::{
-    backlog::{Entry, File, Id, Place},
+    backlog::{BacklogEntry, PictureId, SpoolFile, SpoolLocation},
     directory::{Directory, DirectoryId},
-    state::Shared,
+    state::SharedSpoolState,
 };
 use client::Error;
 
 /// How often an idle thread looks at the path, and retries.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-pub struct Worker {
-    shared: Arc<Shared>,
+pub struct DiskWorker {
+    shared: Arc<SharedSpoolState>,
     path: PathBuf,
     prefix: Vec<u8>,
     directories: BTreeMap<DirectoryId, Directory>,
@@ -35,16 +35,18 @@ pub struct Worker {
     has_written: bool,
 }
 
-impl Worker {
-    pub fn new(shared: Arc<Shared>, path: PathBuf, prefix: Vec<u8>) -> Worker {
+impl DiskWorker {
+    pub fn new(shared: Arc<SharedSpoolState>, path: PathBuf, prefix: Vec<u8>) -> DiskWorker {
         let directories = BTreeMap::new();
-        Worker { shared, path, prefix, directories, current: None, failure: None, has_written: false }
+        DiskWorker { shared, path, prefix, directories, current: None, failure: None, has_written: false }
     }
 
     pub fn run(mut self) {
         loop {
             let mut state = self.shared.lock();
-            let (request, wanted, is_closing) = (state.requested, state.wanted.take(), state.is_closing);
+            let request = state.requested;
+            let wanted = state.wanted.take();
+            let is_closing = state.is_closing;
             drop(state);
             self.follow_path();
             self.write_new_pictures();
@@ -78,7 +80,7 @@ impl Worker {
     }
 
     /// Returns whether it is a success.
-    fn note(&mut self, result: io::Result<()>) -> bool {
+    fn record_result(&mut self, result: io::Result<()>) -> bool {
         let Err(error) = result else { return true };
         let what = format!("cannot write to the spool {}", self.path.display());
         self.failure.get_or_insert(Error::file(what, error));
@@ -101,7 +103,7 @@ impl Worker {
             match Directory::open(&self.path, &self.prefix) {
                 Ok((mut directory, found)) => {
                     self.shared.lock().backlog.adopt(directory.id, found);
-                    self.note(directory.claim());
+                    self.record_result(directory.claim());
                     self.current = Some(directory.id);
                     self.directories.insert(directory.id, directory);
                 }
@@ -113,7 +115,7 @@ impl Worker {
         state.is_replaced |= former.zip(self.current).is_some_and(|(former, current)| former != current);
     }
 
-    fn ids(&self, is_chosen: impl Fn(&Entry) -> bool) -> Vec<Id> {
+    fn ids(&self, is_chosen: impl Fn(&BacklogEntry) -> bool) -> Vec<PictureId> {
         self.shared.lock().backlog.entries().filter(|(_, entry)| is_chosen(entry)).map(|(id, _)| id).collect()
     }
 
@@ -125,13 +127,14 @@ impl Worker {
             }
         }
         if !self.ids(|entry| entry.is_in_memory() && entry.size > max_bytes).is_empty() {
-            self.note(Err(io::Error::other("the picture is larger than --spool-max")));
+            self.record_result(Err(io::Error::other("the picture is larger than --spool-max")));
         }
     }
 
     /// Makes the picture's name durable if the disk allows it, and reads the picture unless it is in memory.
-    fn prepare_upload(&mut self, id: Id) {
-        let file = |worker: &Worker| worker.shared.lock().backlog.get(id).and_then(Entry::file).cloned();
+    fn prepare_upload(&mut self, id: PictureId) {
+        let file =
+            |worker: &DiskWorker| worker.shared.lock().backlog.get(id).and_then(BacklogEntry::file).cloned();
         let Some(before) = file(self) else { return };
         self.rename(id);
         self.sync(before.directory);
@@ -144,9 +147,10 @@ impl Worker {
 
     /// There may be many, so a newer request interrupts this.
     fn move_and_rename(&mut self, request: u64) {
-        let (current, now) = (self.current, Instant::now());
-        let is_outdated = |entry: &Entry| {
-            let differs = |file: &File| self.is_misplaced(file) || file.name != entry.name;
+        let current = self.current;
+        let now = Instant::now();
+        let is_outdated = |entry: &BacklogEntry| {
+            let differs = |file: &SpoolFile| self.is_misplaced(file) || file.name != entry.name;
             entry.file().is_some_and(differs) && !entry.is_resting(now)
         };
         for id in self.ids(is_outdated) {
@@ -159,28 +163,29 @@ impl Worker {
         }
     }
 
-    fn is_misplaced(&self, file: &File) -> bool {
+    fn is_misplaced(&self, file: &SpoolFile) -> bool {
         let depth = |id| self.directories[&id].mount_depth;
         self.current
             .is_some_and(|current| current != file.directory && depth(current) >= depth(file.directory))
     }
 
     /// Gives the picture a file with its name, where it belongs. Returns false if the disk fails.
-    fn update_file(&mut self, id: Id) -> bool {
-        let Some(Entry { name, size, place, .. }) = self.shared.lock().backlog.get(id).cloned() else {
+    fn update_file(&mut self, id: PictureId) -> bool {
+        let Some(BacklogEntry { name, size, location, .. }) = self.shared.lock().backlog.get(id).cloned()
+        else {
             return true;
         };
-        if matches!(&place, Place::Disk(file) if !self.is_misplaced(file)) {
+        if matches!(&location, SpoolLocation::Disk(file) if !self.is_misplaced(file)) {
             return self.rename(id);
         }
         let Some(current) = self.current else { return false };
         self.begin_step();
-        if !self.note(self.directories[&current].check_space(size)) {
+        if !self.record_result(self.directories[&current].check_space(size)) {
             return false;
         }
         let in_memory = self.shared.lock().backlog.bytes(id).cloned();
-        let bytes = match (in_memory, place) {
-            (None, Place::Disk(file)) => self.read(id, &file).ok().flatten(),
+        let bytes = match (in_memory, location) {
+            (None, SpoolLocation::Disk(file)) => self.read(id, &file).ok().flatten(),
             (bytes, _) => bytes,
         };
         // The uploader reports what cannot be read.
@@ -188,24 +193,27 @@ impl Worker {
         let written = self.directory(current).write(&name, &bytes);
         if written.is_ok() {
             self.has_written = true;
-            self.shared.lock().backlog.relocate(id, Place::Disk(File { directory: current, name }));
+            self.shared
+                .lock()
+                .backlog
+                .relocate(id, SpoolLocation::Disk(SpoolFile { directory: current, name }));
         }
-        self.note(written)
+        self.record_result(written)
     }
 
     /// Renames the picture's file where it is. Returns false if the current directory fails.
-    fn rename(&mut self, id: Id) -> bool {
+    fn rename(&mut self, id: PictureId) -> bool {
         let entry = self.shared.lock().backlog.get(id).cloned();
-        let Some(Entry { name, place: Place::Disk(file), .. }) = entry else { return true };
+        let Some(BacklogEntry { name, location: SpoolLocation::Disk(file), .. }) = entry else { return true };
         if file.name == name {
             return true;
         }
         match self.directory(file.directory).rename(&file.name, &name) {
-            Ok(()) => self.shared.lock().backlog.note_renamed(id, File { name, ..file }),
+            Ok(()) => self.shared.lock().backlog.record_rename(id, SpoolFile { name, ..file }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                self.shared.lock().backlog.relocate(id, Place::Lost);
+                self.shared.lock().backlog.relocate(id, SpoolLocation::Lost);
             }
-            failed => return Some(file.directory) != self.current || self.note(failed),
+            failed => return Some(file.directory) != self.current || self.record_result(failed),
         }
         true
     }
@@ -214,19 +222,19 @@ impl Worker {
         let synced = self.directory(directory).sync();
         // A former directory says nothing about new pictures.
         if Some(directory) == self.current {
-            self.note(synced);
+            self.record_result(synced);
         }
     }
 
     /// `None` if the picture is lost.
-    fn read(&mut self, id: Id, file: &File) -> io::Result<Option<Bytes>> {
+    fn read(&mut self, id: PictureId, file: &SpoolFile) -> io::Result<Option<Bytes>> {
         let read = self.directory(file.directory).read(&file.name);
         let mut state = self.shared.lock();
         state.has_last_read_failed = read.is_err();
         match read {
             Ok(Some(_)) => {}
-            Ok(None) => state.backlog.relocate(id, Place::Lost),
-            Err(_) => state.backlog.note_unreadable(id, Instant::now()),
+            Ok(None) => state.backlog.relocate(id, SpoolLocation::Lost),
+            Err(_) => state.backlog.record_unreadable(id, Instant::now()),
         }
         read
     }
@@ -236,7 +244,7 @@ impl Worker {
             let Some(file) = self.shared.lock().backlog.garbage.pop_front() else { return };
             let removed = self.directory(file.directory).remove(&file.name);
             // A former directory may be on a disk that is gone for good.
-            if Some(file.directory) == self.current && !self.note(removed) {
+            if Some(file.directory) == self.current && !self.record_result(removed) {
                 return self.shared.lock().backlog.garbage.push_back(file);
             }
         }

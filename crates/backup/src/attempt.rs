@@ -1,0 +1,273 @@
+//! One attempt at a backup: reads a snapshot, and fetches what the directory lacks.
+//!
+//! A value that cannot be saved does not stop the others. On a full disk nothing more is fetched, but the keys
+//! are read to their end, so that it is known how much space is missing and which files have to stay.
+//! Nothing is remembered per key, except for the keys whose values cannot be saved.
+
+use std::{
+    collections::{HashMap, HashSet},
+    io::ErrorKind,
+    path::PathBuf,
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use proto::v1::BackupRecord;
+use tokio::task::{JoinSet, spawn_blocking};
+
+use crate::{
+    chunker::Chunker,
+    manifest::Manifest,
+    progress::Progress,
+    record::{hash_of, line_of, size_of},
+    referenced::ReferencedFiles,
+    repository::{FileKind, Repository, is_disk_full},
+};
+use client::{Error, SnapshotError};
+use transfer::escape::escape;
+
+/// Blobs that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
+const BLOBS_MAX: usize = 8;
+/// For the policy, and for folders that grow.
+const SPARE_BLOCKS: u64 = 4;
+
+pub struct BackupAttempt {
+    pub manifest: Manifest,
+    pub referenced: ReferencedFiles,
+    /// Keys without their values.
+    pub gaps: Vec<UnsavedKey>,
+    /// The first write that found the disk full, and the space that the backup still needs.
+    pub full: Option<Error>,
+    pub missing_bytes: u64,
+    block_bytes: u64,
+    /// The folders that get new files; at most 512.
+    folders: HashSet<PathBuf>,
+    chunker: Chunker,
+    fetching: HashSet<blake3::Hash>,
+    /// Of the values in `gaps`.
+    causes: HashMap<blake3::Hash, UnsavedReason>,
+}
+
+/// A value that the directory lacked when its key was read.
+struct MissingValue {
+    hash: blake3::Hash,
+    record: BackupRecord,
+    /// Whether an earlier key may have the same value.
+    may_repeat: bool,
+}
+
+/// A key that is in the backup without its value.
+pub struct UnsavedKey {
+    pub key: Bytes,
+    pub hash: blake3::Hash,
+    pub size: u64,
+    pub cause: UnsavedReason,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnsavedReason {
+    /// No node has the bytes.
+    Lost,
+    /// The file system cannot hold a file of this size.
+    TooLarge,
+}
+
+enum FetchOutcome {
+    Saved,
+    Unsaved(UnsavedReason),
+    Full(Error),
+}
+
+impl BackupAttempt {
+    /// `too_large`: values that an earlier attempt could not save.
+    pub async fn run(
+        snapshot: Arc<client::Snapshot>,
+        repository: &Arc<Repository>,
+        prefix: &[u8],
+        too_large: &HashSet<blake3::Hash>,
+        progress: &Arc<dyn Progress>,
+    ) -> Result<BackupAttempt, SnapshotError> {
+        let cluster_id = snapshot.cluster().map(|id| id.to_string()).unwrap_or_default();
+        let mut attempt = BackupAttempt {
+            manifest: Manifest::begin(&snapshot.head, cluster_id, prefix),
+            referenced: ReferencedFiles::default(),
+            gaps: Vec::new(),
+            full: None,
+            missing_bytes: 0,
+            block_bytes: repository.block_bytes,
+            folders: HashSet::new(),
+            chunker: Chunker::default(),
+            fetching: HashSet::new(),
+            causes: HashMap::new(),
+        };
+        let mut tasks = JoinSet::new();
+        let mut after = Bytes::new();
+        loop {
+            let page = snapshot.keys(prefix, &after).await?;
+            let last = page.last().map(|record| record.key.clone());
+            let writing = repository.clone();
+            let added =
+                spawn_blocking(move || attempt.add(&writing, page).map(|missing| (attempt, missing))).await;
+            let missing;
+            (attempt, missing) =
+                added.expect("writing files does not panic").map_err(SnapshotError::Final)?;
+            for MissingValue { hash, record, may_repeat } in missing {
+                // One at a time, repairs need only the space of one file.
+                let is_repair = repository.is_suspect(&hash);
+                let tasks_max = if is_repair { 1 } else { BLOBS_MAX };
+                attempt.record_folder(repository, FileKind::Blob, &hash);
+                while tasks.len() >= tasks_max || attempt.fetching.contains(&hash) {
+                    attempt.finish_one(&mut tasks).await?;
+                }
+                if let Some(cause) = attempt.causes.get(&hash).copied() {
+                    attempt.add_gap(hash, &record, cause);
+                } else if too_large.contains(&hash) || record.size > repository.file_max_bytes {
+                    attempt.add_gap(hash, &record, UnsavedReason::TooLarge);
+                } else if attempt.full.is_some() {
+                    attempt.missing_bytes += if may_repeat || is_repair {
+                        0
+                    } else {
+                        record.size.next_multiple_of(attempt.block_bytes)
+                    };
+                } else if !(may_repeat && has_blob(repository.clone(), hash, record.size).await) {
+                    attempt.fetching.insert(hash);
+                    let snapshot = snapshot.clone();
+                    let repository = repository.clone();
+                    let progress = progress.clone();
+                    tasks.spawn(async move {
+                        let fetched = fetch(&snapshot, repository, hash, &record, &*progress).await;
+                        (hash, record, fetched)
+                    });
+                }
+            }
+            let Some(last) = last else { break };
+            after = last;
+        }
+        while !tasks.is_empty() {
+            attempt.finish_one(&mut tasks).await?;
+        }
+        attempt.missing_bytes += attempt.overhead_bytes();
+        attempt.gaps.sort_by(|one, other| one.key.cmp(&other.key));
+        Ok(attempt)
+    }
+
+    /// Writes the files with these keys; an empty page is the end. Returns the values that are to be fetched.
+    fn add(&mut self, repository: &Repository, page: Vec<BackupRecord>) -> Result<Vec<MissingValue>, Error> {
+        self.manifest.keys += page.len() as u64;
+        self.manifest.bytes += page.iter().map(size_of).sum::<u64>();
+        let mut files: Vec<_> =
+            page.iter().filter_map(|record| self.chunker.add(&record.key, &line_of(record))).collect();
+        if page.is_empty() {
+            files.extend(std::mem::take(&mut self.chunker).finish());
+        }
+        for file in files {
+            let hash = match repository.add_key_file(&file) {
+                Err(error) if is_disk_full(&error) => {
+                    self.record_disk_full(error, file.len() as u64);
+                    blake3::hash(&file)
+                }
+                kept => kept?,
+            };
+            self.record_folder(repository, FileKind::Keys, &hash);
+            self.referenced.keys.insert(hash);
+            self.manifest.files.push(hash.to_hex().to_string());
+        }
+        let missing = page.into_iter().filter_map(|record| {
+            let hash = hash_of(&record)?;
+            let may_repeat = !self.referenced.blobs.insert(&hash);
+            (!repository.has_blob(&hash, record.size)).then_some(MissingValue { hash, record, may_repeat })
+        });
+        Ok(missing.collect())
+    }
+
+    async fn finish_one(
+        &mut self,
+        tasks: &mut JoinSet<(blake3::Hash, BackupRecord, Result<FetchOutcome, SnapshotError>)>,
+    ) -> Result<(), SnapshotError> {
+        let Some(ended) = tasks.join_next().await else { return Ok(()) };
+        let (hash, record, fetched) = ended.expect("fetching a blob does not panic");
+        self.fetching.remove(&hash);
+        match fetched? {
+            FetchOutcome::Saved => {}
+            FetchOutcome::Unsaved(cause) => self.add_gap(hash, &record, cause),
+            FetchOutcome::Full(error) => self.record_disk_full(error, record.size),
+        }
+        Ok(())
+    }
+
+    fn add_gap(&mut self, hash: blake3::Hash, record: &BackupRecord, cause: UnsavedReason) {
+        // The record's own key would keep its whole page in memory.
+        self.gaps.push(UnsavedKey {
+            key: Bytes::copy_from_slice(&record.key),
+            hash,
+            size: record.size,
+            cause,
+        });
+        self.causes.insert(hash, cause);
+        let list =
+            if cause == UnsavedReason::Lost { &mut self.manifest.lost } else { &mut self.manifest.unsaved };
+        list.insert(hash.to_hex().to_string());
+    }
+
+    fn record_folder(&mut self, repository: &Repository, kind: FileKind, hash: &blake3::Hash) {
+        self.folders.extend(repository.path_of(kind, hash).parent().map(PathBuf::from));
+    }
+
+    /// What the backup needs beside its files. Without it, old backups would be deleted for one that then just fails.
+    fn overhead_bytes(&self) -> u64 {
+        let new_folders = self.folders.iter().filter(|folder| !folder.exists()).count() as u64;
+        (new_folders + SPARE_BLOCKS) * self.block_bytes + self.manifest.encode().len() as u64
+    }
+
+    fn record_disk_full(&mut self, error: Error, bytes: u64) {
+        self.full.get_or_insert(error);
+        self.missing_bytes += bytes.next_multiple_of(self.block_bytes);
+    }
+}
+
+async fn has_blob(repository: Arc<Repository>, hash: blake3::Hash, size: u64) -> bool {
+    spawn_blocking(move || repository.has_blob(&hash, size)).await.expect("looking for a file does not panic")
+}
+
+async fn fetch(
+    snapshot: &client::Snapshot,
+    repository: Arc<Repository>,
+    hash: blake3::Hash,
+    record: &BackupRecord,
+    progress: &dyn Progress,
+) -> Result<FetchOutcome, SnapshotError> {
+    let failed = |error: Error, is_full: bool| {
+        let error =
+            Error { message: format!("cannot save {}: {}", escape(&record.key), error.message), ..error };
+        if is_full { Ok(FetchOutcome::Full(error)) } else { Err(SnapshotError::Final(error)) }
+    };
+    let mut file_progress = progress.begin(record.size);
+    let mut sink = match repository.create_blob(&hash).await {
+        Ok(sink) => sink,
+        Err(error) => return failed(error.clone(), is_disk_full(&error)),
+    };
+    let downloaded = snapshot.download(record, &mut sink, &mut |moved, _| file_progress.moved(moved)).await;
+    match (downloaded, sink.failure()) {
+        (Ok(()), _) => file_progress.end(),
+        (Err(SnapshotError::Missing(error)), _) => {
+            log::debug!(key:% = escape(&record.key), error:% = error; "blob not found");
+            return Ok(FetchOutcome::Unsaved(UnsavedReason::Lost));
+        }
+        (Err(_), Some(ErrorKind::FileTooLarge)) => return Ok(FetchOutcome::Unsaved(UnsavedReason::TooLarge)),
+        (Err(SnapshotError::Final(error)), Some(kind)) => {
+            return failed(error, matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded));
+        }
+        (Err(error), _) => return Err(error),
+    }
+    let size = record.size;
+    let kept = match spawn_blocking(move || repository.add_file(FileKind::Blob, hash, size)).await {
+        // Another error has ended the command, and the runtime is shutting down.
+        Err(error) if error.is_cancelled() => std::future::pending().await,
+        kept => kept.expect("syncing files does not panic"),
+    };
+    match kept {
+        Ok(()) => Ok(FetchOutcome::Saved),
+        Err(error) if is_disk_full(&error) => Ok(FetchOutcome::Full(error)),
+        Err(error) => Err(SnapshotError::Final(error)),
+    }
+}

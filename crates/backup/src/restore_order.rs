@@ -1,0 +1,87 @@
+//! The order in which a restore writes keys, and which ones it skips (see `eviction`).
+//!
+//! A bucket with `delete-oldest` deletes in the order of the writes, so its files have to come back by age. Small
+//! values are stored with their keys and do not all fit into memory. So the restore makes several rounds through
+//! the keys, each for the next span of time.
+
+use proto::v1::BackupRecord;
+
+use super::record::size_of;
+use client::{Client, Error, Item, WallTime};
+use transfer::{
+    eviction::{DatedFile, EvictingBuckets, IncomingFile, NEW},
+    remote_lookup::RemoteLookup,
+};
+
+/// Within a round, small values come back in the order of their keys.
+pub const ROUNDS: u8 = 32;
+
+/// The round of each record, by the positions of its file and in that file; `None` if it is skipped.
+#[derive(Default)]
+pub struct RestoreOrder(Vec<Vec<Option<u8>>>);
+
+impl RestoreOrder {
+    /// `records_of` reads the wanted records of one of so many `files`. They are in the order of their keys.
+    pub async fn plan(
+        client: &Client,
+        prefix: &[u8],
+        files: usize,
+        records_of: impl AsyncFn(usize) -> Vec<BackupRecord>,
+        overwrites: bool,
+        evicts_newer: bool,
+    ) -> Result<RestoreOrder, Error> {
+        let evicting = EvictingBuckets::find(client).await?;
+        if evicting.is_empty() {
+            return Ok(RestoreOrder::default());
+        }
+        let mut lookup = RemoteLookup::new(client.clone(), prefix);
+        // Until the end, the records without a round are those of `incoming`, in the same order.
+        let mut rounds = Vec::new();
+        let mut incoming = Vec::new();
+        for file in 0..files {
+            let records = records_of(file).await;
+            rounds.push(vec![Some(0); records.len()]);
+            for (at, record) in records.iter().enumerate() {
+                let Some(bucket) = evicting.bucket_of(&record.key, size_of(record)) else { continue };
+                let bytes = match lookup.find(&record.key).await? {
+                    None => size_of(record),
+                    Some(there) if overwrites && there.meta.size < size_of(record) => {
+                        size_of(record) - there.meta.size
+                    }
+                    Some(_) => continue,
+                };
+                let time_ms = record.written.map_or(0, |written| written.ms);
+                incoming.push(IncomingFile { bucket, file: DatedFile { bytes, time_ms }, needs_disk: true });
+                rounds[file][at] = None;
+            }
+        }
+        let skipped = match evicts_newer {
+            true => vec![false; incoming.len()],
+            false => evicting.skipped(&incoming, prefix, time_of).await?,
+        };
+        let mut by_age: Vec<usize> = (0..incoming.len()).collect();
+        by_age.sort_unstable_by_key(|one| (incoming[*one].file.time_ms, *one));
+        let mut due = vec![None; incoming.len()];
+        for (rank, one) in by_age.into_iter().enumerate() {
+            due[one] = (!skipped[one]).then_some((rank * usize::from(ROUNDS) / incoming.len()) as u8);
+        }
+        for (round, due) in rounds.iter_mut().flatten().filter(|round| round.is_none()).zip(due) {
+            *round = due;
+        }
+        Ok(RestoreOrder(rounds))
+    }
+
+    /// The first round reads every file, and reports the skipped records.
+    pub fn reads(&self, file: usize, round: u8) -> bool {
+        round == 0 || self.0.get(file).is_some_and(|rounds| rounds.contains(&Some(round)))
+    }
+
+    pub fn round_of(&self, file: usize, at: usize) -> Option<u8> {
+        self.0.get(file).and_then(|rounds| rounds.get(at)).copied().unwrap_or(Some(0))
+    }
+}
+
+/// New boards may not know the time yet, and what they have stored is newer than any backup.
+fn time_of(item: &Item, _: Option<WallTime>) -> u64 {
+    item.written.map_or(0, |written| written.certain_ms().unwrap_or(NEW))
+}

@@ -1,0 +1,46 @@
+//! Reports a lasting problem once a minute instead of at each attempt.
+
+use std::time::{Duration, Instant};
+
+const REPEAT_AFTER: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub struct LogThrottle {
+    /// The last report.
+    reported: Option<(String, Instant)>,
+    /// How often it has happened since it began.
+    pub count: u64,
+}
+
+impl LogThrottle {
+    /// Counts an occurrence, and returns whether to report it.
+    pub fn should_report(&mut self, cause: &str, now: Instant) -> bool {
+        self.count += 1;
+        let is_known =
+            self.reported.as_ref().is_some_and(|(known, at)| known == cause && now < *at + REPEAT_AFTER);
+        if !is_known {
+            self.reported = Some((cause.into(), now));
+        }
+        !is_known
+    }
+
+    /// Ends the problem, and returns whether there was one.
+    pub fn end(&mut self) -> bool {
+        std::mem::take(self).count > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeats_are_reported_once_a_minute() {
+        let mut throttle = LogThrottle::default();
+        let start = Instant::now();
+        let events = [("a", 0), ("a", 59), ("a", 60), ("b", 61), ("b", 62)];
+        let news = events.map(|(cause, s)| throttle.should_report(cause, start + Duration::from_secs(s)));
+        assert_eq!((news, throttle.count), ([true, false, true, true, false], 5));
+        assert!(throttle.end() && !throttle.end());
+    }
+}

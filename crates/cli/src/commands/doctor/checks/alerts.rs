@@ -1,0 +1,152 @@
+//! Adds the cluster's alerts to the findings. An alert joins the check that examined the same thing, so that
+//! scripts find it under the name that they know. Any other is a finding of the check `alerts`.
+
+use proto::v1::Alert;
+use rules::health::{Condition, Effect};
+
+use super::failover::CHECK as FAILOVER;
+use crate::{
+    alerts::{TOO_OLD, UPGRADE, has_effect, headline},
+    commands::doctor::{
+        facts::Facts,
+        finding::{CheckState, Finding},
+    },
+};
+
+const CHECK: &str = "alerts";
+
+pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    let listed = match &facts.cluster.alerts {
+        None => return,
+        Some(Err(error)) => return findings.push(Finding::unknown(CHECK, &error.message, &error.next)),
+        Some(Ok(None)) => return findings.push(Finding::unknown(CHECK, TOO_OLD, UPGRADE)),
+        Some(Ok(Some(listed))) => listed,
+    };
+    let own = facts.node.as_ref().and_then(|node| node.status_reply.as_ref()?.as_ref().ok());
+    for alert in &listed.alerts {
+        let is_local = alert.node_id == 0 || own.is_some_and(|own| own.node_id == alert.node_id);
+        let check = Condition::from_name(&alert.alert).map_or(CHECK, check_of);
+        let is_same = |finding: &&mut Finding| {
+            finding.alert.is_none() && finding.check == check && is_same_problem(finding, alert, is_local)
+        };
+        match findings.iter_mut().find(is_same) {
+            Some(same) => *same = merge_with_alert(alert, same),
+            None => findings.push(finding_for_alert(CHECK, alert)),
+        }
+    }
+    findings.extend(listed.unchecked.iter().map(|why| Finding::unknown(CHECK, why, "")));
+    if listed.alerts.is_empty() && listed.unchecked.is_empty() {
+        findings.push(Finding::ok(CHECK, "none"));
+    }
+}
+
+fn check_of(condition: Condition) -> &'static str {
+    use Condition::*;
+    match condition {
+        BoardDown => "reach",
+        AddressUnheld | AddressContested | NameUnannounced | CannotTakeOver | SettingUnusable
+        | SettingsForgotten => FAILOVER,
+        DiskNearlyFull | DiskFull => "free space",
+        DiskSlow | DataInMemory => "disk",
+        UnderVoltage => "power",
+        BackupOld | BackupDamaged | BackupProtected => "backup",
+        NoQuorum | UploadsFailing | DataLost | StatesDiffer | MemberSuspect | MemberBehind | DiskDamaged
+        | CameraRefused | CameraSilent | CameraClockWrong | RetentionShort | TrashPurged | MirrorBehind
+        | MirrorBroken | CertificateInvalid | CertificateExpiring | CardCloned | SnapshotNoSpace
+        | SnapshotTooSlow | DiskCrowded | HistoryShortened => CHECK,
+    }
+}
+
+/// `is_local`: the alert is about this board, or about none.
+fn is_same_problem(finding: &Finding, alert: &Alert, is_local: bool) -> bool {
+    match finding.node_id {
+        Some(id) if id != alert.node_id => false,
+        // This check covers all boards, and finds several unrelated problems.
+        _ if finding.check == FAILOVER => finding.state == CheckState::Ok || has_condition(finding, alert),
+        Some(_) => true,
+        None => is_local,
+    }
+}
+
+/// Even a critical alert only needs attention while the cluster serves.
+fn finding_for_alert(check: &'static str, alert: &Alert) -> Finding {
+    Finding {
+        state: if has_effect(alert, Effect::StopsService) {
+            CheckState::Broken
+        } else {
+            CheckState::Attention
+        },
+        advice: alert.advice.clone(),
+        alert: Some(alert.alert.clone()),
+        ..Finding::ok(check, headline(alert))
+    }
+}
+
+/// A check that has found the problem too knows more: why a board does not answer, or what fills a disk.
+fn merge_with_alert(alert: &Alert, own: &Finding) -> Finding {
+    let shown = finding_for_alert(own.check, alert);
+    if own.state < CheckState::Attention {
+        return shown;
+    }
+    let detail = if own.repeats_alert && has_condition(own, alert) {
+        shown.detail
+    } else {
+        format!("{}; {}", shown.detail, own.detail)
+    };
+    Finding { detail, alert: shown.alert, ..own.clone() }
+}
+
+fn has_condition(finding: &Finding, alert: &Alert) -> bool {
+    finding.condition.map(Condition::name) == Some(alert.alert.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::ListAlertsResponse;
+
+    use super::*;
+    use crate::commands::doctor::checks::{
+        fixtures::{board, pi4},
+        run_checks,
+    };
+
+    /// The findings that are not ok, on pi1, if these alerts hold for these boards.
+    fn problems(mut facts: Facts, alerts: &[(&str, u64)]) -> Vec<(&'static str, CheckState, Option<String>)> {
+        let alert =
+            |&(name, n): &(&str, u64)| Alert { alert: name.into(), node_id: n << 32, ..Alert::default() };
+        let listed = ListAlertsResponse { alerts: alerts.iter().map(alert).collect(), unchecked: Vec::new() };
+        facts.cluster.alerts = Some(Ok(Some(listed)));
+        let findings = run_checks(&facts).into_iter().filter(|finding| finding.state != CheckState::Ok);
+        findings.map(|finding| (finding.check, finding.state, finding.alert)).collect()
+    }
+
+    #[test]
+    fn alerts_keep_the_names_of_existing_checks() {
+        let mut facts = board(pi4());
+        facts.cluster.survey.as_mut().unwrap().answers[0].1.backup_age_s = Some(1);
+        for (name, node, check, state) in [
+            ("disk-slow", 1, "disk", CheckState::Attention),
+            ("under-voltage", 1, "power", CheckState::Attention),
+            ("disk-nearly-full", 1, "free space", CheckState::Attention),
+            ("backup-old", 0, "backup", CheckState::Attention),
+            ("disk-slow", 2, "alerts", CheckState::Attention),
+            ("of-a-later-version", 0, "alerts", CheckState::Attention),
+            ("no-quorum", 0, "alerts", CheckState::Broken),
+        ] {
+            assert_eq!(problems(facts.clone(), &[(name, node)]), [(check, state, Some(name.into()))]);
+        }
+    }
+
+    #[test]
+    fn down_board_is_listed_once() {
+        let mut facts = board(pi4());
+        facts.cluster.survey.as_mut().unwrap().answers.pop();
+        assert_eq!(
+            problems(facts, &[("board-down", 3)]),
+            [
+                ("cluster", CheckState::Attention, None),
+                ("reach", CheckState::Attention, Some("board-down".into()))
+            ]
+        );
+    }
+}

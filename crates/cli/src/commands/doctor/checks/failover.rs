@@ -1,0 +1,283 @@
+//! The name and the address that the boards share.
+
+use std::collections::BTreeMap;
+
+use client::view::ClusterView;
+use proto::{
+    failover::{Failover, Unable},
+    v1::SharedEndpoint,
+};
+use rules::health::Condition;
+
+use super::alert_mapping::{Advice, AlertMapping, ClusterFinding};
+use crate::{
+    commands::doctor::{facts::Facts, finding::Finding},
+    failover::describe,
+    json_output::FailoverStatus,
+};
+
+pub const CHECK: &str = "failover";
+
+pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
+    let Ok(survey) = &facts.cluster.survey else { return Vec::new() };
+    let view = ClusterView::of(survey);
+    let Some(shared) = FailoverStatus::of(&view) else {
+        return Vec::from_iter(
+            (facts.cluster.has_cameras == Some(true) && view.members.len() > 1).then(suggestion),
+        );
+    };
+    let mut problems = unable_boards(&view);
+    if problems.is_empty() {
+        problems.extend(differences(&view));
+    }
+    problems.extend([holders(&shared), certificate(&shared), name(&shared, &view)].into_iter().flatten());
+    if problems.is_empty() {
+        return vec![ClusterFinding::ok(CHECK, describe(&shared).join("; "))];
+    }
+    problems
+}
+
+/// Not a fault: the owner may have a load balancer, or not mind.
+fn suggestion() -> ClusterFinding {
+    ClusterFinding::suggestion(
+        CHECK,
+        "the boards share no name and no address",
+        "A camera knows one board, and stores nothing while that board is off. The boards can share an address or a \
+         name that moves to one that works.",
+        "sudo rusty-kv cluster set --shared-address IP; see failover.md in the manual",
+    )
+}
+
+/// One finding for each voter that could not take the cameras over.
+fn unable_boards(view: &ClusterView) -> Vec<ClusterFinding> {
+    let failover = Failover::of(view.members.iter().filter_map(|member| member.status.as_ref()));
+    let bad_values = failover.bad_values();
+    let finding = |board: Unable| {
+        let condition =
+            if bad_values.contains(&board) { Condition::SettingUnusable } else { Condition::CannotTakeOver };
+        let detail = format!("{} could not take the cameras over: {}", board.name, board.why);
+        Finding::attention(
+            CHECK,
+            detail,
+            "The cameras store nothing if only such boards are up.",
+            board.advice,
+        )
+        .about(board.node_id)
+        .repeating_its_alert()
+        .because(AlertMapping::Alert(condition))
+    };
+    failover.unable().into_iter().map(finding).collect()
+}
+
+fn differences(view: &ClusterView) -> Option<ClusterFinding> {
+    let mut boards: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (label, report) in FailoverStatus::reports(view) {
+        boards.entry(report.map_or_else(|| "an older version".into(), settings)).or_default().push(label);
+    }
+    let groups: Vec<String> =
+        boards.iter().map(|(settings, boards)| format!("{}: {settings}", boards.join(", "))).collect();
+    (groups.len() > 1).then(|| {
+        Finding::attention(
+            CHECK,
+            format!("the boards' settings differ ({})", groups.join("; ")),
+            "Cameras fail when the name or the address moves to a board with other settings.",
+            "set them with sudo rusty-kv cluster set, and give every board the same port in network.http",
+        )
+        .because(AlertMapping::Advice(Advice::DifferentSettings))
+    })
+}
+
+fn settings(report: &SharedEndpoint) -> String {
+    let text =
+        |what, text: &str| if text.is_empty() { format!("no {what}") } else { format!("{what} {text}") };
+    let port = |what, port: u32| if port == 0 { format!("no {what}") } else { format!("{what} port {port}") };
+    [
+        text("name", &report.name),
+        text("address", &report.address),
+        port("HTTP", report.http_port),
+        port("FTP", report.ftp_port),
+    ]
+    .join(", ")
+}
+
+fn holders(shared: &FailoverStatus) -> Option<ClusterFinding> {
+    let address = shared.address.as_ref()?;
+    match &shared.holders[..] {
+        [_] => None,
+        [] => Some(Finding::attention(
+                CHECK,
+                format!("no board that answers holds the shared address {address}"),
+                "Cameras that use it store nothing. Its service may be off, the address may be outside the boards' \
+             subnet, or another device may have it.",
+                "after a change of the subnet: sudo rusty-kv cluster set --shared-address IP; otherwise, \
+                 on every board: sudo systemctl enable --now rusty-kv-address; journalctl -u rusty-kv-address",
+            ).repeating_its_alert().because(AlertMapping::Alert(Condition::AddressUnheld))),
+        several => Some(Finding::attention(
+            CHECK,
+            format!("several boards hold the shared address {address}: {}", several.join(", ")),
+            "No data is harmed, but uploads may break off. The boards do not hear each other's VRRP packets.",
+            "allow IP protocol 112 to 224.0.0.18 in firewalls and access points, and compare \
+             network.shared_router_id",
+        ).repeating_its_alert().because(AlertMapping::Alert(Condition::AddressContested))),
+    }
+}
+
+fn certificate(shared: &FailoverStatus) -> Option<ClusterFinding> {
+    let address = shared.address.as_ref()?;
+    address.parse().is_ok_and(|ip| !trust::is_private_address(ip)).then(|| {
+        Finding::attention(
+            CHECK,
+            format!("the shared address {address} is not a private one"),
+            "The authority for https signs only for private addresses, so https to this one is not trusted.",
+            "use the shared name for https, or an address in 10.0.0.0/8, 172.16.0.0/12 or 192.168.0.0/16",
+        )
+        .because(AlertMapping::Advice(Advice::PublicAddress))
+    })
+}
+
+fn name(shared: &FailoverStatus, view: &ClusterView) -> Option<ClusterFinding> {
+    let name = shared.name.as_ref()?;
+    if let Some(host) = &shared.name_conflict {
+        return Some(
+            Finding::attention(
+                CHECK,
+                format!("another host has the shared name {name}, at {host}"),
+                "The boards do not announce it, so cameras and browsers that use it reach that host.",
+                "sudo rusty-kv cluster set --shared-name OTHER, or rename that host and wait three minutes",
+            )
+            .because(AlertMapping::Alert(Condition::SettingUnusable)),
+        );
+    }
+    // Without a leader, the finding about the cluster says what is wrong.
+    (shared.announcers.is_empty() && view.leader_id.is_some()).then(|| {
+        Finding::attention(
+            CHECK,
+            format!("no board that answers announces the shared name {name}"),
+            "It needs mDNS. A board also takes a few seconds after its start to check that the name is free.",
+            "set network.mdns = true; in an open cluster, use cluster.expect instead of cluster.peers",
+        )
+        .repeating_its_alert()
+        .because(AlertMapping::Alert(Condition::NameUnannounced))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        commands::doctor::{
+            checks::fixtures::{board, pi3},
+            finding::CheckState,
+        },
+        failover::status_lines,
+    };
+
+    fn judge(facts: &Facts) -> Vec<Finding> {
+        super::run_checks(facts).into_iter().map(ClusterFinding::into_finding).collect()
+    }
+
+    /// pi1 holds the address and announces the name, until `change` says otherwise.
+    fn facts(change: impl Fn(usize, &mut SharedEndpoint)) -> Facts {
+        let mut facts = board(pi3());
+        for (n, (_, status)) in (1..).zip(&mut facts.cluster.survey.as_mut().unwrap().answers) {
+            let shared = status.shared.insert(SharedEndpoint {
+                name: "cams".into(),
+                address: "10.0.0.50".into(),
+                holds_address: n == 1,
+                announces_name: n == 1,
+                http_port: 50080,
+                ..SharedEndpoint::default()
+            });
+            change(n, shared);
+        }
+        facts
+    }
+
+    fn lines(facts: &Facts) -> String {
+        status_lines(&ClusterView::of(facts.cluster.survey.as_ref().unwrap()))
+    }
+
+    #[track_caller]
+    fn assert_warns(facts: &Facts, detail: &str) {
+        let findings = judge(facts);
+        let [finding] = &findings[..] else { panic!("{findings:?}") };
+        assert!(finding.state == CheckState::Attention && finding.detail.contains(detail), "{finding:?}");
+    }
+
+    #[test]
+    fn holder_and_announcer_are_shown() {
+        let facts = facts(|_, _| {});
+        let expected = "shared address 10.0.0.50: held by pi1\nshared name cams.local: announced by pi1\n";
+        assert_eq!(lines(&facts), expected);
+        assert_eq!(judge(&facts), [Finding::ok(CHECK, expected.trim_end().replace('\n', "; "))]);
+    }
+
+    #[test]
+    fn unheld_address_is_worded_once() {
+        // The differing port is another finding of the same check.
+        let mut facts = facts(|n, shared| (shared.holds_address, shared.http_port) = (false, n as u32));
+        let message = "no board holds the shared address 10.0.0.50".into();
+        let alerts = vec![proto::v1::Alert { alert: "address-unheld".into(), message, ..Default::default() }];
+        facts.cluster.alerts =
+            Some(Ok(Some(proto::v1::ListAlertsResponse { alerts, unchecked: Vec::new() })));
+        let findings = crate::commands::doctor::checks::run_checks(&facts);
+        let own = findings.iter().filter(|finding| finding.check == CHECK);
+        let details: String = own.map(|finding| finding.detail.as_str()).collect();
+        assert_eq!(details.matches("holds the shared address").count(), 1, "{details}");
+    }
+
+    #[test]
+    fn alert_joins_only_the_finding_about_its_board_and_condition() {
+        use proto::v1::{AddressService, Alert, ListAlertsResponse, SettingsReport};
+        let report = SettingsReport { service: AddressService::NoKeepalived.into(), ..Default::default() };
+        let mut facts = facts(|_, shared| shared.settings = Some(report.clone()));
+        let alert = |name: &str| Alert { alert: name.into(), node_id: 3 << 32, ..Alert::default() };
+        let alerts = vec![alert("setting-unusable"), alert("cannot-take-over")];
+        facts.cluster.alerts = Some(Ok(Some(ListAlertsResponse { alerts, unchecked: Vec::new() })));
+        let findings = crate::commands::doctor::checks::run_checks(&facts);
+        let own = findings.iter().filter(|finding| finding.check == CHECK);
+        let joined: Vec<_> = own.map(|finding| (finding.node_id, finding.alert.as_deref())).collect();
+        assert_eq!(joined, [(Some(2 << 32), None), (Some(3 << 32), Some("cannot-take-over"))]);
+    }
+
+    #[test]
+    fn unusable_setting_is_found_under_its_alert() {
+        let report = proto::v1::SettingsReport { problems: vec!["in use".into()], ..Default::default() };
+        let findings = judge(&facts(|n, shared| shared.settings = (n == 2).then(|| report.clone())));
+        let conditions: Vec<_> = findings.iter().map(|finding| finding.condition).collect();
+        assert_eq!(conditions, [Some(Condition::SettingUnusable)]);
+    }
+
+    #[test]
+    fn each_fault_is_one_warning() {
+        assert_warns(&facts(|_, shared| shared.holds_address = false), "no board that answers holds");
+        assert_warns(&facts(|n, shared| shared.holds_address = n < 3), "10.0.0.50: pi1, pi2");
+        assert_warns(&facts(|_, shared| shared.announces_name = false), "no board that answers announces");
+        assert_warns(&facts(|_, shared| shared.address = "100.64.0.50".into()), "not a private one");
+        assert_warns(
+            &facts(|n, shared| shared.ftp_port = if n == 3 { 21 } else { 0 }),
+            "pi3: name cams, address 10.0.0.50, HTTP port 50080, FTP port 21",
+        );
+        assert_warns(&facts(|n, shared| shared.name.truncate(if n == 2 { 0 } else { 4 })), "pi2: no name");
+        let mut mixed = facts(|_, _| {});
+        mixed.cluster.survey.as_mut().unwrap().answers[2].1.shared = None;
+        assert_warns(&mixed, "pi3: an older version");
+    }
+
+    #[test]
+    fn name_conflict_names_the_other_host() {
+        let facts = facts(|_, shared| shared.name_conflict = "10.0.0.9".into());
+        assert_warns(&facts, "another host has the shared name cams.local, at 10.0.0.9");
+        assert!(lines(&facts).contains("another host has it, at 10.0.0.9\nwarning: "));
+    }
+
+    #[test]
+    fn settings_are_suggested_only_for_cameras() {
+        let mut facts =
+            facts(|n, shared| *shared = SharedEndpoint { http_port: n as u32, ..Default::default() });
+        assert_eq!((judge(&facts), lines(&facts)), (Vec::new(), String::new()));
+        facts.cluster.has_cameras = Some(true);
+        assert_eq!(judge(&facts), [suggestion().into_finding()]);
+        assert_eq!(judge(&facts)[0].state, CheckState::Ok, "the exit code stays 0");
+    }
+}

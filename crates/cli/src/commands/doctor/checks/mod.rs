@@ -1,0 +1,41 @@
+//! What the facts mean for the store, and what to do about them. Pure.
+//!
+//! - Every finding that needs attention says what the problem costs here, and the next step: a command
+//!   wherever there is one.
+//! - What does not apply has no finding: a laptop gets none about its disk, and a board with a cable none
+//!   about its Wi-Fi.
+
+mod alert_mapping;
+mod alerts;
+mod cluster;
+mod failover;
+mod firewall;
+#[cfg(test)]
+mod fixtures;
+mod guide;
+mod machine;
+mod mirrors;
+mod node;
+mod receivers;
+mod trash;
+
+use crate::commands::doctor::{facts::Facts, finding::Finding};
+use alert_mapping::ClusterFinding;
+pub use firewall::has_closed_ports;
+pub use guide::missing_steps;
+
+/// The findings in the order in which they are reported: first the machine, on which the rest depends.
+pub fn run_checks(facts: &Facts) -> Vec<Finding> {
+    let mut findings =
+        [machine::run_checks(facts), node::run_checks(facts), firewall::run_checks(facts)].concat();
+    let of_cluster = [
+        cluster::run_checks(facts),
+        failover::run_checks(facts),
+        receivers::run_checks(facts),
+        trash::run_checks(facts),
+        mirrors::run_checks(facts),
+    ];
+    findings.extend(of_cluster.into_iter().flatten().map(ClusterFinding::into_finding));
+    alerts::add(facts, &mut findings);
+    findings
+}

@@ -1,0 +1,91 @@
+//! Lets rclone read one large file over HTTP, on loopback and under a secret path. From a pipe, rclone would neither keep
+//! the file's time nor look whether its name is taken.
+//!
+//! The last byte is held back until the file is verified, so a wrong one is never complete.
+
+use std::{io, time::Duration};
+
+use proto::v1::WrittenFile;
+use time::{OffsetDateTime, format_description::well_known::Rfc2822};
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, copy, duplex},
+    net::{TcpListener, TcpStream},
+    time::timeout,
+};
+
+use super::rclone_log::RcloneResult;
+use client::{Client, Error, Sink};
+
+const REQUEST_MAX_BYTES: u64 = 16 << 10;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// `read` gets the URL of a folder in which every name is this file.
+pub async fn serve(
+    client: &Client,
+    file: &WrittenFile,
+    read: impl AsyncFnOnce(&str) -> Result<RcloneResult, Error>,
+) -> Result<RcloneResult, Error> {
+    let cannot = |error| Error::file("cannot offer a file to rclone", error);
+    let mut secret = [0; 16];
+    getrandom::fill(&mut secret).map_err(|error| cannot(io::Error::other(error.to_string())))?;
+    let path = format!("/{}/", hex::encode(secret));
+    let listener = TcpListener::bind("127.0.0.1:0").await.map_err(cannot)?;
+    let url = format!("http://{}{path}", listener.local_addr().map_err(cannot)?);
+    let modified = client.modified(&file.key).await?.unwrap_or_else(|| {
+        std::time::UNIX_EPOCH + Duration::from_millis(file.written.unwrap_or_default().ms)
+    });
+    let date = OffsetDateTime::from(modified).format(&Rfc2822).unwrap_or_default().replace("+0000", "GMT");
+    let head = format!(
+        "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nlast-modified: {date}\r\nconnection: close\r\n\r\n",
+        file.size
+    );
+    let respond_to_all = async {
+        loop {
+            let (connection, _) = listener.accept().await?;
+            let _rclone_reports_it = respond(client, file, connection, &path, &head).await;
+        }
+    };
+    tokio::select! {
+        run = read(&url) => run,
+        failed = respond_to_all => Result::<RcloneResult, io::Error>::map_err(failed, cannot),
+    }
+}
+
+async fn respond(
+    client: &Client,
+    file: &WrittenFile,
+    mut connection: TcpStream,
+    path: &str,
+    head: &str,
+) -> io::Result<()> {
+    let mut request = String::new();
+    let mut reader = BufReader::new((&mut connection).take(REQUEST_MAX_BYTES));
+    while !request.ends_with("\r\n\r\n")
+        && timeout(REQUEST_TIMEOUT, reader.read_line(&mut request)).await?? > 0
+    {}
+    let (method, target) = request.split_once(' ').unwrap_or_default();
+    // After an error, rclone asks for the rest of the file, and would take its beginning for that.
+    if !target.starts_with(path) || request.to_ascii_lowercase().contains("\nrange:") {
+        return Ok(());
+    }
+    connection.write_all(head.as_bytes()).await?;
+    if method != "GET" {
+        return Ok(());
+    }
+    let (writer, mut reader) = duplex(BUFFER_BYTES);
+    let download = async {
+        let found = client.download(&file.key, &mut Sink::stream("rclone", writer), &mut |_, _| {}).await;
+        let is_same =
+            found.is_ok_and(|found| found.is_some_and(|meta| meta.modify_revision == file.revision));
+        is_same.then_some(()).ok_or(io::ErrorKind::InvalidData.into())
+    };
+    let all_but_last = async {
+        copy(&mut (&mut reader).take(file.size - 1), &mut connection).await?;
+        let last = reader.read_u8().await?;
+        // The key may have a larger value by now.
+        copy(&mut reader, &mut tokio::io::sink()).await.map(|_| last)
+    };
+    let ((), last) = tokio::try_join!(download, all_but_last)?;
+    connection.write_u8(last).await
+}

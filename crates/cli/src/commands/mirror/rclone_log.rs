@@ -1,0 +1,197 @@
+//! What rclone's log says about each file. Its silence says nothing, even after a successful run. Pure.
+
+use std::{collections::HashMap, process::Output};
+
+use serde::Deserialize;
+
+use crate::terminal::text::clean;
+use client::{Error, Kind};
+
+const REMOTE_FAILS: &str = "the remote fails";
+
+/// What became of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FileVerdict {
+    /// It is there, by this run or an earlier one.
+    Done,
+    /// Another file has its name.
+    Differs,
+    /// Some file has its name, and the remote refuses to replace it.
+    Exists,
+    /// Like `Exists`, and the remote has compared the size and the time.
+    Refused {
+        is_same: bool,
+    },
+    Failed(String),
+}
+
+pub struct RcloneResult {
+    /// `None` if the run has succeeded.
+    pub error: Option<String>,
+    named: HashMap<String, FileVerdict>,
+}
+
+#[derive(Deserialize)]
+struct Line {
+    level: String,
+    msg: String,
+    object: Option<String>,
+}
+
+impl RcloneResult {
+    pub fn of(output: &Output) -> RcloneResult {
+        RcloneResult::parse(output.status.success(), &String::from_utf8_lossy(&output.stderr))
+    }
+
+    pub fn of_verdicts(verdicts: Vec<(String, FileVerdict)>) -> RcloneResult {
+        let error = verdicts.iter().find_map(|(_, verdict)| match verdict {
+            FileVerdict::Failed(why) => Some(why.clone()),
+            _ => None,
+        });
+        RcloneResult { error, named: verdicts.into_iter().collect() }
+    }
+
+    fn parse(is_success: bool, log: &str) -> RcloneResult {
+        let mut named = HashMap::new();
+        let mut error = None;
+        // Recent versions report the failure of a command as a notice.
+        let mut last_notice = None;
+        // Its first debug lines are plain text, and can show secrets from the environment.
+        for text in log.lines().filter(|text| text.starts_with('{') || !text.contains("DEBUG :")) {
+            // rclone prints some fatal errors as plain text, after the date and the time.
+            let plain = || Line {
+                level: "error".into(),
+                msg: text.trim_start_matches(|c: char| !c.is_alphabetic()).into(),
+                object: None,
+            };
+            let Line { level, msg, object } = serde_json::from_str(text).unwrap_or_else(|_| plain());
+            let verdict = match &level[..] {
+                "info" if msg.contains("Copied (") => FileVerdict::Done,
+                "debug" if msg == "Unchanged skipping" => FileVerdict::Done,
+                "notice" if object.is_none() && msg.starts_with("Failed to ") => {
+                    last_notice = Some(clean(&msg));
+                    continue;
+                }
+                "debug" | "info" | "notice" | "warning" => continue,
+                _ if msg.contains(rules::EXISTS_SAME) => FileVerdict::Refused { is_same: true },
+                _ if msg.contains(rules::EXISTS_DIFFERENT) => FileVerdict::Refused { is_same: false },
+                _ if msg.ends_with(": is a directory") => FileVerdict::Differs,
+                _ if msg.contains("immutable file modified") || msg.contains("between immutable objects") => {
+                    FileVerdict::Differs
+                }
+                _ if msg.contains(rules::EXISTS) || msg.contains("PreconditionFailed") => FileVerdict::Exists,
+                _ => FileVerdict::Failed(
+                    error.get_or_insert_with(|| clean(msg.lines().next().unwrap_or_default())).clone(),
+                ),
+            };
+            if let Some(object) = object {
+                named.entry(object).or_insert(verdict);
+            }
+        }
+        RcloneResult {
+            error: (!is_success).then(|| error.or(last_notice).unwrap_or_else(|| "rclone has failed".into())),
+            named,
+        }
+    }
+
+    /// `None` if rclone has said nothing about this file.
+    pub fn verdict(&self, name: &str) -> Option<FileVerdict> {
+        self.named.get(name).cloned()
+    }
+
+    /// Fails unless the remote has a file of this name now.
+    pub fn require(&self, name: &str) -> Result<FileVerdict, Error> {
+        match self.verdict(name) {
+            Some(FileVerdict::Failed(_)) | None => Err(remote_error(self.why_unsent())),
+            Some(verdict) => Ok(verdict),
+        }
+    }
+
+    pub fn why_unsent(&self) -> &str {
+        self.error.as_deref().unwrap_or("rclone has skipped a file without a reason")
+    }
+
+    /// Adds files that rclone never saw.
+    pub fn with(mut self, verdicts: Vec<(String, FileVerdict)>) -> RcloneResult {
+        self.named.extend(verdicts);
+        self
+    }
+}
+
+pub fn remote_error(why: &str) -> Error {
+    Error::new(Kind::NotExecuted, format!("{REMOTE_FAILS}: {why}"), "")
+}
+
+/// Whether a firewall may have refused the connection, or may count it as a failed login.
+pub fn is_refused(error: &Error) -> bool {
+    error.message.starts_with(REMOTE_FAILS)
+        && mentions(&error.message, &["connection refused", "couldn't connect ssh"])
+}
+
+pub fn is_denied(why: &str) -> bool {
+    mentions(
+        why,
+        &["forbidden", "denied", "unauthorized", "(401 ", "(403 ", "error 403", "authorizationpermission"],
+    )
+}
+
+pub fn is_withheld(why: &str) -> bool {
+    is_denied(why) || mentions(why, &["glacier", "invalidobjectstate", "archive tier"])
+}
+
+pub fn is_damage(why: &str) -> bool {
+    mentions(
+        why,
+        &["decrypted block", "not an encrypted file", "too short to be encrypted", "truncated block"],
+    )
+}
+
+fn mentions(why: &str, phrases: &[&str]) -> bool {
+    let why = why.to_lowercase();
+    phrases.iter().any(|phrase| why.contains(phrase))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_is_no_evidence() {
+        let run =
+            RcloneResult::parse(true, r#"{"level": "debug", "msg": "Unchanged skipping", "object": "a"}"#);
+        assert_eq!([run.verdict("a"), run.verdict("b")], [Some(FileVerdict::Done), None]);
+    }
+
+    #[test]
+    fn debug_lines_are_never_shown() {
+        let log = "2026/12/20 10:00:00 DEBUG : Setting --password secret\n\
+                   {\"level\": \"notice\", \"msg\": \"Failed to cat: Forbidden\"}";
+        assert_eq!(RcloneResult::parse(false, log).why_unsent(), "Failed to cat: Forbidden");
+    }
+
+    #[test]
+    fn exists_is_not_denied() {
+        let verdict = |msg: &str| {
+            let line = serde_json::json!({"level": "error", "msg": msg, "object": "a"});
+            RcloneResult::parse(false, &line.to_string()).verdict("a").unwrap()
+        };
+        let refusal = |compared| {
+            verdict(&format!("Failed to copy: 403 AccessDenied: {}{compared}, and", rules::EXISTS))
+        };
+        assert_eq!(
+            ["", rules::EXISTS_SAME, rules::EXISTS_DIFFERENT].map(refusal),
+            [
+                FileVerdict::Exists,
+                FileVerdict::Refused { is_same: true },
+                FileVerdict::Refused { is_same: false }
+            ]
+        );
+        assert_eq!(verdict("Failed to copy: open /srv/a: is a directory"), FileVerdict::Differs);
+        assert!(matches!(verdict("Failed to copy: 403 AccessDenied"), FileVerdict::Failed(_)));
+        let fatal = RcloneResult::parse(false, "2026/12/20 10:00:00 Failed to create file system");
+        assert_eq!(
+            (fatal.verdict("a"), fatal.error.as_deref()),
+            (None, Some("Failed to create file system"))
+        );
+    }
+}

@@ -1,0 +1,92 @@
+//! What a restore would do, for `--dry-run`. It only reads, so it is safe with nodes of any version.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::{Client, Error};
+use proto::v1::{Bucket, RestoredEntry, TrashEntry};
+
+use super::entries::{bucket_name, written_ms};
+use crate::files::{eviction::max_bytes, remote_lookup::RemoteLookup};
+
+/// Files that are remembered. A further one that was moved before its deletion counts under each of its names.
+const REMEMBERED_MAX: usize = 1_000_000;
+const DOES_NOT_FIT: &str = "the bucket would be larger than its rules allow";
+
+pub struct DryRun {
+    /// What each bucket with a `--max` may still grow by. Negative if it is too large already.
+    room_bytes: BTreeMap<String, i128>,
+    /// The [`identity`] of the files that would be back.
+    restored: BTreeSet<(u64, u64)>,
+    overwrite: bool,
+}
+
+impl DryRun {
+    pub async fn new(client: &Client, buckets: &[Bucket], overwrite: bool) -> DryRun {
+        let mut room_bytes = BTreeMap::new();
+        for bucket in buckets {
+            let Some(max_bytes) = max_bytes(bucket) else { continue };
+            let mut usage = bucket.usage.unwrap_or_default();
+            if usage.counting {
+                // The user may not be allowed to list all of it.
+                usage.bytes = listed_bytes(client, &bucket.name).await.unwrap_or(usage.bytes);
+            }
+            room_bytes.insert(bucket.name.clone(), i128::from(max_bytes) - i128::from(usage.bytes));
+        }
+        DryRun { room_bytes, restored: BTreeSet::new(), overwrite }
+    }
+
+    /// Whether a move has made this entry, and its file would be back under its last name by now.
+    pub fn hides(&self, entry: &TrashEntry) -> bool {
+        entry.moved && self.restored.contains(&identity(entry))
+    }
+
+    /// The result for each entry. They are of one bucket, and in the order of their keys.
+    pub async fn restore(
+        &mut self,
+        client: &Client,
+        batch: &[TrashEntry],
+    ) -> Result<Vec<RestoredEntry>, Error> {
+        let mut lookup = RemoteLookup::new(client.clone(), common_prefix(batch));
+        let mut results = Vec::new();
+        for entry in batch {
+            if let Some(room_bytes) = self.room_bytes.get_mut(&bucket_name(entry)) {
+                let replaced = if self.overwrite { lookup.find(&entry.key).await? } else { None };
+                let growth_bytes =
+                    i128::from(entry.size) - i128::from(replaced.map_or(0, |item| item.meta.size));
+                if growth_bytes > 0 && growth_bytes > *room_bytes {
+                    results.push(RestoredEntry { failure: DOES_NOT_FIT.into(), ..Default::default() });
+                    continue;
+                }
+                *room_bytes -= growth_bytes;
+            }
+            if !entry.moved && entry.written.is_some() && self.restored.len() < REMEMBERED_MAX {
+                self.restored.insert(identity(entry));
+            }
+            results.push(RestoredEntry { key: entry.key.clone(), changed: true, ..Default::default() });
+        }
+        Ok(results)
+    }
+}
+
+/// For a bucket that has just got its first rules, and whose size the cluster has yet to count.
+async fn listed_bytes(client: &Client, bucket: &str) -> Result<u64, Error> {
+    let prefix = format!("{bucket}/");
+    let mut listing = client.list(prefix.as_bytes(), b"", None);
+    let mut bytes = 0;
+    while let Some(page) = listing.next_page().await? {
+        bytes += page.iter().map(|item| item.meta.size).sum::<u64>();
+    }
+    Ok(bytes)
+}
+
+/// A listing has no hashes, but a move keeps a file's time of writing and its size.
+fn identity(entry: &TrashEntry) -> (u64, u64) {
+    (written_ms(entry), entry.size)
+}
+
+/// What the keys of these sorted entries begin with. The user may not be allowed to list more than that.
+fn common_prefix(batch: &[TrashEntry]) -> &[u8] {
+    let (Some(first), Some(last)) = (batch.first(), batch.last()) else { return &[] };
+    let length = first.key.iter().zip(&last.key).take_while(|(a, b)| a == b).count();
+    &first.key[..length]
+}

@@ -1,0 +1,51 @@
+//! The name and the address that the boards share, as the boards that answer report them.
+
+use client::view::ClusterView;
+use proto::v1::SharedEndpoint;
+use serde::Serialize;
+
+#[derive(Serialize)]
+pub struct FailoverStatus {
+    /// With `.local`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// The boards that have the address now.
+    pub holders: Vec<String>,
+    /// The boards that announce the name now.
+    pub announcers: Vec<String>,
+    /// The address of another host that has the name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name_conflict: Option<String>,
+}
+
+impl FailoverStatus {
+    /// The label and the report of each member that answered. An older version reports nothing.
+    pub(crate) fn reports(view: &ClusterView) -> Vec<(&str, Option<&SharedEndpoint>)> {
+        let answered = view.members.iter().filter_map(|member| Some((member, member.status.as_ref()?)));
+        answered.map(|(member, status)| (member.label.as_str(), status.shared.as_ref())).collect()
+    }
+
+    /// `None` if no board has a shared name or address.
+    pub fn of(view: &ClusterView) -> Option<FailoverStatus> {
+        let reports: Vec<(&str, &SharedEndpoint)> = FailoverStatus::reports(view)
+            .into_iter()
+            .filter_map(|(label, report)| Some((label, report?)))
+            .collect();
+        let first = |field: fn(&SharedEndpoint) -> &String| {
+            reports.iter().map(|(_, report)| field(report)).find(|text| !text.is_empty()).cloned()
+        };
+        let boards = |does: fn(&SharedEndpoint) -> bool| {
+            reports.iter().filter(|(_, report)| does(report)).map(|(label, _)| (*label).to_owned()).collect()
+        };
+        let shared = FailoverStatus {
+            name: first(|report| &report.name).map(|name| format!("{name}.local")),
+            address: first(|report| &report.address),
+            holders: boards(|report| report.holds_address),
+            announcers: boards(|report| report.announces_name),
+            name_conflict: first(|report| &report.name_conflict),
+        };
+        (shared.name.is_some() || shared.address.is_some()).then_some(shared)
+    }
+}

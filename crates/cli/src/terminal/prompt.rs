@@ -1,0 +1,32 @@
+//! Questions to the user at the terminal.
+
+use std::io::{IsTerminal as _, stdin};
+
+use client::{Error, Kind};
+
+/// Whether the answer is yes. Anything else means no.
+pub async fn ask_yes_no(question: &str) -> Result<bool, Error> {
+    let answer = ask_for_line(&format!("{question} [y/N]")).await?;
+    Ok(matches!(answer.as_str(), "y" | "Y" | "yes"))
+}
+
+/// The same, but without a terminal it is a usage error that begins with `what`.
+pub async fn confirm(question: &str, what: &str, next: &str) -> Result<bool, Error> {
+    if !stdin().is_terminal() {
+        return Err(Error::new(Kind::Usage, format!("{what} there is no terminal to confirm on"), next));
+    }
+    ask_yes_no(question).await
+}
+
+/// The line that the user types, without surrounding blanks.
+pub async fn ask_for_line(question: &str) -> Result<String, Error> {
+    let question = format!("{question} ");
+    let answer = tokio::task::spawn_blocking(move || {
+        eprint!("{question}");
+        let mut answer = String::new();
+        stdin().read_line(&mut answer).map(|_| answer)
+    });
+    let answer = answer.await.expect("reading a line does not panic");
+    let answer = answer.map_err(|error| Error::file("cannot read the answer", error))?;
+    Ok(answer.trim().to_string())
+}

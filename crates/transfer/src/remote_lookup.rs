@@ -1,0 +1,96 @@
+//! What the cluster has already, looked up key by key.
+//!
+//! The keys come in byte order, so one listing serves many of them, and a few files cost little however many
+//! keys there are.
+
+use std::collections::VecDeque;
+
+use client::{Client, Error, Item, Value, WallTime};
+
+/// Keys that are listed at first, and at most. Each further listing is twice as long.
+const FIRST_KEYS: u64 = 8;
+const MOST_KEYS: u64 = 512;
+
+pub struct RemoteLookup {
+    client: Client,
+    prefix: Vec<u8>,
+    /// Keys of the last listing that are still ahead.
+    ahead: VecDeque<Item>,
+    /// How far the listings have come; `None` at the end.
+    reached: Option<Vec<u8>>,
+    keys: u64,
+    now: Option<WallTime>,
+}
+
+impl RemoteLookup {
+    pub fn new(client: Client, prefix: &[u8]) -> RemoteLookup {
+        RemoteLookup {
+            client,
+            prefix: prefix.into(),
+            ahead: VecDeque::new(),
+            reached: Some(Vec::new()),
+            keys: FIRST_KEYS,
+            now: None,
+        }
+    }
+
+    /// A node's time at the last listing that found keys.
+    pub fn now(&self) -> Option<WallTime> {
+        self.now
+    }
+
+    /// What is known of this key, which must begin with the prefix and come after all that were asked before.
+    pub async fn find(&mut self, key: &[u8]) -> Result<Option<Item>, Error> {
+        loop {
+            while self.ahead.front().is_some_and(|item| item.key < key) {
+                self.ahead.pop_front();
+            }
+            let Some(reached) = self.reached.as_ref().filter(|reached| key > &reached[..]) else {
+                return Ok(self.ahead.pop_front_if(|item| item.key == key));
+            };
+            let after = key_before(key).max(reached.clone());
+            let mut listing = self.client.list(&self.prefix, &after, Some(self.keys)).with_hashes();
+            let mut found = 0;
+            while let Some(page) = listing.next_page().await? {
+                found += page.len() as u64;
+                self.ahead.extend(page);
+                self.now = listing.now();
+            }
+            self.reached = self.ahead.back().filter(|_| found == self.keys).map(|last| last.key.to_vec());
+            self.keys = (2 * self.keys).min(MOST_KEYS);
+        }
+    }
+}
+
+/// Whether a listed value has this hash.
+pub async fn has_hash(client: &Client, there: &Item, hash: [u8; 32]) -> Result<bool, Error> {
+    Ok(match there.hash {
+        Some(listed) => listed == hash,
+        // Nodes of earlier versions list no hashes of small values.
+        None => {
+            matches!(client.get(&there.key).await?, Some(Value::Inline(_, value)) if blake3::hash(&value) == hash)
+        }
+    })
+}
+
+/// A key that comes before this one, with hardly any other in between: text has no byte 255.
+fn key_before(key: &[u8]) -> Vec<u8> {
+    match key.split_last() {
+        Some((0, rest)) => rest.into(),
+        Some((last, rest)) => [rest, &[last - 1], &[0xff; 4]].concat(),
+        None => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listing_that_begins_before_a_key_has_it() {
+        for key in [&b"a"[..], b"cams/1.jpg", b"a\0", b"\0", b"\x01"] {
+            assert!(key_before(key)[..] < *key, "{key:?}");
+        }
+        assert!(key_before(b"cams/2")[..] > b"cams/1.jpg"[..], "not the names that only begin alike");
+    }
+}
