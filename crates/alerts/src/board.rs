@@ -12,7 +12,7 @@ pub struct Board {
     /// When it went down or came up, in milliseconds since 1970.
     pub since_ms: Option<u64>,
     /// `None` if it did not respond.
-    pub readings: Option<Readings>,
+    pub readings: Option<BoardReadings>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub enum BoardState {
 
 /// The part of a board's status that names no keys.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Readings {
+pub struct BoardReadings {
     pub version: String,
     pub free_bytes: u64,
     pub available_bytes: u64,

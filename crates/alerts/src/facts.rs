@@ -1,4 +1,4 @@
-//! What a node knows when it judges. Durations come from its monotonic clock.
+//! What a node knows when it evaluates the conditions. Durations come from its monotonic clock.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,10 +11,10 @@ use replica::WallTime;
 use rules::health::thresholds::RETENTION_SLACK_DIVISOR;
 use time::Date;
 
-use crate::{report::Alert, symptoms::SymptomId};
+use crate::{failover_facts::FailoverProblemId, report::Alert};
 
 #[derive(Clone, Debug)]
-pub struct Facts {
+pub struct ClusterFacts {
     pub me: NodeId,
     pub membership: Membership,
     /// Of this node, and of the members that responded.
@@ -27,14 +27,14 @@ pub struct Facts {
     pub leaderless: Duration,
     /// For how long it has known one, elections aside.
     pub serving: Duration,
-    /// For how long this node has seen each symptom.
-    pub lasted: BTreeMap<SymptomId, Duration>,
+    /// For how long this node has seen each failover problem.
+    pub problem_ages: BTreeMap<FailoverProblemId, Duration>,
     /// The time since it last reported that uploads fail, or that there is no quorum.
     pub since_outage: Option<Duration>,
     /// The members that have not been seen to catch up, with for how long.
     pub behind: BTreeMap<NodeId, Duration>,
     /// `None` if the state could not be read.
-    pub data: Option<Data>,
+    pub data: Option<DataFacts>,
     /// The open incidents in the state.
     pub recorded: Vec<Alert>,
     /// When the last recorded outage of each board ended.
@@ -42,11 +42,11 @@ pub struct Facts {
     /// The other alerts of this node's last report.
     pub previous: Vec<Alert>,
     /// Alerts from before this node's start. They may be outdated, and only supply start times.
-    pub hints: Vec<Alert>,
+    pub saved_outages: Vec<Alert>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Data {
+pub struct DataFacts {
     pub cameras: Vec<CameraFacts>,
     /// The buckets that promise to keep values for a time, and may delete them earlier.
     pub buckets: Vec<BucketFacts>,
@@ -111,8 +111,8 @@ pub struct BucketFacts {
     pub saw_early_deletion: bool,
 }
 
-impl Facts {
-    pub fn own(&self) -> &StatusResponse {
+impl ClusterFacts {
+    pub fn own_status(&self) -> &StatusResponse {
         &self.statuses[&self.me]
     }
 
@@ -125,7 +125,8 @@ impl Facts {
         };
         let mut clocks: Vec<WallTime> = self.statuses.values().filter_map(clock).collect();
         clocks.sort_by_key(|clock| clock.ms);
-        let synchronized = clock(self.own()).iter().chain(&clocks).copied().find(|clock| clock.is_certain);
+        let synchronized =
+            clock(self.own_status()).iter().chain(&clocks).copied().find(|clock| clock.is_certain);
         // Of two, the later one: a clock without a battery falls behind.
         synchronized.or(clocks.get(clocks.len() / 2).copied())
     }

@@ -10,51 +10,56 @@ use replica::{WallTime, state::MirrorStatus};
 use rules::health::thresholds::ELECTION_MAX;
 
 use crate::{
-    facts::{BucketFacts, CameraFacts, Data, MirrorFacts, is_short},
-    stored::{Stored, StoredBucket},
+    facts::{BucketFacts, CameraFacts, DataFacts, MirrorFacts, is_short},
+    state_facts::{StateFacts, StoredBucket},
 };
 
 /// For this long after a start or an outage, new files may be old ones that the node replays or fetches.
 const CATCH_UP: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
-pub struct History {
+pub struct ChangeHistory {
     last_up: BTreeMap<NodeId, Instant>,
     leaderless_since: Option<Instant>,
     serving_since: Option<Instant>,
-    cameras: BTreeMap<String, Watched<Vec<WallTime>>>,
-    buckets: BTreeMap<String, Watched<StoredBucket>>,
-    mirrors: BTreeMap<String, Watched<MirrorStatus>>,
+    cameras: BTreeMap<String, EventTimer<Vec<WallTime>>>,
+    buckets: BTreeMap<String, EventTimer<StoredBucket>>,
+    mirrors: BTreeMap<String, EventTimer<MirrorStatus>>,
 }
 
 /// Something that is watched for an event.
 #[derive(Debug)]
-struct Watched<T> {
+struct EventTimer<T> {
     last: T,
     /// The last event, or the start of the watching.
     since: Instant,
     saw_event: bool,
 }
 
-impl<T> Watched<T> {
-    fn next(before: Option<Watched<T>>, last: T, now: Instant, is_event: impl Fn(&T) -> bool) -> Watched<T> {
+impl<T> EventTimer<T> {
+    fn next(
+        before: Option<EventTimer<T>>,
+        last: T,
+        now: Instant,
+        is_event: impl Fn(&T) -> bool,
+    ) -> EventTimer<T> {
         match before {
-            Some(before) if is_event(&before.last) => Watched { last, since: now, saw_event: true },
-            Some(before) => Watched { last, ..before },
-            None => Watched { last, since: now, saw_event: false },
+            Some(before) if is_event(&before.last) => EventTimer { last, since: now, saw_event: true },
+            Some(before) => EventTimer { last, ..before },
+            None => EventTimer { last, since: now, saw_event: false },
         }
     }
 }
 
-impl History {
+impl ChangeHistory {
     /// `members`: each with whether it is up.
-    pub fn note_members(&mut self, members: impl Iterator<Item = (NodeId, bool)>, now: Instant) {
+    pub fn observe_members(&mut self, members: impl Iterator<Item = (NodeId, bool)>, now: Instant) {
         let last_up =
             |(id, is_up): (NodeId, bool)| Some((id, if is_up { now } else { *self.last_up.get(&id)? }));
         self.last_up = members.filter_map(last_up).collect();
     }
 
-    pub fn note_leader(&mut self, is_known: bool, now: Instant) {
+    pub fn observe_leader(&mut self, is_known: bool, now: Instant) {
         if is_known {
             self.leaderless_since = None;
             self.serving_since.get_or_insert(now);
@@ -63,37 +68,39 @@ impl History {
         }
     }
 
-    pub fn note_stored(&mut self, stored: &Stored, now: Instant) {
+    pub fn observe_state(&mut self, state_facts: &StateFacts, now: Instant) {
         let is_live = self.serving(now) >= CATCH_UP;
         let mut cameras = std::mem::take(&mut self.cameras);
-        for camera in &stored.cameras {
-            let (name, writes) = (&camera.camera.name, &camera.watch.last_writes);
+        for camera in &state_facts.cameras {
+            let name = &camera.camera.name;
+            let writes = &camera.watch.last_writes;
             // A folder whose files are all deleted loses its time, which is no arrival.
             let has_arrived = |before: &Vec<WallTime>| {
                 before != writes && writes.iter().any(|write| !before.contains(write))
             };
-            let mut watched = Watched::next(cameras.remove(name), writes.clone(), now, has_arrived);
+            let mut watched = EventTimer::next(cameras.remove(name), writes.clone(), now, has_arrived);
             watched.saw_event &= is_live;
             self.cameras.insert(name.clone(), watched);
         }
         let mut buckets = std::mem::take(&mut self.buckets);
-        for bucket in &stored.buckets {
+        for bucket in &state_facts.buckets {
             // Rules delete the oldest value first. If that one was not due, none was.
             let is_early = |before: &StoredBucket| {
                 bucket.deleted_values > before.deleted_values
-                    && is_short(age_s(stored, before), bucket.keep_s.min(before.keep_s))
+                    && is_short(age_s(state_facts, before), bucket.keep_s.min(before.keep_s))
             };
-            let watched = Watched::next(buckets.remove(&bucket.name), bucket.clone(), now, is_early);
+            let watched = EventTimer::next(buckets.remove(&bucket.name), bucket.clone(), now, is_early);
             self.buckets.insert(bucket.name.clone(), watched);
         }
         let mut mirrors = std::mem::take(&mut self.mirrors);
-        for status in &stored.mirrors {
-            let (name, complete) = (&status.mirror.settings.name, status.mirror.position.complete());
+        for status in &state_facts.mirrors {
+            let name = &status.mirror.settings.name;
+            let complete = status.mirror.position.complete();
             let was_well = |before: &MirrorStatus| {
                 before.worker.is_some() && before.waiting_since.is_none()
                     || before.mirror.position.complete() < complete
             };
-            let mut watched = Watched::next(mirrors.remove(name), status.clone(), now, was_well);
+            let mut watched = EventTimer::next(mirrors.remove(name), status.clone(), now, was_well);
             watched.saw_event &= is_live;
             self.mirrors.insert(name.clone(), watched);
         }
@@ -111,25 +118,25 @@ impl History {
         self.serving_since.map_or(Duration::ZERO, |since| now - since)
     }
 
-    /// `stored`: what was noted last.
-    pub fn data(&self, stored: &Stored, now: Instant) -> Data {
-        let cameras = stored.cameras.iter().map(|stored| {
-            let watched = &self.cameras[&stored.camera.name];
+    /// `state_facts`: what was observed last.
+    pub fn data(&self, state_facts: &StateFacts, now: Instant) -> DataFacts {
+        let cameras = state_facts.cameras.iter().map(|entry| {
+            let watched = &self.cameras[&entry.camera.name];
             CameraFacts {
-                name: stored.camera.name.clone(),
-                limit_s: rules::silence_limit_s(stored.watch.limit_s),
-                is_limit_set: stored.camera.silent_after_s.is_some(),
-                added: stored.camera.added,
-                last_write: stored.watch.last_writes.iter().max().copied(),
+                name: entry.camera.name.clone(),
+                limit_s: rules::silence_limit_s(entry.watch.limit_s),
+                is_limit_set: entry.camera.silent_after_s.is_some(),
+                added: entry.camera.added,
+                last_write: entry.watch.last_writes.iter().max().copied(),
                 quiet: now - watched.since,
                 saw_arrival: watched.saw_event,
-                clock: stored.clock,
+                clock: entry.clock,
             }
         });
         let buckets = self.buckets.values().map(|watched| BucketFacts {
             name: watched.last.name.clone(),
             keep_s: watched.last.keep_s,
-            oldest_s: age_s(stored, &watched.last),
+            oldest_s: age_s(state_facts, &watched.last),
             quiet: now - watched.since,
             saw_early_deletion: watched.saw_event,
         });
@@ -142,22 +149,22 @@ impl History {
             saw_progress: watched.saw_event,
             proof: watched.last.mirror.proof.clone(),
         });
-        Data {
+        DataFacts {
             mirrors: mirrors.collect(),
             cameras: cameras.collect(),
             buckets: buckets.collect(),
-            evictable_bytes: stored.evictable_bytes,
-            purged: stored.purged.clone(),
-            last_backup_ms: stored.last_backup_ms,
-            backup_findings: stored.backup_findings.clone(),
-            protected_backups: stored.protected_backups.clone(),
+            evictable_bytes: state_facts.evictable_bytes,
+            purged: state_facts.purged.clone(),
+            last_backup_ms: state_facts.last_backup_ms,
+            backup_findings: state_facts.backup_findings.clone(),
+            protected_backups: state_facts.protected_backups.clone(),
         }
     }
 }
 
-/// The age that the bucket's oldest value has, or would have, at the time of `stored`.
-fn age_s(stored: &Stored, bucket: &StoredBucket) -> u64 {
-    stored.expiry_time.saturating_add_signed(bucket.oldest_at.saturating_neg())
+/// The age that the bucket's oldest value has, or would have, at the time of `state_facts`.
+fn age_s(state_facts: &StateFacts, bucket: &StoredBucket) -> u64 {
+    state_facts.expiry_time.saturating_add_signed(bucket.oldest_at.saturating_neg())
 }
 
 #[cfg(test)]
@@ -165,23 +172,27 @@ mod tests {
     use replica::state::{Camera, CameraWatch};
 
     use super::*;
-    use crate::stored::StoredCamera;
+    use crate::state_facts::StoredCamera;
 
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
     fn arrival_counts_whatever_its_clock_says() {
-        let (mut history, start) = (History::default(), Instant::now());
-        history.note_leader(true, start);
+        let mut history = ChangeHistory::default();
+        let start = Instant::now();
+        history.observe_leader(true, start);
         let mut quiet = |at_s: u32, writes: &[u64]| {
-            let (name, key_id, added) = ("front".into(), String::new(), WallTime::default());
+            let name = "front".into();
+            let key_id = String::new();
+            let added = WallTime::default();
             let camera = Camera { name, key_id, silent_after_s: None, added, request: None };
             let last_writes = writes.iter().map(|ms| WallTime { ms: *ms, is_certain: false }).collect();
             let watch = CameraWatch { last_writes, limit_s: 600 };
             let cameras = vec![StoredCamera { camera, watch, clock: Default::default() }];
-            let (stored, now) = (Stored { cameras, ..Stored::default() }, start + SECOND * at_s);
-            history.note_stored(&stored, now);
-            let camera = history.data(&stored, now).cameras.remove(0);
+            let state_facts = StateFacts { cameras, ..StateFacts::default() };
+            let now = start + SECOND * at_s;
+            history.observe_state(&state_facts, now);
+            let camera = history.data(&state_facts, now).cameras.remove(0);
             (camera.quiet.as_secs(), camera.saw_arrival)
         };
         assert_eq!(quiet(0, &[800]), (0, false));
@@ -193,13 +204,14 @@ mod tests {
 
     #[test]
     fn only_a_deletion_before_its_time_is_early() {
-        let (mut history, now) = (History::default(), Instant::now());
+        let mut history = ChangeHistory::default();
+        let now = Instant::now();
         let mut is_early = |expiry_time, deleted_values, oldest_at| {
             let name = "cams".into();
             let bucket = StoredBucket { name, keep_s: 1_000, deleted_values, oldest_revision: 1, oldest_at };
-            let stored = Stored { buckets: vec![bucket], expiry_time, ..Stored::default() };
-            history.note_stored(&stored, now);
-            history.data(&stored, now).buckets[0].saw_early_deletion
+            let state_facts = StateFacts { buckets: vec![bucket], expiry_time, ..StateFacts::default() };
+            history.observe_state(&state_facts, now);
+            history.data(&state_facts, now).buckets[0].saw_early_deletion
         };
         assert!(!is_early(990, 3, 0));
         assert!(!is_early(1_000, 4, 950), "it was due, however young the next one is");
@@ -209,9 +221,10 @@ mod tests {
 
     #[test]
     fn outage_restarts_the_serving_time_and_an_election_does_not() {
-        let (mut history, start) = (History::default(), Instant::now());
+        let mut history = ChangeHistory::default();
+        let start = Instant::now();
         let mut serving = |at_s: u32, has_leader| {
-            history.note_leader(has_leader, start + SECOND * at_s);
+            history.observe_leader(has_leader, start + SECOND * at_s);
             history.serving(start + SECOND * at_s).as_secs()
         };
         let notes =

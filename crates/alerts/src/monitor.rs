@@ -1,4 +1,4 @@
-//! Gathers the facts, has them judged, and records the result.
+//! Gathers the facts, evaluates them, and records the result.
 //!
 //! - A report takes a limited time, whatever hangs: the other boards, or this one's disk.
 //! - A follower that sees nothing wrong polls nobody unless it is asked, and an unchanged state is not read again.
@@ -23,13 +23,13 @@ use tokio::{
 };
 
 use crate::{
-    facts::Facts,
-    hints,
-    history::History,
-    judge::{is_outage, judge},
-    recorder::Recorder,
+    evaluate::{evaluate, is_outage},
+    facts::ClusterFacts,
+    history::ChangeHistory,
+    outage_file,
+    recorder::IncidentRecorder,
     report::{Alert, Report},
-    stored::Stored,
+    state_facts::StateFacts,
     trends::Trends,
 };
 
@@ -42,22 +42,22 @@ const SAME_TIME_MS: u64 = 500;
 /// The alerts of one node.
 pub struct Monitor {
     node: Arc<Node>,
-    inner: Mutex<Inner>,
+    inner: Mutex<MonitorState>,
     /// The last report has the alert `no-quorum`.
     reports_no_quorum: AtomicBool,
 }
 
 #[derive(Default)]
-struct Inner {
+struct MonitorState {
     poller: StatusPoller,
-    history: History,
+    history: ChangeHistory,
     trends: Trends,
     /// The last successful read of the state.
-    stored: Stored,
+    state_facts: StateFacts,
     /// The applied index at that read; `None` if a later read has failed or hangs.
-    stored_at: Option<Index>,
+    state_read_at: Option<Index>,
     /// A read that hangs is awaited again, so that it blocks only one thread.
-    reading: Option<(Index, JoinHandle<Result<Stored, replica::Error>>)>,
+    reading: Option<(Index, JoinHandle<Result<StateFacts, replica::Error>>)>,
     report: Arc<Report>,
     reported: Option<Instant>,
     /// The best clock at that time.
@@ -67,7 +67,7 @@ struct Inner {
     /// The alerts of the report that are not in the state.
     unrecorded: Vec<Alert>,
     /// What the file had at the start, until it is confirmed or refuted.
-    hints: Vec<Alert>,
+    saved_outages: Vec<Alert>,
 }
 
 impl Monitor {
@@ -109,16 +109,16 @@ impl Monitor {
 
     async fn watch(&self) {
         let data_dir = self.node.config().data_dir.clone();
-        let mut saved = spawn_blocking(move || hints::load(&data_dir)).await.unwrap_or_default();
-        self.inner.lock().await.hints = saved.clone();
+        let mut saved = spawn_blocking(move || outage_file::load(&data_dir)).await.unwrap_or_default();
+        self.inner.lock().await.saved_outages = saved.clone();
         let _ = self.node.formed().wait_for(|formed| *formed).await;
         let Some(member) = self.node.member() else { return };
-        let mut recorder = Recorder::default();
+        let mut recorder = IncidentRecorder::default();
         loop {
             if self.needs_report(member).await {
                 self.current().await;
                 self.record(member, &mut recorder).await;
-                self.save_hints(&mut saved).await;
+                self.save_outages(&mut saved).await;
             }
             sleep(PERIOD).await;
         }
@@ -128,23 +128,23 @@ impl Monitor {
     async fn needs_report(&self, member: &Member) -> bool {
         let mut inner = self.inner.lock().await;
         inner.read_state(&self.node, member).await;
-        let are_all_up = inner.note_members(&self.node, member, |_| false);
+        let are_all_up = inner.observe_members(&self.node, member, |_| false);
         let is_follower = member.engine.status().leader.is_some_and(|leader| leader != self.node.id());
-        let has_alerts =
-            !inner.report.alerts.is_empty() || inner.stored.incidents.iter().any(|known| known.is_open());
-        !is_follower || !are_all_up || has_alerts || !inner.hints.is_empty()
+        let has_alerts = !inner.report.alerts.is_empty()
+            || inner.state_facts.incidents.iter().any(|known| known.is_open());
+        !is_follower || !are_all_up || has_alerts || !inner.saved_outages.is_empty()
     }
 
-    async fn record(&self, member: &Member, recorder: &mut Recorder) {
+    async fn record(&self, member: &Member, recorder: &mut IncidentRecorder) {
         if !member.engine.status().settled_leader || self.node.features().level() < levels::INCIDENTS {
             return;
         }
         let changes = {
             let inner = self.inner.lock().await;
-            if inner.stored_at.is_none() || !inner.report.has_quorum {
+            if inner.state_read_at.is_none() || !inner.report.has_quorum {
                 return;
             }
-            recorder.changes(&inner.report, &inner.stored.incidents, Instant::now(), inner.reported_ms)
+            recorder.changes(&inner.report, &inner.state_facts.incidents, Instant::now(), inner.reported_ms)
         };
         for change in changes {
             let command = Command { session: None, operation: Operation::Incident(change), origin: None };
@@ -155,14 +155,14 @@ impl Monitor {
     }
 
     /// `saved`: what the file has.
-    async fn save_hints(&self, saved: &mut Vec<Alert>) {
+    async fn save_outages(&self, saved: &mut Vec<Alert>) {
         let mut outages: Vec<Alert> = {
             let inner = self.inner.lock().await;
             let has_quorum = inner.report.has_quorum;
             // With a quorum the file follows the state, whose changes are rate-limited.
             let is_due = |alert: &&Alert| !has_quorum || saved.iter().any(|saved| saved.is_same(alert));
-            let recorded = inner.stored.incidents.iter().filter_map(Alert::of);
-            let others = inner.unrecorded.iter().chain(&inner.hints).filter(is_due).cloned();
+            let recorded = inner.state_facts.incidents.iter().filter_map(Alert::of);
+            let others = inner.unrecorded.iter().chain(&inner.saved_outages).filter(is_due).cloned();
             recorded.chain(others).collect()
         };
         outages.retain(|alert| matches!(alert.condition, Condition::BoardDown | Condition::NoQuorum));
@@ -179,22 +179,23 @@ impl Monitor {
         }
         saved.clone_from(&outages);
         let data_dir = self.node.config().data_dir.clone();
-        if let Ok(Err(error)) = spawn_blocking(move || hints::save(&data_dir, &outages)).await {
+        if let Ok(Err(error)) = spawn_blocking(move || outage_file::save(&data_dir, &outages)).await {
             log::warn!(error:%; "cannot update the file `outages`; after a restart, outages may have wrong start times");
         }
     }
 }
 
-impl Inner {
+impl MonitorState {
     async fn refresh(&mut self, node: &Arc<Node>, member: &Member) {
         self.read_state(node, member).await;
         let mut statuses = self.poller.poll(node, member).await;
         statuses.insert(node.id(), status::local(node));
-        self.note_members(node, member, |id| statuses.contains_key(&id));
-        let (status, now) = (member.engine.status(), Instant::now());
-        self.trends.note(&statuses, now);
+        self.observe_members(node, member, |id| statuses.contains_key(&id));
+        let status = member.engine.status();
+        let now = Instant::now();
+        self.trends.observe(&statuses, now);
         let suspects = status.peers.iter().filter(|peer| peer.forgot).map(|peer| peer.id);
-        let facts = Facts {
+        let facts = ClusterFacts {
             me: node.id(),
             membership: status.membership.clone(),
             statuses,
@@ -202,57 +203,67 @@ impl Inner {
             suspects: status.settled_leader.then(|| suspects.collect()),
             leaderless: self.history.leaderless(now),
             serving: self.history.serving(now),
-            lasted: self.trends.lasted(now),
+            problem_ages: self.trends.problem_ages(now),
             since_outage: self.outage_reported.map(|at| now - at),
             behind: self.trends.behind(now),
-            data: self.stored_at.map(|_| self.history.data(&self.stored, now)),
-            recorded: self.stored.incidents.iter().filter_map(Alert::of).collect(),
-            returned_ms: self.stored.returned_ms(),
+            data: self.state_read_at.map(|_| self.history.data(&self.state_facts, now)),
+            recorded: self.state_facts.incidents.iter().filter_map(Alert::of).collect(),
+            returned_ms: self.state_facts.returned_ms(),
             previous: std::mem::take(&mut self.unrecorded),
-            hints: self.hints.clone(),
+            saved_outages: self.saved_outages.clone(),
         };
-        let report = judge(&facts);
+        let report = evaluate(&facts);
         if report.alerts.iter().any(is_outage) {
             self.outage_reported = Some(now);
         }
         let is_unrecorded = |alert: &&Alert| !facts.recorded.iter().any(|recorded| recorded.is_same(alert));
         self.unrecorded = report.alerts.iter().filter(is_unrecorded).cloned().collect();
-        self.hints.retain(|hint| report.is_unknown(hint.condition, &hint.subject));
+        self.saved_outages
+            .retain(|saved_outage| report.is_unknown(saved_outage.condition, &saved_outage.subject));
         node.alerts().publish(report.published());
         self.reported_ms = facts.now().unwrap_or_else(clock::now).ms;
-        (self.report, self.reported) = (Arc::new(report), Some(now));
+        self.report = Arc::new(report);
+        self.reported = Some(now);
     }
 
     /// Returns whether all members seem to be up.
-    fn note_members(&mut self, node: &Node, member: &Member, has_responded: impl Fn(NodeId) -> bool) -> bool {
-        let (status, now) = (member.engine.status(), Instant::now());
+    fn observe_members(
+        &mut self,
+        node: &Node,
+        member: &Member,
+        has_responded: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        let status = member.engine.status();
+        let now = Instant::now();
         // Followers exchange no messages, but the stream between them is pinged.
         let is_up = |id| has_responded(id) || status.role != RoleName::Leader && node.book().is_reached(id);
         let is_heard = |id| node.book().since_contact(id).is_some_and(|time| time < SILENT);
         let others = || status.membership.members().filter(|id| *id != node.id());
-        self.history.note_leader(status.leader.is_some(), now);
-        self.history.note_members(others().map(|id| (id, is_up(id))), now);
+        self.history.observe_leader(status.leader.is_some(), now);
+        self.history.observe_members(others().map(|id| (id, is_up(id))), now);
         others().all(|id| is_up(id) || is_heard(id))
     }
 
     async fn read_state(&mut self, node: &Node, member: &Member) {
         let applied = member.engine.status().applied;
-        if self.stored_at == Some(applied) {
+        if self.state_read_at == Some(applied) {
             return;
         }
-        self.stored_at = None;
+        self.state_read_at = None;
         let (at, reading) = self.reading.get_or_insert_with(|| {
-            let (state, oldest) = (node.state(), self.stored.oldest());
-            (applied, spawn_blocking(move || Stored::read(&*state, &oldest)))
+            let state = node.state();
+            let oldest = self.state_facts.oldest();
+            (applied, spawn_blocking(move || StateFacts::read(&*state, &oldest)))
         });
         let at = *at;
         let Ok(read) = timeout(READ_TIMEOUT, reading).await else { return };
         self.reading = None;
         // Other readers of the state report its errors.
-        if let Ok(Ok(stored)) = read {
-            self.history.note_stored(&stored, Instant::now());
-            node.alerts().note_mirrors(stored.mirrors.clone());
-            (self.stored, self.stored_at) = (stored, Some(at));
+        if let Ok(Ok(state_facts)) = read {
+            self.history.observe_state(&state_facts, Instant::now());
+            node.alerts().note_mirrors(state_facts.mirrors.clone());
+            self.state_facts = state_facts;
+            self.state_read_at = Some(at);
         }
     }
 }

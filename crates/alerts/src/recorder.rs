@@ -20,14 +20,14 @@ const END_PERIOD: Duration = Duration::from_secs(300);
 const CHANGES_MAX: usize = 16;
 
 #[derive(Debug, Default)]
-pub struct Recorder {
+pub struct IncidentRecorder {
     /// When each alert has its full burst again.
     refilled: BTreeMap<(Condition, String), Instant>,
     /// When the alerts ended whose ends are not recorded yet.
     ended_ms: BTreeMap<(Condition, String), u64>,
 }
 
-impl Recorder {
+impl IncidentRecorder {
     pub fn changes(
         &mut self,
         report: &Report,
@@ -79,7 +79,9 @@ mod tests {
 
     #[test]
     fn only_transitions_are_written() {
-        let (mut recorder, now, open) = (Recorder::default(), Instant::now(), [down().alerts[0].incident()]);
+        let mut recorder = IncidentRecorder::default();
+        let now = Instant::now();
+        let open = [down().alerts[0].incident()];
         assert_eq!(recorder.changes(&Report::default(), &[], now, 9), []);
         assert_eq!(recorder.changes(&down(), &[], now, 9), [IncidentChange::Begin(open[0].clone())]);
         assert_eq!(recorder.changes(&down(), &open, now, 9), []);
@@ -90,7 +92,9 @@ mod tests {
 
     #[test]
     fn flapping_is_rate_limited() {
-        let (mut recorder, now, open) = (Recorder::default(), Instant::now(), [down().alerts[0].incident()]);
+        let mut recorder = IncidentRecorder::default();
+        let now = Instant::now();
+        let open = [down().alerts[0].incident()];
         let mut ends = 0;
         for at_ms in 0..100 {
             assert_eq!(recorder.changes(&down(), &open, now, at_ms), []);
@@ -104,8 +108,9 @@ mod tests {
     #[test]
     fn full_table_causes_no_entries() {
         let other = Alert::sample(Condition::CameraSilent, "front", None, 1);
-        let (incidents, mut report) = (vec![other.incident(); INCIDENTS_MAX], down());
+        let incidents = vec![other.incident(); INCIDENTS_MAX];
+        let mut report = down();
         report.alerts.push(other);
-        assert_eq!(Recorder::default().changes(&report, &incidents, Instant::now(), 9), []);
+        assert_eq!(IncidentRecorder::default().changes(&report, &incidents, Instant::now(), 9), []);
     }
 }

@@ -83,7 +83,7 @@ impl Alert {
 }
 
 impl Report {
-    /// The report of a node that cannot judge anything.
+    /// The report of a node that cannot evaluate anything.
     pub(crate) fn unable(why: &str) -> Report {
         let unknown = Condition::ALL.into_iter().map(|condition| (condition, None)).collect();
         Report { unchecked: vec![format!("all conditions: {why}")], unknown, ..Report::default() }
@@ -158,7 +158,8 @@ impl From<&Alert> for wire::Alert {
 #[cfg(test)]
 impl Alert {
     pub(crate) fn sample(condition: Condition, subject: &str, node: Option<u64>, since_ms: u64) -> Alert {
-        let (message, node) = ("as recorded".into(), node.map(NodeId));
+        let message = "as recorded".into();
+        let node = node.map(NodeId);
         let advice = advice(condition, node);
         Alert { condition, subject: subject.into(), node, message, advice, since_ms: Some(since_ms) }
     }

@@ -9,7 +9,7 @@ use proto::v1::StatusResponse;
 use raft::{Index, NodeId};
 use rules::health::is_far_behind;
 
-use crate::symptoms::{SymptomId, symptoms};
+use crate::failover_facts::{FailoverProblemId, failover_problems};
 
 /// A follower polls only when it is asked. After a longer pause, nothing is known about the time in between.
 const POLL_PAUSE_MAX: Duration = Duration::from_secs(30);
@@ -17,40 +17,40 @@ const POLL_PAUSE_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub struct Trends {
     polled: Option<Instant>,
-    symptoms_since: BTreeMap<SymptomId, Instant>,
-    goals: BTreeMap<NodeId, Goal>,
+    problems_since: BTreeMap<FailoverProblemId, Instant>,
+    goals: BTreeMap<NodeId, CatchUpTarget>,
 }
 
 /// An entry that the cluster had committed at some time. So a member that is stuck shows at any rate of writes.
 #[derive(Clone, Copy, Debug)]
-struct Goal {
+struct CatchUpTarget {
     index: Index,
     since: Instant,
     has_caught_up: bool,
 }
 
 impl Trends {
-    pub fn note(&mut self, statuses: &BTreeMap<NodeId, StatusResponse>, now: Instant) {
+    pub fn observe(&mut self, statuses: &BTreeMap<NodeId, StatusResponse>, now: Instant) {
         if self.polled.is_some_and(|polled| now - polled > POLL_PAUSE_MAX) {
             *self = Trends::default();
         }
         self.polled = Some(now);
-        let with_start = |id| (id, self.symptoms_since.get(&id).copied().unwrap_or(now));
-        self.symptoms_since = symptoms(statuses).into_keys().map(with_start).collect();
+        let with_start = |id| (id, self.problems_since.get(&id).copied().unwrap_or(now));
+        self.problems_since = failover_problems(statuses).into_keys().map(with_start).collect();
         let commit = statuses.values().map(|status| status.commit_index).max().unwrap_or(0);
         let goal = |(id, status): (&NodeId, &StatusResponse)| {
-            let new = Goal { index: commit, since: now, has_caught_up: false };
+            let new = CatchUpTarget { index: commit, since: now, has_caught_up: false };
             let known = self.goals.get(id).copied().unwrap_or(new);
             let is_near = !is_far_behind(commit.saturating_sub(status.applied_index));
             let has_caught_up =
                 is_near && status.applied_index >= known.index && !stays_behind(statuses, *id);
-            (*id, Goal { has_caught_up, ..if has_caught_up { new } else { known } })
+            (*id, CatchUpTarget { has_caught_up, ..if has_caught_up { new } else { known } })
         };
         self.goals = statuses.iter().map(goal).collect();
     }
 
-    pub fn lasted(&self, now: Instant) -> BTreeMap<SymptomId, Duration> {
-        self.symptoms_since.iter().map(|(id, since)| (*id, now - *since)).collect()
+    pub fn problem_ages(&self, now: Instant) -> BTreeMap<FailoverProblemId, Duration> {
+        self.problems_since.iter().map(|(id, since)| (*id, now - *since)).collect()
     }
 
     pub fn behind(&self, now: Instant) -> BTreeMap<NodeId, Duration> {
@@ -74,12 +74,14 @@ mod tests {
 
     /// For how long a member is behind after a minute of polls. Both functions map seconds to an index.
     fn behind_s(commit: fn(u64) -> u64, applied: fn(u64) -> u64) -> Option<u64> {
-        let (mut trends, start) = (Trends::default(), Instant::now());
+        let mut trends = Trends::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         for now_s in (0..=60).step_by(5) {
-            let (commit_index, applied_index) = (commit(now_s), applied(now_s));
+            let commit_index = commit(now_s);
+            let applied_index = applied(now_s);
             let status = StatusResponse { commit_index, applied_index, ..StatusResponse::default() };
-            trends.note(&[(NodeId(1), status)].into(), at(now_s));
+            trends.observe(&[(NodeId(1), status)].into(), at(now_s));
         }
         trends.behind(at(60)).get(&NodeId(1)).map(Duration::as_secs)
     }
@@ -98,21 +100,24 @@ mod tests {
             let members = vec![proto::v1::Member { node_id: 2, stays_behind, ..Default::default() }];
             let leader = StatusResponse { members, ..StatusResponse::default() };
             let mut trends = Trends::default();
-            trends
-                .note(&[(NodeId(1), leader), (NodeId(2), StatusResponse::default())].into(), Instant::now());
+            trends.observe(
+                &[(NodeId(1), leader), (NodeId(2), StatusResponse::default())].into(),
+                Instant::now(),
+            );
             assert_eq!(trends.behind(Instant::now()).contains_key(&NodeId(2)), stays_behind);
         }
     }
 
     #[test]
     fn two_moves_of_the_address_are_no_long_absence() {
-        let (mut trends, start) = (Trends::default(), Instant::now());
+        let mut trends = Trends::default();
+        let start = Instant::now();
         let mut unheld_s = |at_s, holds_address| {
             let shared = SharedEndpoint { address: "192.0.2.50".into(), holds_address, ..Default::default() };
             let status = StatusResponse { shared: Some(shared), ..StatusResponse::default() };
             let now = start + Duration::from_secs(at_s);
-            trends.note(&[(NodeId(1), status)].into(), now);
-            trends.lasted(now).get(&(Condition::AddressUnheld, None)).map_or(0, Duration::as_secs)
+            trends.observe(&[(NodeId(1), status)].into(), now);
+            trends.problem_ages(now).get(&(Condition::AddressUnheld, None)).map_or(0, Duration::as_secs)
         };
         let polls = [(0, false), (30, false), (61, false), (66, true), (71, false)];
         assert_eq!(polls.map(|(at_s, is_held)| unheld_s(at_s, is_held)), [0, 30, 0, 0, 0]);

@@ -82,12 +82,12 @@ pub enum Transfer {
     Stor(String),
     Appe(String),
     Stou,
-    List(Format, String),
+    List(ListFormat, String),
 }
 
 /// The lines of a listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub enum ListFormat {
     /// LIST: as `ls -l` prints them.
     Long,
     /// NLST.
@@ -157,7 +157,8 @@ impl Request {
 impl Command {
     fn parse(verb: &str, argument: &str) -> Command {
         use self::{Command::*, Transfer::*};
-        let (text, keyword) = (argument.to_owned(), argument.trim().to_ascii_uppercase());
+        let text = argument.to_owned();
+        let keyword = argument.trim().to_ascii_uppercase();
         let reject = |code, why| invalid(verb, code, why);
         let with_path = |command: fn(String) -> Command| match argument {
             "" => reject(501, "This command needs a path"),
@@ -194,9 +195,9 @@ impl Command {
             ("STOR", _) => with_path(|path| Command::Transfer(Stor(path))),
             ("APPE", _) => with_path(|path| Command::Transfer(Appe(path))),
             ("STOU", _) => Command::Transfer(Stou),
-            ("LIST", _) => list(Format::Long),
-            ("NLST", _) => list(Format::Names),
-            ("MLSD", _) => Command::Transfer(List(Format::Facts, text)),
+            ("LIST", _) => list(ListFormat::Long),
+            ("NLST", _) => list(ListFormat::Names),
+            ("MLSD", _) => Command::Transfer(List(ListFormat::Facts, text)),
             // Dahua's cameras hang up if ALLO gets 202.
             ("NOOP" | "ALLO" | "PBSZ", _) | ("MODE", "S") | ("STRU", "F") | ("PROT", "C") => Fixed(200, "OK"),
             ("TYPE", kind) if kind.starts_with(['A', 'I', 'L']) => Fixed(200, "Always in binary mode"),
@@ -303,7 +304,7 @@ mod tests {
 
     #[test]
     fn arguments() {
-        let list = |path: &str| Command::Transfer(Transfer::List(Format::Long, path.into()));
+        let list = |path: &str| Command::Transfer(Transfer::List(ListFormat::Long, path.into()));
         for (line, command) in [
             (&b"stor  a b.jpg \r\n"[..], Command::Transfer(Transfer::Stor(" a b.jpg ".into()))),
             (b"DELE caf\xe9\xff\xf4\n", Command::Dele("caf\u{fffd}\u{fffd}\u{fffd}".into())),
@@ -348,7 +349,8 @@ mod tests {
             [b"STOR", b"LIST ", b"REST ", b" ", b"-", b"--", b"\r", b"\0", b"\xff", b"\xfb", b"\xc3", b"9"];
         for seed in 1..=500_u64 {
             let mut random = fastrand::Rng::with_seed(seed);
-            let (mut input, mut expected) = (Vec::new(), Vec::new());
+            let mut input = Vec::new();
+            let mut expected = Vec::new();
             for _ in 0..20 {
                 if let Some((line, command)) = known.get(random.usize(..2 * known.len())) {
                     input.extend_from_slice(line);
@@ -361,7 +363,8 @@ mod tests {
                 input.push(b'\n');
                 expected.push(None);
             }
-            let (mut decoder, mut rest) = (Decoder::default(), &input[..]);
+            let mut decoder = Decoder::default();
+            let mut rest = &input[..];
             while !rest.is_empty() {
                 let (chunk, after) = rest.split_at(random.usize(1..=rest.len().min(40)));
                 decoder.push(chunk);

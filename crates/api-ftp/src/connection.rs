@@ -19,34 +19,34 @@ use tokio::{
 use tokio_stream::StreamExt as _;
 
 use crate::{
-    command::{Cancels, Command, FACTS, Format, Request, Transfer},
-    control::{Control, Reply, send},
+    command::{Cancels, Command, FACTS, ListFormat, Request, Transfer},
+    control::{ControlConnection, Reply, send},
     data::DataPort,
     error::FtpError,
-    lines,
+    list_format,
     login::Login,
     lookup, modify,
-    own::Own,
-    paths::Path,
-    rejections::Context,
+    paths::FtpPath,
+    rejections::RejectedCommand,
     session::{Session, User},
-    upload::{Mode, Unfinished, Upload},
+    session_files::SessionFiles,
+    upload::{PreparedUpload, UnfinishedJpeg, UploadMode},
 };
 
 const GREETING: &str = "rusty-kv: log in with the id of an access key and its secret";
 /// From the greeting until the login, whatever the client sends.
-const LOGIN_TIMEOUT_MS: u64 = 30_000;
-const IDLE_TIMEOUT_MS: u64 = 300_000;
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 struct Connection {
     session: Arc<Session>,
-    control: Control,
+    control: ControlConnection,
     login: Login,
-    state: State,
+    state: LoginState,
 }
 
 /// What a new login resets.
-struct State {
+struct LoginState {
     user: Option<User>,
     /// The working directory, as an absolute path.
     cwd: String,
@@ -56,15 +56,15 @@ struct State {
     /// From REST, for the next file.
     offset: u64,
     /// From RNFR, with whether it is a folder.
-    rename_from: Option<(Path, bool)>,
+    rename_from: Option<(FtpPath, bool)>,
     /// For MLST and MLSD.
     facts: Vec<&'static str>,
-    unfinished: Option<Unfinished>,
+    unfinished: Option<UnfinishedJpeg>,
 }
 
-impl State {
-    fn new() -> State {
-        State {
+impl LoginState {
+    fn new() -> LoginState {
+        LoginState {
             user: None,
             cwd: "/".into(),
             data_port: None,
@@ -81,7 +81,7 @@ impl State {
 pub async fn run(session: Session, socket: TcpStream) -> io::Result<()> {
     let node = session.server.store.node().clone();
     let mut connection = Connection::new(session, socket)?;
-    let mut deadline = Instant::now() + Duration::from_millis(LOGIN_TIMEOUT_MS);
+    let mut deadline = Instant::now() + LOGIN_TIMEOUT;
     let mut reply = Reply::new(220, GREETING);
     loop {
         connection.control.reply(&reply).await?;
@@ -90,7 +90,7 @@ pub async fn run(session: Session, socket: TcpStream) -> io::Result<()> {
         }
         let timed_out = match connection.state.user {
             Some(_) => {
-                deadline = Instant::now() + Duration::from_millis(IDLE_TIMEOUT_MS);
+                deadline = Instant::now() + IDLE_TIMEOUT;
                 Command::Fixed(421, "Timeout")
             }
             None => Command::Invalid(421, "No login in time", Cancels::Nothing),
@@ -118,8 +118,9 @@ pub async fn turn_away(session: Session, socket: TcpStream) -> io::Result<()> {
 
 impl Connection {
     fn new(session: Session, socket: TcpStream) -> io::Result<Connection> {
-        let (session, control) = (Arc::new(session), Control::new(socket)?);
-        Ok(Connection { session, control, login: Login::default(), state: State::new() })
+        let session = Arc::new(session);
+        let control = ControlConnection::new(socket)?;
+        Ok(Connection { session, control, login: Login::default(), state: LoginState::new() })
     }
 
     async fn execute(&mut self, command: Command) -> Result<Reply, FtpError> {
@@ -205,27 +206,33 @@ impl Connection {
             }
             Command::Mdtm(path) => {
                 let facts = lookup::file_facts(session, self.user()?, self.resolve(&path)?).await?;
-                Reply::new(213, lines::timestamp(facts.written))
+                Reply::new(213, list_format::timestamp(facts.written))
             }
             Command::Mlst(path) => {
                 let target = self.resolve(&path)?;
                 let facts = lookup::facts(session, self.user()?, target.clone()).await?;
-                let line = lines::line(Format::Facts, &self.state.facts, target.path(), &facts, now());
+                let line =
+                    list_format::line(ListFormat::Facts, &self.state.facts, target.path(), &facts, now());
                 Reply::new(250, format!("Listing\n{line}\nEnd"))
             }
             Command::Stat(path) if path.is_empty() => {
                 Reply::new(211, format!("Logged in as {}", self.user()?.key.id))
             }
             Command::Stat(path) => {
-                let listing = lookup::list(session, self.user()?, self.resolve(&path)?, Format::Long).await?;
-                Reply::new(213, format!("Status\n{}End", lines::listing(Format::Long, &[], &listing, now())))
+                let listing =
+                    lookup::list(session, self.user()?, self.resolve(&path)?, ListFormat::Long).await?;
+                Reply::new(
+                    213,
+                    format!("Status\n{}End", list_format::listing(ListFormat::Long, &[], &listing, now())),
+                )
             }
             Command::Pasv => {
                 let local = self.replace_data_port(false)?;
                 let IpAddr::V4(address) = local.ip().to_canonical() else {
                     return Err(FtpError::new(425, "IPv6 needs EPSV"));
                 };
-                let ([a, b, c, d], [high, low]) = (address.octets(), self.listen(local).await?.to_be_bytes());
+                let [a, b, c, d] = address.octets();
+                let [high, low] = self.listen(local).await?.to_be_bytes();
                 Reply::new(227, format!("Entering Passive Mode ({a},{b},{c},{d},{high},{low})"))
             }
             Command::Epsv(wanted) => {
@@ -270,7 +277,7 @@ impl Connection {
         self.state.user.clone().ok_or_else(|| FtpError::new(530, "log in first"))
     }
 
-    fn resolve(&self, path: &str) -> Result<Path, FtpError> {
+    fn resolve(&self, path: &str) -> Result<FtpPath, FtpError> {
         self.user()?.root.resolve(&self.state.cwd, path).ok_or_else(FtpError::bad_name)
     }
 
@@ -280,18 +287,18 @@ impl Connection {
         self.session
             .server
             .rejections
-            .log(&Context { from: self.session.from, access_key, verb, path }, &error);
+            .log(&RejectedCommand { from: self.session.from, access_key, verb, path }, &error);
         if let Some(user) = self.state.user.as_ref().filter(|user| is_step_of_upload(verb, user)) {
             let target = self.resolve(path).ok().and_then(|target| target.file());
-            self.session.note_refusal(&user.key, target.as_ref(), &error);
+            self.session.record_refusal(&user.key, target.as_ref(), &error);
         }
         error.into()
     }
 
     /// The next access key inherits nothing, least of all the rights to the files of this one.
     fn log_out(&mut self) {
-        self.state = State::new();
-        *self.session.own.lock().unwrap() = Own::default();
+        self.state = LoginState::new();
+        *self.session.session_files.lock().unwrap() = SessionFiles::default();
     }
 
     fn cancel(&mut self, cancels: Cancels) {
@@ -326,9 +333,9 @@ impl Connection {
         match transfer {
             Transfer::List(format, path) => self.list(format, &path).await.map(|()| None),
             Transfer::Retr(path) => self.download(&path).await.map(|()| None),
-            Transfer::Stor(path) => self.upload(&path, Mode::Replace).await,
-            Transfer::Appe(path) => self.upload(&path, Mode::Append).await,
-            Transfer::Stou => self.upload(&unique_name()?, Mode::Unique).await,
+            Transfer::Stor(path) => self.upload(&path, UploadMode::Replace).await,
+            Transfer::Appe(path) => self.upload(&path, UploadMode::Append).await,
+            Transfer::Stou => self.upload(&unique_name()?, UploadMode::Unique).await,
         }
     }
 
@@ -347,9 +354,9 @@ impl Connection {
     }
 
     /// A listing or a download that is rejected leaves the data port to the next command.
-    async fn list(&mut self, format: Format, path: &str) -> Result<(), FtpError> {
+    async fn list(&mut self, format: ListFormat, path: &str) -> Result<(), FtpError> {
         let listing = lookup::list(self.session.clone(), self.user()?, self.resolve(path)?, format).await?;
-        let text = lines::listing(format, &self.state.facts, &listing, now());
+        let text = list_format::listing(format, &self.state.facts, &listing, now());
         let port = self.state.data_port.take();
         let mut data = self.open(port, "Sending the listing").await?;
         let sending = async { send(&mut data, text.as_bytes()).await.map_err(|_| FtpError::broken()) };
@@ -357,7 +364,8 @@ impl Connection {
     }
 
     async fn download(&mut self, path: &str) -> Result<(), FtpError> {
-        let (offset, user) = (mem::take(&mut self.state.offset), self.user()?);
+        let offset = mem::take(&mut self.state.offset);
+        let user = self.user()?;
         if self.state.data_port.is_none() {
             return Err(no_data_port());
         }
@@ -375,16 +383,20 @@ impl Connection {
     }
 
     /// An upload uses up the data port even if it is rejected: the client may have sent bytes for it.
-    async fn upload(&mut self, path: &str, mode: Mode) -> Result<Option<String>, FtpError> {
-        let (session, port) = (self.session.clone(), self.state.data_port.take());
+    async fn upload(&mut self, path: &str, mode: UploadMode) -> Result<Option<String>, FtpError> {
+        let session = self.session.clone();
+        let port = self.state.data_port.take();
         let _in_flight = session.server.store.node().uploads().begin();
         let mode = match mem::take(&mut self.state.offset) {
             0 => mode,
-            offset => Mode::Resume(offset),
+            offset => UploadMode::Resume(offset),
         };
-        let (user, target) = (self.user()?, self.resolve(path)?);
-        let upload = Upload::prepare(&session, &user, &target, mode, &mut self.state.unfinished).await?;
-        let data = self.open(port, if mode == Mode::Unique { path } else { "Ready for the file" }).await?;
+        let user = self.user()?;
+        let target = self.resolve(path)?;
+        let upload =
+            PreparedUpload::prepare(&session, &user, &target, mode, &mut self.state.unfinished).await?;
+        let data =
+            self.open(port, if mode == UploadMode::Unique { path } else { "Ready for the file" }).await?;
         upload.run(&session, data, &mut self.control, &mut self.state.unfinished).await
     }
 }
@@ -415,7 +427,7 @@ fn features(selected: &[&str]) -> String {
 }
 
 /// A path in a reply 257 (RFC 959, appendix II).
-fn quoted(target: &Path) -> String {
+fn quoted(target: &FtpPath) -> String {
     format!("\"{}\"", target.path().replace('"', "\"\""))
 }
 

@@ -23,9 +23,9 @@ const RATE_MAX_BYTES_PER_S: u64 = 128 << 10;
 /// Commands that wait for the end of a transfer. More abort it, because an ABOR after them would go unseen.
 const QUEUED_MAX: usize = 1_024;
 /// How long a client may read nothing of a reply, a listing or a download.
-const SEND_TIMEOUT_MS: u64 = 60_000;
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the rest of a line that may become ABOR is awaited at the end of an upload.
-const PARTIAL_ABORT_TIMEOUT_MS: u64 = 500;
+const PARTIAL_ABORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub struct Reply {
     pub code: u16,
@@ -40,7 +40,8 @@ impl Reply {
 
     /// Inner lines begin with a space, so that none can be taken for the last one.
     fn encode(&self) -> String {
-        let (code, lines) = (self.code, self.text.lines().collect::<Vec<_>>());
+        let code = self.code;
+        let lines = self.text.lines().collect::<Vec<_>>();
         match &lines[..] {
             [first, inner @ .., last] => {
                 let inner: String = inner.iter().map(|line| format!(" {line}\r\n")).collect();
@@ -57,7 +58,7 @@ impl From<FtpError> for Reply {
     }
 }
 
-pub struct Control {
+pub struct ControlConnection {
     socket: TcpStream,
     decoder: Decoder,
     /// The client sends no more.
@@ -66,13 +67,13 @@ pub struct Control {
     due: Instant,
 }
 
-impl Control {
-    pub fn new(socket: TcpStream) -> io::Result<Control> {
+impl ControlConnection {
+    pub fn new(socket: TcpStream) -> io::Result<ControlConnection> {
         // A file has two replies, and the second would wait until the client has acknowledged the first.
         socket.set_nodelay(true)?;
         // Clients send a part of ABOR as urgent data, which would otherwise be missing from the stream.
         set_socket_oobinline(&socket, true)?;
-        Ok(Control { socket, decoder: Decoder::default(), is_closed: false, due: Instant::now() })
+        Ok(ControlConnection { socket, decoder: Decoder::default(), is_closed: false, due: Instant::now() })
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -138,7 +139,7 @@ impl Control {
                 self.receive().await;
             }
         };
-        let _ = timeout(Duration::from_millis(PARTIAL_ABORT_TIMEOUT_MS), rest).await;
+        let _ = timeout(PARTIAL_ABORT_TIMEOUT, rest).await;
         if self.has_abort() || self.decoder.has_partial_abort() { Err(FtpError::aborted()) } else { Ok(()) }
     }
 
@@ -179,7 +180,7 @@ fn read(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
 /// Writes to either connection, and gives up on a client that has stopped reading.
 pub async fn send(socket: &mut TcpStream, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
-        timeout(Duration::from_millis(SEND_TIMEOUT_MS), socket.write_buf(&mut bytes)).await??;
+        timeout(SEND_TIMEOUT, socket.write_buf(&mut bytes)).await??;
     }
     Ok(())
 }
@@ -193,10 +194,10 @@ mod tests {
 
     use super::*;
 
-    async fn connected() -> (net::TcpStream, Control) {
+    async fn connected() -> (net::TcpStream, ControlConnection) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        (client, Control::new(listener.accept().await.unwrap().0).unwrap())
+        (client, ControlConnection::new(listener.accept().await.unwrap().0).unwrap())
     }
 
     /// The last byte of each urgent send is the urgent one: as ftplib, BSD's ftp and lftp send ABOR.

@@ -18,7 +18,7 @@ use tokio::{
 use crate::{error::FtpError, session::Session};
 
 /// From the command for a transfer until its connection is open.
-const CONNECT_TIMEOUT_MS: u64 = 30_000;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const UNPRIVILEGED_PORT_MIN: u16 = 1_024;
 
 /// Where the next data connection comes from. A session has at most one.
@@ -75,7 +75,7 @@ impl DataPort {
             true => "cannot connect to the client's data port; a firewall may block it, so try passive mode",
             false => "no data connection came; a firewall may block the passive ports",
         };
-        match timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), self.connection()).await {
+        match timeout(CONNECT_TIMEOUT, self.connection()).await {
             Ok(Ok(socket)) => Ok(socket),
             Ok(Err(error)) => Err(FtpError::new(425, format!("{why} ({error})"))),
             Err(_) => Err(FtpError::new(425, why)),

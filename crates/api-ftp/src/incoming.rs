@@ -9,38 +9,38 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use crate::{error::FtpError, shape::SIGNATURE_BYTES};
+use crate::{completeness::SIGNATURE_BYTES, error::FtpError};
 
 const CHUNK_BYTES: usize = 64 << 10;
 /// How long the node waits for the next bytes.
-const SILENCE_MAX_MS: u64 = 60_000;
+const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// In a second, on average of the time in which the node waits.
 const RATE_MIN_BYTES: u64 = 1 << 10;
 /// How long a client whose file is refused may go on sending. If its connection were closed at once, it might
 /// never read the answer.
-const PARTING_TIMEOUT_MS: u64 = 5_000;
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub struct Incoming {
+pub struct UploadReader {
     socket: TcpStream,
     buffer: BytesMut,
     waited: Duration,
     received: u64,
 }
 
-impl Incoming {
-    pub fn new(socket: TcpStream) -> Incoming {
-        Incoming { socket, buffer: BytesMut::new(), waited: Duration::ZERO, received: 0 }
+impl UploadReader {
+    pub fn new(socket: TcpStream) -> UploadReader {
+        UploadReader { socket, buffer: BytesMut::new(), waited: Duration::ZERO, received: 0 }
     }
 
     /// `None` at the end. The first chunk has at least [`SIGNATURE_BYTES`], unless the file is shorter.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, FtpError> {
         loop {
             self.buffer.reserve(CHUNK_BYTES);
-            let asked = Instant::now();
+            let started = Instant::now();
             let reading = self.socket.read_buf(&mut self.buffer);
-            let read = timeout(Duration::from_millis(SILENCE_MAX_MS), reading).await;
+            let read = timeout(SILENCE_MAX, reading).await;
             let Ok(Ok(read)) = read else { return Err(FtpError::broken()) };
-            self.waited += asked.elapsed();
+            self.waited += started.elapsed();
             self.received += read as u64;
             if read > 0 && is_too_slow(self.received, self.waited) {
                 return Err(FtpError::broken());
@@ -54,13 +54,12 @@ impl Incoming {
     /// Discards the rest of a file that is rejected.
     pub async fn drain(&mut self) {
         let mut sink = io::sink();
-        let _ =
-            timeout(Duration::from_millis(PARTING_TIMEOUT_MS), io::copy(&mut self.socket, &mut sink)).await;
+        let _ = timeout(DRAIN_TIMEOUT, io::copy(&mut self.socket, &mut sink)).await;
     }
 }
 
 fn is_too_slow(received: u64, waited: Duration) -> bool {
-    waited > Duration::from_millis(SILENCE_MAX_MS) && received < waited.as_secs() * RATE_MIN_BYTES
+    waited > SILENCE_MAX && received < waited.as_secs() * RATE_MIN_BYTES
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 //! client logs in with.
 //!
 //! - `command`: the parser; `control`, `data`: the two connections; `connection`: executes the commands;
-//! - `login`: who comes in; `session`: what commands share; `paths`: what keys are called; `own`: what a
+//! - `login`: who comes in; `session`: what commands share; `paths`: what keys are called; `session_files`: what a
 //!   session has stored itself;
-//! - `lookup` (facts, downloads), `listing` and its `lines`, `upload` and its `incoming` bytes,
+//! - `lookup` (facts, downloads), `listing` and its `list_format`, `upload` and its `incoming` bytes,
 //!   `modify` (names and folders);
-//! - `shape`: whether a picture is complete; `error`: why something fails; `rejections`: its line in the log.
+//! - `completeness`: whether a picture is complete; `error`: why something fails; `rejections`: its line in the log.
 //!
 //! Invariants:
 //! - nobody is served without an access key, and beyond this board only with one whose secret may cross the
@@ -17,22 +17,22 @@
 //! - a write to the cluster that has begun is never cancelled, so the reply says what became of the file.
 
 pub mod command;
+mod completeness;
 mod connection;
 mod control;
 mod data;
 mod error;
 mod incoming;
-mod lines;
+mod jpeg_without_eoi;
+mod list_format;
 mod listing;
 mod login;
 mod lookup;
 mod modify;
-mod own;
 mod paths;
 mod rejections;
 mod session;
-mod shape;
-mod unmarked;
+mod session_files;
 mod upload;
 
 use std::{future::pending, net::SocketAddr, sync::Arc};
@@ -44,7 +44,7 @@ use node::{
 };
 use tokio::{net::TcpListener, sync::oneshot, task::JoinSet};
 
-use crate::session::{Server, Session};
+use crate::session::{FtpServer, Session};
 
 const CONNECTIONS_MAX: usize = 64;
 /// From one address. This board itself is not counted by address.
@@ -58,7 +58,7 @@ pub const SOCKETS_MAX: usize = 3 * CONNECTIONS_MAX + TURNED_AWAY_MAX;
 /// Sessions outlive a change of the port, so that no picture breaks off.
 pub async fn serve(store: store::Store) {
     let node = store.node().clone();
-    let server = Arc::new(Server::new(store));
+    let server = Arc::new(FtpServer::new(store));
     let limits = Arc::new(ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX));
     let mut listeners = JoinSet::new();
     while !node.is_stopping() {
@@ -107,7 +107,7 @@ async fn bind(node: &Node, address: Option<SocketAddr>) -> TcpListener {
 
 async fn accept(
     listener: TcpListener,
-    server: Arc<Server>,
+    server: Arc<FtpServer>,
     limits: Arc<ConnectionLimits>,
     stopped: oneshot::Receiver<()>,
 ) {
@@ -116,7 +116,8 @@ async fn accept(
         CONNECTIONS_PER_ADDRESS_MAX + TURNED_AWAY_MAX,
     );
     net::serve(listener, accepted, async { stopped.await.unwrap_or(()) }, |socket, from| {
-        let (session, permits) = (Session::new(server.clone(), from), limits.at(from).zip(limits.client()));
+        let session = Session::new(server.clone(), from);
+        let permits = limits.at(from).zip(limits.client());
         async move {
             // Errors of a connection concern only its client.
             let _ = match permits {

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use store::{Head, View, WallTime, visible};
 
-use crate::{own::SentFile, paths::is_name};
+use crate::{paths::is_name, session_files::SentFile};
 
 /// A listing is built in memory, so a longer one ends here.
 const LISTED_MAX: usize = 20_000;
 
 /// What a listing shows of a file or a folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Facts {
+pub struct EntryFacts {
     pub is_folder: bool,
     pub size: u64,
     /// For a folder, that of some file in it. Of values that were written below feature level 1, it is not
@@ -20,24 +20,24 @@ pub struct Facts {
 }
 
 /// By name, and whether it is a folder: a file and a folder may have the same name.
-pub type Listing = BTreeMap<(String, bool), Facts>;
+pub type Listing = BTreeMap<(String, bool), EntryFacts>;
 
-impl Facts {
-    pub fn folder(written: WallTime) -> Facts {
-        Facts { is_folder: true, size: 0, written }
+impl EntryFacts {
+    pub fn folder(written: WallTime) -> EntryFacts {
+        EntryFacts { is_folder: true, size: 0, written }
     }
 }
 
-impl From<&Head> for Facts {
-    fn from(head: &Head) -> Facts {
+impl From<&Head> for EntryFacts {
+    fn from(head: &Head) -> EntryFacts {
         let written = head.about.as_ref().map(|about| about.written).unwrap_or_default();
-        Facts { is_folder: false, size: head.meta.size, written }
+        EntryFacts { is_folder: false, size: head.meta.size, written }
     }
 }
 
-impl From<&SentFile> for Facts {
-    fn from(own: &SentFile) -> Facts {
-        Facts { is_folder: false, size: own.size, written: own.written }
+impl From<&SentFile> for EntryFacts {
+    fn from(sent: &SentFile) -> EntryFacts {
+        EntryFacts { is_folder: false, size: sent.size, written: sent.written }
     }
 }
 
@@ -47,13 +47,13 @@ pub fn read(view: View<'_>, folder: &[u8]) -> store::Result<Listing> {
         return Ok(view
             .buckets()?
             .into_iter()
-            .map(|bucket| ((bucket.name, true), Facts::folder(bucket.made)))
+            .map(|bucket| ((bucket.name, true), EntryFacts::folder(bucket.made)))
             .collect());
     }
     let mut listing = Listing::new();
     for entry in visible(view.list_dir(folder, b"/"))?.into_iter().flatten() {
         let entry = entry?;
-        show(&mut listing, folder, &entry.key, Facts::from(&entry.head));
+        add_entry(&mut listing, folder, &entry.key, EntryFacts::from(&entry.head));
         if listing.len() == LISTED_MAX {
             break;
         }
@@ -62,11 +62,11 @@ pub fn read(view: View<'_>, folder: &[u8]) -> store::Result<Listing> {
 }
 
 /// Adds a key as what it is in this folder: a file, or the folder that it lies in.
-pub fn show(listing: &mut Listing, folder: &[u8], key: &[u8], facts: Facts) {
+pub fn add_entry(listing: &mut Listing, folder: &[u8], key: &[u8], facts: EntryFacts) {
     let Some(rest) = key.strip_prefix(folder) else { return };
     let slash = rest.iter().position(|byte| *byte == b'/');
     let name = str::from_utf8(&rest[..slash.unwrap_or(rest.len())]).ok().filter(|name| is_name(name));
-    let facts = if slash.is_some() { Facts::folder(facts.written) } else { facts };
+    let facts = if slash.is_some() { EntryFacts::folder(facts.written) } else { facts };
     if let Some(name) = name {
         listing.entry((name.to_owned(), facts.is_folder)).or_insert(facts);
     }
@@ -82,7 +82,7 @@ mod tests {
     fn listed(keys: &[&str], prefix: &str, folder: &str) -> Vec<String> {
         let fixture = Fixture::named(keys.iter().copied()).with_access_key(AccessRole::Read, prefix);
         let listing = read(fixture.view(), folder.as_bytes()).unwrap();
-        let name = |((name, is_folder), facts): ((String, bool), Facts)| {
+        let name = |((name, is_folder), facts): ((String, bool), EntryFacts)| {
             assert_eq!((facts.written.ms, facts.size), (1, if is_folder { 0 } else { 5 }));
             if is_folder { format!("{name}/") } else { name }
         };

@@ -43,7 +43,7 @@ impl Login {
                 "the access key {id} may not be sent unencrypted; make one with `rusty-kv camera add NAME` or \
                  `rusty-kv key new NAME --allow-http`"
             ));
-            session.note_refusal(&key, None, &error);
+            session.record_refusal(&key, None, &error);
             return Err(error);
         }
         Ok(User::new(key))

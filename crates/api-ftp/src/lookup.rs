@@ -8,50 +8,53 @@ use store::{Access, Download, Handle, WallTime, visible};
 use tokio::time::Instant;
 
 use crate::{
-    command::Format,
+    command::ListFormat,
     error::FtpError,
-    listing::{Facts, Listing, read, show},
-    own::Own,
-    paths::Path,
+    listing::{EntryFacts, Listing, add_entry, read},
+    paths::FtpPath,
     session::{Session, User},
+    session_files::SessionFiles,
 };
 
 /// What is known of a file, or else of a folder.
-pub async fn facts(session: Arc<Session>, user: User, target: Path) -> Result<Facts, FtpError> {
+pub async fn facts(session: Arc<Session>, user: User, target: FtpPath) -> Result<EntryFacts, FtpError> {
     let store = session.admit(&user).await?;
     if user.only_adds() {
-        let own = session.own.lock().unwrap();
-        let file = target.file().and_then(|key| own.find(&key, Instant::now()).map(Facts::from));
-        return file.or_else(|| made(&own, &target)).ok_or_else(FtpError::no_such_file);
+        let session_files = session.session_files.lock().unwrap();
+        let file =
+            target.file().and_then(|key| session_files.find(&key, Instant::now()).map(EntryFacts::from));
+        return file.or_else(|| session_folder(&session_files, &target)).ok_or_else(FtpError::no_such_file);
     }
     let head = match target.file() {
         Some(key) => visible(store.head(&key).await)?,
         None => None,
     };
     let found = match head {
-        Some(head) => Some(Facts::from(&head)),
+        Some(head) => Some(EntryFacts::from(&head)),
         None => folder(&store, &target).await?,
     };
-    found.or_else(|| made(&session.own.lock().unwrap(), &target)).ok_or_else(FtpError::no_such_file)
+    found
+        .or_else(|| session_folder(&session.session_files.lock().unwrap(), &target))
+        .ok_or_else(FtpError::no_such_file)
 }
 
 /// For commands that apply only to files. Clients use them to distinguish files from folders.
-pub async fn file_facts(session: Arc<Session>, user: User, target: Path) -> Result<Facts, FtpError> {
+pub async fn file_facts(session: Arc<Session>, user: User, target: FtpPath) -> Result<EntryFacts, FtpError> {
     let facts = facts(session, user, target).await?;
     if facts.is_folder { Err(FtpError::new(550, "this is a folder, not a file")) } else { Ok(facts) }
 }
 
 /// The client's `/`, or a folder that it has made in this connection.
-fn made(own: &Own, target: &Path) -> Option<Facts> {
-    let is_there = target.name().is_none() || own.has_folder(&target.folder());
-    is_there.then(|| Facts::folder(WallTime::default()))
+fn session_folder(session_files: &SessionFiles, target: &FtpPath) -> Option<EntryFacts> {
+    let is_there = target.name().is_none() || session_files.has_folder(&target.folder());
+    is_there.then(|| EntryFacts::folder(WallTime::default()))
 }
 
 /// An error unless there is such a folder, or the user could store a file in it. Cameras expect their folder to
 /// exist, but an empty one is stored nowhere: it may have been prepared by hand, or emptied by a bucket's rules.
-pub async fn enter(session: Arc<Session>, user: User, target: Path) -> Result<(), FtpError> {
+pub async fn enter(session: Arc<Session>, user: User, target: FtpPath) -> Result<(), FtpError> {
     let store = session.admit(&user).await?;
-    if made(&session.own.lock().unwrap(), &target).is_some() {
+    if session_folder(&session.session_files.lock().unwrap(), &target).is_some() {
         return Ok(());
     }
     if user.only_adds() {
@@ -73,8 +76,8 @@ pub async fn enter(session: Arc<Session>, user: User, target: Path) -> Result<()
 pub async fn list(
     session: Arc<Session>,
     user: User,
-    target: Path,
-    format: Format,
+    target: FtpPath,
+    format: ListFormat,
 ) -> Result<Listing, FtpError> {
     let store = session.admit(&user).await?;
     let folder = target.folder();
@@ -83,11 +86,11 @@ pub async fn list(
         let folder = folder.clone();
         listing = store.view(move |view| read(view, &folder)).await?;
     }
-    show_own(&mut listing, &session.own.lock().unwrap(), &folder, user.only_adds());
+    add_session_entries(&mut listing, &session.session_files.lock().unwrap(), &folder, user.only_adds());
     if let Some(name) = target.name().map(str::to_owned).filter(|_| listing.is_empty()) {
         match facts(session.clone(), user.clone(), target.clone()).await {
             Ok(facts) if facts.is_folder => {}
-            Ok(_) if format == Format::Facts => return Err(FtpError::new(501, "MLSD needs a folder")),
+            Ok(_) if format == ListFormat::Facts => return Err(FtpError::new(501, "MLSD needs a folder")),
             Ok(facts) => _ = listing.insert((name, false), facts),
             // An empty listing would claim that no file matches.
             Err(error) if error.code == 550 && name.contains(['*', '?']) && !user.only_adds() => {
@@ -100,17 +103,22 @@ pub async fn list(
     Ok(listing)
 }
 
-fn show_own(listing: &mut Listing, own: &Own, folder: &[u8], with_files: bool) {
-    for made in own.folders() {
-        show(listing, folder, made, Facts::folder(WallTime::default()));
+fn add_session_entries(listing: &mut Listing, session_files: &SessionFiles, folder: &[u8], with_files: bool) {
+    for made in session_files.folders() {
+        add_entry(listing, folder, made, EntryFacts::folder(WallTime::default()));
     }
-    for file in own.files(Instant::now()).filter(|_| with_files) {
-        show(listing, folder, file.name.as_bytes(), Facts::from(file));
+    for file in session_files.files(Instant::now()).filter(|_| with_files) {
+        add_entry(listing, folder, file.name.as_bytes(), EntryFacts::from(file));
     }
 }
 
 /// The bytes of a file from `start` on.
-pub async fn open(session: Arc<Session>, user: User, target: Path, start: u64) -> Result<Download, FtpError> {
+pub async fn open(
+    session: Arc<Session>,
+    user: User,
+    target: FtpPath,
+    start: u64,
+) -> Result<Download, FtpError> {
     let store = session.admit(&user).await?;
     store.principal().check_any(Access::Read)?;
     let key = target.file().ok_or_else(FtpError::no_such_file)?;
@@ -120,13 +128,13 @@ pub async fn open(session: Arc<Session>, user: User, target: Path, start: u64) -
     Ok(store.download(&object, start, length).await?)
 }
 
-async fn folder(store: &Handle, target: &Path) -> Result<Option<Facts>, FtpError> {
+async fn folder(store: &Handle, target: &FtpPath) -> Result<Option<EntryFacts>, FtpError> {
     if let Some(name) = target.bucket() {
-        return Ok(visible(store.bucket(name).await)?.map(|bucket| Facts::folder(bucket.made)));
+        return Ok(visible(store.bucket(name).await)?.map(|bucket| EntryFacts::folder(bucket.made)));
     }
     let folder = target.folder();
     let first = visible(store.view(move |view| view.first(&folder)).await)?.flatten();
-    Ok(first.map(|(_, head)| Facts::folder(Facts::from(&head).written)))
+    Ok(first.map(|(_, head)| EntryFacts::folder(EntryFacts::from(&head).written)))
 }
 
 #[cfg(test)]
@@ -134,12 +142,12 @@ mod tests {
     use store::Key;
 
     use super::*;
-    use crate::own::SentFile;
+    use crate::session_files::SentFile;
 
     #[test]
     fn who_only_adds_sees_what_its_session_has_stored() {
-        let mut own = Own::default();
-        own.make_folder(b"cams/2026/".to_vec());
+        let mut session_files = SessionFiles::default();
+        session_files.make_folder(b"cams/2026/".to_vec());
         let file = SentFile {
             name: Key::new("cams/1.jpg").unwrap(),
             key: Key::new("cams/1-9f3c01ab.jpg").unwrap(),
@@ -148,12 +156,12 @@ mod tests {
             written: WallTime::default(),
             is_own: false,
         };
-        own.note(file, Instant::now());
+        session_files.insert(file, Instant::now());
         let mut listing = Listing::new();
-        show_own(&mut listing, &own, b"cams/", true);
+        add_session_entries(&mut listing, &session_files, b"cams/", true);
         assert_eq!(listing.keys().map(|(name, _)| name).collect::<Vec<_>>(), ["1.jpg", "2026"]);
         let mut elsewhere = Listing::new();
-        show_own(&mut elsewhere, &own, b"cams/2026/", true);
+        add_session_entries(&mut elsewhere, &session_files, b"cams/2026/", true);
         assert!(elsewhere.is_empty());
     }
 }

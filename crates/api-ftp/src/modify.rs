@@ -2,8 +2,9 @@
 //!
 //! A file gets another name by a move within its bucket, or else by a copy and the deletion of the old key.
 //!
-//! The role `add` reaches only the files that its session has sent (`own`). If one of them was there before, it stays:
-//! renaming copies it, and deleting only forgets it. Both succeed, because a camera repeats them until they do.
+//! The role `add` reaches only the files that its session has sent (`session_files`). If one of them was there before,
+//! it stays: renaming copies it, and deleting only forgets it. Both succeed, because a camera repeats
+//! them until they do.
 //! Deleting also only forgets a picture or a video whose name the session had cleared with DELE before it sent the file.
 //! One that was deleted comes back from the trash if the session sends another file under its name.
 
@@ -14,17 +15,17 @@ use store::{Access, Condition, Error, Handle, Key, Meta, Metadata, Object, visib
 
 use crate::{
     error::FtpError,
-    own::SentFile,
-    paths::{Path, other_name},
+    paths::{FtpPath, other_name},
     session::{Session, User},
+    session_files::SentFile,
 };
 
 /// Returns the new name, if the one that was asked for is taken by a file that must stay.
 pub async fn rename(
     session: Arc<Session>,
     user: User,
-    from: Path,
-    to: Path,
+    from: FtpPath,
+    to: FtpPath,
 ) -> Result<Option<String>, FtpError> {
     let store = session.admit(&user).await?;
     let (Some(from), Some(to)) = (from.file(), to.file()) else { return Err(FtpError::bad_name()) };
@@ -44,7 +45,7 @@ pub async fn rename(
     };
     let new_name = other_name(&renamed.name, renamed.key.as_bytes());
     session.forget(&from);
-    session.note_sent(renamed);
+    session.record_sent(renamed);
     Ok(new_name)
 }
 
@@ -100,17 +101,17 @@ async fn remove_source(store: &Handle, source: &Object) -> store::Result<()> {
 }
 
 /// Returns false if the file stays, and the session has only forgotten it.
-pub async fn delete(session: Arc<Session>, user: User, target: Path) -> Result<bool, FtpError> {
+pub async fn delete(session: Arc<Session>, user: User, target: FtpPath) -> Result<bool, FtpError> {
     let name = target.file().ok_or_else(FtpError::no_such_file)?;
     // This comes before anything that can fail, because a camera sends its picture whatever the reply is.
-    session.own.lock().unwrap().note_delete(&name);
+    session.session_files.lock().unwrap().record_cleared_name(&name);
     let store = session.admit(&user).await?;
     let deleted = match required_file(&session, &store, &name)? {
         Some(sent) if is_previous_picture(&session, &sent) => Ok(false),
         Some(sent) => {
             // A delete that times out may be executed nevertheless.
             if sent.is_own && is_media(&sent) {
-                session.own.lock().unwrap().note_deleted(sent.clone());
+                session.session_files.lock().unwrap().record_deleted_file(sent.clone());
             }
             delete_if_own(store, &sent).await
         }
@@ -124,7 +125,7 @@ pub async fn delete(session: Arc<Session>, user: User, target: Path) -> Result<b
 
 /// Whether a DELE of this file only clears its name for the next picture or video.
 fn is_previous_picture(session: &Session, sent: &SentFile) -> bool {
-    is_media(sent) && session.own.lock().unwrap().follows_delete(&sent.name)
+    is_media(sent) && session.session_files.lock().unwrap().follows_delete(&sent.name)
 }
 
 fn is_media(sent: &SentFile) -> bool {
@@ -135,7 +136,7 @@ fn is_media(sent: &SentFile) -> bool {
 ///
 /// Call this before storing that file, so that it is the newer one. A failure must not keep it out, and is only logged.
 pub async fn restore_cleared(session: &Session, store: &Handle, name: &Key) {
-    let Some(deleted) = session.own.lock().unwrap().take_deleted(name) else { return };
+    let Some(deleted) = session.session_files.lock().unwrap().take_deleted(name) else { return };
     if let Err(error) = store.restore_own(&deleted.key, deleted.revision).await {
         let key = String::from_utf8_lossy(deleted.key.as_bytes());
         log::warn!(key:%, error:%; "a picture that an FTP camera deleted to reuse its name stays in the trash");
@@ -157,7 +158,7 @@ fn no_bucket_as_no_file(error: Error) -> FtpError {
 
 /// The session remembers the folder, so that its client can change into it. For everybody else it exists once
 /// there is a file in it. A top-level folder is a bucket, which is created.
-pub async fn make_folder(session: Arc<Session>, user: User, target: Path) -> Result<(), FtpError> {
+pub async fn make_folder(session: Arc<Session>, user: User, target: FtpPath) -> Result<(), FtpError> {
     let store = session.admit(&user).await?;
     store.principal().check_any(Access::Add)?;
     let folder = target.folder();
@@ -165,7 +166,7 @@ pub async fn make_folder(session: Arc<Session>, user: User, target: Path) -> Res
         return Err(FtpError::forbidden());
     }
     match target.bucket() {
-        None => session.own.lock().unwrap().make_folder(folder),
+        None => session.session_files.lock().unwrap().make_folder(folder),
         Some(name) if visible(store.bucket(name).await)?.is_some() => {}
         Some(name) => _ = store.create_bucket(name).await?,
     }
@@ -173,7 +174,12 @@ pub async fn make_folder(session: Arc<Session>, user: User, target: Path) -> Res
 }
 
 /// Graphical clients make "New folder" and rename it. Folders with files cannot be renamed.
-pub async fn rename_folder(session: Arc<Session>, user: User, from: Path, to: Path) -> Result<(), FtpError> {
+pub async fn rename_folder(
+    session: Arc<Session>,
+    user: User,
+    from: FtpPath,
+    to: FtpPath,
+) -> Result<(), FtpError> {
     if user.only_adds() || from.bucket().is_some() {
         return Err(FtpError::new(550, "this folder cannot be renamed"));
     }
@@ -182,14 +188,14 @@ pub async fn rename_folder(session: Arc<Session>, user: User, from: Path, to: Pa
 }
 
 /// Removes a folder without files. Its last file has usually taken it along, which clients do not expect.
-pub async fn remove_folder(session: Arc<Session>, user: User, target: Path) -> Result<(), FtpError> {
+pub async fn remove_folder(session: Arc<Session>, user: User, target: FtpPath) -> Result<(), FtpError> {
     let store = session.admit(&user).await?;
     if let Some(name) = target.bucket() {
         return if store.delete_bucket(name).await? { Ok(()) } else { Err(FtpError::no_such_folder()) };
     }
     let folder = target.folder();
     if user.only_adds() {
-        let was_made = session.own.lock().unwrap().remove_folder(&folder);
+        let was_made = session.session_files.lock().unwrap().remove_folder(&folder);
         return if was_made { Ok(()) } else { Err(FtpError::forbidden()) };
     }
     store.principal().check(Access::Change, &folder)?;
@@ -206,6 +212,6 @@ pub async fn remove_folder(session: Arc<Session>, user: User, target: Path) -> R
         }
         _ => return Err(FtpError::new(550, "the folder is not empty")),
     }
-    session.own.lock().unwrap().remove_folder(&folder);
+    session.session_files.lock().unwrap().remove_folder(&folder);
     Ok(())
 }

@@ -18,25 +18,25 @@ const PATH_MAX_BYTES: usize = 4 << 10;
 
 /// The deepest folder that all keys of an access key lie in. It ends with a slash, or is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Root(Vec<u8>);
+pub struct RootFolder(Vec<u8>);
 
 /// What a path stands for: a file, a folder, or nothing yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Path {
+pub struct FtpPath {
     key: Vec<u8>,
     /// Absolute, as the client sees it. If it is `/`, `key` is that folder.
     path: String,
 }
 
-impl Root {
+impl RootFolder {
     /// `prefix`: what the keys begin with.
-    pub fn of(prefix: &[u8]) -> Root {
+    pub fn of(prefix: &[u8]) -> RootFolder {
         let end = prefix.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
-        Root(prefix[..end].to_vec())
+        RootFolder(prefix[..end].to_vec())
     }
 
     /// `cwd`: where a relative path begins. `None` if a name in the path cannot be that of a file.
-    pub fn resolve(&self, cwd: &str, path: &str) -> Option<Path> {
+    pub fn resolve(&self, cwd: &str, path: &str) -> Option<FtpPath> {
         let start = if path.starts_with('/') { "" } else { cwd };
         let mut names = Vec::new();
         for name in start.split('/').chain(path.split('/')) {
@@ -49,11 +49,11 @@ impl Root {
         }
         let path = names.join("/");
         let key = [&self.0[..], path.as_bytes()].concat();
-        (path.len() < PATH_MAX_BYTES).then(|| Path { key, path: format!("/{path}") })
+        (path.len() < PATH_MAX_BYTES).then(|| FtpPath { key, path: format!("/{path}") })
     }
 }
 
-impl Path {
+impl FtpPath {
     pub fn path(&self) -> &str {
         &self.path
     }
@@ -90,8 +90,8 @@ pub fn is_name(name: &str) -> bool {
 }
 
 /// The last part of the key that a file has got, if it is not the one that was asked for.
-pub fn other_name(asked: &Key, stored: &[u8]) -> Option<String> {
-    let name = stored.rsplit(|byte| *byte == b'/').next().filter(|_| stored != asked.as_bytes())?;
+pub fn other_name(requested: &Key, stored: &[u8]) -> Option<String> {
+    let name = stored.rsplit(|byte| *byte == b'/').next().filter(|_| stored != requested.as_bytes())?;
     Some(String::from_utf8_lossy(name).into_owned())
 }
 
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     fn key(prefix: &str, path: &str) -> Option<String> {
-        let file = Root::of(prefix.as_bytes()).resolve("/", path)?.file()?;
+        let file = RootFolder::of(prefix.as_bytes()).resolve("/", path)?.file()?;
         Some(String::from_utf8(file.as_bytes().to_vec()).unwrap())
     }
 
@@ -122,7 +122,7 @@ mod tests {
         for (path, absolute) in
             [("", "/a/b"), ("c", "/a/b/c"), ("../c/", "/a/c"), ("/c", "/c"), ("../../..", "/")]
         {
-            assert_eq!(Root::of(b"cams/").resolve("/a/b", path).unwrap().path(), absolute);
+            assert_eq!(RootFolder::of(b"cams/").resolve("/a/b", path).unwrap().path(), absolute);
         }
     }
 
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn buckets_are_folders_and_no_files() {
-        let target = |prefix: &[u8], path| Root::of(prefix).resolve("/", path).unwrap();
+        let target = |prefix: &[u8], path| RootFolder::of(prefix).resolve("/", path).unwrap();
         let cams = target(b"", "/cams");
         assert_eq!((cams.bucket(), cams.file(), cams.folder()), (Some("cams"), None, b"cams/".to_vec()));
         let root = target(b"", "/");

@@ -9,26 +9,26 @@ use tokio::time::Instant;
 use crate::error::FtpError;
 
 /// The same rejection is logged once in this time, however often its client tries.
-const PERIOD_MS: u64 = 60_000;
+const PERIOD: Duration = Duration::from_secs(60);
 /// In one period.
 const LINES_MAX: usize = 64;
 const LINES_PER_ADDRESS_MAX: usize = 16;
 const PATH_MAX_CHARS: usize = 200;
 
 #[derive(Default)]
-pub struct Rejections(Mutex<Recent>);
+pub struct RejectionLog(Mutex<RecentRejections>);
 
 /// Who was rejected, and with which command. What is not known is empty.
-pub struct Context<'a> {
+pub struct RejectedCommand<'a> {
     pub from: IpAddr,
     pub access_key: &'a str,
     pub verb: &'a str,
     pub path: &'a str,
 }
 
-impl Rejections {
-    pub fn log(&self, context: &Context<'_>, error: &FtpError) {
-        let &Context { from, access_key, verb, path } = context;
+impl RejectionLog {
+    pub fn log(&self, context: &RejectedCommand<'_>, error: &FtpError) {
+        let &RejectedCommand { from, access_key, verb, path } = context;
         // Without the path: a camera has a new one for each picture.
         let kind = format!("{access_key} {verb} {}", error.why);
         let Some(omitted) = self.0.lock().unwrap().admit(from, kind, Instant::now()) else { return };
@@ -42,16 +42,16 @@ impl Rejections {
 }
 
 #[derive(Default)]
-struct Recent {
+struct RecentRejections {
     lines: Vec<(IpAddr, String, Instant)>,
     /// Rejections since the last line.
     omitted: u64,
 }
 
-impl Recent {
+impl RecentRejections {
     /// If this rejection gets a line: how many before it got none.
     fn admit(&mut self, from: IpAddr, kind: String, now: Instant) -> Option<u64> {
-        self.lines.retain(|(.., at)| now - *at < Duration::from_millis(PERIOD_MS));
+        self.lines.retain(|(.., at)| now - *at < PERIOD);
         let own = || self.lines.iter().filter(|(address, ..)| *address == from);
         let is_full = self.lines.len() >= LINES_MAX || own().count() >= LINES_PER_ADDRESS_MAX;
         if is_full || own().any(|(_, logged, _)| *logged == kind) {
@@ -73,16 +73,18 @@ mod tests {
 
     #[test]
     fn repeated_rejection_is_logged_once_a_period() {
-        let (mut recent, now) = (Recent::default(), Instant::now());
+        let mut recent = RecentRejections::default();
+        let now = Instant::now();
         let mut admit =
             |last, ms| recent.admit(address(last), "full".into(), now + Duration::from_millis(ms));
         assert_eq!([admit(1, 0), admit(2, 0), admit(1, 1), admit(1, 2)], [Some(0), Some(0), None, None]);
-        assert_eq!(admit(1, PERIOD_MS), Some(2));
+        assert_eq!(admit(1, PERIOD.as_millis() as u64), Some(2));
     }
 
     #[test]
     fn flood_is_bounded_and_leaves_lines_for_others() {
-        let (mut recent, now) = (Recent::default(), Instant::now());
+        let mut recent = RecentRejections::default();
+        let now = Instant::now();
         let flood =
             |last| (0..100).filter_map(|kind| recent.admit(address(last), kind.to_string(), now)).count();
         let lines: Vec<usize> = (1..=9).map(flood).collect();

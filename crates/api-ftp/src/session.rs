@@ -10,29 +10,29 @@ use tokio::time::Instant;
 
 use crate::{
     error::FtpError,
-    own::{Own, SentFile},
-    paths::Root,
-    rejections::Rejections,
+    paths::RootFolder,
+    rejections::RejectionLog,
+    session_files::{SentFile, SessionFiles},
 };
 
 /// What all connections share.
-pub struct Server {
+pub struct FtpServer {
     pub store: Store,
     /// How many ports were opened for files.
     pub ports: AtomicUsize,
-    pub rejections: Rejections,
+    pub rejections: RejectionLog,
 }
 
 /// A client that has logged in.
 #[derive(Clone, Debug)]
 pub struct User {
     pub key: AccessKey,
-    pub root: Root,
+    pub root: RootFolder,
 }
 
 impl User {
     pub fn new(key: AccessKey) -> User {
-        let root = Root::of(&key.prefix);
+        let root = RootFolder::of(&key.prefix);
         User { key, root }
     }
 
@@ -43,26 +43,26 @@ impl User {
 
     /// Whether some keys of the access key are in this folder, or could be.
     pub fn reaches(&self, folder: &[u8]) -> bool {
-        let own = &self.key.prefix;
-        folder.starts_with(own) || own.starts_with(folder)
+        let prefix = &self.key.prefix;
+        folder.starts_with(prefix) || prefix.starts_with(folder)
     }
 }
 
 pub struct Session {
-    pub server: Arc<Server>,
+    pub server: Arc<FtpServer>,
     pub from: IpAddr,
-    pub own: Mutex<Own>,
+    pub session_files: Mutex<SessionFiles>,
 }
 
-impl Server {
-    pub fn new(store: Store) -> Server {
-        Server { store, ports: AtomicUsize::default(), rejections: Rejections::default() }
+impl FtpServer {
+    pub fn new(store: Store) -> FtpServer {
+        FtpServer { store, ports: AtomicUsize::default(), rejections: RejectionLog::default() }
     }
 }
 
 impl Session {
-    pub fn new(server: Arc<Server>, from: IpAddr) -> Session {
-        Session { server, from: from.to_canonical(), own: Mutex::default() }
+    pub fn new(server: Arc<FtpServer>, from: IpAddr) -> Session {
+        Session { server, from: from.to_canonical(), session_files: Mutex::default() }
     }
 
     /// Begins a command. Fails if the user's access key has been revoked or rotated since the login.
@@ -77,21 +77,21 @@ impl Session {
 
     /// The file that this connection has recently sent under this name.
     pub fn sent(&self, name: &Key) -> Option<SentFile> {
-        self.own.lock().unwrap().find(name, Instant::now()).cloned()
+        self.session_files.lock().unwrap().find(name, Instant::now()).cloned()
     }
 
-    pub fn note_sent(&self, file: SentFile) {
-        self.own.lock().unwrap().note(file, Instant::now());
+    pub fn record_sent(&self, file: SentFile) {
+        self.session_files.lock().unwrap().insert(file, Instant::now());
     }
 
     pub fn forget(&self, name: &Key) {
-        self.own.lock().unwrap().forget(name);
+        self.session_files.lock().unwrap().forget(name);
     }
 
     /// Counts a refusal for the alert about refused cameras.
-    pub fn note_refusal(&self, key: &AccessKey, target: Option<&Key>, error: &FtpError) {
+    pub fn record_refusal(&self, key: &AccessKey, target: Option<&Key>, error: &FtpError) {
         let target = target.map(Key::as_bytes).unwrap_or_default();
         let cause = format!("FTP {}: {}", error.code, error.why);
-        store::note_refusal(self.server.store.node(), &Principal::Key(key.clone()), target, &cause);
+        store::record_refusal(self.server.store.node(), &Principal::Key(key.clone()), target, &cause);
     }
 }

@@ -1,5 +1,5 @@
 //! Uploads. A file is stored when its data connection has ended in order, unless the client has aborted it or
-//! its `shape` shows that it is incomplete.
+//! `completeness` finds that it is incomplete.
 //!
 //! - A file that the access key may not replace stays. Sending the same bytes again succeeds, as cameras do with a
 //!   test file, or with a picture whose reply was lost. Other bytes get a free name.
@@ -9,7 +9,7 @@
 use std::{borrow::Cow, time::Duration};
 
 use rules::media::{Kind, is_picture};
-use store::{Access, Condition, Download, Error, Handle, Head, Key, Metadata, Uploaded, now};
+use store::{Access, Condition, Download, Error, Handle, Head, Key, Metadata, UploadedValue, now};
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep},
@@ -17,20 +17,20 @@ use tokio::{
 use tokio_stream::StreamExt as _;
 
 use crate::{
-    control::Control,
+    completeness::{CompletenessCheck, begins_media},
+    control::ControlConnection,
     error::FtpError,
-    incoming::Incoming,
+    incoming::UploadReader,
+    jpeg_without_eoi::{WITHOUT_EOI_MAX_BYTES, has_all_pixels},
     modify::{delete_if_own, restore_cleared},
-    own::{OWN_FOR_MS, SentFile},
-    paths::{Path, other_name},
+    paths::{FtpPath, other_name},
     session::{Session, User},
-    shape::{Shape, begins_media},
-    unmarked::{UNMARKED_MAX_BYTES, has_all_pixels},
+    session_files::{OWNERSHIP_PERIOD, SentFile},
 };
 
 /// A client that gives up closes the data connection and sends ABOR, or is killed and closes both. The end of
 /// the data can arrive first, so a file that does not show its own end waits this long for the rest.
-const ABORT_GRACE_MS: u64 = 20;
+const ABORT_GRACE: Duration = Duration::from_millis(20);
 /// Values are immutable, so continuing a file writes all of it again.
 const CONTINUED_MAX_BYTES: u64 = 64 << 20;
 /// From this size on, a file keeps its free name when it is continued. Less may be a header that all files share.
@@ -39,7 +39,7 @@ const NAME_KEPT_MIN_BYTES: u64 = 64 << 10;
 const SHORT_SUFFIX_BYTES: usize = "-9f3c01ab".len();
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
+pub enum UploadMode {
     /// STOR.
     Replace,
     /// APPE.
@@ -52,15 +52,15 @@ pub enum Mode {
 
 /// The last JPEG of a connection that was rejected for lack of its end. Small clients send a picture in pieces,
 /// and the later ones must not become a file of their own.
-pub struct Unfinished {
+pub struct UnfinishedJpeg {
     key: Key,
     first_bytes: Vec<u8>,
     /// `None` once a piece is lost, or the time is up.
-    bytes: Option<Uploaded>,
+    bytes: Option<UploadedValue>,
     until: Instant,
 }
 
-impl Unfinished {
+impl UnfinishedJpeg {
     /// Lets the disks reclaim the bytes when they are too old.
     pub fn expire(&mut self, now: Instant) {
         if now >= self.until {
@@ -70,50 +70,50 @@ impl Unfinished {
 }
 
 /// What comes before the bytes of the data connection.
-enum Base {
+enum UploadBase {
     Nothing,
     /// APPE to an older file. The bytes may be its rest, so they are stored only if they visibly begin a new one.
     NothingIfBeginning,
     /// So many bytes of a stored file.
     Stored(SentFile, u64),
-    Unfinished(Box<Unfinished>),
+    Unfinished(Box<UnfinishedJpeg>),
 }
 
 /// An upload that is allowed, before any bytes are taken in.
-pub struct Upload {
+pub struct PreparedUpload {
     store: Handle,
     /// As the client has named it.
     key: Key,
-    mode: Mode,
+    mode: UploadMode,
     /// What `key` holds.
     existing: Option<Head>,
     /// What the session last sent under this name, if that is still stored.
     previous: Option<SentFile>,
     previous_hash: Option<[u8; 32]>,
-    base: Base,
+    base: UploadBase,
     /// Whether the access key may replace any file.
     may_change: bool,
 }
 
-impl Upload {
+impl PreparedUpload {
     pub async fn prepare(
         session: &Session,
         user: &User,
-        target: &Path,
-        mode: Mode,
-        unfinished: &mut Option<Unfinished>,
-    ) -> Result<Upload, FtpError> {
+        target: &FtpPath,
+        mode: UploadMode,
+        unfinished: &mut Option<UnfinishedJpeg>,
+    ) -> Result<PreparedUpload, FtpError> {
         let key = target.file().ok_or_else(FtpError::bad_name)?;
         // Both come before anything that can fail: a client that then goes on would leave a gap, or continue,
         // rename or delete the old file in place of the new one.
-        let unfinished = unfinished.as_mut().filter(|last| last.key == key).map(|last| Unfinished {
+        let unfinished = unfinished.as_mut().filter(|last| last.key == key).map(|last| UnfinishedJpeg {
             key: key.clone(),
             first_bytes: last.first_bytes.clone(),
             bytes: last.bytes.take(),
             until: last.until,
         });
         let mut previous = session.sent(&key);
-        if mode == Mode::Replace {
+        if mode == UploadMode::Replace {
             session.forget(&key);
         }
 
@@ -127,19 +127,29 @@ impl Upload {
         previous.take_if(|sent| stored.as_ref().is_none_or(|head| head.meta.modified != sent.revision));
         let previous_hash = stored.filter(|_| previous.is_some()).map(|head| head.hash());
         let may_change = store.principal().may(Access::Change, key.as_bytes());
-        let mut upload =
-            Upload { store, key, mode, existing, previous, previous_hash, base: Base::Nothing, may_change };
+        let mut upload = PreparedUpload {
+            store,
+            key,
+            mode,
+            existing,
+            previous,
+            previous_hash,
+            base: UploadBase::Nothing,
+            may_change,
+        };
         upload.base = upload.choose_base(unfinished)?;
         Ok(upload)
     }
 
-    fn choose_base(&self, unfinished: Option<Unfinished>) -> Result<Base, FtpError> {
+    fn choose_base(&self, unfinished: Option<UnfinishedJpeg>) -> Result<UploadBase, FtpError> {
         Ok(match (self.mode, unfinished, &self.previous) {
-            (Mode::Replace | Mode::Unique, ..) => Base::Nothing,
-            (_, Some(unfinished), _) if self.visible_bytes() == 0 => Base::Unfinished(Box::new(unfinished)),
-            (_, _, Some(sent)) => Base::Stored(sent.clone(), kept_bytes(self.mode, sent.size)?),
-            (Mode::Append, ..) if self.existing_bytes() == 0 => Base::Nothing,
-            (Mode::Append, ..) if !self.may_change => Base::NothingIfBeginning,
+            (UploadMode::Replace | UploadMode::Unique, ..) => UploadBase::Nothing,
+            (_, Some(unfinished), _) if self.visible_bytes() == 0 => {
+                UploadBase::Unfinished(Box::new(unfinished))
+            }
+            (_, _, Some(sent)) => UploadBase::Stored(sent.clone(), kept_bytes(self.mode, sent.size)?),
+            (UploadMode::Append, ..) if self.existing_bytes() == 0 => UploadBase::Nothing,
+            (UploadMode::Append, ..) if !self.may_change => UploadBase::NothingIfBeginning,
             _ => return Err(not_continuable(self.mode)),
         })
     }
@@ -149,10 +159,10 @@ impl Upload {
         self,
         session: &Session,
         data: TcpStream,
-        control: &mut Control,
-        unfinished: &mut Option<Unfinished>,
+        control: &mut ControlConnection,
+        unfinished: &mut Option<UnfinishedJpeg>,
     ) -> Result<Option<String>, FtpError> {
-        let mut incoming = Incoming::new(data);
+        let mut incoming = UploadReader::new(data);
         let receiving = async {
             let received = self.receive(&mut incoming).await;
             if received.as_ref().is_err_and(|error| error.code != 426) {
@@ -160,20 +170,21 @@ impl Upload {
             }
             received
         };
-        let (upload, shape) = control.abortable(receiving).await?;
+        let (upload, completeness) = control.abortable(receiving).await?;
         drop(incoming);
-        if !shape.is_complete_picture() {
-            sleep(Duration::from_millis(ABORT_GRACE_MS)).await;
+        if !completeness.is_complete_picture() {
+            sleep(ABORT_GRACE).await;
         }
         control.check_not_aborted().await?;
-        let mut uploaded = match shape.check(control.is_client_here()) {
+        let mut uploaded = match completeness.check(control.is_client_here()) {
             Ok(()) => {
                 self.check_size(upload.size())?;
                 upload.finish(None).await?
             }
-            Err(error) if shape.is_truncated_picture() => {
-                let whole =
-                    self.finish_unmarked(upload, &shape, control.is_client_here(), unfinished).await?;
+            Err(error) if completeness.is_truncated_picture() => {
+                let whole = self
+                    .finish_without_eoi(upload, &completeness, control.is_client_here(), unfinished)
+                    .await?;
                 let whole = whole.ok_or(error)?;
                 self.check_size(whole.size())?;
                 whole
@@ -183,39 +194,39 @@ impl Upload {
         restore_cleared(session, &self.store, &self.key).await;
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
         control.check_not_aborted().await?;
-        let mut file = self.commit(&mut uploaded, &shape).await?;
+        let mut file = self.commit(&mut uploaded, &completeness).await?;
         if let Some(previous) = &self.previous {
             if previous.key == file.key {
                 file.is_own |= previous.is_own && previous.revision == file.revision;
-            } else if self.mode != Mode::Replace || previous.size == 0 {
+            } else if self.mode != UploadMode::Replace || previous.size == 0 {
                 // The whole file has a new free name. If this fails, only its beginning stays beside it.
                 let _ = delete_if_own(self.store.clone(), previous).await;
             }
         }
         let new_name = other_name(&self.key, file.key.as_bytes());
-        session.note_sent(file);
+        session.record_sent(file);
         unfinished.take_if(|last| last.key == self.key);
         Ok(new_name)
     }
 
     /// Returns a JPEG that lacks only its end marker. If it lacks more, it becomes the connection's `unfinished` one.
-    async fn finish_unmarked(
+    async fn finish_without_eoi(
         &self,
         upload: store::Upload,
-        shape: &Shape,
+        completeness: &CompletenessCheck,
         is_client_here: bool,
-        unfinished: &mut Option<Unfinished>,
-    ) -> Result<Option<Uploaded>, FtpError> {
+        unfinished: &mut Option<UnfinishedJpeg>,
+    ) -> Result<Option<UploadedValue>, FtpError> {
         // This comes before anything that can fail, or else the next piece would become a file of its own.
-        let last = unfinished.insert(Unfinished {
+        let last = unfinished.insert(UnfinishedJpeg {
             key: self.key.clone(),
-            first_bytes: shape.first_bytes.clone(),
+            first_bytes: completeness.first_bytes.clone(),
             bytes: None,
-            until: Instant::now() + Duration::from_millis(OWN_FOR_MS),
+            until: Instant::now() + OWNERSHIP_PERIOD,
         });
         let may_continue =
             self.visible_bytes() == 0 && upload.size() <= CONTINUED_MAX_BYTES && is_client_here;
-        if !may_continue && upload.size() > UNMARKED_MAX_BYTES {
+        if !may_continue && upload.size() > WITHOUT_EOI_MAX_BYTES {
             return Ok(None);
         }
         let uploaded = upload.finish(None).await?;
@@ -227,10 +238,14 @@ impl Upload {
     }
 
     /// Stores the file under its name, or else under a free one.
-    async fn commit(&self, uploaded: &mut Uploaded, shape: &Shape) -> Result<SentFile, FtpError> {
+    async fn commit(
+        &self,
+        uploaded: &mut UploadedValue,
+        completeness: &CompletenessCheck,
+    ) -> Result<SentFile, FtpError> {
         let about = self.metadata();
         let written = about.written;
-        if let Some(condition) = self.condition(uploaded.size(), shape) {
+        if let Some(condition) = self.condition(uploaded.size(), completeness) {
             let revision = self.existing.as_ref().map(|head| head.meta.modified);
             let store = self.store.clone().owning(&self.key, revision);
             match store.put(self.key.clone(), uploaded, condition, about.clone()).await {
@@ -267,7 +282,8 @@ impl Upload {
 
     fn metadata(&self) -> Metadata {
         let mut about = Metadata::written(now());
-        let keeps_all = matches!(&self.base, Base::Stored(sent, kept_bytes) if *kept_bytes == sent.size);
+        let keeps_all =
+            matches!(&self.base, UploadBase::Stored(sent, kept_bytes) if *kept_bytes == sent.size);
         if let Some(hash) = self.previous_hash.filter(|_| keeps_all) {
             about.set_continues(hash);
         }
@@ -277,7 +293,7 @@ impl Upload {
     /// The own file that keeps its free name as it grows to `size`. With a new name for each piece, the trash would take
     /// every beginning for a file of its own, and old pictures would be deleted to keep them.
     fn continued_in_place(&self, size: u64) -> Option<&SentFile> {
-        let Base::Stored(sent, _) = &self.base else { return None };
+        let UploadBase::Stored(sent, _) = &self.base else { return None };
         // The longer names are left to the bytes that they stand for, so files that begin alike never use them up.
         let has_short_suffix = sent.key.as_bytes().len() == self.key.as_bytes().len() + SHORT_SUFFIX_BYTES;
         let may_be_repeat = size == self.existing_bytes();
@@ -286,15 +302,15 @@ impl Upload {
     }
 
     /// The condition under which the file is stored under its name; `None` if the file that has the name must stay.
-    fn condition(&self, size: u64, shape: &Shape) -> Option<Condition> {
-        if self.mode == Mode::Replace && self.may_change && size > 0 {
+    fn condition(&self, size: u64, completeness: &CompletenessCheck) -> Option<Condition> {
+        if self.mode == UploadMode::Replace && self.may_change && size > 0 {
             return Some(Condition::Always);
         }
         let Some(existing) = &self.existing else { return Some(Condition::Absent) };
         let is_own = self.previous.as_ref().is_some_and(|sent| sent.is_own && sent.key == self.key);
         // A camera may send all its pictures under one name on one connection, and may begin each with an empty file.
-        let is_next_picture = self.mode == Mode::Replace
-            && (size == 0 || shape.is_media() || Kind::of(&self.name(), None).is_some());
+        let is_next_picture = self.mode == UploadMode::Replace
+            && (size == 0 || completeness.is_media() || Kind::of(&self.name(), None).is_some());
         // Filling an empty file destroys nothing, and an empty one must not keep the complete one out.
         let may_replace = self.may_change || existing.meta.size == 0 || is_own && !is_next_picture;
         may_replace.then_some(Condition::Revision(existing.meta.modified))
@@ -313,7 +329,7 @@ impl Upload {
         if self.may_change {
             return self.existing_bytes();
         }
-        self.previous.as_ref().filter(|_| self.mode != Mode::Replace).map_or(0, |sent| sent.size)
+        self.previous.as_ref().filter(|_| self.mode != UploadMode::Replace).map_or(0, |sent| sent.size)
     }
 
     fn check_size(&self, size: u64) -> Result<(), FtpError> {
@@ -326,7 +342,7 @@ impl Upload {
         if size == 0 && !self.may_change && is_picture(&self.name(), None) {
             return Err(FtpError::new(426, "the picture is empty; nothing was stored"));
         }
-        if self.mode != Mode::Replace && size < self.visible_bytes() {
+        if self.mode != UploadMode::Replace && size < self.visible_bytes() {
             return Err(FtpError::new(
                 554,
                 "the resumed upload ends before the file does; nothing was changed",
@@ -336,40 +352,46 @@ impl Upload {
     }
 
     /// Takes in the base, and the data connection up to its orderly end.
-    async fn receive(&self, incoming: &mut Incoming) -> Result<(store::Upload, Shape), FtpError> {
-        let (mut upload, mut shape) = (self.store.upload(&self.key, None).await?, Shape::default());
+    async fn receive(
+        &self,
+        incoming: &mut UploadReader,
+    ) -> Result<(store::Upload, CompletenessCheck), FtpError> {
+        let mut upload = self.store.upload(&self.key, None).await?;
+        let mut completeness = CompletenessCheck::default();
         let mut next = incoming.chunk().await?;
         if let Some(mut base) = self.open_base(next.as_deref().unwrap_or_default()).await? {
             while let Some(chunk) = base.next().await.transpose()? {
-                shape.note(&chunk);
+                completeness.update(&chunk);
                 upload.write(chunk).await?;
             }
         }
         while let Some(chunk) = next {
-            shape.note(&chunk);
+            completeness.update(&chunk);
             upload.write(chunk).await?;
             next = incoming.chunk().await?;
         }
-        Ok((upload, shape))
+        Ok((upload, completeness))
     }
 
     /// `first`: how the new bytes begin.
     async fn open_base(&self, first: &[u8]) -> Result<Option<Download>, FtpError> {
         Ok(Some(match &self.base {
-            Base::Nothing => return Ok(None),
-            Base::NothingIfBeginning if begins_media(first) => return Ok(None),
-            Base::NothingIfBeginning => return Err(not_continuable(self.mode)),
+            UploadBase::Nothing => return Ok(None),
+            UploadBase::NothingIfBeginning if begins_media(first) => return Ok(None),
+            UploadBase::NothingIfBeginning => return Err(not_continuable(self.mode)),
             // If the file has changed since, either this read or the condition of the write fails.
-            Base::Stored(SentFile { key, revision, .. }, length) => {
+            UploadBase::Stored(SentFile { key, revision, .. }, length) => {
                 let store = self.store.clone().owning(key, Some(*revision));
                 let object = store.copy_source(key, key).await?;
                 store.download(&object, 0, object.record.value.size().min(*length)).await?
             }
             // A client that always uses APPE is starting over.
-            Base::Unfinished(last) if self.mode == Mode::Append && first.starts_with(&last.first_bytes) => {
+            UploadBase::Unfinished(last)
+                if self.mode == UploadMode::Append && first.starts_with(&last.first_bytes) =>
+            {
                 return Ok(None);
             }
-            Base::Unfinished(last) => {
+            UploadBase::Unfinished(last) => {
                 let bytes = last.bytes.as_ref().ok_or_else(|| not_continuable(self.mode))?;
                 self.store.reread(bytes, kept_bytes(self.mode, bytes.size())?).await?
             }
@@ -378,8 +400,8 @@ impl Upload {
 }
 
 /// How much of a file of this size stays when it is continued.
-fn kept_bytes(mode: Mode, size: u64) -> Result<u64, FtpError> {
-    let kept = if let Mode::Resume(offset) = mode { offset } else { size };
+fn kept_bytes(mode: UploadMode, size: u64) -> Result<u64, FtpError> {
+    let kept = if let UploadMode::Resume(offset) = mode { offset } else { size };
     if kept > size {
         return Err(FtpError::new(554, "the file is shorter than the offset of REST"));
     }
@@ -389,7 +411,7 @@ fn kept_bytes(mode: Mode, size: u64) -> Result<u64, FtpError> {
     Ok(kept)
 }
 
-fn not_continuable(mode: Mode) -> FtpError {
+fn not_continuable(mode: UploadMode) -> FtpError {
     let why = "only a file that this connection has just stored can be continued; send all of it with STOR";
-    FtpError::new(if mode == Mode::Append { 550 } else { 554 }, why)
+    FtpError::new(if mode == UploadMode::Append { 550 } else { 554 }, why)
 }

@@ -17,7 +17,7 @@ use tonic::{codec::CompressionEncoding, transport::Server};
 use tonic_health::server::HealthReporter;
 
 use crate::{
-    listener::{Connection, Gate, SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES},
+    listener::{Connection, RequestChecksLayer, SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES},
     router::Router,
     services::Services,
 };
@@ -51,15 +51,15 @@ const ERROR_RESETS_MAX: usize = 128;
 /// The flow-control window of a stream. It limits the memory for bytes that the node has not read yet.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const _: () = assert!(FRAME_MAX_BYTES + STREAM_WINDOW_BYTES <= UNREAD_MAX_BYTES);
-/// Requests that wait for their turn must not use up the window of their connection, because those for which they
+/// Requests that wait for memory must not use up the window of their connection, because those for which they
 /// wait could then never arrive.
 const CONNECTION_WINDOW_BYTES: u32 = SHARE_WAITING_MAX_BYTES + (1 << 20);
 /// The keepalive detects a caller whose cable was pulled, because it sends no reset.
-const KEEPALIVE_INTERVAL_MS: u64 = 10_000;
-const KEEPALIVE_TIMEOUT_MS: u64 = 10_000;
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection of this age accepts no new streams, while open streams continue. Its caller reconnects and is
 /// checked against the current rules.
-const CONNECTION_AGE_MS: u64 = 3_600_000;
+const CONNECTION_AGE: Duration = Duration::from_secs(3_600);
 
 /// Lets a service accept requests of up to this size, plain or with gzip. The limit also holds after decompression.
 /// The generated servers share no trait for these methods.
@@ -107,8 +107,8 @@ pub async fn serve(
         .add_service(accepting!(reflection_v1, ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(reflection_v1alpha, ADMIN_MESSAGE_MAX_BYTES));
     let streams_max = node.config().limits.streams_per_connection;
-    let served = limited(streams_max, Duration::from_millis(CONNECTION_AGE_MS))
-        .layer(Gate::new(&LARGE_METHODS))
+    let served = limited(streams_max, CONNECTION_AGE)
+        .layer(RequestChecksLayer::new(&LARGE_METHODS))
         .serve_with_incoming_shutdown(router, callers, node.stopped())
         .await;
     health_watch.abort();
@@ -133,8 +133,8 @@ fn limited(streams_max: u32, age: Duration) -> Server {
         .http2_max_local_error_reset_streams(Some(ERROR_RESETS_MAX))
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .http2_keepalive_interval(Some(Duration::from_millis(KEEPALIVE_INTERVAL_MS)))
-        .http2_keepalive_timeout(Some(Duration::from_millis(KEEPALIVE_TIMEOUT_MS)))
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .max_connection_age(age)
 }
 

@@ -22,14 +22,14 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use crate::rate_timeout::RateTimeout;
 
 /// The most that the node waits for one byte.
-const IDLE_TIMEOUT_MS: u64 = 60_000;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// In a second.
 const RATE_MIN_BYTES: u64 = 1 << 10;
 
 pub struct RequestBody<B = Incoming> {
     body: B,
-    /// What was looked at and is still to be read.
-    seen: VecDeque<io::Result<Frame<Bytes>>>,
+    /// What was peeked at and is still to be read.
+    peeked: VecDeque<io::Result<Frame<Bytes>>>,
     timeout: RateTimeout,
     timer: Pin<Box<Sleep>>,
     is_read: Arc<AtomicBool>,
@@ -37,11 +37,11 @@ pub struct RequestBody<B = Incoming> {
 
 impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> RequestBody<B> {
     pub fn new(body: B) -> RequestBody<B> {
-        let timeout = RateTimeout::new(Duration::from_millis(IDLE_TIMEOUT_MS), RATE_MIN_BYTES);
+        let timeout = RateTimeout::new(IDLE_TIMEOUT, RATE_MIN_BYTES);
         let is_read = Arc::new(AtomicBool::new(body.is_end_stream()));
         RequestBody {
             body,
-            seen: VecDeque::new(),
+            peeked: VecDeque::new(),
             timeout,
             timer: Box::pin(sleep_until(Instant::now())),
             is_read,
@@ -54,21 +54,22 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> RequestBody<B> {
     }
 
     /// The next bytes, as many as wanted if the body has them. They can still be read.
-    pub async fn beginning(&mut self, wanted: usize) -> Vec<u8> {
-        let (mut beginning, mut seen) = (Vec::with_capacity(wanted), VecDeque::new());
+    pub async fn peek(&mut self, wanted: usize) -> Vec<u8> {
+        let mut beginning = Vec::with_capacity(wanted);
+        let mut peeked = VecDeque::new();
         while beginning.len() < wanted
             && let Some(frame) = self.frame().await
         {
             let bytes = frame.as_ref().ok().and_then(Frame::data_ref);
             beginning.extend(bytes.into_iter().flatten().take(wanted - beginning.len()));
             let is_broken = frame.is_err();
-            seen.push_back(frame);
+            peeked.push_back(frame);
             if is_broken {
                 break;
             }
         }
-        seen.append(&mut self.seen);
-        self.seen = seen;
+        peeked.append(&mut self.peeked);
+        self.peeked = peeked;
         beginning
     }
 
@@ -95,19 +96,19 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for Request
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let body = self.get_mut();
-        if let Some(seen) = body.seen.pop_front() {
-            return Poll::Ready(Some(seen));
+        if let Some(peeked) = body.peeked.pop_front() {
+            return Poll::Ready(Some(peeked));
         }
         if let Poll::Ready(frame) = Pin::new(&mut body.body).poll_frame(cx) {
             let frame = frame.map(|frame| frame.map_err(io::Error::other));
             let bytes = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
-            body.timeout.passed(bytes.map_or(0, Bytes::len), Instant::now());
+            body.timeout.record_bytes(bytes.map_or(0, Bytes::len), Instant::now());
             if frame.is_none() || body.body.is_end_stream() {
                 body.is_read.store(true, Ordering::Relaxed);
             }
             return Poll::Ready(frame);
         }
-        if let Some(until) = body.timeout.waits(Instant::now()) {
+        if let Some(until) = body.timeout.begin_wait(Instant::now()) {
             body.timer.as_mut().reset(until);
         }
         ready!(body.timer.as_mut().poll(cx));
@@ -115,16 +116,17 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for Request
     }
 
     fn is_end_stream(&self) -> bool {
-        self.seen.is_empty() && self.body.is_end_stream()
+        self.peeked.is_empty() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        let frames = self.seen.iter().flatten().filter_map(Frame::data_ref);
-        let seen: u64 = frames.map(|bytes| bytes.len() as u64).sum();
-        let (left, mut hint) = (self.body.size_hint(), SizeHint::new());
-        hint.set_lower(left.lower() + seen);
+        let frames = self.peeked.iter().flatten().filter_map(Frame::data_ref);
+        let peeked: u64 = frames.map(|bytes| bytes.len() as u64).sum();
+        let left = self.body.size_hint();
+        let mut hint = SizeHint::new();
+        hint.set_lower(left.lower() + peeked);
         if let Some(upper) = left.upper() {
-            hint.set_upper(upper + seen);
+            hint.set_upper(upper + peeked);
         }
         hint
     }
@@ -147,8 +149,8 @@ mod tests {
     #[tokio::test]
     async fn what_was_looked_at_is_still_read() {
         let mut body = RequestBody::new(s3s::Body::from(Bytes::from_static(b"picture")));
-        assert_eq!(body.beginning(3).await, b"pic");
-        assert_eq!(body.beginning(100).await, b"picture");
+        assert_eq!(body.peek(3).await, b"pic");
+        assert_eq!(body.peek(100).await, b"picture");
         assert_eq!((body.size_hint().exact(), body.is_end_stream()), (Some(7), false));
         assert_eq!(body.next().await.unwrap().unwrap(), "picture");
         assert!(body.next().await.is_none() && body.is_end_stream());

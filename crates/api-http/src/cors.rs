@@ -44,16 +44,16 @@ pub async fn preflight(keyring: &Keyring, request: &Parts) -> S3Result<Response<
 }
 
 /// What CORS needs to know of a request other than a preflight.
-pub struct Actual {
+pub struct CorsRequest {
     uri: Uri,
     method: Method,
     origin: Option<HeaderValue>,
 }
 
-impl Actual {
-    pub fn of<B>(request: &Request<B>) -> Actual {
+impl CorsRequest {
+    pub fn of<B>(request: &Request<B>) -> CorsRequest {
         let origin = request.headers().get(ORIGIN).cloned();
-        Actual { uri: request.uri().clone(), method: request.method().clone(), origin }
+        CorsRequest { uri: request.uri().clone(), method: request.method().clone(), origin }
     }
 
     /// Adds the headers that let the origin read the response, if a rule allows that.
@@ -93,7 +93,8 @@ fn allowed(rules: &[CorsRule], origin: &str, method: &str, headers: &[&str]) -> 
 
 /// Host names and header names ignore case. `*` stands for any text.
 fn matches(pattern: &str, text: &str) -> bool {
-    let (pattern, text) = (pattern.to_ascii_lowercase(), text.to_ascii_lowercase());
+    let pattern = pattern.to_ascii_lowercase();
+    let text = text.to_ascii_lowercase();
     match pattern.split_once('*') {
         Some((start, end)) => {
             !text.is_empty() && text.strip_prefix(start).is_some_and(|rest| rest.ends_with(end))

@@ -6,14 +6,14 @@ use s3s::{S3Error, S3Result, s3_error};
 
 use crate::{
     body::RequestBody,
-    parse::form::{Form, Malformed, Part, Step, boundary},
+    parse::form::{FormEvent, FormParser, MalformedForm, PartHead, boundary},
 };
 
 pub struct FormReader {
     body: RequestBody,
-    form: Form,
+    form: FormParser,
     /// The head that ended the current part.
-    next: Option<Part>,
+    next: Option<PartHead>,
     allowed_bytes: u64,
 }
 
@@ -24,7 +24,7 @@ pub fn boundary_of(headers: &HeaderMap) -> Option<&str> {
 
 impl FormReader {
     pub fn new(boundary: &str, body: RequestBody) -> FormReader {
-        FormReader { body, form: Form::new(boundary), next: None, allowed_bytes: u64::MAX }
+        FormReader { body, form: FormParser::new(boundary), next: None, allowed_bytes: u64::MAX }
     }
 
     /// From now on, fails instead of waiting for more of the body once this many bytes have arrived.
@@ -33,7 +33,7 @@ impl FormReader {
     }
 
     /// Skips to the next part; `None` at the end of a complete form.
-    pub async fn part(&mut self) -> S3Result<Option<Part>> {
+    pub async fn part(&mut self) -> S3Result<Option<PartHead>> {
         while self.bytes().await?.is_some() {}
         Ok(self.next.take())
     }
@@ -44,13 +44,13 @@ impl FormReader {
             match self
                 .form
                 .step()
-                .map_err(|Malformed| s3_error!(InvalidRequest, "this form cannot be read"))?
+                .map_err(|MalformedForm| s3_error!(InvalidRequest, "this form cannot be read"))?
             {
-                Step::Bytes(bytes) => return Ok(Some(bytes)),
-                Step::Part(part) => self.next = Some(part),
-                Step::End => break,
-                Step::More if self.allowed_bytes == 0 => return Err(fields_too_large()),
-                Step::More => match self.body.next().await {
+                FormEvent::Bytes(bytes) => return Ok(Some(bytes)),
+                FormEvent::Part(part) => self.next = Some(part),
+                FormEvent::End => break,
+                FormEvent::More if self.allowed_bytes == 0 => return Err(fields_too_large()),
+                FormEvent::More => match self.body.next().await {
                     Some(Ok(bytes)) => {
                         self.allowed_bytes = self.allowed_bytes.saturating_sub(bytes.len() as u64);
                         self.form.take(&bytes);

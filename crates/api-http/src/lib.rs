@@ -17,12 +17,12 @@ mod form_reader;
 mod rate_timeout;
 mod responses;
 
+mod camera_refusals;
 mod listener;
 mod page;
 pub mod parse;
 mod plain;
 mod s3;
 pub mod thumbnails;
-mod uploader;
 
 pub use listener::{CONNECTIONS_MAX, serve};

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 #[derive(Debug)]
 pub struct RateTimeout {
-    most: Duration,
+    wait_max: Duration,
     /// As many bytes give back a second.
     rate_min: u64,
     left: Duration,
@@ -19,13 +19,13 @@ pub struct RateTimeout {
 }
 
 impl RateTimeout {
-    /// `most`: the longest wait for one byte. `rate_min`: the least speed, in bytes per second.
-    pub fn new(most: Duration, rate_min: u64) -> RateTimeout {
-        RateTimeout { most, rate_min, left: most, waiting_since: None }
+    /// `wait_max`: the longest wait for one byte. `rate_min`: the least speed, in bytes per second.
+    pub fn new(wait_max: Duration, rate_min: u64) -> RateTimeout {
+        RateTimeout { wait_max, rate_min, left: wait_max, waiting_since: None }
     }
 
     /// Begins to wait, if it has not begun yet. Returns the deadline.
-    pub fn waits(&mut self, now: Instant) -> Option<Instant> {
+    pub fn begin_wait(&mut self, now: Instant) -> Option<Instant> {
         if self.waiting_since.is_some() {
             return None;
         }
@@ -34,12 +34,12 @@ impl RateTimeout {
     }
 
     /// Ends the wait, if there is one, because so many bytes were sent or taken.
-    pub fn passed(&mut self, bytes: usize, now: Instant) {
+    pub fn record_bytes(&mut self, bytes: usize, now: Instant) {
         if let Some(since) = self.waiting_since.take() {
             self.left = self.left.saturating_sub(now - since);
         }
         let regained = Duration::from_millis(1_000 * bytes as u64 / self.rate_min);
-        self.left = (self.left + regained).min(self.most);
+        self.left = (self.left + regained).min(self.wait_max);
     }
 }
 
@@ -54,9 +54,9 @@ mod tests {
         let begun = Instant::now();
         let mut timeout = RateTimeout::new(MOST, rate_min);
         (every_s..3_600).step_by(every_s as usize).find_map(|second| {
-            let until = timeout.waits(begun + Duration::from_secs(second - every_s)).unwrap();
+            let until = timeout.begin_wait(begun + Duration::from_secs(second - every_s)).unwrap();
             let now = begun + Duration::from_secs(second);
-            timeout.passed(bytes, now);
+            timeout.record_bytes(bytes, now);
             (until <= now).then(|| (until - begun).as_secs())
         })
     }
@@ -76,9 +76,9 @@ mod tests {
     fn the_clients_speed_counts_only_while_the_node_waits() {
         let begun = Instant::now();
         let mut timeout = RateTimeout::new(MOST, 1_024);
-        timeout.waits(begun);
-        timeout.passed(1, begun + Duration::from_secs(10));
+        timeout.begin_wait(begun);
+        timeout.record_bytes(1, begun + Duration::from_secs(10));
         let later = begun + Duration::from_secs(1_000);
-        assert_eq!(timeout.waits(later), Some(later + Duration::from_secs(50)));
+        assert_eq!(timeout.begin_wait(later), Some(later + Duration::from_secs(50)));
     }
 }

@@ -95,7 +95,8 @@ mod tests {
     #[test]
     fn people_read_a_line_and_programs_xml() {
         let error = || s3_error!(AccessDenied, "use https");
-        let (plain, signed) = (refusal(error(), false), refusal(error(), true));
+        let plain = refusal(error(), false);
+        let signed = refusal(error(), true);
         assert_eq!((plain.status(), signed.status()), (StatusCode::FORBIDDEN, StatusCode::FORBIDDEN));
         assert_eq!(line(plain), "use https\n");
         assert!(line(signed).contains("<Code>AccessDenied</Code><Message>use https</Message>"));

@@ -1,6 +1,6 @@
 //! The program `rusty-kvd`: the command line, start and end of a [`node`], and its log output.
 
-pub mod address;
+pub mod failover;
 pub mod process;
 pub mod wiring;
 

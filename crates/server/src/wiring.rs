@@ -44,8 +44,8 @@ pub fn start(prepared: Prepared, listeners: Vec<TcpListener>) -> io::Result<(Run
     ));
     let store = store::Store::new(node.clone());
     running.serve(api_http::serve(store.for_listener(), monitor));
-    running.serve(crate::address::assignment::serve(node.clone()));
-    running.serve_until_leaving(crate::address::report::serve(node));
+    running.serve(crate::failover::assignment::serve(node.clone()));
+    running.serve_until_leaving(crate::failover::report::serve(node));
     running.serve(api_ftp::serve(store));
     Ok((running, listen))
 }

@@ -13,7 +13,7 @@ use replica::{
 use tokio::time::Instant;
 
 use crate::{
-    error::{Error, Result, changed},
+    error::{Error, Result, has_changed},
     handle::{Handle, Store},
     principal::Principal,
 };
@@ -60,13 +60,14 @@ impl Keyring {
     }
 
     pub async fn find(&self, id: &str) -> Result<Option<AccessKey>> {
-        let (state, id) = (self.store.node.state(), id.to_owned());
+        let state = self.store.node.state();
+        let id = id.to_owned();
         Ok(blocking(move || state::access_key(&*state, &id)).await?)
     }
 
     /// The access key with this id, if the secret is right. Only a wrong id or secret is answered with a delay.
     pub async fn verify(&self, id: &str, secret: &str, from: IpAddr) -> Result<Option<AccessKey>> {
-        let key = self.proven(id, secret).await?;
+        let key = self.verify_without_delay(id, secret).await?;
         if key.is_none() {
             self.store.node.tls().refused(from, "a wrong access key or secret");
             self.store.verifier.delay(from).await;
@@ -75,25 +76,26 @@ impl Keyring {
     }
 
     /// As [`Keyring::verify`] without the delay, so no client may learn the result.
-    pub(crate) async fn proven(&self, id: &str, secret: &str) -> Result<Option<AccessKey>> {
-        let key = self.find(id).await?.filter(|key| self.store.verifier.is_right(key, secret));
-        Ok(key.inspect(|key| self.note_use(key)))
+    pub(crate) async fn verify_without_delay(&self, id: &str, secret: &str) -> Result<Option<AccessKey>> {
+        let key = self.find(id).await?.filter(|key| self.store.verifier.matches_secret(key, secret));
+        Ok(key.inspect(|key| self.record_use(key)))
     }
 
     /// For a key that the client has proven. It never waits. [`Keyring::verify`] and [`Keyring::handle`] call it.
-    pub fn note_use(&self, key: &AccessKey) {
+    pub fn record_use(&self, key: &AccessKey) {
         self.store.node.uses().note_key(&key.id);
     }
 
     /// For S3, which must find out how a request is addressed before it knows the bucket.
     pub async fn has_bucket(&self, name: &str) -> Result<bool> {
-        let (state, name) = (self.store.node.state(), name.to_owned());
+        let state = self.store.node.state();
+        let name = name.to_owned();
         Ok(blocking(move || state::bucket(&*state, &name)).await?.is_some())
     }
 
     /// Continues the request for a key from this keyring that the client has proven.
     pub fn handle(&self, key: AccessKey) -> Handle {
-        self.note_use(&key);
+        self.record_use(&key);
         Handle::new(&self.store, Principal::Key(key), self.started, self.is_current)
     }
 }
@@ -110,7 +112,8 @@ impl Handle {
         self.principal().check_admin()?;
         self.store.require_level(levels::OBJECTS).await?;
         self.view(|view| {
-            let (keys, mut activity) = (state::access_keys(view.state)?, Vec::new());
+            let keys = state::access_keys(view.state)?;
+            let mut activity = Vec::new();
             if state::level(view.state)? >= levels::USES {
                 for key in &keys {
                     let last_use = state::last_use(view.state, &Credential::AccessKey(key.id.clone()))?;
@@ -164,6 +167,6 @@ impl Handle {
 
     pub(crate) async fn change_access(&self, change: AccessChange) -> Result<bool> {
         self.principal().check_admin()?;
-        changed(self.commit(Operation::Access(change), None).await?)
+        has_changed(self.commit(Operation::Access(change), None).await?)
     }
 }

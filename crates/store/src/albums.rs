@@ -9,13 +9,13 @@ use replica::{
 };
 
 use crate::{
-    comparison::hash_of_value,
+    content_hash::hash_of_value,
     error::{Error, Result},
     handle::Handle,
     keys::{OBJECT_KEY_MAX_BYTES, bucket_of, split_extension},
     principal::Access,
     read::Object,
-    upload::Uploaded,
+    upload::UploadedValue,
     view::View,
 };
 
@@ -25,7 +25,7 @@ const SUFFIX_DIGITS: [usize; 2] = [8, 32];
 pub const ADDED_NAME_MAX_BYTES: usize = OBJECT_KEY_MAX_BYTES - "-".len() - SUFFIX_DIGITS[1];
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Added {
+pub struct AddedFile {
     pub key: String,
     pub meta: Meta,
     /// If not, the key had these bytes already.
@@ -61,18 +61,18 @@ impl Handle {
     }
 
     /// Stores an uploaded value as `name`, or beside the different file that has this name.
-    pub async fn add(&self, name: &str, uploaded: &mut Uploaded, about: Metadata) -> Result<Added> {
-        let own = hash_of_value(&uploaded.received.value);
+    pub async fn add(&self, name: &str, uploaded: &mut UploadedValue, about: Metadata) -> Result<AddedFile> {
+        let hash = hash_of_value(&uploaded.received.value);
         // Each lost race leaves one name fewer.
-        for _ in 0..=names(name, own).count() {
-            let (key, existing) = self.free_name(name, own).await?;
+        for _ in 0..=names(name, hash).count() {
+            let (key, existing) = self.free_name(name, hash).await?;
             let name = String::from_utf8_lossy(key.as_bytes()).into_owned();
             if let Some(meta) = existing {
-                return Ok(Added { key: name, meta, is_new: false });
+                return Ok(AddedFile { key: name, meta, is_new: false });
             }
             match self.put(key, uploaded, Condition::Absent, about.clone()).await {
                 Err(Error::ConditionFalse(_)) => {}
-                stored => return stored.map(|meta| Added { key: name, meta, is_new: true }),
+                stored => return stored.map(|meta| AddedFile { key: name, meta, is_new: true }),
             }
         }
         Err(Error::ConditionFalse(None))
@@ -116,13 +116,13 @@ impl Handle {
     }
 
     /// The key that has the bytes with this hash already, with their revision; otherwise the best free key.
-    pub(crate) async fn free_name(&self, name: &str, own: [u8; 32]) -> Result<(Key, Option<Meta>)> {
+    pub(crate) async fn free_name(&self, name: &str, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
         self.principal().check(Access::Add, name.as_bytes())?;
-        let allowed = names(name, own).filter(|name| self.principal().may(Access::Add, name.as_bytes()));
+        let allowed = names(name, hash).filter(|name| self.principal().may(Access::Add, name.as_bytes()));
         let mut free = None;
         for key in allowed.filter_map(|name| Key::new(name).ok()) {
             match self.existing(&key).await? {
-                Some(head) if head.hash() == own => return Ok((key, Some(head.meta))),
+                Some(head) if head.hash() == hash => return Ok((key, Some(head.meta))),
                 Some(_) => {}
                 None => free = free.or(Some((key, None))),
             }

@@ -8,8 +8,8 @@ use replica::{
 
 pub use crate::write::why_not_fitting;
 use crate::{
-    dates::{with_exif_time, with_mtime},
-    error::{Result, done},
+    error::{Result, write_result},
+    media_probe::{with_exif_time, with_mtime},
     truncation,
     write::put_operation,
 };
@@ -36,11 +36,17 @@ pub fn delete(key: Key, condition: Condition, session: Option<Stamp>) -> Command
 
 /// The result of either command.
 pub fn result(outcome: Outcome) -> Result<Option<Meta>> {
-    done(outcome)
+    write_result(outcome)
 }
 
 /// Adds the origin if a trash may record it. `at`: the time of the write, if all members keep such times.
-pub fn signed(node: &Node, caller: &Caller, key: &[u8], at: Option<WallTime>, command: Command) -> Command {
+pub fn with_origin(
+    node: &Node,
+    caller: &Caller,
+    key: &[u8],
+    at: Option<WallTime>,
+    command: Command,
+) -> Command {
     let at = at.filter(|_| bucket_of(key).is_some() && node.features().level() >= levels::TRASH);
     // Only a change of a bucket's rules asks for an admin.
     let media = || node::media::of_operation(&command.operation);

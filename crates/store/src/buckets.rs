@@ -7,7 +7,7 @@ use replica::{
 };
 
 use crate::{
-    error::{Error, Result, changed},
+    error::{Error, Result, has_changed},
     handle::Handle,
     principal::Access,
 };
@@ -64,6 +64,6 @@ impl Handle {
     }
 
     pub(crate) async fn change_bucket(&self, change: BucketChange) -> Result<bool> {
-        changed(self.commit(Operation::Bucket(change), None).await?)
+        has_changed(self.commit(Operation::Bucket(change), None).await?)
     }
 }

@@ -10,8 +10,8 @@ use replica::{
 };
 
 use crate::{
-    error::{Error, Result, changed},
-    folders::{Summary, WrongClock, summary, wrong_clock},
+    error::{Error, Result, has_changed},
+    gallery::{FolderSummary, WrongClock, summary, wrong_clock},
     handle::Handle,
     principal::Access,
     view::View,
@@ -43,7 +43,7 @@ pub struct CameraStatus {
     /// The id of the access key is empty, except for administrators.
     pub camera: Camera,
     pub has_key: bool,
-    pub summary: Summary,
+    pub summary: FolderSummary,
     /// After how long it counts as silent; `None` if it is not watched.
     pub silence_limit_s: Option<u64>,
     pub wrong_clock: Option<WrongClock>,
@@ -87,7 +87,7 @@ impl Handle {
             // The entry has taken effect, so a failed read must not be reported as "not executed".
             Err(_) | Ok(None) if is_added => Err(Error::Node(fate_unknown())),
             Ok(Some(added)) if added.is_bucket_new => {
-                self.give_default_trash(state::CAMERA_BUCKET).await;
+                self.enable_default_trash(state::CAMERA_BUCKET).await;
                 Ok(Some(added))
             }
             found => found,
@@ -119,7 +119,7 @@ impl Handle {
 
     async fn change_cameras(&self, change: CameraChange) -> Result<bool> {
         self.principal().check_admin()?;
-        changed(self.commit(Operation::Camera(change), None).await?)
+        has_changed(self.commit(Operation::Camera(change), None).await?)
     }
 }
 

@@ -63,7 +63,8 @@ impl Handle {
 impl Keyring {
     /// For preflight requests, which have no credentials. Empty if there is no such bucket.
     pub async fn cors(&self, bucket: &str) -> Result<Vec<CorsRule>> {
-        let (state, bucket) = (self.store.node.state(), bucket.to_owned());
+        let state = self.store.node.state();
+        let bucket = bucket.to_owned();
         Ok(blocking(move || state::cors(&*state, &bucket)).await?)
     }
 }

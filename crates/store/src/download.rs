@@ -18,9 +18,9 @@ use tokio_stream::Stream;
 
 use crate::{
     error::Result,
-    handle::{Handle, Route},
+    handle::{Handle, WriteRoute},
     read::Object,
-    upload::Uploaded,
+    upload::UploadedValue,
 };
 
 /// How long a client that cannot retry waits for a permit.
@@ -56,7 +56,7 @@ impl Handle {
     }
 
     /// Reads up to `length` bytes from the beginning of an upload that no key refers to.
-    pub async fn reread(&self, uploaded: &Uploaded, length: u64) -> Result<Download> {
+    pub async fn reread(&self, uploaded: &UploadedValue, length: u64) -> Result<Download> {
         let length = length.min(uploaded.size());
         Ok(Download::new(outgoing(self.node(), &uploaded.received.value, 0, length).await?, length, None))
     }
@@ -64,8 +64,8 @@ impl Handle {
     pub(crate) async fn download_permit(&self) -> Result<OwnedSemaphorePermit> {
         let downloads = self.store.downloads.clone();
         let permit = match self.route {
-            Route::Direct(_) | Route::Plain(_) => downloads.try_acquire_owned().ok(),
-            Route::Relayed => {
+            WriteRoute::Direct(_) | WriteRoute::Plain(_) => downloads.try_acquire_owned().ok(),
+            WriteRoute::Relayed => {
                 timeout(PERMIT_TIMEOUT, downloads.acquire_owned()).await.ok().and_then(Result::ok)
             }
         };

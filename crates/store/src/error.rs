@@ -103,7 +103,7 @@ pub fn visible<T>(result: Result<T>) -> Result<Option<T>> {
 }
 
 /// The result of a write to one key.
-pub(crate) fn done(outcome: Outcome) -> Result<Option<Meta>> {
+pub(crate) fn write_result(outcome: Outcome) -> Result<Option<Meta>> {
     match outcome {
         Outcome::Done(meta) => Ok(meta),
         other => Err(other.into()),
@@ -111,12 +111,12 @@ pub(crate) fn done(outcome: Outcome) -> Result<Option<Meta>> {
 }
 
 /// The result of a write that gives a key a value.
-pub(crate) fn stored(outcome: Outcome) -> Result<Meta> {
-    done(outcome)?.ok_or(Error::UnexpectedOutcome)
+pub(crate) fn stored_meta(outcome: Outcome) -> Result<Meta> {
+    write_result(outcome)?.ok_or(Error::UnexpectedOutcome)
 }
 
 /// Whether a write to a bucket, an upload or an access key changed anything.
-pub(crate) fn changed(outcome: Outcome) -> Result<bool> {
+pub(crate) fn has_changed(outcome: Outcome) -> Result<bool> {
     match outcome {
         Outcome::Object(ObjectOutcome::Changed) => Ok(true),
         Outcome::Object(ObjectOutcome::Unchanged) => Ok(false),

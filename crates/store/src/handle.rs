@@ -25,9 +25,9 @@ use tokio::{
 use crate::{
     error::{Error, Result},
     keys::bucket_of,
-    lookups::Lookups,
+    lookups::LookupBatcher,
     principal::{Access, Principal},
-    secrets::Verifier,
+    secrets::SecretVerifier,
     upload_ids::UploadIds,
     view::View,
 };
@@ -41,8 +41,8 @@ pub struct Store {
     pub(crate) node: Arc<Node>,
     pub(crate) downloads: Arc<Semaphore>,
     pub(crate) upload_ids: Arc<OnceCell<UploadIds>>,
-    pub(crate) verifier: Arc<Verifier>,
-    pub(crate) lookups: Arc<Lookups>,
+    pub(crate) verifier: Arc<SecretVerifier>,
+    pub(crate) lookups: Arc<LookupBatcher>,
 }
 
 impl Store {
@@ -81,7 +81,7 @@ impl Store {
 
 /// How a write reaches the leader.
 #[derive(Clone, Copy)]
-pub(crate) enum Route {
+pub(crate) enum WriteRoute {
     /// This node forwards it, and retries with a stamp of its own.
     Relayed,
     /// This node must lead. The client follows redirects, and retries with this stamp.
@@ -94,10 +94,10 @@ pub(crate) enum Route {
 pub struct Handle {
     pub(crate) store: Store,
     principal: Arc<Principal>,
-    pub(crate) route: Route,
+    pub(crate) route: WriteRoute,
     pub(crate) started: Instant,
     /// A key and its revision; see [`Handle::owning`].
-    pub(crate) own: Option<(Key, u64)>,
+    pub(crate) owned_key: Option<(Key, u64)>,
     /// Whether a read barrier has passed since the request began and since its last write.
     is_current: AtomicBool,
 }
@@ -107,7 +107,7 @@ impl Clone for Handle {
         Handle {
             store: self.store.clone(),
             principal: self.principal.clone(),
-            own: self.own.clone(),
+            owned_key: self.owned_key.clone(),
             is_current: self.is_current.load(Ordering::Relaxed).into(),
             ..*self
         }
@@ -119,9 +119,9 @@ impl Handle {
         Handle {
             store: store.clone(),
             principal: Arc::new(principal),
-            route: Route::Relayed,
+            route: WriteRoute::Relayed,
             started,
-            own: None,
+            owned_key: None,
             is_current: is_current.into(),
         }
     }
@@ -129,7 +129,7 @@ impl Handle {
     /// For a client that finds the leader and retries by itself. Its writes fail at other nodes with a redirect,
     /// and its transfers fail instead of waiting for a permit.
     pub fn at_leader(self, stamp: Option<Stamp>) -> Handle {
-        Handle { route: Route::Direct(stamp), ..self }
+        Handle { route: WriteRoute::Direct(stamp), ..self }
     }
 
     /// For a gRPC write. A client with a session [finds the leader](Handle::at_leader); any node serves the others.
@@ -138,13 +138,13 @@ impl Handle {
         if stamp.is_some() || self.node().features().level() < levels::OBJECTS {
             return self.at_leader(stamp);
         }
-        Handle { route: Route::Plain(deadline), ..self }
+        Handle { route: WriteRoute::Plain(deadline), ..self }
     }
 
     /// Lets a principal that may only add keys replace, copy and delete a value that it has just stored itself,
     /// or an empty one, while the key still has that revision.
     pub fn owning(self, key: &Key, revision: Option<u64>) -> Handle {
-        Handle { own: revision.map(|revision| (key.clone(), revision)), ..self }
+        Handle { owned_key: revision.map(|revision| (key.clone(), revision)), ..self }
     }
 
     pub fn principal(&self) -> &Principal {
@@ -161,7 +161,8 @@ impl Handle {
         read: impl FnOnce(View<'_>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         self.barrier().await?;
-        let (node, principal) = (self.node().clone(), self.principal.clone());
+        let node = self.node().clone();
+        let principal = self.principal.clone();
         blocking(move || {
             let state = node.state();
             Ok(read(View { state: &*state, blobs: Some(&node.blobs().files), principal: &principal }))
@@ -191,7 +192,7 @@ impl Handle {
     }
 
     pub(crate) fn check_change(&self, key: &Key, condition: Condition) -> Result<()> {
-        let is_own = matches!(&self.own, Some((own, revision)) if own == key && condition == Condition::Revision(*revision));
+        let is_own = matches!(&self.owned_key, Some((owned_key, revision)) if owned_key == key && condition == Condition::Revision(*revision));
         self.principal.check(if is_own { Access::Add } else { Access::Change }, key.as_bytes())
     }
 
@@ -205,7 +206,7 @@ impl Handle {
         let node = self.node();
         let leader = member(node)?.engine.status().leader;
         match self.route {
-            Route::Direct(_) if leader != Some(node.id()) => Err(not_leader(node, leader).into()),
+            WriteRoute::Direct(_) if leader != Some(node.id()) => Err(not_leader(node, leader).into()),
             _ => Ok(()),
         }
     }
@@ -213,20 +214,23 @@ impl Handle {
     /// Commits an operation whose permissions have been checked. `blob`: the one that it refers to.
     pub(crate) async fn commit(&self, operation: Operation, blob: Option<&mut Confirmed>) -> Result<Outcome> {
         let media = media::of_operation(&operation);
-        self.commit_decided(operation, media, blob).await
+        self.commit_with_media(operation, media, blob).await
     }
 
-    /// Decides about a stored value that gets a key. `from`: its former key and headers, whose time it may keep.
-    pub(crate) async fn decide(
+    /// Finds out whether a stored value that gets a key is a picture or a video, and its time.
+    /// `from`: its former key and headers, whose time it may keep.
+    pub(crate) async fn classify_media(
         &self,
         from: Option<(Key, Metadata)>,
         key: &Key,
         mut about: Metadata,
         value: Value,
     ) -> Result<(Metadata, Option<Vec<(u16, Media)>>)> {
-        let (node, key) = (self.node().clone(), key.clone());
+        let node = self.node().clone();
+        let key = key.clone();
         let decide = move || {
-            let (state, key) = (node.state(), key.as_bytes());
+            let state = node.state();
+            let key = key.as_bytes();
             let stored = StoredValue { state: &*state, blobs: Some(&node.blobs().files), value: &value };
             let read = |at, length| stored.read(at, length);
             if let (Some((from, old)), Ok(key)) = (from, str::from_utf8(key)) {
@@ -240,7 +244,7 @@ impl Handle {
     }
 
     /// As [`Handle::commit`]. `media`: see [`Origin::media`].
-    pub(crate) async fn commit_decided(
+    pub(crate) async fn commit_with_media(
         &self,
         operation: Operation,
         media: Option<Vec<(u16, Media)>>,
@@ -259,15 +263,15 @@ impl Handle {
         };
         let origin = origin.map(|origin| Origin { media, ..origin });
         let session = match self.route {
-            Route::Direct(session) => session,
-            Route::Relayed | Route::Plain(_) => None,
+            WriteRoute::Direct(session) => session,
+            WriteRoute::Relayed | WriteRoute::Plain(_) => None,
         };
         let node = self.node();
         let proposal = Proposal::new(Command { session, operation, origin });
         let needs_leader = proposal.expires() && !is_active(node, levels::RELAY_STREAM).await?;
         let outcome = match self.route {
-            Route::Relayed if !needs_leader => objects::write_proposal(node, proposal, blob).await,
-            Route::Plain(deadline) if !needs_leader => {
+            WriteRoute::Relayed if !needs_leader => objects::write_proposal(node, proposal, blob).await,
+            WriteRoute::Plain(deadline) if !needs_leader => {
                 objects::write_for_plain_client(node, proposal, blob, deadline).await
             }
             _ => objects::write_here(node, proposal, blob).await,

@@ -17,45 +17,46 @@ mod access_keys;
 mod albums;
 pub mod batch;
 mod buckets;
+mod camera_refusals;
 mod cameras;
-mod comparison;
+mod content_hash;
 mod cors;
-pub mod dates;
-mod dir;
 mod download;
 mod error;
 #[cfg(any(test, feature = "testing"))]
 pub mod fixture;
-pub mod folders;
+mod folders;
+pub mod gallery;
 mod handle;
 mod https;
 pub mod keys;
 mod lookups;
+pub mod media_probe;
 pub mod media_type;
 mod mirrors;
 mod multipart;
-mod outcomes;
 mod principal;
 mod read;
 mod receivers;
 mod recently_trashed;
-mod refusals;
 mod restore_folder;
 mod secrets;
 mod trash;
 mod truncation;
 mod upload;
 mod upload_ids;
+mod upload_outcomes;
 mod view;
 mod write;
 
 pub use access_keys::{KeyActivity, Keyring, RotatedKey};
-pub use albums::{ADDED_NAME_MAX_BYTES, Added};
+pub use albums::{ADDED_NAME_MAX_BYTES, AddedFile};
+pub use camera_refusals::{record_failed_call, record_refusal};
 pub use cameras::{AddedCamera, CameraName, CameraStatus, NewCamera};
 pub use cors::{InvalidCors, check_cors};
-pub use dir::{Dir, DirEntry};
 pub use download::Download;
 pub use error::{Error, Result, optional, visible};
+pub use folders::{FolderEntry, FolderIter};
 pub use handle::{Handle, Store};
 pub use node::bucket_name::check_bucket_name;
 pub use node::{
@@ -65,7 +66,6 @@ pub use node::{
 pub use principal::{Access, Principal};
 pub use read::Object;
 pub use recently_trashed::RecentlyTrashed;
-pub use refusals::{note_failed_call, note_refusal};
 pub use replica::{
     Condition, Etag, HEADERS_MAX_BYTES, Key, Metadata, Value, WallTime, levels,
     state::{
@@ -74,7 +74,7 @@ pub use replica::{
     },
 };
 pub use restore_folder::{RestorePosition, RestoreStep};
-pub use trash::{Restored, Trashed};
-pub use upload::{Upload, Uploaded};
+pub use trash::{RestoreOutcome, TrashedFile};
+pub use upload::{Upload, UploadedValue};
 pub use upload_ids::UploadIds;
 pub use view::View;

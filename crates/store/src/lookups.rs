@@ -27,24 +27,24 @@ const TASK_KEYS_MAX: usize = 32;
 
 /// The batch that is open.
 #[derive(Default)]
-pub struct Lookups(Mutex<Vec<Lookup>>);
+pub struct LookupBatcher(Mutex<Vec<PendingLookup>>);
 
-struct Lookup {
+struct PendingLookup {
     key: Key,
     reply: oneshot::Sender<Result<Option<Record>, Error>>,
 }
 
-impl Lookups {
+impl LookupBatcher {
     pub async fn get(self: &Arc<Self>, node: &Arc<Node>, key: Key) -> Result<Option<Record>, Error> {
         let (reply, response) = oneshot::channel();
-        if self.add(Lookup { key, reply }) == 1 {
+        if self.add(PendingLookup { key, reply }) == 1 {
             tokio::spawn(self.clone().serve_batch(node.clone()));
         }
         response.await.unwrap_or_else(|_| Err(stopping()))
     }
 
     /// Returns the size of the batch.
-    fn add(&self, lookup: Lookup) -> usize {
+    fn add(&self, lookup: PendingLookup) -> usize {
         let mut batch = self.0.lock().unwrap();
         batch.push(lookup);
         batch.len()

@@ -10,7 +10,7 @@ use replica::{
 };
 
 use crate::{
-    error::{Error, Result, changed},
+    error::{Error, Result, has_changed},
     handle::Handle,
     principal::Access,
     view::View,
@@ -98,6 +98,6 @@ impl Handle {
     async fn change_mirror(&self, change: MirrorChange) -> Result<bool> {
         self.principal().check_admin()?;
         self.store.require_level(levels::MIRRORS).await?;
-        changed(self.commit(Operation::Mirror(change), None).await?)
+        has_changed(self.commit(Operation::Mirror(change), None).await?)
     }
 }

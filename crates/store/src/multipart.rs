@@ -12,12 +12,12 @@ use replica::{
 };
 
 use crate::{
-    dates::{EXIF_TIME, exif_header},
     download::Download,
-    error::{Error, Result, changed, stored},
+    error::{Error, Result, has_changed, stored_meta},
     handle::Handle,
+    media_probe::{EXIF_TIME, exif_header},
     principal::Access,
-    upload::{Upload, Uploaded},
+    upload::{Upload, UploadedValue},
     upload_ids::UploadIds,
 };
 
@@ -48,7 +48,8 @@ impl Handle {
     /// The open uploads for readable keys with this prefix.
     pub async fn multiparts(&self, prefix: String) -> Result<Vec<Multipart>> {
         self.view(move |view| {
-            let (readable, mut uploads) = (view.readable(prefix.as_bytes())?, state::uploads(view.state)?);
+            let readable = view.readable(prefix.as_bytes())?;
+            let mut uploads = state::uploads(view.state)?;
             uploads.retain(|upload| upload.key.as_bytes().starts_with(readable));
             Ok(uploads)
         })
@@ -69,16 +70,16 @@ impl Handle {
     }
 
     /// Adds what [`Handle::upload_part`] has received, replacing an earlier part of this number.
-    pub async fn put_part(&self, upload: &Multipart, number: u16, mut part: Uploaded) -> Result<()> {
+    pub async fn put_part(&self, upload: &Multipart, number: u16, mut part: UploadedValue) -> Result<()> {
         self.check_multipart(upload)?;
         let Value::Blob { hash, size } = part.received.value else { unreachable!("a part is always a blob") };
         let change = UploadChange::Part { upload: upload.id, number, hash, size, md5: part.md5(), at: now() };
-        changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
-        let value = exif_header(self.node(), part.contents.exif_time);
+        has_changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
+        let value = exif_header(self.node(), part.probed.exif_time);
         // Below level 6 both are `None`.
         if number == 1 && value.as_deref() != upload.about.header(EXIF_TIME) {
             let change = UploadChange::Header { upload: upload.id, name: EXIF_TIME.into(), value };
-            changed(self.commit(Operation::Upload(change), None).await?)?;
+            has_changed(self.commit(Operation::Upload(change), None).await?)?;
         }
         Ok(())
     }
@@ -105,7 +106,8 @@ impl Handle {
         self.check_put(&upload.key, condition)?;
         let mut chosen = Chosen::default();
         parts.iter().for_each(|part| chosen.add(part.number));
-        let (size, at) = (parts.iter().map(|part| part.size).sum(), now());
+        let size = parts.iter().map(|part| part.size).sum();
+        let at = now();
         let change = UploadChange::Complete {
             upload: upload.id,
             changed: upload.changed,
@@ -117,14 +119,15 @@ impl Handle {
             condition,
         };
         let about = Metadata { written: at, ..upload.about.clone() };
-        let (_, media) =
-            self.decide(None, &upload.key, about, Value::Parts { hash, size, list: upload.id }).await?;
-        stored(self.commit_decided(Operation::Upload(change), media, None).await?)
+        let (_, media) = self
+            .classify_media(None, &upload.key, about, Value::Parts { hash, size, list: upload.id })
+            .await?;
+        stored_meta(self.commit_with_media(Operation::Upload(change), media, None).await?)
     }
 
     pub async fn abort_multipart(&self, upload: &Multipart) -> Result<()> {
         self.check_multipart(upload)?;
-        changed(self.commit(Operation::Upload(UploadChange::Abort { upload: upload.id }), None).await?)
+        has_changed(self.commit(Operation::Upload(UploadChange::Abort { upload: upload.id }), None).await?)
             .map(drop)
     }
 

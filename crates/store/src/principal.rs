@@ -30,19 +30,19 @@ pub enum Principal {
 impl Principal {
     /// Checks an access to a key, or to all keys that begin with `key`.
     pub fn check(&self, access: Access, key: &[u8]) -> Result<()> {
-        let own = match self {
-            Principal::Key(own) => own,
+        let credential = match self {
+            Principal::Key(credential) => credential,
             Principal::Caller(caller) => return caller.may(role(access), Some(key)).map_err(denied),
         };
-        let message = match own.role {
+        let message = match credential.role {
             AccessRole::Add if access != Access::Add => {
                 "this access key only adds files (role add); it may not read, list or replace them"
             }
             AccessRole::Read if access != Access::Read => {
                 "this access key only reads files (role read); it may not store or delete any"
             }
-            _ if key.starts_with(&own.prefix) => return Ok(()),
-            _ => return Err(outside_prefix(own)),
+            _ if key.starts_with(&credential.prefix) => return Ok(()),
+            _ => return Err(outside_prefix(credential)),
         };
         Err(Error::Denied(message.into()))
     }
@@ -54,7 +54,7 @@ impl Principal {
     /// Checks that the principal has this access to at least one key.
     pub fn check_any(&self, access: Access) -> Result<()> {
         match self {
-            Principal::Key(own) => self.check(access, &own.prefix),
+            Principal::Key(credential) => self.check(access, &credential.prefix),
             Principal::Caller(caller) => caller.may_somewhere(role(access)).map_err(denied),
         }
     }
@@ -68,7 +68,9 @@ impl Principal {
 
     pub(crate) fn actor(&self) -> Actor {
         match self {
-            Principal::Key(own) => Actor::AccessKey { id: own.id.clone(), name: own.name.clone() },
+            Principal::Key(credential) => {
+                Actor::AccessKey { id: credential.id.clone(), name: credential.name.clone() }
+            }
             Principal::Caller(caller) => caller.actor(),
         }
     }
@@ -76,7 +78,7 @@ impl Principal {
     /// The prefix to scan for a listing of `prefix`. An access key sees its own part of a wider listing.
     pub fn readable<'a>(&'a self, prefix: &'a [u8]) -> Result<&'a [u8]> {
         let narrowed = match self {
-            Principal::Key(own) if own.prefix.starts_with(prefix) => &own.prefix[..],
+            Principal::Key(credential) if credential.prefix.starts_with(prefix) => &credential.prefix[..],
             _ => prefix,
         };
         self.check(Access::Read, narrowed).map(|()| narrowed)
@@ -86,8 +88,12 @@ impl Principal {
     pub(crate) fn check_bucket(&self, name: &str) -> Result<()> {
         let keys = format!("{name}/").into_bytes();
         match self {
-            Principal::Key(own) if keys.starts_with(&own.prefix) || own.prefix.starts_with(&keys) => Ok(()),
-            Principal::Key(own) => Err(outside_prefix(own)),
+            Principal::Key(credential)
+                if keys.starts_with(&credential.prefix) || credential.prefix.starts_with(&keys) =>
+            {
+                Ok(())
+            }
+            Principal::Key(credential) => Err(outside_prefix(credential)),
             Principal::Caller(Caller { proven: Proven::Client { grant, .. }, .. })
                 if grant.prefix.starts_with(&keys) =>
             {
@@ -113,8 +119,8 @@ fn denied(error: node::Error) -> Error {
     Error::Denied(error.message().to_owned())
 }
 
-fn outside_prefix(own: &AccessKey) -> Error {
-    let prefix = String::from_utf8_lossy(&own.prefix);
+fn outside_prefix(credential: &AccessKey) -> Error {
+    let prefix = String::from_utf8_lossy(&credential.prefix);
     Error::Denied(format!("this access key only opens what begins with {}", prefix.escape_debug()))
 }
 

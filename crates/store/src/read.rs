@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use crate::{
     error::{Error, Result},
     handle::Handle,
-    outcomes::{Attempt, Location},
     principal::Access,
+    upload_outcomes::{StepLocation, UploadAttempt},
 };
 
 /// A value that the principal was allowed to look up. The store downloads and copies only these.
@@ -29,7 +29,7 @@ pub struct Object {
 impl Handle {
     /// Looks up the value that a client asks for, and counts a read.
     pub async fn get(&self, key: &Key) -> Result<Object> {
-        self.counted(self.find(key).await)
+        self.count_read(self.find(key).await)
     }
 
     /// As [`Handle::get`], for a request that reads nothing else. Many of these at once are cheaper.
@@ -38,7 +38,7 @@ impl Handle {
             return Ok(self.get(&key).await?.record);
         }
         self.principal().check(Access::Read, key.as_bytes())?;
-        self.counted(self.store.lookups.get(self.node(), key).await?.ok_or(Error::NotFound))
+        self.count_read(self.store.lookups.get(self.node(), key).await?.ok_or(Error::NotFound))
     }
 
     /// The seconds that are left until a value expires.
@@ -50,7 +50,7 @@ impl Handle {
     pub async fn head(&self, key: &Key) -> Result<Head> {
         self.principal().check(Access::Read, key.as_bytes())?;
         let key = key.clone();
-        self.counted(self.view(move |view| view.head(&key)).await)
+        self.count_read(self.view(move |view| view.head(&key)).await)
     }
 
     /// As [`Handle::get`], for a lookup that is only a step of another request and is not counted.
@@ -66,7 +66,7 @@ impl Handle {
             view.check(Access::Add, key.as_bytes())?;
             Ok(state::head(view.state, key.as_bytes())?)
         });
-        Attempt::default().observe(self.node(), 0, Location::ThisNode, found).await
+        UploadAttempt::default().observe(self.node(), 0, StepLocation::ThisNode, found).await
     }
 
     /// The sizes of the parts that a value was uploaded in. Any other value is one part.
@@ -102,7 +102,7 @@ impl Handle {
         .await
     }
 
-    pub(crate) fn counted<T>(&self, found: Result<T>) -> Result<T> {
+    pub(crate) fn count_read<T>(&self, found: Result<T>) -> Result<T> {
         if let Ok(_) | Err(Error::NotFound | Error::NoBucket(_)) = found {
             self.node().counts().reads.add(self.started.elapsed());
         }

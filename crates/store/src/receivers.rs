@@ -6,7 +6,7 @@ use replica::{
     state::{self, NotifyChange, Receiver, ReceiverSettings},
 };
 
-use crate::{Error, Handle, Result, error::changed, now};
+use crate::{Error, Handle, Result, error::has_changed, now};
 
 impl Handle {
     pub async fn receivers(&self) -> Result<Vec<Receiver>> {
@@ -28,7 +28,7 @@ impl Handle {
         let url = settings.url.clone();
         let find = |all: Vec<Receiver>| all.into_iter().find(|known| known.settings.url == url);
         let existed = find(self.receivers().await?).is_some();
-        changed(self.commit(Operation::Notify(NotifyChange::Add { settings, at: now() }), None).await?)?;
+        has_changed(self.commit(Operation::Notify(NotifyChange::Add { settings, at: now() }), None).await?)?;
         // The entry has taken effect, so a failed read must not be reported as "not executed".
         let added = self.receivers().await.ok().and_then(find);
         Ok((added.ok_or_else(|| Error::Node(fate_unknown()))?, existed))
@@ -37,6 +37,6 @@ impl Handle {
     /// Returns false if there is no such receiver.
     pub async fn remove_receiver(&self, id: u64) -> Result<bool> {
         self.principal().check_admin()?;
-        changed(self.commit(Operation::Notify(NotifyChange::Remove { id }), None).await?)
+        has_changed(self.commit(Operation::Notify(NotifyChange::Remove { id }), None).await?)
     }
 }

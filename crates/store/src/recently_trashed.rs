@@ -5,14 +5,14 @@ use std::collections::BinaryHeap;
 
 use replica::{Key, state};
 
-use crate::{error::Result, keys::bucket_of, principal::Access, trash::Trashed, view::View};
+use crate::{error::Result, keys::bucket_of, principal::Access, trash::TrashedFile, view::View};
 
 /// Entries that one page reads, including those that it leaves out.
 const READ_ENTRIES_MAX: usize = 500;
 
 pub struct RecentlyTrashed {
     /// With the names of their buckets, the newest first.
-    pub entries: Vec<(String, Trashed)>,
+    pub entries: Vec<(String, TrashedFile)>,
     /// `before` for the next page. A page may be empty without being the last.
     pub next: Option<u64>,
 }
@@ -31,7 +31,8 @@ impl View<'_> {
                 heads.extend(self.newest_id(&trash.name, before)?.map(|id| (id, trash.name)));
             }
         }
-        let (mut entries, mut last) = (Vec::new(), before);
+        let mut entries = Vec::new();
+        let mut last = before;
         for _ in 0..READ_ENTRIES_MAX {
             if entries.len() == max_items {
                 break;
@@ -41,7 +42,7 @@ impl View<'_> {
             heads.extend(self.newest_id(&name, id)?.map(|id| (id, name.clone())));
             let entry = state::trash_entry(self.state, &name, id)?;
             let readable = entry.filter(|entry| self.principal.may(Access::Read, &entry.key));
-            let shown = readable.map(|entry| self.shown_entry(entry)).transpose()?;
+            let shown = readable.map(|entry| self.to_trashed_file(entry)).transpose()?;
             entries.extend(shown.filter(|shown| !shown.is_hidden).map(|shown| (name, shown)));
         }
         Ok(RecentlyTrashed { entries, next: (!heads.is_empty()).then_some(last) })
@@ -58,7 +59,7 @@ impl View<'_> {
     }
 
     /// The entry for the first value that this key has lost since a [`View::trash_position`].
-    pub fn trashed_since(self, key: &Key, position: u64) -> Result<Option<Trashed>> {
+    pub fn trashed_since(self, key: &Key, position: u64) -> Result<Option<TrashedFile>> {
         let key = key.as_bytes();
         Ok(self.trashed(key, Some((key, position)), 1, usize::MAX)?.pop().filter(|entry| entry.key == key))
     }

@@ -10,7 +10,7 @@ use rules::{
     trash::{Choose, EntryState, last_lost},
 };
 
-use crate::{error::Result, handle::Handle, keys::bucket_of, trash::Restored, view::View};
+use crate::{error::Result, handle::Handle, keys::bucket_of, trash::RestoreOutcome, view::View};
 
 /// Entries that one step reads, including those that it leaves out.
 const READ_ENTRIES_MAX: usize = 500;
@@ -39,7 +39,7 @@ pub struct RestoreStep {
 }
 
 /// The id and the key of an entry to restore.
-type Chosen = (u64, Vec<u8>);
+type ChosenEntry = (u64, Vec<u8>);
 
 impl Handle {
     pub async fn restore_folder(&self, folder: String, from: RestorePosition) -> Result<RestoreStep> {
@@ -47,14 +47,15 @@ impl Handle {
         let (chosen, next) = self.view(move |view| choose(view, &folder, from)).await?;
         let (ids, keys): (Vec<_>, Vec<_>) = chosen.into_iter().unzip();
         let mut step = RestoreStep { next, ..RestoreStep::default() };
-        for (result, own) in self.restore_trashed(&bucket, &ids, false).await?.into_iter().zip(keys) {
+        for (result, original_key) in self.restore_trashed(&bucket, &ids, false).await?.into_iter().zip(keys)
+        {
             match result {
-                Restored::At { is_new: false, .. } => {}
-                Restored::At { key, .. } => {
+                RestoreOutcome::At { is_new: false, .. } => {}
+                RestoreOutcome::At { key, .. } => {
                     step.restored += 1;
-                    step.renamed += usize::from(key.as_bytes() != own);
+                    step.renamed += usize::from(key.as_bytes() != original_key);
                 }
-                Restored::Failed(reason) => step.failures.push(reason),
+                RestoreOutcome::Failed(reason) => step.failures.push(reason),
             }
         }
         Ok(step)
@@ -65,7 +66,7 @@ fn choose(
     view: View<'_>,
     folder: &str,
     mut at: RestorePosition,
-) -> Result<(Vec<Chosen>, Option<RestorePosition>)> {
+) -> Result<(Vec<ChosenEntry>, Option<RestorePosition>)> {
     let after = at.key.starts_with(folder.as_bytes()).then_some((&at.key[..], at.id));
     let entries = view.trashed(folder.as_bytes(), after, READ_ENTRIES_MAX, READ_MAX_BYTES)?;
     if entries.is_empty() {

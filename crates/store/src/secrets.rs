@@ -8,12 +8,12 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Mutex, time::Duration};
 use replica::state::AccessKey;
 use tokio::time::{Instant, sleep};
 
-use self::throttle::Throttle;
+use self::throttle::GuessThrottle;
 
 /// A shorter beginning is not reported, so that the log cannot confirm a guess character by character.
 const TRUNCATED_MIN_BYTES: usize = 15;
 /// An access key is logged once in this time, however often its device tries.
-const LOG_PERIOD_MS: u64 = 60_000;
+const LOG_PERIOD: Duration = Duration::from_secs(60);
 
 #[derive(Debug, PartialEq, Eq)]
 enum SecretMatch {
@@ -23,19 +23,19 @@ enum SecretMatch {
 }
 
 #[derive(Default)]
-pub(crate) struct Verifier {
+pub(crate) struct SecretVerifier {
     /// When each access key was last logged. Only existing keys get here, which bounds it.
     logged: Mutex<BTreeMap<String, Instant>>,
-    throttle: Throttle,
+    throttle: GuessThrottle,
 }
 
-impl Verifier {
+impl SecretVerifier {
     /// Waits before the answer to a wrong secret from this address.
     pub(crate) async fn delay(&self, from: IpAddr) {
-        sleep(self.throttle.note(from, Instant::now())).await;
+        sleep(self.throttle.record_failure(from, Instant::now())).await;
     }
 
-    pub(crate) fn is_right(&self, key: &AccessKey, given: &str) -> bool {
+    pub(crate) fn matches_secret(&self, key: &AccessKey, given: &str) -> bool {
         let verdict = compare(key.secret.as_bytes(), given.as_bytes());
         if verdict == SecretMatch::Truncated && self.is_due(&key.id, Instant::now()) {
             log::warn!(
@@ -49,7 +49,7 @@ impl Verifier {
 
     fn is_due(&self, id: &str, now: Instant) -> bool {
         let mut logged = self.logged.lock().unwrap();
-        logged.retain(|_, at| now - *at < Duration::from_millis(LOG_PERIOD_MS));
+        logged.retain(|_, at| now - *at < LOG_PERIOD);
         !logged.contains_key(id) && logged.insert(id.to_owned(), now).is_none()
     }
 }
@@ -86,9 +86,11 @@ mod tests {
 
     #[test]
     fn each_key_is_logged_once_per_period() {
-        let (verifier, start) = (Verifier::default(), Instant::now());
+        let verifier = SecretVerifier::default();
+        let start = Instant::now();
         let is_due = |(id, ms)| verifier.is_due(id, start + Duration::from_millis(ms));
-        let attempts = [("a", 0), ("b", 1), ("a", LOG_PERIOD_MS - 1), ("a", LOG_PERIOD_MS)];
+        let period_ms = LOG_PERIOD.as_millis() as u64;
+        let attempts = [("a", 0), ("b", 1), ("a", period_ms - 1), ("a", period_ms)];
         assert_eq!(attempts.map(is_due), [true, true, false, true]);
     }
 }

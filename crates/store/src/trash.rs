@@ -11,8 +11,8 @@ use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 
 use crate::{
-    error::{Error, Result, stored},
-    folders::Kind,
+    error::{Error, Result, stored_meta},
+    gallery::FileType,
     handle::Handle,
     principal::Access,
     read::Object,
@@ -28,11 +28,11 @@ const SIZE_PAGE_BYTES: usize = 1 << 20;
 
 /// An entry as a principal sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trashed {
+pub struct TrashedFile {
     pub id: u64,
     pub key: Vec<u8>,
     pub size: u64,
-    pub kind: Kind,
+    pub kind: FileType,
     /// That of the value, when it was live.
     pub revision: u64,
     pub deleted: WallTime,
@@ -48,22 +48,24 @@ pub struct Trashed {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Restored {
+pub enum RestoreOutcome {
     /// This key has the bytes now. `is_new`: it did not before.
     At { key: Key, is_new: bool },
     /// Why not, for people. Other entries are not affected.
     Failed(&'static str),
 }
 
-impl Restored {
+impl RestoreOutcome {
     /// The node has refused a second copy of this value, and restored others of the same request.
-    pub const NO_ROOM: Restored = Restored::Failed("the disks have no space for a second copy of it");
+    pub const NO_ROOM: RestoreOutcome =
+        RestoreOutcome::Failed("the disks have no space for a second copy of it");
 }
 
-const GONE: Restored = Restored::Failed("it is no longer in the trash");
-const DOES_NOT_FIT: Restored = Restored::Failed("the bucket would be larger than its rules allow");
-const UNCOUNTED: Restored =
-    Restored::Failed("it may not fit, and the bucket is still being counted; try again in a minute");
+const GONE: RestoreOutcome = RestoreOutcome::Failed("it is no longer in the trash");
+const DOES_NOT_FIT: RestoreOutcome =
+    RestoreOutcome::Failed("the bucket would be larger than its rules allow");
+const UNCOUNTED: RestoreOutcome =
+    RestoreOutcome::Failed("it may not fit, and the bucket is still being counted; try again in a minute");
 
 impl View<'_> {
     /// The trashes that the principal may know of. Their sizes and losses are hidden unless it may read all of the bucket.
@@ -73,7 +75,9 @@ impl View<'_> {
         trashes.retain(|trash| self.principal.check_bucket(&trash.name).is_ok());
         for trash in &mut trashes {
             if !self.principal.may(Access::Read, format!("{}/", trash.name).as_bytes()) {
-                (trash.entries, trash.files, trash.bytes) = (0, 0, 0);
+                trash.entries = 0;
+                trash.files = 0;
+                trash.bytes = 0;
                 trash.purged = None;
                 trash.evicted = None;
             }
@@ -88,10 +92,10 @@ impl View<'_> {
         after: Option<(&[u8], u64)>,
         max_items: usize,
         max_bytes: usize,
-    ) -> Result<Vec<Trashed>> {
+    ) -> Result<Vec<TrashedFile>> {
         let page =
             state::trash_entries(self.state, self.principal.readable(prefix)?, after, max_items, max_bytes)?;
-        page.into_iter().map(|entry| self.shown_entry(entry)).collect()
+        page.into_iter().map(|entry| self.to_trashed_file(entry)).collect()
     }
 
     /// The value of an entry, for those who may read its key and the place to which it was moved. Its bucket may be gone.
@@ -116,16 +120,16 @@ impl View<'_> {
         Ok(Object { key, record, rules: BucketRules::default() })
     }
 
-    pub(crate) fn shown_entry(self, entry: TrashEntry) -> Result<Trashed> {
+    pub(crate) fn to_trashed_file(self, entry: TrashEntry) -> Result<TrashedFile> {
         let live = state::live_copy(self.state, &entry)?;
         let is_restored = entry.departure.as_ref().map(|departure| departure.is_restore);
         let about = entry.head.about.clone().unwrap_or_default();
         let kind = match media::decide(&entry.key, &about, &media::unread) {
-            Some(media) if media.is_video => Kind::Video,
-            Some(_) => Kind::Picture,
-            None => Kind::Other,
+            Some(media) if media.is_video => FileType::Video,
+            Some(_) => FileType::Picture,
+            None => FileType::Other,
         };
-        Ok(Trashed {
+        Ok(TrashedFile {
             kind,
             id: entry.id,
             size: entry.head.meta.size,
@@ -160,16 +164,16 @@ impl View<'_> {
     }
 
     /// The entry and its value, if it can be restored. Apply needs its value, so one that no board has intact would block them all.
-    fn restorable(self, bucket: &str, id: u64) -> Result<Result<(TrashEntry, Value), Restored>> {
+    fn restorable(self, bucket: &str, id: u64) -> Result<Result<(TrashEntry, Value), RestoreOutcome>> {
         let Some(entry) = state::trash_entry(self.state, bucket, id)? else { return Ok(Err(GONE)) };
         self.principal.check(Access::Change, &entry.key)?;
         let now = state::expiry_time(self.state)?;
         Ok(match state::trashed_record(self.state, &entry) {
             Err(error) if error.is_damaged_value() => {
-                Err(Restored::Failed("it is damaged, and no board has a copy"))
+                Err(RestoreOutcome::Failed("it is damaged, and no board has a copy"))
             }
             Ok(record) if record.expires.is_some_and(|at| at <= now) => {
-                Err(Restored::Failed("its time to live is over"))
+                Err(RestoreOutcome::Failed("its time to live is over"))
             }
             found => found.map(|record| Ok((entry, record.value)))?,
         })
@@ -203,7 +207,8 @@ impl Handle {
     pub async fn set_trash(&self, name: &str, keep_s: u64, at_least: bool) -> Result<bool> {
         self.check_bucket_owner(name)?;
         let admin = self.principal().check_admin();
-        let (name, may_shorten) = (name.to_owned(), !at_least && admin.is_ok());
+        let name = name.to_owned();
+        let may_shorten = !at_least && admin.is_ok();
         if !at_least && let Err(denied) = admin {
             let name = name.clone();
             let known = self.view(move |view| Ok(state::trash(view.state, &name)?)).await?;
@@ -220,13 +225,13 @@ impl Handle {
     pub async fn create_bucket_with_trash(&self, name: &str) -> Result<bool> {
         let is_new = self.create_bucket(name).await?;
         if is_new {
-            self.give_default_trash(name).await;
+            self.enable_default_trash(name).await;
         }
         Ok(is_new)
     }
 
     /// The bucket works without one, and `doctor` then suggests it.
-    pub(crate) async fn give_default_trash(&self, name: &str) {
+    pub(crate) async fn enable_default_trash(&self, name: &str) {
         if self.node().features().level() >= levels::TRASH
             && let Err(error) = self.set_trash(name, TRASH_DEFAULT_S, true).await
         {
@@ -236,11 +241,17 @@ impl Handle {
 
     /// Restores these entries concurrently, and creates their bucket again if it is gone. If a key has other contents,
     /// `overwrite` sends those to the trash; otherwise the value gets a free name beside them.
-    pub async fn restore_trashed(&self, bucket: &str, ids: &[u64], overwrite: bool) -> Result<Vec<Restored>> {
+    pub async fn restore_trashed(
+        &self,
+        bucket: &str,
+        ids: &[u64],
+        overwrite: bool,
+    ) -> Result<Vec<RestoreOutcome>> {
         self.principal().check_any(Access::Change)?;
         self.principal().check_bucket(bucket)?;
         self.store.require_level(levels::TRASH).await?;
-        let (name, ids) = (bucket.to_owned(), ids.to_vec());
+        let name = bucket.to_owned();
+        let ids = ids.to_vec();
         let (entries, known) = self
             .view(move |view| {
                 let entries: Result<Vec<_>> = ids.iter().map(|id| view.restorable(&name, *id)).collect();
@@ -314,19 +325,24 @@ impl Handle {
         Ok(())
     }
 
-    async fn restore_entry(&self, entry: TrashEntry, value: Value, overwrite: bool) -> Result<Restored> {
-        let own =
+    async fn restore_entry(
+        &self,
+        entry: TrashEntry,
+        value: Value,
+        overwrite: bool,
+    ) -> Result<RestoreOutcome> {
+        let original_key =
             Key::new(entry.key.clone()).map_err(|_| node::error::rejected(Reason::Malformed, "not a key"))?;
         let hash = entry.head.hash();
         for _ in 0..ATTEMPTS_MAX {
-            let (key, condition) = match (self.existing(&own).await?, str::from_utf8(&entry.key)) {
-                (None, _) => (own.clone(), Condition::Absent),
+            let (key, condition) = match (self.existing(&original_key).await?, str::from_utf8(&entry.key)) {
+                (None, _) => (original_key.clone(), Condition::Absent),
                 (Some(head), _) if head.hash() == hash => {
-                    return Ok(Restored::At { key: own, is_new: false });
+                    return Ok(RestoreOutcome::At { key: original_key, is_new: false });
                 }
-                (Some(_), _) if overwrite => (own.clone(), Condition::Always),
+                (Some(_), _) if overwrite => (original_key.clone(), Condition::Always),
                 (Some(_), Ok(name)) => match self.free_name(name, hash).await {
-                    Ok((key, Some(_))) => return Ok(Restored::At { key, is_new: false }),
+                    Ok((key, Some(_))) => return Ok(RestoreOutcome::At { key, is_new: false }),
                     Ok((key, None)) => (key, Condition::Absent),
                     Err(Error::ConditionFalse(_)) => break,
                     Err(error) => return Err(error),
@@ -339,16 +355,16 @@ impl Handle {
             Limit::check_second_copy(self.node(), copied_bytes.await?)?;
             let undelete = Operation::Undelete { id: entry.id, key: key.clone(), condition };
             let about = entry.head.about.clone().unwrap_or_default();
-            let (_, media) = self.decide(None, &key, about, value.clone()).await?;
-            match stored(self.commit_decided(undelete, media, None).await?) {
-                Ok(_) => return Ok(Restored::At { key, is_new: true }),
+            let (_, media) = self.classify_media(None, &key, about, value.clone()).await?;
+            match stored_meta(self.commit_with_media(undelete, media, None).await?) {
+                Ok(_) => return Ok(RestoreOutcome::At { key, is_new: true }),
                 Err(Error::ConditionFalse(_)) => {}
                 Err(Error::SourceChanged) => return Ok(GONE),
                 Err(Error::BucketFull) => return Ok(DOES_NOT_FIT),
                 Err(error) => return Err(error),
             }
         }
-        Ok(Restored::Failed("its key has other contents, and there is no free name beside it"))
+        Ok(RestoreOutcome::Failed("its key has other contents, and there is no free name beside it"))
     }
 
     /// Deletes entries for good.
@@ -357,7 +373,8 @@ impl Handle {
         let mut left = ids.to_vec();
         // One log entry may not get through values of many parts.
         loop {
-            let (name, cause) = (bucket.to_owned(), PurgeCause::Asked);
+            let name = bucket.to_owned();
+            let cause = PurgeCause::Asked;
             self.change_bucket(BucketChange::Purge { name: name.clone(), ids: left.clone(), cause }).await?;
             let stays = move |view: View<'_>| {
                 let found = left
@@ -374,10 +391,13 @@ impl Handle {
 }
 
 /// A refusal for space fails the whole request only if nothing was restored, so that the caller can tell how far it got.
-fn combine(results: Vec<Result<Restored>>) -> Result<Vec<Restored>> {
-    let has_restored = results.iter().any(|result| matches!(result, Ok(Restored::At { is_new: true, .. })));
+fn combine(results: Vec<Result<RestoreOutcome>>) -> Result<Vec<RestoreOutcome>> {
+    let has_restored =
+        results.iter().any(|result| matches!(result, Ok(RestoreOutcome::At { is_new: true, .. })));
     let results = results.into_iter().map(|result| match result {
-        Err(Error::Node(error)) if has_restored && is_refused_for_space(&error) => Ok(Restored::NO_ROOM),
+        Err(Error::Node(error)) if has_restored && is_refused_for_space(&error) => {
+            Ok(RestoreOutcome::NO_ROOM)
+        }
         other => other,
     });
     results.collect()
@@ -430,9 +450,9 @@ mod tests {
 
     #[test]
     fn refusal_for_space_does_not_hide_what_was_restored() {
-        let at = |is_new| Restored::At { key: Key::new("cams/1").unwrap(), is_new };
+        let at = |is_new| RestoreOutcome::At { key: Key::new("cams/1").unwrap(), is_new };
         let refused = || Err(rejected(Reason::NoRoom, "no second copy").into());
-        assert_eq!(combine(vec![refused(), Ok(at(true))]).unwrap(), [Restored::NO_ROOM, at(true)]);
+        assert_eq!(combine(vec![refused(), Ok(at(true))]).unwrap(), [RestoreOutcome::NO_ROOM, at(true)]);
         assert!(combine(vec![refused(), Ok(at(false))]).is_err());
         let passing = Err(not_executed(Reason::NoRoom, "full for now").into());
         assert!(combine(vec![passing, Ok(at(true))]).is_err(), "the client sends this again");

@@ -15,28 +15,28 @@ use replica::{
 use rules::jpeg::EndFinder;
 
 use crate::{
-    dates::{Beginning, Contents},
     error::Result,
-    handle::{Handle, Route},
-    outcomes::{Attempt, Location, note_stored},
+    handle::{Handle, WriteRoute},
+    media_probe::{ProbedMedia, ValuePrefix},
     principal::Access,
+    upload_outcomes::{StepLocation, UploadAttempt, record_stored},
 };
 
 /// A value that is arriving. Memory use does not grow with its size.
 pub struct Upload {
     node: Arc<Node>,
-    attempt: Attempt,
+    attempt: UploadAttempt,
     intake: Intake,
-    beginning: Beginning,
+    prefix: ValuePrefix,
     jpeg_end: EndFinder,
 }
 
 /// A value that has arrived. A quorum holds it if it is large.
-pub struct Uploaded {
+pub struct UploadedValue {
     pub(crate) received: Received,
-    pub(crate) contents: Contents,
+    pub(crate) probed: ProbedMedia,
     pub(crate) lacks_jpeg_end: bool,
-    attempt: Attempt,
+    attempt: UploadAttempt,
     is_counted: bool,
 }
 
@@ -48,9 +48,9 @@ impl Handle {
         let intake = async {
             let limit = Limit::of(self.node(), key.as_bytes(), size).await?;
             Ok(match self.route {
-                Route::Relayed => Intake::new(self.node(), limit),
-                Route::Plain(_) => Intake::without_waiting(self.node(), limit)?,
-                Route::Direct(_) => Intake::at_leader(self.node(), limit)?,
+                WriteRoute::Relayed => Intake::new(self.node(), limit),
+                WriteRoute::Plain(_) => Intake::without_waiting(self.node(), limit)?,
+                WriteRoute::Direct(_) => Intake::at_leader(self.node(), limit)?,
             })
         };
         Upload::open(self, key, size, intake).await
@@ -60,18 +60,19 @@ impl Handle {
     pub(crate) async fn commit_upload(
         &self,
         operation: Operation,
-        uploaded: &mut Uploaded,
+        uploaded: &mut UploadedValue,
     ) -> Result<Outcome> {
-        let (size, attempt) = (uploaded.size(), uploaded.attempt);
+        let size = uploaded.size();
+        let attempt = uploaded.attempt;
         let commit = self.commit(operation, uploaded.received.blob.as_mut());
-        let outcome = attempt.observe(self.node(), size, Location::Leader, commit).await?;
+        let outcome = attempt.observe(self.node(), size, StepLocation::Leader, commit).await?;
         let is_stored = matches!(
             outcome,
             Outcome::Done(_) | Outcome::ConditionFalse(_) | Outcome::Object(ObjectOutcome::Changed)
         );
         if is_stored && !std::mem::replace(&mut uploaded.is_counted, true) {
             self.node().counts().uploads.add(self.started.elapsed());
-            note_stored(self.node(), size);
+            record_stored(self.node(), size);
         }
         Ok(outcome)
     }
@@ -85,18 +86,19 @@ impl Upload {
         size: Option<u64>,
         intake: impl Future<Output = Result<Intake>>,
     ) -> Result<Upload> {
-        let (node, attempt) = (handle.node().clone(), Attempt::of(handle, key));
-        let intake = attempt.observe(&node, size.unwrap_or(0), Location::ThisNode, intake).await?;
-        Ok(Upload { node, attempt, intake, beginning: Beginning::default(), jpeg_end: EndFinder::default() })
+        let node = handle.node().clone();
+        let attempt = UploadAttempt::of(handle, key);
+        let intake = attempt.observe(&node, size.unwrap_or(0), StepLocation::ThisNode, intake).await?;
+        Ok(Upload { node, attempt, intake, prefix: ValuePrefix::default(), jpeg_end: EndFinder::default() })
     }
 
     /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
-        self.beginning.write(&bytes);
+        self.prefix.write(&bytes);
         self.jpeg_end.write(&bytes);
         let size = self.size() + bytes.len() as u64;
         self.attempt
-            .observe(&self.node, size, Location::ThisNode, async { Ok(self.intake.write(bytes).await?) })
+            .observe(&self.node, size, StepLocation::ThisNode, async { Ok(self.intake.write(bytes).await?) })
             .await
     }
 
@@ -106,17 +108,17 @@ impl Upload {
     }
 
     /// `hash`: the BLAKE3 hash that the bytes must have. Required [at the leader](Handle::at_leader).
-    pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<Uploaded> {
+    pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<UploadedValue> {
         let size = self.size();
         let lacks_jpeg_end = self.jpeg_end.lacks_end();
         let finished = async { Ok(self.intake.finish_with(hash).await?) };
-        let received = self.attempt.observe(&self.node, size, Location::ThisNode, finished).await?;
-        let contents = self.beginning.finish(&self.node, &received.value).await?;
-        Ok(Uploaded { received, contents, lacks_jpeg_end, attempt: self.attempt, is_counted: false })
+        let received = self.attempt.observe(&self.node, size, StepLocation::ThisNode, finished).await?;
+        let probed = self.prefix.finish(&self.node, &received.value).await?;
+        Ok(UploadedValue { received, probed, lacks_jpeg_end, attempt: self.attempt, is_counted: false })
     }
 }
 
-impl Uploaded {
+impl UploadedValue {
     pub fn size(&self) -> u64 {
         self.received.size
     }

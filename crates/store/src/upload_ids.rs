@@ -51,7 +51,8 @@ mod tests {
         let known = ids(1).id(42);
         let (_, code) = known.split_once('-').unwrap();
         assert_eq!(code.len(), CODE_DIGITS);
-        let (next, signed) = (format!("43-{code}"), format!("+{known}"));
+        let next = format!("43-{code}");
+        let signed = format!("+{known}");
         for guess in ["42", "42-", "", "-", &next, &signed, &known[..known.len() - 1]] {
             assert_eq!(ids(1).number(guess), None, "{guess}");
         }

@@ -11,13 +11,13 @@ use replica::{
 };
 
 use crate::{
-    dates::{CONTENT_HEADERS, with_exif_time, with_mtime},
-    error::{Error, Result, done, stored},
+    error::{Error, Result, stored_meta, write_result},
     handle::Handle,
+    media_probe::{CONTENT_HEADERS, with_exif_time, with_mtime},
     principal::Access,
     read::Object,
     truncation,
-    upload::Uploaded,
+    upload::UploadedValue,
 };
 
 impl Handle {
@@ -48,14 +48,14 @@ impl Handle {
     pub async fn put(
         &self,
         key: Key,
-        uploaded: &mut Uploaded,
+        uploaded: &mut UploadedValue,
         condition: Condition,
         about: Metadata,
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
         let received = &uploaded.received;
         let about = truncation::mark(Metadata { etag: received.etag(), ..about }, uploaded.lacks_jpeg_end);
-        let about = uploaded.contents.mark(self.node(), &key, about);
+        let about = uploaded.probed.mark(self.node(), &key, about);
         let operation = self.put_operation(key.clone(), received.value.clone(), condition, about, None);
         let outcome = self.commit_upload(operation, uploaded).await?;
         let size = uploaded.received.value.size();
@@ -63,7 +63,7 @@ impl Handle {
     }
 
     async fn stored_or_too_large(&self, outcome: Outcome, key: &Key, size: u64) -> Result<Meta> {
-        match stored(outcome) {
+        match stored_meta(outcome) {
             Err(Error::BucketFull) => Err(why_not_fitting(self.node(), key.as_bytes(), size).await),
             result => result,
         }
@@ -76,20 +76,21 @@ impl Handle {
             let key = key.clone();
             self.view(move |view| view.check_in_bucket(key.as_bytes())).await?;
         }
-        done(self.commit(Operation::Delete { key, condition }, None).await?)
+        write_result(self.commit(Operation::Delete { key, condition }, None).await?)
     }
 
     /// Looks up the source of a copy to `to`.
     pub async fn copy_source(&self, from: &Key, to: &Key) -> Result<Object> {
         let may_read = self.principal().check(Access::Read, from.as_bytes());
-        let own = self.own.as_ref().filter(|(own, _)| own == from).map(|(_, revision)| *revision);
-        if own.is_none() {
+        let owned_key =
+            self.owned_key.as_ref().filter(|(owned_key, _)| owned_key == from).map(|(_, revision)| *revision);
+        if owned_key.is_none() {
             self.principal().check(Access::Read, from.as_bytes())?;
         }
         self.principal().check(Access::Add, to.as_bytes())?;
         self.check_leader()?;
         let source = self.object(from).await?;
-        if own == Some(source.record.modified) { Ok(source) } else { may_read.map(|()| source) }
+        if owned_key == Some(source.record.modified) { Ok(source) } else { may_read.map(|()| source) }
     }
 
     /// Gives a key the value of another one, with the time to live that it has left. No large value is moved.
@@ -111,11 +112,12 @@ impl Handle {
         for name in CONTENT_HEADERS {
             about.set_header(name, old.header(name).map(Into::into));
         }
-        let (about, media) = self.decide(Some((from.clone(), old)), &to, about, record.value.clone()).await?;
+        let (about, media) =
+            self.classify_media(Some((from.clone(), old)), &to, about, record.value.clone()).await?;
         Limit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()
-            || self.keeps_about()
+            || self.stores_metadata()
                 && self.view(move |view| Ok(state::has_bucket(view.state, key.as_bytes())?)).await?;
         if is_in_bucket {
             let key = from.clone();
@@ -125,14 +127,14 @@ impl Handle {
             Limit::charge_copy(self.node(), from.as_bytes(), to.as_bytes(), record.value.size(), is_shared)?;
             let copy =
                 Operation::Copy { from: from.clone(), revision: record.modified, key: to, condition, about };
-            return stored(self.commit_decided(copy, media, None).await?);
+            return stored_meta(self.commit_with_media(copy, media, None).await?);
         }
         if let Value::Parts { .. } = record.value {
             return Err(Error::NeedsBucket);
         }
         let mut blob = objects::Confirmed::of_value(self.node(), &record.value);
         let operation = self.put_operation(to, record.value.clone(), condition, about, record.expires);
-        stored(self.commit_decided(operation, media, blob.as_mut()).await?)
+        stored_meta(self.commit_with_media(operation, media, blob.as_mut()).await?)
     }
 
     /// Fails if this move would store the value a second time, and pictures would be evicted for that. A camera's rename
@@ -171,7 +173,8 @@ impl Handle {
         self.check_change(from, Condition::Revision(revision))?;
         self.check_put(to, condition)?;
         self.check_leader()?;
-        let (source, key) = (from.clone(), to.clone());
+        let source = from.clone();
+        let key = to.clone();
         let source = self.view(move |view| {
             let may_move =
                 state::level(view.state)? >= levels::MOVES && state::has_bucket(view.state, key.as_bytes())?;
@@ -182,9 +185,10 @@ impl Handle {
         let (about, value) =
             source.map_or((None, Value::Inline(Vec::new())), |record| (record.about, record.value));
         let about = about.unwrap_or_default();
-        let (about, media) = self.decide(Some((from.clone(), about.clone())), to, about, value).await?;
+        let (about, media) =
+            self.classify_media(Some((from.clone(), about.clone())), to, about, value).await?;
         let operation = Operation::Move { from: from.clone(), revision, key: to.clone(), condition, about };
-        stored(self.commit_decided(operation, media, None).await?).map(Some)
+        stored_meta(self.commit_with_media(operation, media, None).await?).map(Some)
     }
 
     /// As [`Handle::copy`], for a move. Also returns whether the source is gone; if not, the caller deletes it. In
@@ -222,7 +226,8 @@ impl Handle {
         self.check_leader()?;
         self.store.require_level(levels::TRANSACTIONS).await?;
         let sizes = bytes_by_bucket(&writes);
-        let transaction = Transaction::new(conditions, writes, Metadata::written(now())).map_err(unsound)?;
+        let transaction =
+            Transaction::new(conditions, writes, Metadata::written(now())).map_err(invalid_transaction)?;
         let outcome = self.commit(Operation::Transact(transaction), None).await?;
         match outcome {
             Outcome::Committed { revision } => Ok(Ok(revision)),
@@ -240,7 +245,7 @@ impl Handle {
     }
 
     /// Whether all members store times and headers with values. Access keys exist only then.
-    fn keeps_about(&self) -> bool {
+    fn stores_metadata(&self) -> bool {
         self.principal().is_limited_to_buckets() || self.node().features().level() >= levels::OBJECTS
     }
 
@@ -252,7 +257,7 @@ impl Handle {
         about: Metadata,
         expires: Option<u64>,
     ) -> Operation {
-        let about = self.keeps_about().then_some(about);
+        let about = self.stores_metadata().then_some(about);
         put_operation(key, value, condition, about, expires, self.principal().is_limited_to_buckets())
     }
 }
@@ -294,14 +299,14 @@ fn bytes_by_bucket(writes: &[(Key, TransactionWrite)]) -> BTreeMap<Vec<u8>, u64>
     sizes
 }
 
-fn unsound(unsound: InvalidTransaction) -> Error {
-    let reason = match unsound {
+fn invalid_transaction(invalid: InvalidTransaction) -> Error {
+    let reason = match invalid {
         InvalidTransaction::TooLarge | InvalidTransaction::ValueTooLarge => Reason::ValueSize,
         InvalidTransaction::Empty | InvalidTransaction::TooMany | InvalidTransaction::KeyTwice => {
             Reason::Malformed
         }
     };
-    rejected(reason, unsound.to_string()).into()
+    rejected(reason, invalid.to_string()).into()
 }
 
 #[cfg(test)]
@@ -312,7 +317,8 @@ mod tests {
     fn expiring_value_keeps_its_headers() {
         let known = Metadata { headers: vec![("x-amz-meta-a".into(), "b".into())], ..Metadata::default() };
         for (given, expires) in [(Some(known.clone()), Some(9)), (Some(known), None), (None, Some(9))] {
-            let (key, value) = (Key::new("gate/code").unwrap(), Value::Inline(b"4711".to_vec()));
+            let key = Key::new("gate/code").unwrap();
+            let value = Value::Inline(b"4711".to_vec());
             let found = match put_operation(key, value, Condition::Always, given.clone(), expires, false) {
                 Operation::StoreUntil { about, expires, .. } => (Some(about), Some(expires)),
                 Operation::Store { about, .. } => (Some(about), None),

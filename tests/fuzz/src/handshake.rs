@@ -8,19 +8,20 @@ use rustls::{ClientConnection, ConnectionCommon, ServerConnection, SideData};
 const TURNS_MAX: usize = 6;
 
 /// The ends that have completed the handshake without an error.
-pub struct Met {
+pub struct ConnectedEnds {
     pub server: Option<ServerConnection>,
     pub caller: Option<ClientConnection>,
 }
 
 /// Runs a handshake in which both ends send in turn, the caller first. `carry` receives the bytes sent in
 /// each turn and returns those that arrive.
-pub fn meet(
+pub fn run_handshake(
     server: ServerConnection,
     caller: ClientConnection,
     mut carry: impl FnMut(usize, Vec<u8>) -> Vec<u8>,
-) -> Met {
-    let (mut server, mut caller) = (Some(server), Some(caller));
+) -> ConnectedEnds {
+    let mut server = Some(server);
+    let mut caller = Some(caller);
     for turn in 0..TURNS_MAX {
         let mut wire = Vec::new();
         if turn % 2 == 0 {
@@ -29,33 +30,33 @@ pub fn meet(
                     caller.write_tls(&mut wire).expect("memory can be written");
                 }
             }
-            hear(&mut server, &carry(turn, wire));
+            receive(&mut server, &carry(turn, wire));
         } else {
             if let Some(server) = &mut server {
                 while server.wants_write() {
                     server.write_tls(&mut wire).expect("memory can be written");
                 }
             }
-            hear(&mut caller, &carry(turn, wire));
+            receive(&mut caller, &carry(turn, wire));
         }
     }
-    Met {
+    ConnectedEnds {
         server: server.filter(|server| !server.is_handshaking()),
         caller: caller.filter(|caller| !caller.is_handshaking()),
     }
 }
 
 /// Processes received bytes. An end that reports an error is removed.
-fn hear<End, Data>(end: &mut Option<End>, mut wire: &[u8])
+fn receive<End, Data>(end: &mut Option<End>, mut wire: &[u8])
 where
     End: DerefMut<Target = ConnectionCommon<Data>>,
     Data: SideData,
 {
-    while let Some(hearing) = end
+    while let Some(connection) = end
         && !wire.is_empty()
     {
-        let minds = hearing.read_tls(&mut wire).is_err() || hearing.process_new_packets().is_err();
-        if minds {
+        let has_failed = connection.read_tls(&mut wire).is_err() || connection.process_new_packets().is_err();
+        if has_failed {
             *end = None;
         }
     }

@@ -4,7 +4,7 @@
 use replica::state::ReceiverFormat;
 use serde_json::{Value, json};
 
-use super::http::Target;
+use super::http::ReceiverUrl;
 
 /// In UTF-16 code units. This is Discord's limit; the others allow about twice as much.
 const TEXT_MAX_UNITS: usize = 2_000;
@@ -15,7 +15,7 @@ const ZERO_WIDTH_SPACE: char = '\u{200b}';
 /// The format in which a receiver gets its messages. These services reject our own JSON, so at their URLs it stands
 /// for their format. That also serves the receivers that were stored below feature level 8.
 pub fn format_for(url: &str, stored: ReceiverFormat) -> ReceiverFormat {
-    let (ReceiverFormat::Json, Ok(target)) = (stored, Target::parse(url)) else { return stored };
+    let (ReceiverFormat::Json, Ok(target)) = (stored, ReceiverUrl::parse(url)) else { return stored };
     let host = target.host().to_ascii_lowercase();
     let host = host.strip_prefix("ptb.").or(host.strip_prefix("canary.")).unwrap_or(&host);
     match (host, &target.segments().collect::<Vec<_>>()[..]) {
@@ -30,7 +30,7 @@ pub fn format_for(url: &str, stored: ReceiverFormat) -> ReceiverFormat {
 }
 
 pub fn chat_id(url: &str) -> Option<String> {
-    Target::parse(url).ok()?.parameter("chat_id").filter(|id| !id.is_empty())
+    ReceiverUrl::parse(url).ok()?.parameter("chat_id").filter(|id| !id.is_empty())
 }
 
 pub fn slack(text: &str) -> Value {
@@ -56,7 +56,9 @@ pub fn telegram(url: &str, text: &str) -> Value {
 /// Escapes the text, and cuts it between two escapes. It also breaks up `@name`, which is a mention even in plain text
 /// for Telegram, and for servers that imitate Slack.
 fn plain(text: &str, escape: impl Fn(char) -> String) -> String {
-    let (mut result, mut units, mut previous) = (String::new(), 0, ' ');
+    let mut result = String::new();
+    let mut units = 0;
+    let mut previous = ' ';
     for c in text.chars() {
         let mut piece = escape(c);
         if previous == '@' && (c.is_alphanumeric() || c == '_') {

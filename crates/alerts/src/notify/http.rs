@@ -44,13 +44,13 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 static TLS: Mutex<Option<Arc<ClientConfig>>> = Mutex::new(None);
 
 /// The content of a POST.
-pub struct Payload {
+pub struct PostContent {
     pub headers: Vec<(&'static str, String)>,
     pub body: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Failure {
+pub enum DeliveryError {
     #[error("the URL is invalid: {0}")]
     Url(&'static str),
     #[error("the host name cannot be resolved")]
@@ -67,15 +67,15 @@ pub enum Failure {
     Status(ErrorResponse),
 }
 
-impl Failure {
+impl DeliveryError {
     /// For how long the receiver wants no further request.
     pub(super) fn retry_after(&self) -> Duration {
-        if let Failure::Status(response) = self { response.retry_after } else { Duration::ZERO }
+        if let DeliveryError::Status(response) = self { response.retry_after } else { Duration::ZERO }
     }
 }
 
 /// A parsed URL. It has no `Debug`, because it may contain secrets.
-pub struct Target {
+pub struct ReceiverUrl {
     /// Without the brackets of an IPv6 address.
     host: String,
     port: u16,
@@ -90,17 +90,18 @@ pub struct Target {
     tls_name: Option<ServerName<'static>>,
 }
 
-impl Target {
-    pub fn parse(url: &str) -> Result<Target, Failure> {
+impl ReceiverUrl {
+    pub fn parse(url: &str) -> Result<ReceiverUrl, DeliveryError> {
         if url.len() > RECEIVER_URL_MAX_BYTES {
-            return Err(Failure::Url("it is longer than 2 KiB"));
+            return Err(DeliveryError::Url("it is longer than 2 KiB"));
         }
         let (is_tls, default_port) = match url.split_once("://") {
             Some((scheme, _)) if scheme.eq_ignore_ascii_case("http") => (false, 80),
             Some((scheme, _)) if scheme.eq_ignore_ascii_case("https") => (true, 443),
-            _ => return Err(Failure::Url("it must begin with http:// or https://")),
+            _ => return Err(DeliveryError::Url("it must begin with http:// or https://")),
         };
-        let malformed = || Failure::Url("check its host and port, and percent-encode special characters");
+        let malformed =
+            || DeliveryError::Url("check its host and port, and percent-encode special characters");
         let uri = url.parse::<Uri>().ok().filter(|_| url.is_ascii()).ok_or_else(malformed)?;
         // `http://me:12#34@host` would go to the host "me".
         if url.split_once('#').is_some_and(|(_, fragment)| fragment.contains('@')) {
@@ -126,7 +127,7 @@ impl Target {
         });
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         let path = format!("{}{query}", uri.path());
-        Ok(Target {
+        Ok(ReceiverUrl {
             host,
             port,
             authority: authority.into(),
@@ -167,10 +168,10 @@ impl Target {
         parts.flat_map(|part| [part.to_owned(), decoded(part)]).collect()
     }
 
-    fn request(&self, payload: Option<Payload>) -> Result<Request<Full<Bytes>>, Failure> {
+    fn request(&self, payload: Option<PostContent>) -> Result<Request<Full<Bytes>>, DeliveryError> {
         let method = if payload.is_some() { Method::POST } else { Method::GET };
-        let Payload { mut headers, body } =
-            payload.unwrap_or(Payload { headers: Vec::new(), body: String::new() });
+        let PostContent { mut headers, body } =
+            payload.unwrap_or(PostContent { headers: Vec::new(), body: String::new() });
         headers.extend(self.authorization.clone().map(|value| ("authorization", value)));
         let request = Request::builder()
             .method(method)
@@ -179,17 +180,17 @@ impl Target {
             .header(header::USER_AGENT, format!("rusty-kv/{}", node::VERSION))
             .header(header::CONNECTION, "close");
         let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
-        request.body(Full::from(body)).map_err(|_| Failure::Url("it does not fit into a request"))
+        request.body(Full::from(body)).map_err(|_| DeliveryError::Url("it does not fit into a request"))
     }
 
-    async fn connect(&self) -> Result<TcpStream, Failure> {
-        let mut failure = Failure::Dns;
-        let addresses = lookup_host((self.host.as_str(), self.port)).await.map_err(|_| Failure::Dns)?;
+    async fn connect(&self) -> Result<TcpStream, DeliveryError> {
+        let mut failure = DeliveryError::Dns;
+        let addresses = lookup_host((self.host.as_str(), self.port)).await.map_err(|_| DeliveryError::Dns)?;
         for address in alternating(addresses) {
             failure = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
-                Ok(Err(error)) => Failure::Connect(error.kind()),
-                Err(_) => Failure::Connect(io::ErrorKind::TimedOut),
+                Ok(Err(error)) => DeliveryError::Connect(error.kind()),
+                Err(_) => DeliveryError::Connect(io::ErrorKind::TimedOut),
             };
         }
         Err(failure)
@@ -214,8 +215,8 @@ fn alternating(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
 }
 
 /// POSTs the payload, or sends a GET without one. Succeeds on a status of 2xx.
-pub async fn send(url: &str, payload: Option<Payload>) -> Result<(), Failure> {
-    let target = Target::parse(url)?;
+pub async fn send(url: &str, payload: Option<PostContent>) -> Result<(), DeliveryError> {
+    let target = ReceiverUrl::parse(url)?;
     let request = target.request(payload)?;
     let deadline = Instant::now() + TIMEOUT;
     let attempt = async {
@@ -225,19 +226,21 @@ pub async fn send(url: &str, payload: Option<Payload>) -> Result<(), Failure> {
         let connector = TlsConnector::from(tls_config().await?);
         exchange(connector.connect(name, target.connect().await?).await.map_err(tls_failure)?, request).await
     };
-    let (response, _connection) = timeout_at(deadline, attempt).await.unwrap_or(Err(Failure::Timeout))?;
+    let (response, _connection) =
+        timeout_at(deadline, attempt).await.unwrap_or(Err(DeliveryError::Timeout))?;
     let (head, body) = response.into_parts();
     if head.status.is_success() {
         return Ok(());
     }
     let body = read_start(body, deadline.min(Instant::now() + BODY_TIMEOUT)).await;
-    let (status, now) = (head.status.as_u16(), SystemTime::now());
-    Err(Failure::Status(ErrorResponse::new(status, &head.headers, &body, &target.secrets(), now)))
+    let status = head.status.as_u16();
+    let now = SystemTime::now();
+    Err(DeliveryError::Status(ErrorResponse::new(status, &head.headers, &body, &target.secrets(), now)))
 }
 
 /// Whether the receiver's host accepts a connection. Nothing is sent.
 pub async fn is_reachable(url: &str) -> bool {
-    let connect = async { Target::parse(url)?.connect().await };
+    let connect = async { ReceiverUrl::parse(url)?.connect().await };
     matches!(timeout_at(Instant::now() + TIMEOUT, connect).await, Ok(Ok(_)))
 }
 
@@ -256,19 +259,19 @@ async fn read_start(mut body: Incoming, deadline: Instant) -> Vec<u8> {
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     request: Request<Full<Bytes>>,
-) -> Result<(Response<Incoming>, JoinSet<hyper::Result<()>>), Failure> {
+) -> Result<(Response<Incoming>, JoinSet<hyper::Result<()>>), DeliveryError> {
     let mut builder = hyper::client::conn::http1::Builder::new();
     // Small receivers compare header names by case.
     builder.max_buf_size(HEAD_MAX_BYTES).title_case_headers(true);
     let (mut sender, connection) =
-        builder.handshake(TokioIo::new(stream)).await.map_err(|_| Failure::Protocol)?;
+        builder.handshake(TokioIo::new(stream)).await.map_err(|_| DeliveryError::Protocol)?;
     let response = sender.send_request(request);
     let mut task = JoinSet::new();
     task.spawn(connection);
-    Ok((response.await.map_err(|_| Failure::Protocol)?, task))
+    Ok((response.await.map_err(|_| DeliveryError::Protocol)?, task))
 }
 
-async fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
+async fn tls_config() -> Result<Arc<ClientConfig>, DeliveryError> {
     let cached = TLS.lock().unwrap().clone();
     if let Some(config) = cached {
         return Ok(config);
@@ -277,7 +280,7 @@ async fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
     let found = spawn_blocking(|| rustls_native_certs::load_native_certs().certs).await;
     roots.add_parsable_certificates(found.unwrap_or_default());
     if roots.is_empty() {
-        return Err(Failure::Tls("this board has no root certificates; install ca-certificates"));
+        return Err(DeliveryError::Tls("this board has no root certificates; install ca-certificates"));
     }
     let config = ClientConfig::builder_with_provider(Arc::new(trust::crypto_provider()))
         .with_safe_default_protocol_versions()
@@ -288,10 +291,10 @@ async fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
 }
 
 /// rustls' own messages contain the host name.
-fn tls_failure(error: io::Error) -> Failure {
+fn tls_failure(error: io::Error) -> DeliveryError {
     use CertificateError::*;
     TLS.lock().unwrap().take();
-    Failure::Tls(match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+    DeliveryError::Tls(match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(problem)) => match problem {
             UnknownIssuer => "the certificate is not signed by one of the board's root certificates",
             NotValidForName | NotValidForNameContext { .. } => "the certificate is for another host name",
@@ -315,7 +318,7 @@ mod tests {
 
     #[test]
     fn urls() {
-        let target = Target::parse("HTTPS://me:p%40ss@[::1]?a=b#c").unwrap();
+        let target = ReceiverUrl::parse("HTTPS://me:p%40ss@[::1]?a=b#c").unwrap();
         assert_eq!((&target.host[..], target.port, &target.authority[..]), ("::1", 443, "[::1]"));
         assert_eq!((&target.path[..], target.authorization.unwrap()), ("/?a=b", "Basic bWU6cEBzcw==".into()));
         let long = format!("http://hush/{}", "a".repeat(RECEIVER_URL_MAX_BYTES));
@@ -328,7 +331,7 @@ mod tests {
             "http://hush/ü",
             &long,
         ]) {
-            let error = Target::parse(url).err().unwrap_or_else(|| panic!("{url} is accepted"));
+            let error = ReceiverUrl::parse(url).err().unwrap_or_else(|| panic!("{url} is accepted"));
             assert!(!error.to_string().contains("hush"));
         }
     }
@@ -341,11 +344,12 @@ mod tests {
     }
 
     /// The result of a GET that gets this response, and the request.
-    async fn get(response: &[u8]) -> (Result<(), Failure>, String) {
+    async fn get(response: &[u8]) -> (Result<(), DeliveryError>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://me:pw@{}/ping?x=1", listener.local_addr().unwrap());
         let server = async {
-            let (mut stream, mut head) = (listener.accept().await.unwrap().0, Vec::new());
+            let mut stream = listener.accept().await.unwrap().0;
+            let mut head = Vec::new();
             while !head.ends_with(b"\r\n\r\n") {
                 head.push(stream.read_u8().await.unwrap());
             }
@@ -361,10 +365,10 @@ mod tests {
         let (result, request) = get(b"HTTP/1.1 200 OK\r\nContent-Length: 999999999\r\n\r\n").await;
         assert_eq!(result, Ok(()));
         assert!(request.starts_with("GET /ping?x=1 ") && request.contains("Basic bWU6cHc="), "{request}");
-        let moved = Failure::Status(ErrorResponse { status: 302, ..ErrorResponse::default() });
+        let moved = DeliveryError::Status(ErrorResponse { status: 302, ..ErrorResponse::default() });
         assert_eq!(get(b"HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n").await.0, Err(moved));
-        assert_eq!(get(b"").await.0, Err(Failure::Protocol));
+        assert_eq!(get(b"").await.0, Err(DeliveryError::Protocol));
         let large = format!("HTTP/1.1 200 OK\r\nA: {}\r\n\r\n", "a".repeat(4 * HEAD_MAX_BYTES));
-        assert_eq!(get(large.as_bytes()).await.0, Err(Failure::Protocol));
+        assert_eq!(get(large.as_bytes()).await.0, Err(DeliveryError::Protocol));
     }
 }

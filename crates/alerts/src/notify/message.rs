@@ -5,7 +5,7 @@ use replica::state::{Notification, ReceiverFormat, ReceiverSettings};
 use serde_json::{Value, json};
 use time::{UtcDateTime, macros::format_description};
 
-use super::{chat, http::Payload};
+use super::{chat, http::PostContent};
 use crate::{Condition, Severity, facts::is_plausible};
 
 /// The name of the alert in a test notification.
@@ -48,7 +48,7 @@ pub fn is_for_people(settings: &ReceiverSettings) -> bool {
 }
 
 /// For a `no-quorum` that this board may have sent.
-pub fn orphan_text(board: &str) -> String {
+pub fn absent_board_text(board: &str) -> String {
     format!(
         "the cluster has a quorum without {board}. If that board has reported a lost quorum, that is over."
     )
@@ -66,7 +66,11 @@ pub fn test_notification(cluster: &str, now_ms: u64) -> Notification {
 }
 
 /// `None` for a heartbeat, which has no content.
-pub fn payload(settings: &ReceiverSettings, cluster: &str, notification: &Notification) -> Option<Payload> {
+pub fn payload(
+    settings: &ReceiverSettings,
+    cluster: &str,
+    notification: &Notification,
+) -> Option<PostContent> {
     let Notification { alert, subject, is_firing, message, since_ms, .. } = notification;
     let state = if *is_firing { "firing" } else { "resolved" };
     let (severity, priority, tag) = match Condition::from_name(alert).map(|known| known.severity()) {
@@ -76,8 +80,8 @@ pub fn payload(settings: &ReceiverSettings, cluster: &str, notification: &Notifi
     };
     let (prefix, priority, tag) =
         if *is_firing { ("", priority, tag) } else { ("resolved: ", "default", "white_check_mark") };
-    let about = if subject == cluster { String::new() } else { format!(" {subject}") };
-    let title = format!("{prefix}{alert}{about} ({cluster})");
+    let subject_suffix = if subject == cluster { String::new() } else { format!(" {subject}") };
+    let title = format!("{prefix}{alert}{subject_suffix} ({cluster})");
     // A message may wait for hours. The time comes first, so that it is never cut off.
     let began = readable_time(*since_ms).map(|time| format!("Began {time}.\n")).unwrap_or_default();
     let text = began + &printable(message);
@@ -91,7 +95,7 @@ pub fn payload(settings: &ReceiverSettings, cluster: &str, notification: &Notifi
                 ("priority", priority.into()),
                 ("tags", tag.into()),
             ];
-            return Some(Payload { headers, body: text });
+            return Some(PostContent { headers, body: text });
         }
         ReceiverFormat::Json => json!({
             "alert": alert, "state": state, "subject": subject, "message": message,
@@ -101,7 +105,7 @@ pub fn payload(settings: &ReceiverSettings, cluster: &str, notification: &Notifi
         ReceiverFormat::Discord => chat::discord(&titled),
         ReceiverFormat::Telegram => chat::telegram(&settings.url, &titled),
     };
-    Some(Payload { headers: vec![("content-type", "application/json".into())], body: body.to_string() })
+    Some(PostContent { headers: vec![("content-type", "application/json".into())], body: body.to_string() })
 }
 
 /// `None` for the time of a clock that was never set.

@@ -9,11 +9,10 @@
 
 mod chat;
 mod http;
-mod ledger;
 mod message;
-mod orphans;
 mod past_outage;
 mod plan;
+mod progress_store;
 #[cfg(test)]
 mod properties;
 mod reminders;
@@ -21,6 +20,7 @@ mod response;
 mod retry;
 #[cfg(test)]
 mod service_tests;
+mod unresolved_no_quorum;
 mod worker;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -33,8 +33,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use self::worker::Round;
-pub use self::{chat::format_for, http::Failure, response::ErrorResponse};
+use self::worker::NotifyRound;
+pub use self::{chat::format_for, http::DeliveryError, response::ErrorResponse};
 use crate::Monitor;
 
 /// How long a condition lasts before it is announced, unless the owner says otherwise.
@@ -47,20 +47,20 @@ const OUTAGE: Duration = Duration::from_secs(30);
 /// After this long, a round continues with the receivers that it knows.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub fn check_url(url: &str, format: ReceiverFormat) -> Result<(), Failure> {
+pub fn check_url(url: &str, format: ReceiverFormat) -> Result<(), DeliveryError> {
     // Telegram's other methods would accept a message too, and show it to nobody.
-    let sends = http::Target::parse(url)?
+    let sends = http::ReceiverUrl::parse(url)?
         .segments()
         .last()
         .is_some_and(|last| last.eq_ignore_ascii_case("sendMessage"));
     if format == ReceiverFormat::Telegram && !(sends && chat::chat_id(url).is_some()) {
-        return Err(Failure::Url("for Telegram it must end with /sendMessage?chat_id=ID"));
+        return Err(DeliveryError::Url("for Telegram it must end with /sendMessage?chat_id=ID"));
     }
     Ok(())
 }
 
 /// Sends a test notification or a heartbeat from this node, once.
-pub async fn send_test(node: &Node, settings: &ReceiverSettings) -> Result<(), Failure> {
+pub async fn send_test(node: &Node, settings: &ReceiverSettings) -> Result<(), DeliveryError> {
     let cluster = node.config().cluster_name.as_str();
     let notification = message::test_notification(cluster, clock::now().ms);
     http::send(&settings.url, message::payload(settings, cluster, &notification)).await
@@ -97,18 +97,18 @@ struct Notifier {
     started: Instant,
     /// The last round without a leader.
     leaderless: Instant,
-    serving: Option<Serving>,
+    serving: Option<ServingPeriod>,
     receivers: Vec<Receiver>,
     /// A read that hangs is awaited again, so that it blocks only one thread.
     reading: Option<JoinHandle<Result<Vec<Receiver>, replica::Error>>>,
     /// To the worker of each receiver.
-    rounds: BTreeMap<u64, watch::Sender<Option<(Round, Receiver)>>>,
+    rounds: BTreeMap<u64, watch::Sender<Option<(NotifyRound, Receiver)>>>,
     workers: JoinSet<()>,
 }
 
 /// The rounds since the last outage.
 #[derive(Clone, Copy)]
-struct Serving {
+struct ServingPeriod {
     /// The last round of that outage.
     outage: Instant,
     first: Instant,
@@ -123,9 +123,9 @@ impl Notifier {
         let status = member(&node)?.engine.status();
         let now = Instant::now();
         if status.leader.is_some() {
-            let new = Serving { outage: self.leaderless, first: now, last: now };
+            let new = ServingPeriod { outage: self.leaderless, first: now, last: now };
             let serving = self.serving.filter(|serving| now - serving.last < OUTAGE).unwrap_or(new);
-            self.serving = Some(Serving { last: now, ..serving });
+            self.serving = Some(ServingPeriod { last: now, ..serving });
         } else {
             self.leaderless = now;
         }
@@ -142,11 +142,11 @@ impl Notifier {
         let report = if is_follower { None } else { Some(self.monitor.current().await) };
         // A board whose disk works can remember what it has sent.
         let rank = |id| (report.as_ref().is_some_and(|report| report.hung.contains(&id)), id);
-        let is_speaker =
+        let reports_lost_quorum =
             !status.membership.members().any(|id| rank(id) < rank(node.id()) && node.book().is_reached(id));
         let outage = self.serving.map_or(now, |serving| serving.outage);
         let is_unheard = |id: &_| node.book().since_contact(*id).is_none_or(|time| time >= outage.elapsed());
-        let round = Round {
+        let round = NotifyRound {
             at: Instant::now(),
             wall_ms: clock::now().ms,
             has_leader: status.leader.is_some(),
@@ -154,7 +154,7 @@ impl Notifier {
             serving_since,
             unheard: status.membership.members().filter(is_unheard).collect(),
             report,
-            is_speaker,
+            reports_lost_quorum,
         };
         let mut period = PERIOD_MAX;
         for receiver in receivers {
@@ -175,7 +175,8 @@ impl Notifier {
     /// would otherwise not know whom to notify.
     async fn read_receivers(&mut self) {
         let reading = self.reading.get_or_insert_with(|| {
-            let (state, known) = (self.node.state(), settings_of(&self.receivers));
+            let state = self.node.state();
+            let known = settings_of(&self.receivers);
             spawn_blocking(move || {
                 let receivers = state::receivers(&*state)?;
                 if settings_of(&receivers) != known {

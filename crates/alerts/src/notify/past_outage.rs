@@ -11,7 +11,7 @@ use super::message::past_outage_text;
 use crate::Condition;
 
 /// Enough for the other boards to get their addresses, and for an election.
-const REUNION: Duration = Duration::from_secs(45);
+const RECONNECT_GRACE: Duration = Duration::from_secs(45);
 
 pub fn is_alarm(notification: &Notification) -> bool {
     notification.is_firing && notification.alert == Condition::NoQuorum.name()
@@ -29,10 +29,10 @@ pub fn unsent_end(progress: &Progress) -> Option<usize> {
     (alarm..outbox.len()).find(|at| outbox[*at].alert == outbox[alarm].alert && !outbox[*at].is_firing)
 }
 
-/// Replaces that outage's notifications with one from `teller`, or with none if another board tells.
-pub fn summarize(progress: &mut Progress, end: usize, teller: Option<&str>) {
+/// Replaces that outage's notifications with one from `reporter`, or with none if another board tells.
+pub fn summarize(progress: &mut Progress, end: usize, reporter: Option<&str>) {
     let number = progress.outbox[end].number;
-    match teller {
+    match reporter {
         Some(board) => progress.outbox[end].message = past_outage_text(board, &progress.outbox[end].message),
         None => drop(progress.outbox.remove(end)),
     }
@@ -53,7 +53,7 @@ impl Connectivity {
         match self {
             Connectivity::Assumed => true,
             Connectivity::Lost => false,
-            Connectivity::BackSince(since) => now >= since + REUNION,
+            Connectivity::BackSince(since) => now >= since + RECONNECT_GRACE,
         }
     }
 }
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn only_the_outage_that_is_over_is_summarized() {
-        for (teller, expected) in [(Some("pi1"), &[3, 1, 4, 5][..]), (None, &[3, 1, 5])] {
+        for (reporter, expected) in [(Some("pi1"), &[3, 1, 4, 5][..]), (None, &[3, 1, 5])] {
             let mut progress = Progress::default();
             let quorum = Condition::NoQuorum.name();
             for (alert, is_firing) in
@@ -78,7 +78,7 @@ mod tests {
             }
             let_others_pass(&mut progress);
             let end = unsent_end(&progress).unwrap();
-            summarize(&mut progress, end, teller);
+            summarize(&mut progress, end, reporter);
             assert_eq!(Vec::from_iter(progress.outbox.iter().map(|left| left.number)), expected);
             assert_eq!(unsent_end(&progress), None);
         }
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn lasting_outage_is_reported_after_the_reunion_time() {
         let back = Connectivity::BackSince(Duration::from_secs(1));
-        assert!(!back.allows_alarm(REUNION));
-        assert!(back.allows_alarm(REUNION + Duration::from_secs(1)));
+        assert!(!back.allows_alarm(RECONNECT_GRACE));
+        assert!(back.allows_alarm(RECONNECT_GRACE + Duration::from_secs(1)));
     }
 }

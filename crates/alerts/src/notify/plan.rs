@@ -36,7 +36,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
 /// An alert that holds now.
 #[derive(Clone, Debug)]
-pub struct Finding {
+pub struct ActiveAlert {
     pub alert: String,
     pub subject: String,
     pub message: String,
@@ -51,13 +51,13 @@ pub struct Observation<'a> {
     pub wall_ms: u64,
     /// Time since the boards may have been switched on.
     pub uptime: Duration,
-    pub findings: &'a [Finding],
+    pub active_alerts: &'a [ActiveAlert],
     /// Whether an alert with this name and subject could not be checked.
     pub is_unknown: &'a dyn Fn(&str, &str) -> bool,
 }
 
 #[derive(Default)]
-pub struct Planner {
+pub struct NotificationPlanner {
     episodes: BTreeMap<(String, String), Episode>,
     has_observed: bool,
 }
@@ -74,7 +74,7 @@ struct Episode {
     hold: Duration,
 }
 
-impl Planner {
+impl NotificationPlanner {
     /// Adds the notifications that are due to `progress`. If the caller cannot store that, the next call adds them
     /// again.
     pub fn plan(&mut self, progress: &mut Progress, after: Duration, now: &Observation) {
@@ -94,7 +94,7 @@ impl Planner {
         }
 
         let is_booting = now.uptime < boot_grace(after);
-        for Finding { alert, subject, message, is_urgent, .. } in now.findings {
+        for ActiveAlert { alert, subject, message, is_urgent, .. } in now.active_alerts {
             let episode = &self.episodes[&(alert.clone(), subject.clone())];
             let age = Duration::from_millis(now.wall_ms.saturating_sub(episode.since_ms));
             if is_booting && age + BOOT_MARGIN >= now.uptime {
@@ -102,7 +102,8 @@ impl Planner {
             }
             let is_due = episode.lasted >= if *is_urgent { after.min(URGENT_AFTER_MAX) } else { after };
             if is_due && !is_announced(progress, alert, subject) && progress.announced.len() < ANNOUNCED_MAX {
-                let (since_ms, hold_s) = (episode.since_ms, hold(episode).as_secs());
+                let since_ms = episode.since_ms;
+                let hold_s = hold(episode).as_secs();
                 let announced =
                     Announced { alert: alert.clone(), subject: subject.clone(), since_ms, hold_s };
                 if enqueue(progress, &announced, true, message.clone()) {
@@ -114,10 +115,11 @@ impl Planner {
 
     fn observe(&mut self, progress: &Progress, window: Duration, now: &Observation) {
         let holds = |key: &(String, String)| {
-            now.findings.iter().any(|found| (&found.alert, &found.subject) == (&key.0, &key.1))
+            now.active_alerts.iter().any(|found| (&found.alert, &found.subject) == (&key.0, &key.1))
         };
         for (key, episode) in &mut self.episodes {
-            let (elapsed, is_on) = (now.at - episode.at, holds(key));
+            let elapsed = now.at - episode.at;
+            let is_on = holds(key);
             if episode.is_on {
                 episode.lasted += elapsed.min(INTERVAL_MAX);
             } else if is_on {
@@ -130,11 +132,12 @@ impl Planner {
         }
         for Announced { alert, subject, since_ms, hold_s } in &progress.announced {
             let key = (alert.clone(), subject.clone());
-            let (is_on, hold) = (holds(&key), Duration::from_secs(*hold_s));
+            let is_on = holds(&key);
+            let hold = Duration::from_secs(*hold_s);
             let inherited = Episode { is_on, at: now.at, since_ms: *since_ms, hold, ..Episode::default() };
             self.episodes.entry(key).or_insert(inherited);
         }
-        for found in now.findings {
+        for found in now.active_alerts {
             let since_ms = found.since_ms.unwrap_or(now.wall_ms);
             // A new leader does not wait all over again. Later on, the wall clock decides nothing: it may jump.
             let lasted = if self.has_observed { 0 } else { now.wall_ms.saturating_sub(since_ms) };
@@ -161,19 +164,21 @@ pub fn is_announced(progress: &Progress, alert: &str, subject: &str) -> bool {
 }
 
 /// Returns false if the outbox stays full.
-pub fn enqueue(progress: &mut Progress, about: &Announced, is_firing: bool, message: String) -> bool {
+pub fn enqueue(progress: &mut Progress, announced: &Announced, is_firing: bool, message: String) -> bool {
     if progress.outbox.len() >= OUTBOX_MAX && !drop_oldest_pair(progress) {
         return false;
     }
     progress.enqueued += 1;
-    let (number, alert, subject) = (progress.enqueued, about.alert.clone(), about.subject.clone());
+    let number = progress.enqueued;
+    let alert = announced.alert.clone();
+    let subject = announced.subject.clone();
     progress.outbox.push(Notification {
         number,
         alert,
         subject,
         is_firing,
         message,
-        since_ms: about.since_ms,
+        since_ms: announced.since_ms,
     });
     true
 }

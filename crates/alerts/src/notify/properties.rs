@@ -9,11 +9,11 @@ use replica::{
 };
 
 use super::{
-    http::Failure,
-    plan::{Finding, OUTBOX_MAX, Observation, Planner},
+    http::DeliveryError,
+    plan::{ActiveAlert, NotificationPlanner, OUTBOX_MAX, Observation},
     reminders::Reminders,
     response::ErrorResponse,
-    retry::Attempts,
+    retry::DeliveryAttempts,
 };
 
 const STEP_S: u64 = 5;
@@ -27,13 +27,13 @@ struct World {
     /// The boards that are down, and since when.
     down: BTreeMap<String, u64>,
     is_unknown: bool,
-    failure: Option<Failure>,
+    failure: Option<DeliveryError>,
     loses_entries: bool,
     progress: Progress,
     entries: usize,
-    planner: Planner,
+    planner: NotificationPlanner,
     reminders: Reminders,
-    attempts: Attempts,
+    attempts: DeliveryAttempts,
     received: Vec<(u64, Notification)>,
 }
 
@@ -73,7 +73,7 @@ impl World {
     fn run(&mut self, seconds: u64) {
         for _ in 0..seconds / STEP_S {
             self.now_s += STEP_S;
-            let finding = |(board, since_s): (&String, &u64)| Finding {
+            let active_alert = |(board, since_s): (&String, &u64)| ActiveAlert {
                 alert: if board.starts_with("full") { "disk-full" } else { "board-down" }.into(),
                 subject: board.clone(),
                 message: String::new(),
@@ -81,12 +81,12 @@ impl World {
                 is_urgent: board == "hung",
             };
             let is_unknown = self.is_unknown;
-            let findings: Vec<_> = self.down.iter().filter(|_| !is_unknown).map(finding).collect();
+            let active_alerts: Vec<_> = self.down.iter().filter(|_| !is_unknown).map(active_alert).collect();
             let now = Observation {
                 at: Duration::from_secs(self.now_s),
                 wall_ms: self.now_s * 1_000,
                 uptime: Duration::from_secs(self.now_s - self.up_since_s),
-                findings: &findings,
+                active_alerts: &active_alerts,
                 is_unknown: &|_, _| is_unknown,
             };
             let mut progress = self.progress.clone();
@@ -97,7 +97,7 @@ impl World {
                 continue;
             }
             let Some(next) = self.attempts.due(&self.progress, now.at).cloned() else { continue };
-            self.attempts.note(
+            self.attempts.record_result(
                 next.number,
                 self.failure.clone().map_or(Ok(()), Err),
                 now.at,
@@ -230,7 +230,7 @@ fn only_critical_alerts_are_repeated_daily_whoever_leads() {
 #[test]
 fn missed_reminders_are_made_up_for_once() {
     let obstacles: [fn(&mut World); 3] = [
-        |world| world.failure = Some(Failure::Timeout),
+        |world| world.failure = Some(DeliveryError::Timeout),
         |world| world.loses_entries = true,
         |world| world.is_unknown = true,
     ];
@@ -265,8 +265,8 @@ fn delivery_dated_in_the_future_skips_no_reminder() {
     assert_eq!(world.hours("full"), [0, 50]);
 }
 
-fn status(status: u16, retry_after_s: u64) -> Failure {
-    Failure::Status(ErrorResponse {
+fn status(status: u16, retry_after_s: u64) -> DeliveryError {
+    DeliveryError::Status(ErrorResponse {
         status,
         reason: String::new(),
         retry_after: Duration::from_secs(retry_after_s),
@@ -284,7 +284,7 @@ fn nothing_is_sent_during_a_pause() {
     world.set("pi", false);
     world.run(HOUR_S - 200);
     assert!(world.received.is_empty());
-    let mut other = Attempts::default();
+    let mut other = DeliveryAttempts::default();
     other.pause_like(&world.attempts);
     assert!(other.due(&world.progress, Duration::from_secs(world.now_s)).is_none());
     world.run(200);
@@ -294,7 +294,7 @@ fn nothing_is_sent_during_a_pause() {
 #[test]
 fn retries_write_nothing_and_rejected_messages_do_not_block() {
     for (failure, seconds, dropped) in
-        [(Failure::Timeout, 24 * HOUR_S, 0), (status(400, 0), 200, 1), (status(500, 0), 7 * HOUR_S, 1)]
+        [(DeliveryError::Timeout, 24 * HOUR_S, 0), (status(400, 0), 200, 1), (status(500, 0), 7 * HOUR_S, 1)]
     {
         let mut world = World { failure: Some(failure), ..World::new() };
         world.set("pi", true);
@@ -311,19 +311,21 @@ fn retries_write_nothing_and_rejected_messages_do_not_block() {
 
 #[test]
 fn receiver_ends_up_with_the_truth() {
-    let (mut repeats, mut dropped) = (0, 0);
+    let mut repeats = 0;
+    let mut dropped = 0;
     for seed in 1..=15u64 {
         let mut random = fastrand::Rng::with_seed(seed);
         // Some runs have a receiver that is down for long, and enough boards to fill its outbox.
         let is_crowded = seed.is_multiple_of(8);
-        let (mut world, mut leaders) = (World::new(), 0);
+        let mut world = World::new();
+        let mut leaders = 0;
         for _ in 0..300 {
             match random.u64(..8) {
                 0 => {
                     world.change_leader();
                     leaders += 1;
                 }
-                1 => world.failure = (is_crowded || random.u64(..3) == 0).then_some(Failure::Timeout),
+                1 => world.failure = (is_crowded || random.u64(..3) == 0).then_some(DeliveryError::Timeout),
                 2 => world.loses_entries = random.u64(..4) == 0,
                 3 => world.is_unknown = random.u64(..4) == 0,
                 _ => {
@@ -333,7 +335,9 @@ fn receiver_ends_up_with_the_truth() {
             }
             world.run(STEP_S << random.u64(..6));
         }
-        (world.failure, world.loses_entries, world.is_unknown) = (None, false, false);
+        world.failure = None;
+        world.loses_entries = false;
+        world.is_unknown = false;
         world.run(HOUR_S);
 
         let mut received: Vec<_> = world.received.iter().map(|(_, notification)| notification).collect();

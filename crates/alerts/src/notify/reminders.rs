@@ -52,7 +52,8 @@ impl Reminders {
             }
             if reminder.due <= now.at
                 && progress.outbox.is_empty()
-                && let Some(found) = now.findings.iter().find(|found| is_same(&found.alert, &found.subject))
+                && let Some(found) =
+                    now.active_alerts.iter().find(|found| is_same(&found.alert, &found.subject))
                 && enqueue(progress, announced, true, reminder_text(&found.message))
             {
                 reminder.number = Some(progress.enqueued);

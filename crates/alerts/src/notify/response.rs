@@ -97,7 +97,8 @@ fn reveals(word: &str, secret: &str) -> bool {
     fn parts(text: &str) -> impl Iterator<Item = &str> {
         text.split(|c: char| !c.is_alphanumeric()).chain([text]).filter(|part| !part.is_empty())
     }
-    let (word, secret) = (word.to_lowercase(), secret.to_lowercase());
+    let word = word.to_lowercase();
+    let secret = secret.to_lowercase();
     parts(&secret).any(|part| {
         let chars: Vec<char> = part.chars().collect();
         if chars.len() < CONTAINED_MIN_CHARS {

@@ -14,7 +14,7 @@ use replica::{
     state::{DeliveryFailure, Notification, Progress},
 };
 
-use super::http::Failure;
+use super::http::DeliveryError;
 
 /// The pause after a failure doubles, within these bounds.
 const BACKOFF_MIN: Duration = Duration::from_secs(2);
@@ -26,7 +26,7 @@ const ERROR_RESPONSES_MAX: u32 = 360;
 
 /// The attempts for one notification.
 #[derive(Default)]
-pub struct Attempts {
+pub struct DeliveryAttempts {
     number: u64,
     count: u32,
     rejections: u32,
@@ -34,26 +34,32 @@ pub struct Attempts {
     due: Duration,
     /// Applies to all notifications.
     paused_until: Duration,
-    last: Option<(Result<(), Failure>, WallTime)>,
+    last: Option<(Result<(), DeliveryError>, WallTime)>,
 }
 
-impl Attempts {
-    /// What to send now. Call [`Attempts::settle`] and store its changes first.
+impl DeliveryAttempts {
+    /// What to send now. Call [`DeliveryAttempts::settle`] and store its changes first.
     pub fn due<'a>(&self, progress: &'a Progress, now: Duration) -> Option<&'a Notification> {
         let first = progress.outbox.first().filter(|_| now >= self.paused_until);
         first.filter(|first| first.number != self.number || now >= self.due)
     }
 
     /// Respects the pause of another outbox of the same receiver.
-    pub fn pause_like(&mut self, other: &Attempts) {
+    pub fn pause_like(&mut self, other: &DeliveryAttempts) {
         self.paused_until = self.paused_until.max(other.paused_until);
     }
 
-    pub fn note(&mut self, number: u64, result: Result<(), Failure>, now: Duration, wall: WallTime) {
+    pub fn record_result(
+        &mut self,
+        number: u64,
+        result: Result<(), DeliveryError>,
+        now: Duration,
+        wall: WallTime,
+    ) {
         if number != self.number {
-            *self = Attempts { number, ..Attempts::default() };
+            *self = DeliveryAttempts { number, ..DeliveryAttempts::default() };
         }
-        if let Err(Failure::Status(response)) = &result {
+        if let Err(DeliveryError::Status(response)) = &result {
             self.paused_until = now + response.retry_after;
             // A pause counts as the attempts that it replaces.
             let attempts = (response.retry_after.as_secs() / BACKOFF_MAX.as_secs()).max(1) as u32;
@@ -75,7 +81,8 @@ impl Attempts {
         let Some((result, at)) = self.last.as_ref().filter(|_| is_first) else { return };
         let Err(failure) = result else {
             progress.outbox.remove(0);
-            (progress.last_success, progress.failure) = (Some(*at), None);
+            progress.last_success = Some(*at);
+            progress.failure = None;
             return;
         };
         let since = progress.failure.as_ref().map(|known| known.since);

@@ -33,7 +33,8 @@ fn discord(body: &Value) -> Result<String, String> {
         return Err(error("Invalid Form Body", 50_035));
     }
     assert_eq!(body["allowed_mentions"], json!({"parse": []}));
-    let (mut shown, mut chars) = (String::new(), text.chars());
+    let mut shown = String::new();
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
         assert!(!"*_~`|<>[#".contains(c), "markup: {text}");
         shown.push(if c == '\\' { chars.next().filter(char::is_ascii_punctuation).unwrap() } else { c });
@@ -65,7 +66,8 @@ async fn deliver(format: ReceiverFormat, name: &str, service: Service) -> Result
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{LOGIN}@{}/{PATH}", listener.local_addr().unwrap());
     let mock = async {
-        let (mut stream, mut head) = (listener.accept().await.unwrap().0, String::new());
+        let mut stream = listener.accept().await.unwrap().0;
+        let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
             head.push(stream.read_u8().await.unwrap().into());
         }

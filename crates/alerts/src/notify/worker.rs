@@ -10,13 +10,13 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     http::{is_reachable, send},
-    ledger::{Ledger, Local, Replicated},
-    message::{is_for_people, orphan_text, payload},
-    orphans::{Orphans, Situation},
+    message::{absent_board_text, is_for_people, payload},
     past_outage::{self, Connectivity},
-    plan::{Finding, Observation, Planner, enqueue, is_announced},
+    plan::{ActiveAlert, NotificationPlanner, Observation, enqueue, is_announced},
+    progress_store::{LocalProgress, ProgressStore, ReplicatedProgress},
     reminders::Reminders,
-    retry::Attempts,
+    retry::DeliveryAttempts,
+    unresolved_no_quorum::{LeaderObservation, UnresolvedNoQuorum},
 };
 use crate::{Alert, Condition, Report};
 
@@ -32,7 +32,7 @@ const MESSAGE_MAX_BYTES: usize = 1 << 10;
 
 /// What this node knows at one time. All workers get the same.
 #[derive(Clone)]
-pub struct Round {
+pub struct NotifyRound {
     pub at: Instant,
     pub wall_ms: u64,
     pub has_leader: bool,
@@ -45,7 +45,7 @@ pub struct Round {
     /// `None` on a follower that knows a leader.
     pub report: Option<Arc<Report>>,
     /// Of the boards that reach each other, this one reports a lost quorum.
-    pub is_speaker: bool,
+    pub reports_lost_quorum: bool,
 }
 
 /// Ends when the sender is dropped, which means that the receiver was removed. `started`: when the node did.
@@ -53,47 +53,53 @@ pub async fn work(
     node: Arc<Node>,
     receiver: Receiver,
     started: Instant,
-    mut rounds: watch::Receiver<Option<(Round, Receiver)>>,
+    mut rounds: watch::Receiver<Option<(NotifyRound, Receiver)>>,
 ) {
     let id = receiver.id;
-    let mut local = Local::open(&node, receiver).await;
-    let new = || Queue {
+    let mut local = LocalProgress::open(&node, receiver).await;
+    let new = || OutboxSender {
         node: node.clone(),
         started,
-        planner: Planner::default(),
+        planner: NotificationPlanner::default(),
         reminders: Reminders::default(),
-        attempts: Attempts::default(),
+        attempts: DeliveryAttempts::default(),
         connectivity: Connectivity::default(),
     };
-    let (mut own, mut shared, mut heartbeat, mut last_term) = (new(), new(), Heartbeat::default(), None);
-    let (mut orphans, mut failing_since) = (Orphans::default(), None::<Instant>);
+    let mut local_sender = new();
+    let mut leader_sender = new();
+    let mut heartbeat = Heartbeat::default();
+    let mut last_term = None;
+    let mut unresolved = UnresolvedNoQuorum::default();
+    let mut failing_since = None::<Instant>;
     while rounds.changed().await.is_ok() {
         let Some((round, receiver)) = rounds.borrow_and_update().clone() else { continue };
         let is_log_stuck = match (round.leads, &round.report) {
             (Some(_), Some(report)) => {
                 report.hung.contains(&node.id()) || failing_since.is_some_and(|at| at.elapsed() >= LOG_STUCK)
             }
-            _ => !round.has_leader && round.is_speaker,
+            _ => !round.has_leader && round.reports_lost_quorum,
         };
         local.follow(&receiver).await;
-        own.attempts.pause_like(&shared.attempts);
-        let mut result = own.report_alone(&mut local, &round, &receiver.progress, is_log_stuck).await;
-        shared.attempts.pause_like(&own.attempts);
+        local_sender.attempts.pause_like(&leader_sender.attempts);
+        let mut result =
+            local_sender.report_alone(&mut local, &round, &receiver.progress, is_log_stuck).await;
+        leader_sender.attempts.pause_like(&local_sender.attempts);
         let mut has_failed = false;
         if let (Some(term), Some(report)) = (round.leads, &round.report) {
             // Other leaders have seen what this node has missed.
             if last_term.replace(term) != Some(term) {
-                (shared.planner, shared.reminders, orphans) = Default::default();
+                (leader_sender.planner, leader_sender.reminders, unresolved) = Default::default();
             }
-            let mut ledger = Replicated { node: &node, id, term };
+            let mut progress_store = ReplicatedProgress { node: &node, id, term };
             let reported = async {
-                resolve_orphans(&mut orphans, &mut ledger, &round, report, &receiver).await?;
-                shared.report_alerts(&mut ledger, &round, report).await
+                resolve_for_absent_board(&mut unresolved, &mut progress_store, &round, report, &receiver)
+                    .await?;
+                leader_sender.report_alerts(&mut progress_store, &round, report).await
             };
             result = result.and(reported.await);
             has_failed = result.is_err();
             if !report.alerts.iter().any(|alert| alert.condition.stops_uploads()) {
-                result = result.and(heartbeat.beat(&mut ledger).await);
+                result = result.and(heartbeat.beat(&mut progress_store).await);
             }
         }
         failing_since = has_failed.then(|| failing_since.unwrap_or(round.at));
@@ -105,83 +111,90 @@ pub async fn work(
 }
 
 /// Feeds and drains one outbox.
-struct Queue {
+struct OutboxSender {
     node: Arc<Node>,
     started: Instant,
-    planner: Planner,
+    planner: NotificationPlanner,
     reminders: Reminders,
-    attempts: Attempts,
+    attempts: DeliveryAttempts,
     connectivity: Connectivity,
 }
 
-impl Queue {
+impl OutboxSender {
     /// Reports what keeps the cluster from reporting through its log. `replicated`: what the leaders have sent.
     async fn report_alone(
         &mut self,
-        ledger: &mut Local,
-        round: &Round,
+        progress_store: &mut LocalProgress,
+        round: &NotifyRound,
         replicated: &Progress,
         is_log_stuck: bool,
     ) -> Result<(), Error> {
-        if ledger.progress().announced.iter().any(|known| known.alert == Condition::NoQuorum.name()) {
+        if progress_store.progress().announced.iter().any(|known| known.alert == Condition::NoQuorum.name()) {
             self.node.alerts().note_outage_reported(Instant::now().into_std());
         }
         let hangs = |id| round.report.as_ref().is_some_and(|report| report.hung.contains(&id));
         let found = |alert: &Alert| match alert.condition {
-            Condition::NoQuorum => round.is_speaker.then(|| finding(alert)),
+            Condition::NoQuorum => round.reports_lost_quorum.then(|| active_alert(alert)),
             Condition::DiskSlow if is_log_stuck && alert.node.is_some_and(hangs) => {
-                Some(Finding { is_urgent: true, ..finding(alert) })
+                Some(ActiveAlert { is_urgent: true, ..active_alert(alert) })
             }
-            Condition::UploadsFailing if is_log_stuck && round.has_leader => Some(finding(alert)),
+            Condition::UploadsFailing if is_log_stuck && round.has_leader => Some(active_alert(alert)),
             _ => None,
         };
         let alerts = round.report.iter().flat_map(|report| &report.alerts);
-        let mut findings: Vec<_> = alerts.filter_map(found).collect();
-        findings.retain(|found| !is_announced(replicated, &found.alert, &found.subject));
+        let mut active_alerts: Vec<_> = alerts.filter_map(found).collect();
+        active_alerts.retain(|found| !is_announced(replicated, &found.alert, &found.subject));
         // An alert is also absent during the first seconds without a leader, as after a restart.
         let is_unknown = is_log_stuck
             || !round.has_leader
             || round.report.as_ref().is_some_and(|report| !report.has_quorum);
-        self.advance(ledger, round, self.started, &findings, move |_, _| is_unknown).await
+        self.advance(progress_store, round, self.started, &active_alerts, move |_, _| is_unknown).await
     }
 
     async fn report_alerts(
         &mut self,
-        ledger: &mut Replicated<'_>,
-        round: &Round,
+        progress_store: &mut ReplicatedProgress<'_>,
+        round: &NotifyRound,
         report: &Report,
     ) -> Result<(), Error> {
         let Some(serving_since) = round.serving_since.filter(|_| report.has_quorum) else { return Ok(()) };
         let alerts = report.alerts.iter().filter(|alert| alert.condition != Condition::NoQuorum);
-        let findings: Vec<_> = alerts.map(finding).collect();
+        let active_alerts: Vec<_> = alerts.map(active_alert).collect();
         // A leader of a later version may have announced an alert that this one does not know.
         let is_unknown = |alert: &str, subject: &str| {
             Condition::from_name(alert).is_none_or(|condition| report.is_unknown(condition, subject))
         };
-        self.advance(ledger, round, serving_since, &findings, is_unknown).await
+        self.advance(progress_store, round, serving_since, &active_alerts, is_unknown).await
     }
 
-    /// Only what the ledger has stored is sent, and the next notification only after the last one has left it.
+    /// Only what has been stored is sent, and the next notification only after the last one has left the outbox.
     async fn advance(
         &mut self,
-        ledger: &mut impl Ledger,
-        round: &Round,
+        progress_store: &mut impl ProgressStore,
+        round: &NotifyRound,
         up_since: Instant,
-        findings: &[Finding],
+        active_alerts: &[ActiveAlert],
         is_unknown: impl Fn(&str, &str) -> bool,
     ) -> Result<(), Error> {
         let mut is_planned = false;
         loop {
-            let receiver = ledger.load().await?;
-            let (settings, mut progress) = (&receiver.settings, receiver.progress.clone());
+            let receiver = progress_store.load().await?;
+            let settings = &receiver.settings;
+            let mut progress = receiver.progress.clone();
             if settings.format == ReceiverFormat::Heartbeat {
                 return Ok(());
             }
             self.attempts.settle(&mut progress);
             if !std::mem::replace(&mut is_planned, true) {
-                let (at, uptime) = (round.at - self.started, round.at - up_since);
-                let now =
-                    Observation { at, wall_ms: round.wall_ms, uptime, findings, is_unknown: &is_unknown };
+                let at = round.at - self.started;
+                let uptime = round.at - up_since;
+                let now = Observation {
+                    at,
+                    wall_ms: round.wall_ms,
+                    uptime,
+                    active_alerts,
+                    is_unknown: &is_unknown,
+                };
                 let after = Duration::from_secs(settings.after_s);
                 self.planner.plan(&mut progress, after, &now);
                 if is_for_people(settings) {
@@ -190,7 +203,7 @@ impl Queue {
             }
             self.summarize_past_outage(receiver.id, &mut progress, round).await;
             if progress != receiver.progress {
-                store(ledger, &receiver, progress).await?;
+                store(progress_store, &receiver, progress).await?;
                 continue;
             }
             let Some(next) = self.attempts.due(&progress, self.started.elapsed()) else { return Ok(()) };
@@ -199,11 +212,11 @@ impl Queue {
             }
             let content = payload(settings, self.node.config().cluster_name.as_str(), next);
             let result = send(&settings.url, content).await;
-            self.attempts.note(next.number, result, self.started.elapsed(), clock::now());
+            self.attempts.record_result(next.number, result, self.started.elapsed(), clock::now());
         }
     }
 
-    async fn summarize_past_outage(&mut self, receiver: u64, progress: &mut Progress, round: &Round) {
+    async fn summarize_past_outage(&mut self, receiver: u64, progress: &mut Progress, round: &NotifyRound) {
         let node = &self.node;
         if !progress.outbox.iter().any(past_outage::is_alarm) {
             self.connectivity = Connectivity::Assumed;
@@ -221,7 +234,7 @@ impl Queue {
     }
 
     /// Tries a connection first. A request would hang until the network is back, and then arrive at the worst time.
-    async fn may_send_alarm(&mut self, url: &str, round: &Round) -> bool {
+    async fn may_send_alarm(&mut self, url: &str, round: &NotifyRound) -> bool {
         if round.has_leader {
             return false;
         }
@@ -242,10 +255,10 @@ impl Queue {
     }
 }
 
-async fn resolve_orphans(
-    orphans: &mut Orphans,
-    ledger: &mut Replicated<'_>,
-    round: &Round,
+async fn resolve_for_absent_board(
+    unresolved: &mut UnresolvedNoQuorum,
+    progress_store: &mut ReplicatedProgress<'_>,
+    round: &NotifyRound,
     report: &Report,
     Receiver { settings, .. }: &Receiver,
 ) -> Result<(), Error> {
@@ -253,8 +266,9 @@ async fn resolve_orphans(
     if !report.has_quorum || settings.format == ReceiverFormat::Heartbeat {
         return Ok(());
     }
-    let (uptime, after) = (round.at - serving_since, Duration::from_secs(settings.after_s));
-    orphans.observe(&Situation {
+    let uptime = round.at - serving_since;
+    let after = Duration::from_secs(settings.after_s);
+    unresolved.observe(&LeaderObservation {
         report,
         uptime,
         unheard: &round.unheard,
@@ -262,18 +276,18 @@ async fn resolve_orphans(
         after,
         is_for_people: is_for_people(settings),
     });
-    let Some(board) = &orphans.due else { return Ok(()) };
-    let about = Announced {
+    let Some(board) = &unresolved.due else { return Ok(()) };
+    let announced = Announced {
         alert: Condition::NoQuorum.name().into(),
-        subject: ledger.node.config().cluster_name.to_string(),
+        subject: progress_store.node.config().cluster_name.to_string(),
         since_ms: board.since_ms.unwrap_or(round.wall_ms),
         hold_s: 0,
     };
-    let receiver = ledger.load().await?;
+    let receiver = progress_store.load().await?;
     let mut progress = receiver.progress.clone();
-    if enqueue(&mut progress, &about, false, orphan_text(&board.name)) {
-        store(ledger, &receiver, progress).await?;
-        orphans.due = None;
+    if enqueue(&mut progress, &announced, false, absent_board_text(&board.name)) {
+        store(progress_store, &receiver, progress).await?;
+        unresolved.due = None;
     }
     Ok(())
 }
@@ -287,12 +301,12 @@ struct Heartbeat {
 impl Heartbeat {
     /// Loading includes a read barrier, so the URL is called only while the cluster serves. The caller checks that
     /// uploads get through.
-    async fn beat(&mut self, ledger: &mut Replicated<'_>) -> Result<(), Error> {
+    async fn beat(&mut self, progress_store: &mut ReplicatedProgress<'_>) -> Result<(), Error> {
         let now = Instant::now();
         if self.due.is_some_and(|due| now < due) {
             return Ok(());
         }
-        let receiver = ledger.load().await?;
+        let receiver = progress_store.load().await?;
         // Counted from when it was due, so that the delays of the rounds do not add up.
         let next = self.due.map(|due| due + HEARTBEAT_PERIOD).filter(|next| now < *next);
         self.due = Some(next.unwrap_or(now + HEARTBEAT_PERIOD));
@@ -312,14 +326,19 @@ impl Heartbeat {
             }
             _ => return Ok(()),
         };
-        store(ledger, &receiver, Progress { failure, ..receiver.progress.clone() }).await
+        store(progress_store, &receiver, Progress { failure, ..receiver.progress.clone() }).await
     }
 }
 
 /// Stores the progress, and logs what the owner should know of it.
-async fn store(ledger: &mut impl Ledger, old: &Receiver, progress: Progress) -> Result<(), Error> {
-    let (failure, dropped) = (progress.failure.clone(), progress.dropped - old.progress.dropped);
-    ledger.store(old, progress).await?;
+async fn store(
+    progress_store: &mut impl ProgressStore,
+    old: &Receiver,
+    progress: Progress,
+) -> Result<(), Error> {
+    let failure = progress.failure.clone();
+    let dropped = progress.dropped - old.progress.dropped;
+    progress_store.store(old, progress).await?;
     match (&old.progress.failure, failure) {
         (None, Some(failure)) => {
             log::warn!(receiver = old.id, error = failure.error.as_str(); "cannot deliver to a receiver; retrying")
@@ -333,11 +352,11 @@ async fn store(ledger: &mut impl Ledger, old: &Receiver, progress: Progress) -> 
     Ok(())
 }
 
-fn finding(alert: &Alert) -> Finding {
+fn active_alert(alert: &Alert) -> ActiveAlert {
     let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
     let [message, advice] =
         [&alert.message, &alert.advice].map(|text| cut(text.trim_end_matches('.'), MESSAGE_MAX_BYTES / 2));
-    Finding {
+    ActiveAlert {
         alert: alert.name().into(),
         subject: cut(&alert.subject, SUBJECT_MAX_BYTES),
         message: format!("{message}. {advice}."),

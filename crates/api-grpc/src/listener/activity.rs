@@ -1,7 +1,7 @@
 //! The activity on one connection: how many streams are open, and since when there has been none.
 //!
-//! A stream counts as open from its request until both the request's body and the response have ended. The gate
-//! ensures that for all services.
+//! A stream counts as open from its request until both the request's body and the response have ended.
+//! `request_checks` ensures that for all services.
 
 use std::{
     sync::{Arc, Mutex},
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// Shared by a connection and the streams on it.
 #[derive(Clone, Debug)]
-pub struct Activity(Arc<Mutex<Streams>>);
+pub struct StreamActivity(Arc<Mutex<Streams>>);
 
 #[derive(Debug)]
 struct Streams {
@@ -23,18 +23,18 @@ struct Streams {
 
 /// One open stream. Clones stand for the same stream, which ends when the last of them is dropped.
 #[derive(Clone, Debug)]
-pub struct OpenStream(#[allow(dead_code, reason = "held for its drop")] Arc<Decrement>);
+pub struct OpenStream(#[allow(dead_code, reason = "held for its drop")] Arc<StreamGuard>);
 
 #[derive(Debug)]
-struct Decrement(Activity);
+struct StreamGuard(StreamActivity);
 
-impl Default for Activity {
-    fn default() -> Activity {
-        Activity(Arc::new(Mutex::new(Streams { open: 0, quiet_since: Instant::now() })))
+impl Default for StreamActivity {
+    fn default() -> StreamActivity {
+        StreamActivity(Arc::new(Mutex::new(Streams { open: 0, quiet_since: Instant::now() })))
     }
 }
 
-impl Activity {
+impl StreamActivity {
     /// Opens a stream; `None` if `max` are already open.
     pub fn begin(&self, max: usize) -> Option<OpenStream> {
         let mut streams = self.0.lock().unwrap();
@@ -42,7 +42,7 @@ impl Activity {
             return None;
         }
         streams.open += 1;
-        Some(OpenStream(Arc::new(Decrement(self.clone()))))
+        Some(OpenStream(Arc::new(StreamGuard(self.clone()))))
     }
 
     /// When the connection will have been idle for `timeout`, if no stream opens or ends until then.
@@ -52,7 +52,7 @@ impl Activity {
     }
 }
 
-impl Drop for Decrement {
+impl Drop for StreamGuard {
     fn drop(&mut self) {
         let mut streams = self.0.0.lock().unwrap();
         streams.open -= 1;
@@ -68,7 +68,7 @@ mod tests {
     async fn a_connection_is_idle_from_the_end_of_its_last_stream_on() {
         let timeout = Duration::from_secs(10);
         let before = Instant::now();
-        let activity = Activity::default();
+        let activity = StreamActivity::default();
         let now = before + timeout * 9;
         assert!(
             (before + timeout..=Instant::now() + timeout).contains(&activity.idle_at(now, timeout)),
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn one_stream_more_than_allowed_does_not_begin() {
-        let activity = Activity::default();
+        let activity = StreamActivity::default();
         let first = activity.begin(2).unwrap();
         let _second = activity.begin(2).unwrap();
         assert!(activity.begin(2).is_none());

@@ -32,18 +32,18 @@ use tokio::{
 };
 use tonic::transport::server::Connected;
 
-use super::{Activity, turns::Share, write_buffer::WriteBuffer};
+use super::{StreamActivity, memory_budget::ConnectionShare, write_buffer::WriteBuffer};
 
 /// How long the whole preface may take to arrive.
-const PREFACE_TIMEOUT_MS: u64 = 5_000;
+const PREFACE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Length of the preface that every HTTP/2 connection begins with (RFC 9113, section 3.4).
 const PREFACE_BYTES: usize = 24;
 
 /// Lifetime of a connection without a certificate: longer than any admission takes.
-const UNAUTHENTICATED_LIFE_MS: u64 = 30_000;
+const UNAUTHENTICATED_LIFE: Duration = Duration::from_secs(30);
 /// How long a connection may have no open stream: longer than the pauses of a client that is used now and
 /// then.
-const IDLE_TIMEOUT_MS: u64 = 600_000;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The time limits of a connection.
 #[derive(Clone, Copy, Debug)]
@@ -53,17 +53,14 @@ struct Timeouts {
     idle: Duration,
 }
 
-const TIMEOUTS: Timeouts = Timeouts {
-    preface: Duration::from_millis(PREFACE_TIMEOUT_MS),
-    life: Duration::from_millis(UNAUTHENTICATED_LIFE_MS),
-    idle: Duration::from_millis(IDLE_TIMEOUT_MS),
-};
+const TIMEOUTS: Timeouts =
+    Timeouts { preface: PREFACE_TIMEOUT, life: UNAUTHENTICATED_LIFE, idle: IDLE_TIMEOUT };
 
 /// One caller's connection. Dropping it releases its slots.
 pub struct Connection {
-    wire: Box<dyn Wire>,
+    wire: Box<dyn Transport>,
     caller: Caller,
-    activity: Activity,
+    activity: StreamActivity,
     traffic: Traffic,
     /// Ends the connection of a caller without a certificate.
     life: Option<Pin<Box<Sleep>>>,
@@ -81,25 +78,25 @@ pub struct Connection {
 
 /// The caller of a connection, and the streams open on it.
 #[derive(Clone, Debug)]
-pub struct Met {
+pub struct ConnectionInfo {
     pub caller: Caller,
-    pub activity: Activity,
+    pub activity: StreamActivity,
     /// Counts the bytes from the caller.
     pub traffic: Traffic,
-    pub share: Share,
+    pub share: ConnectionShare,
 }
 
 /// The transport of a connection.
-pub trait Wire: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Wire for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Transport for T {}
 
 impl Connection {
-    pub fn new(wire: impl Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
+    pub fn new(wire: impl Transport, caller: Caller, permits: Vec<Permit>) -> Connection {
         Connection::within(TIMEOUTS, wire, caller, permits)
     }
 
-    fn within(timeouts: Timeouts, wire: impl Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
+    fn within(timeouts: Timeouts, wire: impl Transport, caller: Caller, permits: Vec<Permit>) -> Connection {
         let after = |duration| Box::pin(sleep(duration));
         let life = matches!(caller.proven, Proven::Unauthenticated { .. } | Proven::Revoked)
             .then(|| after(timeouts.life));
@@ -108,7 +105,7 @@ impl Connection {
         Connection {
             wire: Box::new(WriteBuffer::new(wire)),
             caller,
-            activity: Activity::default(),
+            activity: StreamActivity::default(),
             traffic: Traffic::default(),
             life,
             idle,
@@ -129,7 +126,7 @@ impl Connection {
     }
 
     /// Why the connection has to end; `None` if it may continue.
-    fn is_over(&mut self, cx: &mut Context<'_>) -> Option<io::ErrorKind> {
+    fn close_reason(&mut self, cx: &mut Context<'_>) -> Option<io::ErrorKind> {
         if self.is_allowed.as_ref().is_some_and(|open| !*open.borrow()) {
             return Some(io::ErrorKind::ConnectionAborted);
         }
@@ -146,31 +143,31 @@ impl Connection {
     }
 
     fn is_idle(&mut self, cx: &mut Context<'_>) -> bool {
-        let Some((look, timeouts)) = &mut self.idle else { return false };
-        while look.as_mut().poll(cx).is_ready() {
+        let Some((timer, timeout)) = &mut self.idle else { return false };
+        while timer.as_mut().poll(cx).is_ready() {
             let now = Instant::now();
-            let until = self.activity.idle_at(now, *timeouts);
+            let until = self.activity.idle_at(now, *timeout);
             if until <= now {
                 // Leaves the timer expired, so that the next call returns true as well.
-                look.set(sleep_until(now));
+                timer.set(sleep_until(now));
                 return true;
             }
-            look.as_mut().reset(until);
+            timer.as_mut().reset(until);
         }
         false
     }
 }
 
 impl Connected for Connection {
-    type ConnectInfo = Met;
+    type ConnectInfo = ConnectionInfo;
 
     /// Called once for each connection.
-    fn connect_info(&self) -> Met {
-        Met {
+    fn connect_info(&self) -> ConnectionInfo {
+        ConnectionInfo {
             caller: self.caller.clone(),
             activity: self.activity.clone(),
             traffic: self.traffic.clone(),
-            share: Share::default(),
+            share: ConnectionShare::default(),
         }
     }
 }
@@ -181,17 +178,17 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if let Some(over) = self.is_over(cx) {
-            return Poll::Ready(Err(over.into()));
+        if let Some(reason) = self.close_reason(cx) {
+            return Poll::Ready(Err(reason.into()));
         }
         let before = buf.filled().len();
         let read = Pin::new(&mut self.wire).poll_read(cx, buf);
         self.traffic.add((buf.filled().len() - before) as u64);
-        if let Some((missing, timeouts)) = &mut self.preface {
+        if let Some((missing, timer)) = &mut self.preface {
             *missing = missing.saturating_sub(buf.filled().len() - before);
             if *missing == 0 {
                 self.preface = None;
-            } else if read.is_pending() && timeouts.as_mut().poll(cx).is_ready() {
+            } else if read.is_pending() && timer.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
         }
@@ -204,22 +201,22 @@ impl AsyncRead for Connection {
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        if let Some(over) = self.is_over(cx) {
-            return Poll::Ready(Err(over.into()));
+        if let Some(reason) = self.close_reason(cx) {
+            return Poll::Ready(Err(reason.into()));
         }
         Pin::new(&mut self.wire).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Some(over) = self.is_over(cx) {
-            return Poll::Ready(Err(over.into()));
+        if let Some(reason) = self.close_reason(cx) {
+            return Poll::Ready(Err(reason.into()));
         }
         Pin::new(&mut self.wire).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Some(over) = self.is_over(cx) {
-            return Poll::Ready(Err(over.into()));
+        if let Some(reason) = self.close_reason(cx) {
+            return Poll::Ready(Err(reason.into()));
         }
         Pin::new(&mut self.wire).poll_shutdown(cx)
     }
@@ -229,8 +226,8 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if let Some(over) = self.is_over(cx) {
-            return Poll::Ready(Err(over.into()));
+        if let Some(reason) = self.close_reason(cx) {
+            return Poll::Ready(Err(reason.into()));
         }
         Pin::new(&mut self.wire).poll_write_vectored(cx, bufs)
     }

@@ -11,7 +11,7 @@ use tonic::{Request, codegen::http::HeaderMap};
 const HEADER: &str = "grpc-timeout";
 const DIGITS_MAX: usize = 8;
 /// How much earlier than the library the node ends a request.
-const LEAD_MS: u64 = 1;
+const LEAD: Duration = Duration::from_millis(1);
 
 /// When the caller of a request that has just arrived gives up.
 pub fn deadline_of<T>(request: &Request<T>) -> Option<Instant> {
@@ -34,7 +34,7 @@ pub fn time_for(headers: &HeaderMap) -> Option<Duration> {
         b'n' => Duration::from_nanos(count),
         _ => return None,
     };
-    Some(time.saturating_sub(Duration::from_millis(LEAD_MS)))
+    Some(time.saturating_sub(LEAD))
 }
 
 #[cfg(test)]
@@ -45,7 +45,7 @@ mod tests {
     fn each_unit_is_understood_and_nonsense_is_no_limit() {
         let time =
             |text: &str| time_for(&[(HEADER.parse().unwrap(), text.parse().unwrap())].into_iter().collect());
-        let lead = Duration::from_millis(LEAD_MS);
+        let lead = LEAD;
         for (text, seconds) in [
             ("2H", 7_200.0),
             ("3M", 180.0),

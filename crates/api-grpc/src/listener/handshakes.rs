@@ -25,7 +25,7 @@ pub const HANDSHAKES_PER_ADDRESS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub struct Handshakes {
-    table: Arc<Mutex<Table>>,
+    table: Arc<Mutex<HandshakeTable>>,
 }
 
 /// A handshake in progress; dropping it releases its slot.
@@ -33,11 +33,11 @@ pub struct Handshakes {
 pub struct Handshake {
     number: u64,
     displaced: Arc<Notify>,
-    table: Arc<Mutex<Table>>,
+    table: Arc<Mutex<HandshakeTable>>,
 }
 
 #[derive(Debug, Default)]
-struct Table {
+struct HandshakeTable {
     next: u64,
     /// By number, so the oldest comes first.
     pending: BTreeMap<u64, (IpAddr, Arc<Notify>)>,
@@ -75,7 +75,7 @@ impl Drop for Handshake {
     }
 }
 
-impl Table {
+impl HandshakeTable {
     /// The address with the most handshakes; among equals, the one with the oldest handshake.
     fn most_crowded(&self) -> IpAddr {
         let mut held: BTreeMap<IpAddr, (usize, std::cmp::Reverse<u64>)> = BTreeMap::new();

@@ -7,13 +7,13 @@
 //! - Root and the user that the node runs as can always reach it over its own socket in the file system.
 
 mod activity;
+mod body_limits;
 mod connection;
 pub(crate) mod deadline;
-mod details;
-mod gate;
+mod error_details;
 mod handshakes;
-mod inflow;
-mod turns;
+mod memory_budget;
+mod request_checks;
 mod write_buffer;
 
 use std::{
@@ -47,21 +47,21 @@ use trust::Who;
 
 use self::handshakes::{Handshake, Handshakes};
 
-pub use activity::{Activity, OpenStream};
-pub use connection::{Connection, Met};
-pub use gate::Gate;
-pub use turns::{SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES};
+pub use activity::{OpenStream, StreamActivity};
+pub use connection::{Connection, ConnectionInfo};
+pub use memory_budget::{SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES};
+pub use request_checks::RequestChecksLayer;
 
 /// Connections accepted and not yet served.
 const ACCEPTED_QUEUED: usize = 16;
 /// Time limit from connecting to the end of the TLS handshake.
-const HANDSHAKE_TIMEOUT_MS: u64 = 5_000;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a refused caller has to read the reason.
-const PARTING_TIMEOUT_MS: u64 = 300;
-const PARTING_BYTES: usize = 64 << 10;
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
+const DRAIN_MAX_BYTES: usize = 64 << 10;
 /// How long to wait for the port: a closed connection keeps its port for another minute.
-const PORT_TIMEOUT_S: u64 = 90;
-const PORT_PAUSE_MS: u64 = 500;
+const PORT_TIMEOUT: Duration = Duration::from_secs(90);
+const PORT_PAUSE: Duration = Duration::from_millis(500);
 /// Only root and the user that the node runs as have access.
 const SOCKET_MODE: u32 = 0o600;
 
@@ -91,15 +91,14 @@ pub async fn bind_with_retry(listen: Listen, port: u16) -> io::Result<Vec<TcpLis
     loop {
         let bound = bind(listen, port).await;
         let in_use = bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
-        let is_waited_for =
-            in_use && begun.elapsed().as_secs() < PORT_TIMEOUT_S && !somebody_listens(port).await;
+        let is_waited_for = in_use && begun.elapsed() < PORT_TIMEOUT && !somebody_listens(port).await;
         if !is_waited_for {
             return bound;
         }
         if !std::mem::replace(&mut is_logged, true) {
             log::warn!(port; "an outgoing connection of this machine uses the port; waiting for it to close");
         }
-        tokio::time::sleep(Duration::from_millis(PORT_PAUSE_MS)).await;
+        tokio::time::sleep(PORT_PAUSE).await;
     }
 }
 
@@ -137,14 +136,14 @@ pub fn open(
     ReceiverStream::new(stream)
 }
 
-type Accepted = mpsc::Sender<io::Result<Connection>>;
+type ConnectionSender = mpsc::Sender<io::Result<Connection>>;
 
 /// Runs until the server has ended.
 async fn run_listeners(
     node: Arc<Node>,
     mut listeners: Vec<TcpListener>,
     limits: Arc<ConnectionLimits>,
-    accepted: Accepted,
+    accepted: ConnectionSender,
 ) {
     let mut credentials = node.tls().watch();
     loop {
@@ -177,7 +176,7 @@ async fn run_listeners(
                     log::error!(port = node.config().port, error:%; "cannot listen with TLS; trying again")
                 }
             }
-            tokio::time::sleep(Duration::from_millis(PORT_PAUSE_MS)).await;
+            tokio::time::sleep(PORT_PAUSE).await;
         };
         log::info!(port = node.config().port; "listening with TLS, for the closed cluster");
     }
@@ -189,7 +188,7 @@ async fn accept_tcp(
     limits: Arc<ConnectionLimits>,
     handshakes: Arc<PendingHandshakes>,
     open: watch::Receiver<bool>,
-    accepted: Accepted,
+    accepted: ConnectionSender,
 ) {
     loop {
         let (socket, remote) = net::accept(|| listener.accept()).await;
@@ -197,20 +196,29 @@ async fn accept_tcp(
         let _ = socket.set_nodelay(true);
         let standing = node.tls().standing();
         let secured = node.tls().current();
-        let met = match secured {
+        let unencrypted = match secured {
             None => limits.client().map(|permit| {
                 let caller = Caller { remote: Some(remote), proven: Proven::Open };
                 Connection::new(socket, caller, vec![permit]).until_closed(open.clone())
             }),
             Some(secured) => {
                 let from_node = node.book().has_node_at(remote.ip());
-                let at = if from_node { Some(Vec::new()) } else { limits.at(remote.ip()).map(|at| vec![at]) };
+                let address_permits = if from_node {
+                    Some(Vec::new())
+                } else {
+                    limits.at(remote.ip()).map(|address_permits| vec![address_permits])
+                };
                 // A caller from an address that already holds too many connections must not displace another
                 // handshake.
-                if let Some(at) = at {
+                if let Some(address_permits) = address_permits {
                     let handshakes = if from_node { &handshakes.nodes } else { &handshakes.others };
-                    let pending =
-                        Pending { socket, remote, handshake: handshakes.begin(remote.ip()), at, standing };
+                    let pending = PendingConnection {
+                        socket,
+                        remote,
+                        handshake: handshakes.begin(remote.ip()),
+                        address_permits,
+                        standing,
+                    };
                     tokio::spawn(authenticate(
                         node.clone(),
                         secured,
@@ -222,7 +230,7 @@ async fn accept_tcp(
                 None
             }
         };
-        if let Some(connection) = met
+        if let Some(connection) = unencrypted
             && accepted.send(Ok(connection)).await.is_err()
         {
             return;
@@ -239,27 +247,26 @@ struct PendingHandshakes {
 }
 
 /// A connection whose caller still has to prove its identity.
-struct Pending {
+struct PendingConnection {
     socket: TcpStream,
     remote: SocketAddr,
     /// Its slot among the handshakes, released when the handshake is over.
     handshake: Handshake,
     /// Its slot among the connections from its address; none if the address is a known node's.
-    at: Vec<Permit>,
+    address_permits: Vec<Permit>,
     standing: watch::Receiver<bool>,
 }
 
 async fn authenticate(
     node: Arc<Node>,
     secured: Arc<Secured>,
-    pending: Pending,
+    pending: PendingConnection,
     limits: Arc<ConnectionLimits>,
-    accepted: Accepted,
+    accepted: ConnectionSender,
 ) {
-    let Pending { socket, remote, handshake, at, standing } = pending;
+    let PendingConnection { socket, remote, handshake, address_permits, standing } = pending;
     let acceptor = TlsAcceptor::from(secured.server.clone());
-    let accepting =
-        timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), acceptor.accept(socket).into_fallible());
+    let accepting = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(socket).into_fallible());
     let session = tokio::select! {
         ended = accepting => ended,
         () = handshake.displaced() => return,
@@ -268,7 +275,7 @@ async fn authenticate(
         Ok(Ok(session)) => session,
         Ok(Err((error, socket))) => {
             node.tls().refused(remote.ip(), &error.to_string());
-            return part(socket).await;
+            return drain_and_close(socket).await;
         }
         Err(_) => return,
     };
@@ -295,33 +302,34 @@ async fn authenticate(
             LoginStatus::Unknown => return,
         }
     }
-    let held = match proven {
+    let permits = match proven {
         // Nodes are not counted by address.
         Proven::Node(_) => limits.node().map(|permit| vec![permit]),
         Proven::Unauthenticated { .. } | Proven::Revoked => {
-            limits.unauthenticated().map(|permit| at.into_iter().chain([permit]).collect())
+            limits.unauthenticated().map(|permit| address_permits.into_iter().chain([permit]).collect())
         }
-        _ => limits.client().map(|permit| at.into_iter().chain([permit]).collect()),
+        _ => limits.client().map(|permit| address_permits.into_iter().chain([permit]).collect()),
     };
-    let Some(held) = held else { return };
+    let Some(permits) = permits else { return };
     let caller = Caller { remote: Some(remote), proven };
-    let connection = Connection::new(session, caller, held);
+    let connection = Connection::new(session, caller, permits);
     let _ = accepted.send(Ok(connection.until_closed(standing).until_revoked(revocation))).await;
 }
 
 /// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of the
 /// caller unread, the kernel would discard what was sent to the caller.
-async fn part(mut socket: TcpStream) {
+async fn drain_and_close(mut socket: TcpStream) {
     let reading = async {
-        let (mut heard, mut left) = ([0; 1024], PARTING_BYTES);
+        let mut buffer = [0; 1024];
+        let mut left = DRAIN_MAX_BYTES;
         let _gone = socket.shutdown().await;
-        while let Ok(count @ 1..) = socket.read(&mut heard).await
+        while let Ok(count @ 1..) = socket.read(&mut buffer).await
             && count < left
         {
             left -= count;
         }
     };
-    let _bounded = timeout(Duration::from_millis(PARTING_TIMEOUT_MS), reading).await;
+    let _bounded = timeout(DRAIN_TIMEOUT, reading).await;
 }
 
 fn proven(secured: &Secured, session: &rustls::ServerConnection) -> Result<Proven, String> {
@@ -340,14 +348,14 @@ fn proven(secured: &Secured, session: &rustls::ServerConnection) -> Result<Prove
     })
 }
 
-async fn accept_local(listener: UnixListener, accepted: Accepted) {
+async fn accept_local(listener: UnixListener, accepted: ConnectionSender) {
     let me = rustix::process::geteuid().as_raw();
     loop {
         let (socket, _) = net::accept(|| listener.accept()).await;
         // The file's mode ensures the same, but a careless chmod must not open the cluster to every local
         // user.
-        let vouched = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == me);
-        if vouched {
+        let is_trusted = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == me);
+        if is_trusted {
             let caller = Caller { remote: None, proven: Proven::Local };
             if accepted.send(Ok(Connection::new(socket, caller, Vec::new()))).await.is_err() {
                 return;

@@ -11,7 +11,7 @@ use proto::v1::{self as wire, Reason};
 use replica::state::ACCESS_KEYS_MAX;
 use store::{AccessKey, AccessRole, Handle, KeyActivity};
 
-use super::messages::failure;
+use super::convert::failure;
 
 /// Maximum length of an access key's display name.
 const KEY_NAME_MAX_BYTES: usize = 128;
@@ -28,8 +28,8 @@ const SHORT_SECRET_CHARS: usize = 16;
 const SECRET_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
 /// Creates an access key, and stores it.
-pub async fn add_key(store: &Handle, asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
-    let key = new_key(asked)?;
+pub async fn add_key(store: &Handle, request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
+    let key = new_key(request)?;
     match store.add_access_key(key.clone()).await {
         Ok(true) => Ok(key),
         Ok(false) => Err(not_executed(Reason::Busy, "another access key has this id; try again")),
@@ -46,17 +46,17 @@ pub async fn add_key(store: &Handle, asked: wire::NewAccessKeyRequest) -> Result
 /// Gives an access key a new secret. The caller adds the node's addresses to the response.
 pub async fn rotate_key(
     store: &Handle,
-    asked: wire::RotateAccessKeyRequest,
+    request: wire::RotateAccessKeyRequest,
 ) -> Result<wire::RotateAccessKeyResponse, Error> {
     let keys = store.access_keys().await.map_err(failure)?;
-    let Some(key) = keys.into_iter().find(|key| key.id == asked.id) else {
+    let Some(key) = keys.into_iter().find(|key| key.id == request.id) else {
         return Err(malformed("there is no such access key; `rusty-kv key list` shows the ids"));
     };
-    if asked.request_id == 0 {
+    if request.request_id == 0 {
         return Err(malformed("set `request_id` to a random number other than 0"));
     }
     let (_, secret) = credentials(key.allow_http)?;
-    let rotated = store.rotate_access_key(key.id, secret, asked.rotations, asked.request_id).await;
+    let rotated = store.rotate_access_key(key.id, secret, request.rotations, request.request_id).await;
     let rotated = rotated.map_err(|error| match error {
         // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
@@ -74,7 +74,7 @@ pub async fn rotate_key(
     })
 }
 
-pub fn shown_activity(KeyActivity { last_use, last_rotation }: KeyActivity) -> wire::AccessKeyActivity {
+pub fn activity_to_wire(KeyActivity { last_use, last_rotation }: KeyActivity) -> wire::AccessKeyActivity {
     wire::AccessKeyActivity {
         last_used: last_use.map(time_to_wire),
         rotations: last_rotation.map_or(0, |last| last.number),
@@ -83,27 +83,27 @@ pub fn shown_activity(KeyActivity { last_use, last_rotation }: KeyActivity) -> w
 }
 
 /// Creates an access key with a random id and secret.
-pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
+pub fn new_key(request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
     // An unknown role from a later version must not become the default one, which may have more rights.
-    let role = match wire::AccessRole::try_from(asked.role) {
+    let role = match wire::AccessRole::try_from(request.role) {
         Ok(wire::AccessRole::Read) => AccessRole::Read,
         Ok(wire::AccessRole::Add) => AccessRole::Add,
         Ok(wire::AccessRole::Write | wire::AccessRole::Unspecified) => AccessRole::Write,
         Err(_) => return Err(malformed("this node does not know that role; update it")),
     };
-    if !(1..=KEY_NAME_MAX_BYTES).contains(&asked.name.len()) {
+    if !(1..=KEY_NAME_MAX_BYTES).contains(&request.name.len()) {
         return Err(malformed(format!(
             "the access key's name has {} bytes, but must have 1 to {KEY_NAME_MAX_BYTES}",
-            asked.name.len()
+            request.name.len()
         )));
     }
-    if asked.prefix.len() > PREFIX_MAX_BYTES {
+    if request.prefix.len() > PREFIX_MAX_BYTES {
         return Err(malformed(format!(
             "the access key's prefix has {} bytes, but must have at most {PREFIX_MAX_BYTES}",
-            asked.prefix.len()
+            request.prefix.len()
         )));
     }
-    let bucket = asked.prefix.iter().position(|byte| *byte == b'/').map(|end| &asked.prefix[..end]);
+    let bucket = request.prefix.iter().position(|byte| *byte == b'/').map(|end| &request.prefix[..end]);
     if let Some(bucket) = bucket
         && !str::from_utf8(bucket).is_ok_and(|name| check_bucket_name(name).is_ok())
     {
@@ -112,14 +112,14 @@ pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
             bucket.escape_ascii()
         )));
     }
-    let (id, secret) = credentials(asked.allow_http)?;
+    let (id, secret) = credentials(request.allow_http)?;
     Ok(AccessKey {
         id,
         secret,
-        name: asked.name,
+        name: request.name,
         role,
-        prefix: asked.prefix.to_vec(),
-        allow_http: asked.allow_http,
+        prefix: request.prefix.to_vec(),
+        allow_http: request.allow_http,
         made: clock::now(),
     })
 }

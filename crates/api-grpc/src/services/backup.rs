@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use tonic::{Request, Response, Streaming};
 use trust::Role;
 
-use super::{Services, messages};
+use super::{Services, convert};
 
 /// Maximum number of large values being streamed to backups.
 pub const VALUES_MAX: usize = 16;
@@ -65,7 +65,7 @@ impl backup_server::Backup for Services {
     async fn read_value(&self, request: Request<wire::ReadValueRequest>) -> Reply<Self::ReadValueStream> {
         Caller::of(&request).may(Role::Admin, None)?;
         let wire::ReadValueRequest { moment, key, offset, local_only } = request.into_inner();
-        let key = messages::key(&key)?;
+        let key = convert::key(&key)?;
         let permit = try_permit(&self.backup_values, "downloads for backups")?;
         let chunks =
             backup::read_value(&self.node, &self.backup_snapshots, moment, key, offset, local_only).await?;
@@ -108,7 +108,7 @@ impl backup_server::Backup for Services {
         }
         let records = records.into_iter().map(|record| Restored::parse(record, expiry_time));
         let records = records.collect::<Result<Vec<Restored>, Error>>()?;
-        ask_for_time(&self.node, &records).await?;
+        require_leader_for_expiry(&self.node, &records).await?;
         let mut results = vec![RestoreResult::Unspecified.into(); records.len()];
         let mut writes = JoinSet::new();
         for (index, record) in records.into_iter().enumerate() {
@@ -137,7 +137,7 @@ impl backup_server::Backup for Services {
         };
         let record = Restored::parse(header.record.unwrap_or_default(), header.expiry_time)?;
         let Value::Blob { hash, size } = record.value else { return Err(out_of_order().into()) };
-        ask_for_time(&self.node, std::slice::from_ref(&record)).await?;
+        require_leader_for_expiry(&self.node, std::slice::from_ref(&record)).await?;
         let limit = retention::Limit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
         let mut intake = Intake::new(&self.node, limit);
         while let Some(message) = parts.message().await? {
@@ -182,7 +182,7 @@ impl backup_server::Backup for Services {
             store::Error::NoBucket(_) => {
                 rejected(Reason::Malformed, "there is no such bucket; create it first")
             }
-            other => messages::failure(other),
+            other => convert::failure(other),
         };
         let present = store.cors(&bucket).await.map_err(failure)?;
         let result = if present == rules {
@@ -212,7 +212,7 @@ impl backup_server::Backup for Services {
 
 /// Only the leader can write keys that expire. Another node has to refuse the request before it has written
 /// anything: the client sends it again, and would count what is there by then as unchanged.
-async fn ask_for_time(node: &Node, records: &[Restored]) -> Result<(), Error> {
+async fn require_leader_for_expiry(node: &Node, records: &[Restored]) -> Result<(), Error> {
     if records.iter().any(|record| record.left_s.is_some()) {
         objects::date(node).await?;
     }
@@ -234,6 +234,7 @@ fn access_key(sent: wire::SecretAccessKey) -> Result<AccessKey, Error> {
         return Err(malformed());
     }
     let made = known.created.map(node::convert::time_from_wire).unwrap_or_default();
-    let (prefix, allow_http) = (known.prefix.to_vec(), known.allow_http);
+    let prefix = known.prefix.to_vec();
+    let allow_http = known.allow_http;
     Ok(AccessKey { id: known.id, secret, name: known.name, role, prefix, allow_http, made })
 }

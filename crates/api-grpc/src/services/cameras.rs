@@ -12,24 +12,26 @@ use replica::state::{ACCESS_KEYS_MAX, BUCKETS_MAX, CAMERAS_MAX};
 use store::{Camera, CameraName, CameraStatus, NewCamera};
 use tonic::{Request, Response};
 
-use super::{Services, access_keys::credentials, messages};
+use super::{Services, access_keys::credentials, convert};
 
 #[tonic::async_trait]
 impl cameras_server::Cameras for Services {
     async fn add_camera(&self, request: Request<wire::AddCameraRequest>) -> Reply<wire::AddCameraResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
+        let store = self.handle(&request);
+        let request = request.into_inner();
         let (key_id, secret) = credentials(true)?;
         let new = NewCamera {
-            name: name(&asked.name)?,
+            name: name(&request.name)?,
             key_id,
             secret,
-            silent_after_s: nonzero(asked.silent_after_s),
-            request: nonzero(asked.request_id),
+            silent_after_s: nonzero(request.silent_after_s),
+            request: nonzero(request.request_id),
         };
         let Some(added) = store.add_camera(new).await.map_err(failure)? else {
             return Ok(Response::new(wire::AddCameraResponse::default()));
         };
-        let (node, config) = (store.node(), store.node().config());
+        let node = store.node();
+        let config = store.node().config();
         let [http_address, ftp_address] = [config.network.http, node.ftp_address()]
             .map(|listener| listener.map(|listener| public_address(node, listener)).unwrap_or_default());
         Ok(Response::new(wire::AddCameraResponse {
@@ -51,14 +53,15 @@ impl cameras_server::Cameras for Services {
     ) -> Reply<wire::ListCamerasResponse> {
         let cameras = self.handle(&request).cameras().await.map_err(failure)?;
         Ok(Response::new(wire::ListCamerasResponse {
-            cameras: cameras.into_iter().map(shown_status).collect(),
+            cameras: cameras.into_iter().map(status_to_wire).collect(),
             now: Some(time_to_wire(store::now())),
         }))
     }
 
     async fn set_camera(&self, request: Request<wire::SetCameraRequest>) -> Reply<wire::SetCameraResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
-        let found = store.set_camera(name(&asked.name)?, nonzero(asked.silent_after_s)).await;
+        let store = self.handle(&request);
+        let request = request.into_inner();
+        let found = store.set_camera(name(&request.name)?, nonzero(request.silent_after_s)).await;
         Ok(Response::new(wire::SetCameraResponse { found: found.map_err(failure)? }))
     }
 
@@ -75,7 +78,8 @@ impl cameras_server::Cameras for Services {
         &self,
         request: Request<wire::RestoreCameraRequest>,
     ) -> Reply<wire::RestoreCameraResponse> {
-        let (store, saved) = (self.handle(&request), request.into_inner().camera.unwrap_or_default());
+        let store = self.handle(&request);
+        let saved = request.into_inner().camera.unwrap_or_default();
         name(&saved.name)?;
         let camera = Camera {
             name: saved.name,
@@ -98,7 +102,7 @@ fn nonzero(number: u64) -> Option<u64> {
     (number > 0).then_some(number)
 }
 
-fn shown_status(
+fn status_to_wire(
     CameraStatus { camera, has_key, summary, silence_limit_s, wrong_clock }: CameraStatus,
 ) -> wire::CameraStatus {
     wire::CameraStatus {
@@ -126,6 +130,6 @@ fn failure(error: store::Error) -> Error {
             );
             rejected(Reason::Overloaded, message)
         }
-        other => messages::failure(other),
+        other => convert::failure(other),
     }
 }

@@ -10,15 +10,15 @@ use node::{
     stream::{Reply, ResponseStream, Source, response_stream},
 };
 use proto::v1::{self as wire, Reason, kv_server};
-use store::{Access, Download, Handle, Meta, Metadata, dates, now, optional};
+use store::{Access, Download, Handle, Meta, Metadata, media_probe, now, optional};
 use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     Services,
-    calls::Calls,
-    messages::{self, Put, failure},
+    batched_calls::BatchedCalls,
+    convert::{self, WriteTarget, failure},
 };
 use crate::listener::deadline::deadline_of;
 
@@ -26,7 +26,7 @@ pub const LISTS_MAX: usize = 64;
 
 #[tonic::async_trait]
 impl kv_server::Kv for Services {
-    type CallsStream = Calls;
+    type CallsStream = BatchedCalls;
     type ListStream = ResponseStream<wire::ListResponse>;
     type DownloadStream = ResponseStream<wire::DownloadResponse>;
 
@@ -34,33 +34,33 @@ impl kv_server::Kv for Services {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
         let mtime_ns = request.get_ref().mtime_ns;
-        let (Put { key, condition, session }, value) = messages::set(request.into_inner())?;
+        let (WriteTarget { key, condition, session }, value) = convert::set(request.into_inner())?;
         let store = store.for_call(session, deadline);
-        let written = messages::written(store.set_file(key.clone(), value, condition, mtime_ns).await);
+        let written = convert::write_result(store.set_file(key.clone(), value, condition, mtime_ns).await);
         let (result, meta) = written.map_err(|error| refusal(&store, key.as_bytes(), error))?;
         Ok(Response::new(wire::SetResponse { result, meta }))
     }
 
     async fn get(&self, request: Request<wire::GetRequest>) -> Reply<wire::GetResponse> {
-        let key = messages::key(&request.get_ref().key)?;
+        let key = convert::key(&request.get_ref().key)?;
         let store = self.handle(&request);
         let record = optional(store.get_record(key).await).map_err(failure)?;
         let ttl_s = record.as_ref().and_then(|record| store.time_to_live_s(record));
-        Ok(Response::new(wire::GetResponse { ttl_s, ..messages::found(record) }))
+        Ok(Response::new(wire::GetResponse { ttl_s, ..convert::get_response(record) }))
     }
 
     async fn delete(&self, request: Request<wire::DeleteRequest>) -> Reply<wire::DeleteResponse> {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
-        let Put { key, condition, session } = messages::delete(request.into_inner())?;
+        let WriteTarget { key, condition, session } = convert::delete(request.into_inner())?;
         let (result, meta) =
-            messages::written(store.for_call(session, deadline).delete(key, condition).await)?;
+            convert::write_result(store.for_call(session, deadline).delete(key, condition).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
     }
 
-    async fn calls(&self, request: Request<Streaming<wire::CallRequest>>) -> Reply<Calls> {
+    async fn calls(&self, request: Request<Streaming<wire::CallRequest>>) -> Reply<BatchedCalls> {
         let caller = Caller::of(&request);
-        Ok(Response::new(Calls::new(self.node.clone(), caller, request.into_inner())))
+        Ok(Response::new(BatchedCalls::new(self.node.clone(), caller, request.into_inner())))
     }
 
     async fn list(&self, request: Request<wire::ListRequest>) -> Reply<Self::ListStream> {
@@ -87,7 +87,7 @@ impl kv_server::Kv for Services {
     async fn download(&self, request: Request<wire::DownloadRequest>) -> Reply<Self::DownloadStream> {
         let store = self.handle(&request).at_leader(None);
         let wire::DownloadRequest { key, revision, offset, length } = request.into_inner();
-        let object = optional(store.get(&messages::key(&key)?).await).map_err(failure)?;
+        let object = optional(store.get(&convert::key(&key)?).await).map_err(failure)?;
         let meta = object.as_ref().map(|object| object.record.meta());
         if revision != 0 && meta.map(|meta| meta.modified) != Some(revision) {
             let message = "the key has changed since; download it again from the start";
@@ -109,8 +109,8 @@ impl kv_server::Kv for Services {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
         let request = request.into_inner();
-        let from = messages::key(&request.from).map_err(|error| error.in_field("from"))?;
-        let key = messages::key(&request.to).map_err(|error| error.in_field("to"))?;
+        let from = convert::key(&request.from).map_err(|error| error.in_field("from"))?;
+        let key = convert::key(&request.to).map_err(|error| error.in_field("to"))?;
         let condition = node::convert::condition(request.condition).map_err(malformed)?;
         let store = store.for_call(node::convert::stamp(request.session), deadline);
         let mut revision = request.revision;
@@ -135,7 +135,8 @@ impl kv_server::Kv for Services {
             if let Err(store::Error::SourceChanged) = moved {
                 return Err(changed().into());
             }
-            let (is_done, (result, meta)) = (moved.is_ok(), messages::written(moved)?);
+            let is_done = moved.is_ok();
+            let (result, meta) = convert::write_result(moved)?;
             return Ok(Response::new(wire::CopyResponse { result, meta, moved: is_done }));
         }
         let source = optional(store.copy_source(&from, &key).await).map_err(failure)?;
@@ -151,7 +152,7 @@ impl kv_server::Kv for Services {
             Err(error @ store::Error::NeedsBucket) => {
                 Err(malformed(format!("{error}: `rusty-kv bucket create NAME` makes one")))
             }
-            copied => messages::written(copied),
+            copied => convert::write_result(copied),
         }?;
         Ok(Response::new(wire::CopyResponse { result, meta, moved: false }))
     }
@@ -183,7 +184,8 @@ async fn receive(
     let out_of_order =
         || malformed("unexpected message: an upload must be one `header`, each `chunk`, and one `end`");
     let Part::Header(header) = next_part(&mut parts).await? else { return Err(out_of_order().into()) };
-    let Put { key, condition, session } = Put::parse(&header.key, header.condition, header.session)?;
+    let WriteTarget { key, condition, session } =
+        WriteTarget::parse(&header.key, header.condition, header.session)?;
     let store = store.for_call(session, deadline);
     let refused = |error| refusal(&store, &header.key, failure(error));
     let mut upload = store.upload(&key, header.size).await.map_err(refused)?;
@@ -204,8 +206,8 @@ async fn receive(
         return Err(rejected(Reason::Truncated, message).into());
     }
     let mut uploaded = upload.finish(promised).await.map_err(refused)?;
-    let about = dates::with_mtime(Metadata::written(now()), header.mtime_ns);
-    let written = messages::written(store.put(key, &mut uploaded, condition, about).await);
+    let about = media_probe::with_mtime(Metadata::written(now()), header.mtime_ns);
+    let written = convert::write_result(store.put(key, &mut uploaded, condition, about).await);
     let (result, meta) = written.map_err(|error| refusal(&store, &header.key, error))?;
     Ok(wire::UploadResponse { result, meta })
 }
@@ -223,7 +225,7 @@ fn promised_hash(bytes: &[u8]) -> Result<Option<[u8; 32]>, node::Error> {
 
 /// Counts the error of a write for the alert about refused cameras, and returns it.
 fn refusal(store: &Handle, key: &[u8], error: node::Error) -> node::Error {
-    store::note_failed_call(store.node(), store.principal(), key, error.detail());
+    store::record_failed_call(store.node(), store.principal(), key, error.detail());
     error
 }
 

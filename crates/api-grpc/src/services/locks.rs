@@ -51,11 +51,12 @@ impl locks_server::Locks for Services {
         let request = request.into_inner();
         self.admit_to_lock(&caller, &request.name).await?;
         let wait = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
-        let (taken, lock) = match locks::take(&self.node, &self.locks, wanted(request)?, wait).await? {
+        let (taken, lock) = match locks::take(&self.node, &self.locks, lock_from_wire(request)?, wait).await?
+        {
             Asked::Taken(lock) => (true, Some(lock)),
             Asked::Held(lock) => (false, lock),
         };
-        Ok(Response::new(wire::TakeLockResponse { taken, lock: lock.map(shown) }))
+        Ok(Response::new(wire::TakeLockResponse { taken, lock: lock.map(lock_to_wire) }))
     }
 
     async fn renew_lock(&self, request: Request<wire::RenewLockRequest>) -> Reply<wire::RenewLockResponse> {
@@ -82,12 +83,12 @@ impl locks_server::Locks for Services {
         let locks = locks::list(&self.node).await?.into_iter();
         let may_see = |lock: &Lock| caller.may(Role::Read, Some(lock.name.as_bytes())).is_ok();
         let locks = locks.filter(|lock| lock.name > after && may_see(lock));
-        let locks = locks.take(LISTED_MAX).map(shown).collect();
+        let locks = locks.take(LISTED_MAX).map(lock_to_wire).collect();
         Ok(Response::new(wire::ListLocksResponse { locks }))
     }
 }
 
-fn wanted(request: wire::TakeLockRequest) -> Result<Lock, Error> {
+fn lock_from_wire(request: wire::TakeLockRequest) -> Result<Lock, Error> {
     let holder = <[u8; 16]>::try_from(&request.holder[..]).map_err(|_| {
         malformed(format!("`holder` has {} bytes, but must be 16 random bytes", request.holder.len()))
     })?;
@@ -105,7 +106,7 @@ fn wanted(request: wire::TakeLockRequest) -> Result<Lock, Error> {
     Ok(Lock { name: request.name, holder, who: request.who, silence_s, since: clock::now(), fence: 0 })
 }
 
-fn shown(lock: Lock) -> wire::Lock {
+fn lock_to_wire(lock: Lock) -> wire::Lock {
     wire::Lock {
         name: lock.name,
         fence: lock.fence,
@@ -125,18 +126,19 @@ mod tests {
 
     #[test]
     fn a_lease_has_a_default_and_limits() {
-        let lease =
-            |lease_s| wanted(wire::TakeLockRequest { lease_s, ..request() }).map(|lock| lock.silence_s);
-        for (asked, given) in [(0, 30), (5, 5), (3_600, 3_600)] {
-            assert_eq!(lease(asked).unwrap(), given);
+        let lease = |lease_s| {
+            lock_from_wire(wire::TakeLockRequest { lease_s, ..request() }).map(|lock| lock.silence_s)
+        };
+        for (request, given) in [(0, 30), (5, 5), (3_600, 3_600)] {
+            assert_eq!(lease(request).unwrap(), given);
         }
         assert!(lease(4).is_err() && lease(3_601).is_err());
     }
 
     #[test]
     fn a_holder_has_to_name_itself_and_may_not_talk_too_much() {
-        assert!(wanted(wire::TakeLockRequest { holder: vec![7; 15].into(), ..request() }).is_err());
-        assert!(wanted(wire::TakeLockRequest { who: "w".repeat(256), ..request() }).is_ok());
-        assert!(wanted(wire::TakeLockRequest { who: "w".repeat(257), ..request() }).is_err());
+        assert!(lock_from_wire(wire::TakeLockRequest { holder: vec![7; 15].into(), ..request() }).is_err());
+        assert!(lock_from_wire(wire::TakeLockRequest { who: "w".repeat(256), ..request() }).is_ok());
+        assert!(lock_from_wire(wire::TakeLockRequest { who: "w".repeat(257), ..request() }).is_err());
     }
 }

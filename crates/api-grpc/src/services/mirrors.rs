@@ -12,7 +12,7 @@ use replica::state::{
 };
 use tonic::{Request, Response};
 
-use super::{Services, messages};
+use super::{Services, convert};
 
 const NAME_MAX_BYTES: usize = 64;
 const REMOTE_MAX_BYTES: usize = 256;
@@ -34,12 +34,14 @@ impl mirrors_server::Mirrors for Services {
         &self,
         request: Request<wire::StartMirrorRequest>,
     ) -> Reply<wire::StartMirrorResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner().settings.unwrap_or_default());
-        let wire::MirrorSettings { name, prefix, mut remote, fingerprint, alert_after_s } = asked;
+        let store = self.handle(&request);
+        let settings = request.into_inner().settings.unwrap_or_default();
+        let wire::MirrorSettings { name, prefix, mut remote, fingerprint, alert_after_s } = settings;
         let prefix =
             replica::Key::new(prefix.to_vec()).map_err(|_| malformed("the prefix is no valid key"))?;
         remote.truncate(remote.floor_char_boundary(REMOTE_MAX_BYTES));
-        let (name, prefix) = (checked(name)?, prefix.as_bytes().to_vec());
+        let name = check_name(name)?;
+        let prefix = prefix.as_bytes().to_vec();
         store
             .start_mirror(MirrorSettings { name, prefix, remote, fingerprint, alert_after_s })
             .await
@@ -51,11 +53,12 @@ impl mirrors_server::Mirrors for Services {
         &self,
         request: Request<wire::ListWrittenFilesRequest>,
     ) -> Reply<wire::ListWrittenFilesResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
-        let wire::Revisions { after, through } = asked.revisions.unwrap_or_default();
+        let store = self.handle(&request);
+        let request = request.into_inner();
+        let wire::Revisions { after, through } = request.revisions.unwrap_or_default();
         let _permit = self.lists.acquire().await;
         let page = store
-            .view(move |view| view.written_files(&asked.prefix, (after, through)))
+            .view(move |view| view.written_files(&request.prefix, (after, through)))
             .await
             .map_err(failure)?;
         let shown = |(key, head): (Vec<u8>, Head)| wire::WrittenFile {
@@ -77,9 +80,10 @@ impl mirrors_server::Mirrors for Services {
         &self,
         request: Request<wire::SaveMirrorRequest>,
     ) -> Reply<wire::SaveMirrorResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
-        let position = checked_position(asked.position.unwrap_or_default())?;
-        store.save_mirror(checked(asked.name)?, asked.fingerprint, position).await.map_err(failure)?;
+        let store = self.handle(&request);
+        let request = request.into_inner();
+        let position = checked_position(request.position.unwrap_or_default())?;
+        store.save_mirror(check_name(request.name)?, request.fingerprint, position).await.map_err(failure)?;
         Ok(Response::new(wire::SaveMirrorResponse {}))
     }
 
@@ -88,12 +92,12 @@ impl mirrors_server::Mirrors for Services {
         request: Request<wire::ProveMirrorRequest>,
     ) -> Reply<wire::ProveMirrorResponse> {
         let store = self.handle(&request);
-        let asked = request.into_inner();
-        let name = checked(asked.name)?;
-        let expected = checked_proof(asked.expected.unwrap_or_default())?;
-        let proof = checked_proof(asked.proof.unwrap_or_default())?;
-        let position = asked.position.map(checked_position).transpose()?;
-        store.prove_mirror(name, asked.fingerprint, expected, proof, position).await.map_err(failure)?;
+        let request = request.into_inner();
+        let name = check_name(request.name)?;
+        let expected = checked_proof(request.expected.unwrap_or_default())?;
+        let proof = checked_proof(request.proof.unwrap_or_default())?;
+        let position = request.position.map(checked_position).transpose()?;
+        store.prove_mirror(name, request.fingerprint, expected, proof, position).await.map_err(failure)?;
         Ok(Response::new(wire::ProveMirrorResponse {}))
     }
 
@@ -101,14 +105,15 @@ impl mirrors_server::Mirrors for Services {
         &self,
         request: Request<wire::RemoveMirrorRequest>,
     ) -> Reply<wire::RemoveMirrorResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
-        let removed = store.remove_mirror(checked(asked.name)?).await.map_err(failure)?;
+        let store = self.handle(&request);
+        let request = request.into_inner();
+        let removed = store.remove_mirror(check_name(request.name)?).await.map_err(failure)?;
         Ok(Response::new(wire::RemoveMirrorResponse { removed }))
     }
 }
 
 /// A name is also part of a unit's name.
-fn checked(name: String) -> Result<String, Error> {
+fn check_name(name: String) -> Result<String, Error> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     match is_plain && (1..=NAME_MAX_BYTES).contains(&name.len()) {
         true => Ok(name),
@@ -164,7 +169,8 @@ fn to_wire((after, through): Revisions) -> wire::Revisions {
 }
 
 fn shown(status: MirrorStatus, has_proof: bool) -> wire::Mirror {
-    let (behind_s, mirror) = (status.behind_s(store::now()), status.mirror);
+    let behind_s = status.behind_s(store::now());
+    let mirror = status.mirror;
     let MirrorSettings { name, prefix, remote, fingerprint, alert_after_s } = mirror.settings;
     let gaps = mirror.position.gaps.into_iter().map(to_wire).collect();
     wire::Mirror {
@@ -195,6 +201,6 @@ fn failure(error: store::Error) -> Error {
         store::Error::TooMany => {
             rejected(Reason::Overloaded, format!("the cluster has {MIRRORS_MAX} mirrors; remove one"))
         }
-        other => messages::failure(other),
+        other => convert::failure(other),
     }
 }

@@ -13,7 +13,7 @@ use replica::state::{RECEIVERS_MAX, ReceiverFormat, ReceiverSettings};
 use tokio::task::JoinSet;
 use tonic::{Request, Response};
 
-use super::{Services, messages};
+use super::{Services, convert};
 
 /// Tests that one node runs at a time.
 pub const TESTS_MAX: usize = 4;
@@ -108,7 +108,7 @@ fn failure(error: store::Error) -> Error {
             );
             rejected(Reason::Overloaded, message)
         }
-        other => messages::failure(other),
+        other => convert::failure(other),
     }
 }
 

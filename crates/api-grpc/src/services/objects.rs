@@ -20,8 +20,8 @@ use trust::Role;
 
 use super::{
     Services,
-    access_keys::{add_key, rotate_key, shown_activity},
-    messages::failure,
+    access_keys::{activity_to_wire, add_key, rotate_key},
+    convert::failure,
 };
 
 #[tonic::async_trait]
@@ -30,8 +30,8 @@ impl objects_server::Objects for Services {
         &self,
         request: Request<wire::CreateBucketRequest>,
     ) -> Reply<wire::CreateBucketResponse> {
-        let (store, wire::CreateBucketRequest { name, with_trash }) =
-            (self.handle(&request), request.into_inner());
+        let store = self.handle(&request);
+        let wire::CreateBucketRequest { name, with_trash } = request.into_inner();
         let created = match with_trash {
             true => store.create_bucket_with_trash(&name).await,
             false => store.create_bucket(&name).await,
@@ -113,7 +113,7 @@ impl objects_server::Objects for Services {
         let (keys, activity) = self.handle(&request).access_keys_with_activity().await.map_err(failure)?;
         Ok(Response::new(wire::ListAccessKeysResponse {
             keys: keys.iter().map(shown).collect(),
-            activity: activity.into_iter().map(shown_activity).collect(),
+            activity: activity.into_iter().map(activity_to_wire).collect(),
         }))
     }
 
@@ -132,7 +132,8 @@ impl objects_server::Objects for Services {
     ) -> Reply<wire::RotateAccessKeyResponse> {
         let store = self.handle(&request);
         let rotated = rotate_key(&store, request.into_inner()).await?;
-        let (node, config) = (store.node(), store.node().config());
+        let node = store.node();
+        let config = store.node().config();
         let [http_address, ftp_address] = [config.network.http, node.ftp_address()]
             .map(|listener| listener.map(|listener| public_address(node, listener)).unwrap_or_default());
         Ok(Response::new(wire::RotateAccessKeyResponse {
@@ -170,18 +171,18 @@ impl objects_server::Objects for Services {
     }
 }
 
-fn rules_of(asked: Option<wire::BucketRules>) -> Result<BucketRules, Error> {
-    let Some(asked) = asked else {
+fn rules_of(rules: Option<wire::BucketRules>) -> Result<BucketRules, Error> {
+    let Some(rules) = rules else {
         let message = "the request has no rules; to remove all rules, send the field `rules` with zeros";
         return Err(malformed(message));
     };
-    let when_full = match wire::WhenFull::try_from(asked.when_full) {
+    let when_full = match wire::WhenFull::try_from(rules.when_full) {
         Ok(wire::WhenFull::Refuse) => WhenFull::Refuse,
         Ok(wire::WhenFull::DeleteOldest) => WhenFull::DeleteOldest,
         Err(_) => return Err(malformed("this node does not know that rule; update it")),
     };
     let some = |number: u64| (number > 0).then_some(number);
-    Ok(BucketRules { keep_s: some(asked.keep_s), max_bytes: some(asked.max_bytes), when_full })
+    Ok(BucketRules { keep_s: some(rules.keep_s), max_bytes: some(rules.max_bytes), when_full })
 }
 
 #[cfg(test)]

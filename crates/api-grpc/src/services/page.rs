@@ -13,7 +13,7 @@ use proto::v1::{self as wire, page_server};
 use store::{AccessKey, AccessRole};
 use tonic::{Request, Response};
 
-use super::{Services, access_keys::add_key, messages::failure};
+use super::{Services, access_keys::add_key, convert::failure};
 
 /// The default name of the access key.
 const KEY_NAME: &str = "page";
@@ -34,8 +34,8 @@ impl page_server::Page for Services {
             true => match keys.find(is_own) {
                 Some(key) => key,
                 None => {
-                    let asked = wire::NewAccessKeyRequest { name: KEY_NAME.into(), ..Default::default() };
-                    add_key(&store, asked).await?
+                    let new_key = wire::NewAccessKeyRequest { name: KEY_NAME.into(), ..Default::default() };
+                    add_key(&store, new_key).await?
                 }
             },
             false => keys

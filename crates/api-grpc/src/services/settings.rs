@@ -18,8 +18,8 @@ impl settings_server::Settings for Services {
         request: Request<wire::SetSettingsRequest>,
     ) -> Reply<wire::SetSettingsResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
-        let asked = request.into_inner();
-        settings::set(&self.node, asked.settings.unwrap_or_default(), asked.force).await?;
+        let request = request.into_inner();
+        settings::set(&self.node, request.settings.unwrap_or_default(), request.force).await?;
         Ok(Response::new(wire::SetSettingsResponse {}))
     }
 
@@ -31,9 +31,9 @@ impl settings_server::Settings for Services {
         if !matches!(caller.proven, Proven::Node(_)) {
             caller.may(Role::Admin, None)?;
         }
-        let asked = request.into_inner();
+        let request = request.into_inner();
         let objections =
-            settings::objections(&self.node, asked.settings.unwrap_or_default(), asked.force).await;
+            settings::objections(&self.node, request.settings.unwrap_or_default(), request.force).await;
         Ok(Response::new(wire::CheckSettingsResponse { objections }))
     }
 }

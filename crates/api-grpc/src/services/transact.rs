@@ -5,7 +5,7 @@ use proto::v1::{self as wire};
 use store::{Check, Handle, Key, TransactionWrite};
 use tonic::{Response, Status};
 
-use super::messages::{self, failure};
+use super::convert::{self, failure};
 
 pub async fn transact(store: Handle, request: wire::TransactRequest) -> Reply<wire::TransactResponse> {
     let conditions = request.conditions.into_iter().map(condition).collect::<Result<_, _>>()?;
@@ -27,7 +27,7 @@ fn condition(condition: wire::transact_request::Condition) -> Result<(Key, Check
             return Err(malformed("an item of `conditions` must have `absent`, `revision` or `value`").into());
         }
     };
-    Ok((messages::key(&condition.key)?, check))
+    Ok((convert::key(&condition.key)?, check))
 }
 
 fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite), Status> {
@@ -41,5 +41,5 @@ fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite
         }
         None => TransactionWrite::Delete,
     };
-    Ok((messages::key(&write.key)?, change))
+    Ok((convert::key(&write.key)?, change))
 }

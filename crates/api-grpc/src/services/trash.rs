@@ -9,10 +9,10 @@ use node::{
 use proto::v1::{self as wire, Reason, trash_server};
 use replica::state::{Purged, TRASHES_MAX};
 use rules::{TRASH_PURGED_MAX, TRASH_RESTORED_MAX};
-use store::{Restored, Trashed};
+use store::{RestoreOutcome, TrashedFile};
 use tonic::{Request, Response};
 
-use super::{Services, messages};
+use super::{Services, convert};
 
 const PAGE_ITEMS: usize = 1_000;
 const PAGE_BYTES: usize = 1 << 20;
@@ -28,8 +28,8 @@ impl trash_server::Trash for Services {
             keep_s: trash.keep_s,
             files: trash.files,
             bytes: trash.bytes,
-            purged: trash.purged.map(shown_purged),
-            evicted: trash.evicted.map(shown_purged),
+            purged: trash.purged.map(purged_to_wire),
+            evicted: trash.evicted.map(purged_to_wire),
             last_rules: trash.last_rules.map(shown_rules),
             bucket: trash.name,
         };
@@ -37,8 +37,10 @@ impl trash_server::Trash for Services {
     }
 
     async fn set_trash(&self, request: Request<wire::SetTrashRequest>) -> Reply<wire::SetTrashResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
-        let changed = store.set_trash(&asked.bucket, asked.keep_s, asked.at_least).await.map_err(failure)?;
+        let store = self.handle(&request);
+        let request = request.into_inner();
+        let changed =
+            store.set_trash(&request.bucket, request.keep_s, request.at_least).await.map_err(failure)?;
         Ok(Response::new(wire::SetTrashResponse { changed }))
     }
 
@@ -46,13 +48,14 @@ impl trash_server::Trash for Services {
         &self,
         request: Request<wire::ListTrashEntriesRequest>,
     ) -> Reply<wire::ListTrashEntriesResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
+        let store = self.handle(&request);
+        let request = request.into_inner();
         let _permit = self.lists.acquire().await;
         let page = store.view(move |view| {
-            let after = (!asked.after_key.is_empty()).then_some((&asked.after_key[..], asked.after_id));
-            view.trashed(&asked.prefix, after, PAGE_ITEMS, PAGE_BYTES)
+            let after = (!request.after_key.is_empty()).then_some((&request.after_key[..], request.after_id));
+            view.trashed(&request.prefix, after, PAGE_ITEMS, PAGE_BYTES)
         });
-        let entries = page.await.map_err(failure)?.into_iter().map(shown_entry).collect();
+        let entries = page.await.map_err(failure)?.into_iter().map(entry_to_wire).collect();
         Ok(Response::new(wire::ListTrashEntriesResponse { entries, now: Some(time_to_wire(store::now())) }))
     }
 
@@ -60,18 +63,20 @@ impl trash_server::Trash for Services {
         &self,
         request: Request<wire::RestoreTrashEntriesRequest>,
     ) -> Reply<wire::RestoreTrashEntriesResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
-        let ids = at_most(&asked.ids, TRASH_RESTORED_MAX)?;
-        let restored = store.restore_trashed(&asked.bucket, ids, asked.overwrite).await.map_err(failure)?;
+        let store = self.handle(&request);
+        let request = request.into_inner();
+        let ids = at_most(&request.ids, TRASH_RESTORED_MAX)?;
+        let restored =
+            store.restore_trashed(&request.bucket, ids, request.overwrite).await.map_err(failure)?;
         let shown = |restored| match restored {
-            Restored::At { key, is_new } => wire::RestoredEntry {
+            RestoreOutcome::At { key, is_new } => wire::RestoredEntry {
                 key: key.as_bytes().to_vec().into(),
                 changed: is_new,
                 ..Default::default()
             },
-            Restored::Failed(why) => wire::RestoredEntry {
+            RestoreOutcome::Failed(why) => wire::RestoredEntry {
                 failure: why.into(),
-                no_room: restored == Restored::NO_ROOM,
+                no_room: restored == RestoreOutcome::NO_ROOM,
                 ..Default::default()
             },
         };
@@ -84,8 +89,12 @@ impl trash_server::Trash for Services {
         &self,
         request: Request<wire::PurgeTrashEntriesRequest>,
     ) -> Reply<wire::PurgeTrashEntriesResponse> {
-        let (store, asked) = (self.handle(&request), request.into_inner());
-        store.purge_trashed(&asked.bucket, at_most(&asked.ids, TRASH_PURGED_MAX)?).await.map_err(failure)?;
+        let store = self.handle(&request);
+        let request = request.into_inner();
+        store
+            .purge_trashed(&request.bucket, at_most(&request.ids, TRASH_PURGED_MAX)?)
+            .await
+            .map_err(failure)?;
         Ok(Response::new(wire::PurgeTrashEntriesResponse {}))
     }
 }
@@ -98,11 +107,11 @@ fn at_most(ids: &[u64], max: usize) -> Result<&[u64], Error> {
     }
 }
 
-fn shown_purged(purged: Purged) -> wire::PurgedFiles {
+fn purged_to_wire(purged: Purged) -> wire::PurgedFiles {
     wire::PurgedFiles { files: purged.files, last: Some(time_to_wire(purged.last)) }
 }
 
-fn shown_entry(entry: Trashed) -> wire::TrashEntry {
+fn entry_to_wire(entry: TrashedFile) -> wire::TrashEntry {
     wire::TrashEntry {
         id: entry.id,
         key: entry.key.into(),
@@ -127,6 +136,6 @@ fn failure(error: store::Error) -> Error {
                 "the cluster has too many buckets, or {TRASHES_MAX} trashes; delete a bucket, and empty its trash"
             ),
         ),
-        other => messages::failure(other),
+        other => convert::failure(other),
     }
 }

@@ -29,22 +29,23 @@ use tokio::{
 use tokio_stream::{Stream, StreamExt, wrappers::ReceiverStream};
 use tonic::{Response, Status};
 
-use super::messages::failure;
+use super::convert::failure;
 
 /// How often a watcher whose keys do not change gets a progress message, and the node checks that it
 /// still has a leader.
-const PROGRESS_MS: u64 = 5_000;
+const PROGRESS_PERIOD: Duration = Duration::from_secs(5);
 /// After this many such checks in a row without a leader, the watch ends.
-const LOOKS_WITHOUT_LEADER: u32 = 2;
+const LEADERLESS_CHECKS_MAX: u32 = 2;
 /// How often to check whether a client that reads nothing has missed changes.
-const UNREAD_MS: u64 = 5_000;
-const AGE_MS: u64 = 3_600_000;
+const UNREAD_CHECK_PERIOD: Duration = Duration::from_secs(5);
+const AGE_MAX: Duration = Duration::from_secs(3_600);
 
-type Changes = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
+type WatchStream = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
 
-pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<Changes> {
+pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<WatchStream> {
     let wire::WatchRequest { prefix, after, listed } = request;
-    let (node, changes) = (store.node(), store.changes(&prefix).await.map_err(failure)?);
+    let node = store.node();
+    let changes = store.changes(&prefix).await.map_err(failure)?;
     let lists = after == Some(0);
     let begin = if lists { listed.as_ref().map(|listed| listed.revision) } else { after };
     let newest = changes.through();
@@ -64,8 +65,8 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<Changes>
     let (end, error) = mpsc::channel(1);
     let watch = Watch { node: node.clone(), store, watcher, messages };
     tokio::spawn(async move {
-        let ended = watch.run(lists.then(|| listing::Listing::new(prefix, listed))).await;
-        if let End::Error(error) = ended {
+        let ended = watch.run(lists.then(|| listing::InitialListing::new(prefix, listed))).await;
+        if let WatchEnd::Error(error) = ended {
             let _ = end.try_send(Err(error.into()));
         }
     });
@@ -73,15 +74,15 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<Changes>
 }
 
 /// Why a watch ends.
-enum End {
+enum WatchEnd {
     /// The client has disconnected, or should reconnect.
     Quiet,
     Error(Error),
 }
 
-impl From<Error> for End {
-    fn from(error: Error) -> End {
-        End::Error(error)
+impl From<Error> for WatchEnd {
+    fn from(error: Error) -> WatchEnd {
+        WatchEnd::Error(error)
     }
 }
 
@@ -102,7 +103,7 @@ struct Watch {
 }
 
 impl Watch {
-    async fn run(&self, listing: Option<listing::Listing>) -> End {
+    async fn run(&self, listing: Option<listing::InitialListing>) -> WatchEnd {
         if let Some(listing) = listing
             && let Err(end) = self.list(listing).await
         {
@@ -112,8 +113,8 @@ impl Watch {
     }
 
     /// Sends the changes as they come.
-    async fn follow(&self) -> Result<End, End> {
-        let old = Instant::now() + Duration::from_millis(AGE_MS);
+    async fn follow(&self) -> Result<WatchEnd, WatchEnd> {
+        let old = Instant::now() + AGE_MAX;
         let mut sent = 0;
         let mut without_leader = 0;
         loop {
@@ -131,22 +132,22 @@ impl Watch {
             }
             tokio::select! {
                 () = self.watcher.called() => without_leader = 0,
-                () = sleep(Duration::from_millis(PROGRESS_MS)) => {
+                () = sleep(PROGRESS_PERIOD) => {
                     member(&self.node)?;
                     without_leader = if self.node.is_led() { 0 } else { without_leader + 1 };
-                    if without_leader >= LOOKS_WITHOUT_LEADER {
+                    if without_leader >= LEADERLESS_CHECKS_MAX {
                         return Err(not_leader(&self.node, None).into());
                     }
                 }
-                () = self.messages.closed() => return Ok(End::Quiet),
-                () = self.node.stopped() => return Ok(self.part(sent, stopping().into())),
-                () = sleep_until(old) => return Ok(self.part(sent, End::Quiet)),
+                () = self.messages.closed() => return Ok(WatchEnd::Quiet),
+                () = self.node.stopped() => return Ok(self.end_with_progress(sent, stopping().into())),
+                () = sleep_until(old) => return Ok(self.end_with_progress(sent, WatchEnd::Quiet)),
             }
         }
     }
 
     /// Reports the watch's progress, so that it can resume at another node.
-    fn part(&self, sent: Index, end: End) -> End {
+    fn end_with_progress(&self, sent: Index, end: WatchEnd) -> WatchEnd {
         if let (Ok(permit), Ok(batch)) = (self.messages.try_reserve(), self.watcher.read(Index::MAX))
             && batch.complete > sent
         {
@@ -156,19 +157,19 @@ impl Watch {
     }
 
     /// Waits until there is queue space for the next message.
-    async fn permit(&self) -> Result<Permit<'_, wire::WatchResponse>, End> {
+    async fn permit(&self) -> Result<Permit<'_, wire::WatchResponse>, WatchEnd> {
         loop {
             tokio::select! {
-                permit = self.messages.reserve() => return permit.map_err(|_| End::Quiet),
+                permit = self.messages.reserve() => return permit.map_err(|_| WatchEnd::Quiet),
                 () = self.node.stopped() => return Err(stopping().into()),
-                () = sleep(Duration::from_millis(UNREAD_MS)) => {
+                () = sleep(UNREAD_CHECK_PERIOD) => {
                     self.watcher.check().map_err(|missed| missed_by(&self.node, missed))?;
                 }
             }
         }
     }
 
-    fn read(&self, until: Index) -> Result<Batch, End> {
+    fn read(&self, until: Index) -> Result<Batch, WatchEnd> {
         self.watcher.read(until).map_err(|missed| missed_by(&self.node, missed).into())
     }
 }

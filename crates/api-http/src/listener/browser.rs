@@ -16,52 +16,53 @@ use node::web_access::{
 use s3s::{Body, S3Error};
 use store::{Access, AccessKey, Keyring, Principal};
 
-use super::server::{Client, Server, unproven};
+use super::server::{ClientConnection, HttpServer, unauthenticated};
 use crate::{
     body::RequestBody,
     errors::to_s3,
-    page::{PageError, Why, for_own_page, json},
-    parse::claim::is_from_foreign_page,
+    page::{ErrorCode, PageError, for_own_page, json},
+    parse::auth_header::is_from_foreign_page,
     plain,
 };
 
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
 
 /// A browser that is logged in.
-struct Session {
+struct BrowserSession {
     key: AccessKey,
     pass: Pass,
 }
 
-impl Server {
+impl HttpServer {
     /// Answers a call of the page.
     pub async fn call(
         &self,
-        client: Client,
+        client: ClientConnection,
         password: Option<(String, String)>,
         request: Request<RequestBody>,
     ) -> Response<Body> {
-        let answered = self.answer_call(client, password, request).await;
-        answered.unwrap_or_else(|refusal| refusal.answer())
+        let result = self.answer_call(client, password, request).await;
+        result.unwrap_or_else(|refusal| refusal.respond())
     }
 
     async fn answer_call(
         &self,
-        client: Client,
+        client: ClientConnection,
         password: Option<(String, String)>,
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, PageError> {
         let (request, body) = request.into_parts();
-        let (headers, reads) = (&request.headers, request.method == Method::GET);
+        let headers = &request.headers;
+        let reads = request.method == Method::GET;
         if !reads && is_from_foreign_page(headers) {
-            return Err(foreign());
+            return Err(cross_origin_error());
         }
         if !reads && request.uri.path() == "/-/logout" {
-            let mut answer = json(&());
-            answer.headers_mut().insert(SET_COOKIE, no_cookie(client.is_encrypted));
-            return Ok(answer);
+            let mut response = json(&());
+            response.headers_mut().insert(SET_COOKIE, no_cookie(client.is_encrypted));
+            return Ok(response);
         }
-        self.is_open().await?;
+        self.check_serving().await?;
         let is_state = reads && request.uri.path() == "/-/state";
         let is_login = !reads && request.uri.path() == "/-/login";
         // Whoever is logged in may see why nothing else works now, also after following a link to another board.
@@ -81,20 +82,20 @@ impl Server {
                 .await
                 .map(|session| (session.key, Some(session.pass)))?,
         };
-        let says_who_asks = headers.contains_key(ORIGIN) || headers.contains_key(SEC_FETCH_SITE);
-        if !reads && pass.is_some() && !says_who_asks {
-            return Err(foreign());
+        let names_origin = headers.contains_key(ORIGIN) || headers.contains_key(SEC_FETCH_SITE);
+        if !reads && pass.is_some() && !names_origin {
+            return Err(cross_origin_error());
         }
         if is_state {
-            keyring.note_use(&key);
+            keyring.record_use(&key);
             let now_s = authority::time(self.store.node()).await?.0;
             let renewed = pass.as_ref().and_then(|pass| pass.renewed(&key, now_s));
             let onwards = pass.map(|pass| pass.onwards(&key, now_s));
-            let mut answer = self.page.state(self.store.node(), key, onwards.as_ref()).await?;
+            let mut response = self.page.state(self.store.node(), key, onwards.as_ref()).await?;
             if let Some(renewed) = renewed {
-                answer.headers_mut().insert(SET_COOKIE, renewed.cookie(client.is_encrypted, now_s));
+                response.headers_mut().insert(SET_COOKIE, renewed.cookie(client.is_encrypted, now_s));
             }
-            return Ok(answer);
+            return Ok(response);
         }
         self.page.call(&keyring.handle(key), &request, body).await
     }
@@ -103,7 +104,7 @@ impl Server {
     async fn log_in(
         &self,
         keyring: &Keyring,
-        client: Client,
+        client: ClientConnection,
         password: Option<(String, String)>,
         headers: &HeaderMap,
     ) -> Result<Response<Body>, PageError> {
@@ -118,86 +119,94 @@ impl Server {
                 let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
                 let link = given.and_then(|given| given.strip_prefix("Bearer ")).and_then(Pass::read);
                 let Some(link) = link else { return Err(not_logged_in(keyring, client).await?) };
-                let Session { key, pass } = self.admit(keyring, client, link).await?;
+                let BrowserSession { key, pass } = self.admit(keyring, client, link).await?;
                 let pass = pass.used(&key);
                 (key, pass)
             }
         };
         Principal::Key(key).check_any(Access::Read)?;
-        let mut answer = json(&());
-        answer.headers_mut().insert(SET_COOKIE, pass.cookie(client.is_encrypted, now_s));
-        Ok(answer)
+        let mut response = json(&());
+        response.headers_mut().insert(SET_COOKIE, pass.cookie(client.is_encrypted, now_s));
+        Ok(response)
     }
 
     /// Gives a file to a browser that is logged in. Everybody else is asked for a password.
-    pub async fn show(
+    pub async fn serve_file_to_browser(
         &self,
-        client: Client,
+        client: ClientConnection,
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, S3Error> {
         let reads = matches!(*request.method(), Method::GET | Method::HEAD);
         if !reads || Pass::of(request.headers(), client.is_encrypted).is_none() {
-            return Err(unproven(client, &self.keys().await?));
+            return Err(unauthenticated(client, &self.keys().await?));
         }
         let keyring = self.store.keyring().await.map_err(to_s3)?;
-        let Ok(Session { key, .. }) = self.session(&keyring, client, request.headers()).await else {
-            return Err(unproven(client, &self.keys().await?));
+        let Ok(BrowserSession { key, .. }) = self.session(&keyring, client, request.headers()).await else {
+            return Err(unauthenticated(client, &self.keys().await?));
         };
 
-        let mut answer = plain::answer(&self.s3, keyring.handle(key), request).await?;
-        let headers = answer.headers_mut();
+        let mut response = plain::respond(&self.s3, keyring.handle(key), request).await?;
+        let headers = response.headers_mut();
         for_own_page(headers);
         // The browser asks again each time, so nobody sees a file from its memory after logging out.
         headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("private, no-cache"));
         headers.insert(VARY, HeaderValue::from_static("cookie"));
-        Ok(answer)
+        Ok(response)
     }
 
     async fn session(
         &self,
         keyring: &Keyring,
-        client: Client,
+        client: ClientConnection,
         headers: &HeaderMap,
-    ) -> Result<Session, PageError> {
+    ) -> Result<BrowserSession, PageError> {
         match Pass::of(headers, client.is_encrypted) {
             Some(pass) => self.admit(keyring, client, pass).await,
             None => Err(not_logged_in(keyring, client).await?),
         }
     }
 
-    async fn admit(&self, keyring: &Keyring, client: Client, pass: Pass) -> Result<Session, PageError> {
+    async fn admit(
+        &self,
+        keyring: &Keyring,
+        client: ClientConnection,
+        pass: Pass,
+    ) -> Result<BrowserSession, PageError> {
         let now_s = authority::time(self.store.node()).await?.0;
         let key = keyring.find(&pass.key_id).await?;
         let Some(key) = key.filter(|key| pass.is_good(key, now_s)) else {
             return Err(PageError::new(
-                Why::Ended,
+                ErrorCode::Ended,
                 "you are logged out: the session or the link has ended, or its access key was revoked or rotated",
             ));
         };
         if !client.is_private() && !key.allow_http {
             return Err(use_https());
         }
-        keyring.note_use(&key);
-        Ok(Session { key, pass })
+        keyring.record_use(&key);
+        Ok(BrowserSession { key, pass })
     }
 }
 
 /// The error for a client that has sent no credentials.
-async fn not_logged_in(keyring: &Keyring, client: Client) -> Result<PageError, PageError> {
+async fn not_logged_in(keyring: &Keyring, client: ClientConnection) -> Result<PageError, PageError> {
     let keys = keyring.all().await?;
     if keys.is_empty() {
-        return Ok(PageError::new(Why::Login, "there is no access key yet"));
+        return Ok(PageError::new(ErrorCode::Login, "there is no access key yet"));
     }
     if !client.is_private() && !keys.iter().any(|key| key.allow_http) {
         return Ok(use_https());
     }
-    Ok(PageError::new(Why::Login, "log in to see the pictures"))
+    Ok(PageError::new(ErrorCode::Login, "log in to see the pictures"))
 }
 
-fn foreign() -> PageError {
-    PageError::new(Why::Forbidden, "cross-origin requests may not change anything")
+fn cross_origin_error() -> PageError {
+    PageError::new(ErrorCode::Forbidden, "cross-origin requests may not change anything")
 }
 
 fn use_https() -> PageError {
-    PageError::new(Why::Https, "over http, others in the network could read what you log in with; use https")
+    PageError::new(
+        ErrorCode::Https,
+        "over http, others in the network could read what you log in with; use https",
+    )
 }

@@ -6,8 +6,8 @@
 //!   well above that, so that clients get this response; a connection beyond it is closed at once;
 //! - only some connections are kept alive, so idle ones cannot use up the limit. The others end with a response that
 //!   says so, because closing an idle connection would race with its client's next request;
-//! - a client must send its first byte and finish its TLS handshake in [`HELLO_TIMEOUT_MS`], and the head of
-//!   each request within [`HEAD_TIMEOUT_MS`] after the previous answer;
+//! - a client must send its first byte and finish its TLS handshake in [`HELLO_TIMEOUT`], and the head of
+//!   each request within [`HEAD_TIMEOUT`] after the previous answer;
 //! - it must neither send a body too slowly (`body`) nor stop reading (`socket`).
 //!
 //! Memory does not depend on the size of what is sent: bytes are read from a socket only when somebody takes
@@ -45,7 +45,7 @@ use tokio::{
 use tokio_rustls::LazyConfigAcceptor;
 
 use self::{
-    server::{Client, Server},
+    server::{ClientConnection, HttpServer},
     socket::TimedSocket,
 };
 
@@ -56,8 +56,8 @@ const CONNECTIONS_PER_ADDRESS_MAX: usize = 384;
 const KEEP_ALIVE_MAX: usize = 128;
 /// The AWS SDK for JavaScript has a pool of 50.
 const KEEP_ALIVE_PER_ADDRESS_MAX: usize = 64;
-const HELLO_TIMEOUT_MS: u64 = 10_000;
-const HEAD_TIMEOUT_MS: u64 = 60_000;
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// The request line and all headers; longer ones are answered with 431.
 const HEAD_MAX_BYTES: usize = 32 << 10;
 /// The first byte of every TLS connection: a record of the handshake (RFC 8446, section 5.1).
@@ -73,11 +73,12 @@ pub async fn serve(store: store::Store, monitor: Arc<alerts::Monitor>) {
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over http and https");
-    let server = Arc::new(Server::new(store, monitor));
+    let server = Arc::new(HttpServer::new(store, monitor));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
     let keep_alive = Arc::new(ConnectionLimits::new(KEEP_ALIVE_MAX, KEEP_ALIVE_PER_ADDRESS_MAX));
-    let handle = |socket, from| converse(server.clone(), keep_alive.clone(), socket, from);
-    let (thumbnails, store) = (server.page.thumbnails.clone(), server.store.clone());
+    let handle = |socket, from| serve_connection(server.clone(), keep_alive.clone(), socket, from);
+    let thumbnails = server.page.thumbnails.clone();
+    let store = server.store.clone();
     let background = tokio::spawn(async move { thumbnails.make_in_background(&store).await });
     let stopped = async {
         tokio::select! {
@@ -98,24 +99,30 @@ async fn follow_certificate(node: &Node) {
 }
 
 /// A client's connection, encrypted or not.
-trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
+trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
-async fn converse(server: Arc<Server>, keep_alive: Arc<ConnectionLimits>, socket: TcpStream, from: IpAddr) {
-    let hello = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), hello(&server, socket));
+async fn serve_connection(
+    server: Arc<HttpServer>,
+    keep_alive: Arc<ConnectionLimits>,
+    socket: TcpStream,
+    from: IpAddr,
+) {
+    let hello = timeout(HELLO_TIMEOUT, hello(&server, socket));
     let Ok(Ok((wire, is_encrypted))) = hello.await else { return };
     let node = server.store.node().clone();
-    let client = Client { from, is_encrypted };
+    let client = ClientConnection { from, is_encrypted };
     let permits = OnceLock::new();
     let is_kept_alive = || {
         permits.get().is_some()
             || keep_alive.at(from).zip(keep_alive.client()).is_some_and(|taken| permits.set(taken).is_ok())
     };
-    let (server, is_kept_alive) = (&server, &is_kept_alive);
+    let server = &server;
+    let is_kept_alive = &is_kept_alive;
     let service = service_fn(move |request| async move {
         // Boxed, because `hyper` allocates this future for every connection, idle or not.
-        let mut response = Box::pin(server.answer(client, request)).await;
+        let mut response = Box::pin(server.respond(client, request)).await;
         if !response.headers().contains_key(CONNECTION) && !is_kept_alive() {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
@@ -123,7 +130,7 @@ async fn converse(server: Arc<Server>, keep_alive: Arc<ConnectionLimits>, socket
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(Duration::from_millis(HEAD_TIMEOUT_MS))
+        .header_read_timeout(HEAD_TIMEOUT)
         .max_buf_size(HEAD_MAX_BYTES)
         // Some clients say that they will send no more, and then wait for the answer.
         .half_close(true)
@@ -138,7 +145,7 @@ async fn converse(server: Arc<Server>, keep_alive: Arc<ConnectionLimits>, socket
 }
 
 /// Waits for the client's first byte, and for the end of the handshake if that is how it begins.
-async fn hello(server: &Server, socket: TcpStream) -> io::Result<(Box<dyn Wire>, bool)> {
+async fn hello(server: &HttpServer, socket: TcpStream) -> io::Result<(Box<dyn Transport>, bool)> {
     let mut first = [0];
     if socket.peek(&mut first).await? == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -147,7 +154,8 @@ async fn hello(server: &Server, socket: TcpStream) -> io::Result<(Box<dyn Wire>,
     if first != [TLS_HANDSHAKE] {
         return Ok((Box::new(line), false));
     }
-    let (node, handshake) = (server.store.node(), LazyConfigAcceptor::new(Acceptor::default(), line).await?);
+    let node = server.store.node();
+    let handshake = LazyConfigAcceptor::new(Acceptor::default(), line).await?;
     let custom =
         handshake.client_hello().server_name().and_then(|name| node.custom_certificate().config_for(name));
     let config = match custom {

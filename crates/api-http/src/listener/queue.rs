@@ -27,23 +27,23 @@ const ACTIVE_PER_ADDRESS_MAX: usize = 32;
 const WAITING_MAX: usize = 256;
 const WAITING_PER_ADDRESS_MAX: usize = 128;
 /// Shorter than the read timeouts of S3 clients, so that they get the error.
-const WAIT_TIMEOUT_MS: u64 = 30_000;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub struct Queue {
+pub struct RequestQueue {
     waiting: ConnectionLimits,
     active: Arc<Semaphore>,
     /// An address is forgotten when it has no more requests.
     active_by_address: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
 }
 
-pub struct Permit {
+pub struct RequestPermit {
     _of_address: Option<OwnedSemaphorePermit>,
     _of_listener: OwnedSemaphorePermit,
 }
 
-impl Queue {
-    pub fn new() -> Queue {
-        Queue {
+impl RequestQueue {
+    pub fn new() -> RequestQueue {
+        RequestQueue {
             waiting: ConnectionLimits::new(WAITING_MAX, WAITING_PER_ADDRESS_MAX),
             active: Arc::new(Semaphore::new(ACTIVE_MAX)),
             active_by_address: Mutex::default(),
@@ -51,13 +51,16 @@ impl Queue {
     }
 
     /// `None` if the queue is full, or the request has waited too long.
-    pub async fn enter(&self, from: IpAddr) -> Option<Permit> {
+    pub async fn enter(&self, from: IpAddr) -> Option<RequestPermit> {
         let mut permit = pin!(async {
             let own = match from.is_loopback() {
                 true => None,
                 false => Some(self.permits_of(from).acquire_owned().await.ok()?),
             };
-            Some(Permit { _of_address: own, _of_listener: self.active.clone().acquire_owned().await.ok()? })
+            Some(RequestPermit {
+                _of_address: own,
+                _of_listener: self.active.clone().acquire_owned().await.ok()?,
+            })
         });
         // A request that need not wait is served even if others have filled the queue.
         tokio::select! {
@@ -66,7 +69,7 @@ impl Queue {
             () = std::future::ready(()) => {}
         }
         let _waiting = self.waiting.at(from).zip(self.waiting.client())?;
-        timeout(Duration::from_millis(WAIT_TIMEOUT_MS), permit).await.ok()?
+        timeout(WAIT_TIMEOUT, permit).await.ok()?
     }
 
     fn permits_of(&self, address: IpAddr) -> Arc<Semaphore> {
@@ -82,24 +85,24 @@ impl Queue {
 
 /// A response body, or bytes of it, with the permit of its request. `hyper` drops a body as soon as it has taken
 /// the last bytes, which may be a whole listing, so the bytes hold the permit too.
-pub struct Permitted<T> {
+pub struct BodyWithPermit<T> {
     inner: T,
-    permit: Option<Arc<Permit>>,
+    permit: Option<Arc<RequestPermit>>,
 }
 
-impl<T> Permitted<T> {
-    pub fn new(inner: T, permit: Option<Permit>) -> Permitted<T> {
-        Permitted { inner, permit: permit.map(Arc::new) }
+impl<T> BodyWithPermit<T> {
+    pub fn new(inner: T, permit: Option<RequestPermit>) -> BodyWithPermit<T> {
+        BodyWithPermit { inner, permit: permit.map(Arc::new) }
     }
 }
 
-impl AsRef<[u8]> for Permitted<Bytes> {
+impl AsRef<[u8]> for BodyWithPermit<Bytes> {
     fn as_ref(&self) -> &[u8] {
         &self.inner
     }
 }
 
-impl Body for Permitted<s3s::Body> {
+impl Body for BodyWithPermit<s3s::Body> {
     type Data = Bytes;
     type Error = s3s::StdError;
 
@@ -108,7 +111,8 @@ impl Body for Permitted<s3s::Body> {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, s3s::StdError>>> {
         let frame = Pin::new(&mut self.inner).poll_frame(cx);
-        let with_permit = |inner: Bytes| Bytes::from_owner(Permitted { inner, permit: self.permit.clone() });
+        let with_permit =
+            |inner: Bytes| Bytes::from_owner(BodyWithPermit { inner, permit: self.permit.clone() });
         frame.map_ok(|frame| frame.map_data(with_permit))
     }
 
@@ -127,15 +131,16 @@ mod tests {
 
     use super::*;
 
-    type Entering<'a> = Pin<Box<dyn Future<Output = Option<Permit>> + 'a>>;
+    type Entering<'a> = Pin<Box<dyn Future<Output = Option<RequestPermit>> + 'a>>;
 
-    fn poll(request: &mut Entering<'_>) -> Poll<Option<Permit>> {
+    fn poll(request: &mut Entering<'_>) -> Poll<Option<RequestPermit>> {
         request.as_mut().poll(&mut Context::from_waker(Waker::noop()))
     }
 
     /// The requests of one address that become active, and those that wait, until one is refused.
-    fn fill(queue: &Queue, host: u8) -> (Vec<Permit>, Vec<Entering<'_>>) {
-        let (mut active, mut waiting) = (Vec::new(), Vec::new());
+    fn fill(queue: &RequestQueue, host: u8) -> (Vec<RequestPermit>, Vec<Entering<'_>>) {
+        let mut active = Vec::new();
+        let mut waiting = Vec::new();
         loop {
             let entering = queue.enter([192, 168, 1, host].into());
             let mut request: Entering<'_> = Box::pin(tokio::task::unconstrained(entering));
@@ -149,7 +154,7 @@ mod tests {
 
     #[tokio::test]
     async fn backlog_of_one_address_does_not_delay_others() {
-        let queue = Queue::new();
+        let queue = RequestQueue::new();
         let (mut active, mut waiting) = fill(&queue, 1);
         assert_eq!((active.len(), waiting.len()), (ACTIVE_PER_ADDRESS_MAX, WAITING_PER_ADDRESS_MAX));
         assert_eq!(fill(&queue, 2).0.len(), ACTIVE_PER_ADDRESS_MAX);
@@ -160,7 +165,7 @@ mod tests {
 
     #[tokio::test]
     async fn queue_is_bounded_and_forgets_addresses() {
-        let queue = Queue::new();
+        let queue = RequestQueue::new();
         let all: Vec<_> = (1..=9).map(|host| fill(&queue, host)).collect();
         let count = |(active, waiting): &(Vec<_>, Vec<_>)| active.len() + waiting.len();
         assert_eq!(all.iter().map(|(active, _)| active.len()).sum::<usize>(), ACTIVE_MAX);
@@ -172,9 +177,9 @@ mod tests {
 
     #[tokio::test]
     async fn unsent_bytes_keep_the_permit() {
-        let queue = Queue::new();
+        let queue = RequestQueue::new();
         let permit = queue.enter([192, 168, 1, 1].into()).await;
-        let mut body = Permitted::new(s3s::Body::from("listing".to_owned()), permit);
+        let mut body = BodyWithPermit::new(s3s::Body::from("listing".to_owned()), permit);
         let frame = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
         drop(body);
         assert_eq!(queue.active.available_permits(), ACTIVE_MAX - 1);

@@ -1,7 +1,7 @@
 //! Authenticates requests, and routes them to their handlers.
 //!
 //! Invariants:
-//! - a request is judged by the access keys as they are when it comes: a revoked one opens no node that can
+//! - a request is checked against the access keys as they are when it comes: a revoked one opens no node that can
 //!   answer at all;
 //! - beyond this board, a secret that crosses the network in clear opens nothing, unless its access key is
 //!   made for that;
@@ -25,17 +25,17 @@ use node::web_access::authority::{Https, authority};
 use s3s::{Body, S3Error, s3_error, service::S3Service};
 use store::{AccessKey, Keyring, Store};
 
-use super::queue::{Permitted, Queue};
+use super::queue::{BodyWithPermit, RequestQueue};
 use crate::{
     body::RequestBody,
+    camera_refusals::Uploader,
     cors,
     errors::{to_s3, with_status},
-    page::{self, Page},
-    parse::claim::{Claim, is_from_foreign_page},
+    page::{self, WebPage},
+    parse::auth_header::{ClaimedAuth, is_from_foreign_page},
     plain,
     responses::{harden, identify, refusal, text_response},
     s3,
-    uploader::Uploader,
 };
 
 const WELCOME: &str = "\
@@ -48,16 +48,16 @@ const OWN_PAGES: &str = "/-/";
 const ROOT_CERTIFICATE: &str = "/-/ca.crt";
 
 /// What all connections share.
-pub struct Server {
+pub struct HttpServer {
     pub store: Store,
     pub https: Https,
-    pub page: Page,
+    pub page: WebPage,
     pub(super) s3: S3Service,
-    queue: Queue,
+    queue: RequestQueue,
 }
 
 /// How a request is authenticated.
-enum Route {
+enum AuthMethod {
     /// By an S3 signature in its URL or headers.
     Signed,
     /// By an S3 signature in its body, if it has one.
@@ -68,43 +68,55 @@ enum Route {
     Unsigned(Option<(String, String)>),
 }
 
-impl Route {
-    fn of<B>(request: &Request<B>) -> Route {
-        match Claim::of(request.uri(), request.headers()) {
-            _ if cors::is_preflight(request) => Route::Preflight,
-            Claim::Signed => Route::Signed,
-            Claim::Nobody if s3::is_form(request) => Route::Form,
-            Claim::Nobody => Route::Unsigned(None),
+impl AuthMethod {
+    fn of<B>(request: &Request<B>) -> AuthMethod {
+        match ClaimedAuth::of(request.uri(), request.headers()) {
+            _ if cors::is_preflight(request) => AuthMethod::Preflight,
+            ClaimedAuth::Signed => AuthMethod::Signed,
+            ClaimedAuth::Nobody if s3::is_form(request) => AuthMethod::Form,
+            ClaimedAuth::Nobody => AuthMethod::Unsigned(None),
             // Browsers also send a password that they know with the signed form of another site.
-            Claim::Password { .. } if s3::is_form(request) && is_from_foreign_page(request.headers()) => {
-                Route::Form
+            ClaimedAuth::Password { .. }
+                if s3::is_form(request) && is_from_foreign_page(request.headers()) =>
+            {
+                AuthMethod::Form
             }
-            Claim::Password { id, secret } => Route::Unsigned(Some((id, secret))),
+            ClaimedAuth::Password { id, secret } => AuthMethod::Unsigned(Some((id, secret))),
         }
     }
 }
 
 /// What matters of a connection for its requests.
 #[derive(Clone, Copy, Debug)]
-pub struct Client {
+pub struct ClientConnection {
     pub from: IpAddr,
     pub is_encrypted: bool,
 }
 
-impl Client {
+impl ClientConnection {
     /// Whether nobody else can read what is sent.
     pub fn is_private(self) -> bool {
         self.is_encrypted || self.from.is_loopback()
     }
 }
 
-impl Server {
-    pub fn new(store: Store, monitor: Arc<Monitor>) -> Server {
+impl HttpServer {
+    pub fn new(store: Store, monitor: Arc<Monitor>) -> HttpServer {
         let s3 = s3::service(&store);
-        Server { store, https: Https::default(), page: Page::new(monitor), s3, queue: Queue::new() }
+        HttpServer {
+            store,
+            https: Https::default(),
+            page: WebPage::new(monitor),
+            s3,
+            queue: RequestQueue::new(),
+        }
     }
 
-    pub async fn answer(&self, client: Client, request: Request<Incoming>) -> Response<Permitted<Body>> {
+    pub async fn respond(
+        &self,
+        client: ClientConnection,
+        request: Request<Incoming>,
+    ) -> Response<BodyWithPermit<Body>> {
         let is_upload = matches!(*request.method(), Method::PUT | Method::POST);
         let _in_flight = is_upload.then(|| self.store.node().uploads().begin());
         let mut request = request.map(RequestBody::new);
@@ -114,38 +126,39 @@ impl Server {
         request.extensions_mut().insert(uploader.clone());
         let uri = request.uri().clone();
         let is_read = request.body().is_read();
-        let route = Route::of(&request);
-        let is_s3 = !matches!(route, Route::Unsigned(_));
+        let route = AuthMethod::of(&request);
+        let is_s3 = !matches!(route, AuthMethod::Unsigned(_));
         // Only these routes ignore cookies and passwords, which browsers add by themselves.
-        let cors = matches!(route, Route::Signed | Route::Form).then(|| cors::Actual::of(&request));
+        let cors =
+            matches!(route, AuthMethod::Signed | AuthMethod::Form).then(|| cors::CorsRequest::of(&request));
         let permit = self.queue.enter(client.from).await;
-        let answered = match route {
+        let result = match route {
             _ if permit.is_none() => Err(s3_error!(SlowDown, "too many requests are waiting; try again")),
-            Route::Signed => self.signed(request).await,
-            Route::Form => self.form(client, &uploader, request).await,
-            Route::Preflight => self.preflight(request).await,
-            Route::Unsigned(password) => self.unsigned(client, &uploader, password, request).await,
+            AuthMethod::Signed => self.signed(request).await,
+            AuthMethod::Form => self.form(client, &uploader, request).await,
+            AuthMethod::Preflight => self.preflight(request).await,
+            AuthMethod::Unsigned(password) => self.unsigned(client, &uploader, password, request).await,
         };
-        let mut answer = answered.unwrap_or_else(|error| refusal(error, is_s3));
+        let mut response = result.unwrap_or_else(|error| refusal(error, is_s3));
         if is_upload {
-            uploader.note_response(&self.store, uri.path(), &answer);
+            uploader.record_if_refused(&self.store, uri.path(), &response);
         }
         if permit.is_none() || !is_read.load(Ordering::Relaxed) {
             // Nobody will read the rest of the body, so no other request can follow it.
-            answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         if let Some(cors) = cors {
-            cors.allow(&self.store.local_keyring(), answer.headers_mut()).await;
+            cors.allow(&self.store.local_keyring(), response.headers_mut()).await;
         }
         if is_s3 {
-            identify(&mut answer, client.from);
+            identify(&mut response, client.from);
         }
-        harden(&mut answer);
-        answer.map(|body| Permitted::new(body, permit))
+        harden(&mut response);
+        response.map(|body| BodyWithPermit::new(body, permit))
     }
 
     async fn keyring(&self) -> Result<Keyring, S3Error> {
-        self.is_open().await?;
+        self.check_serving().await?;
         self.store.keyring().await.map_err(to_s3)
     }
 
@@ -157,17 +170,17 @@ impl Server {
 
     async fn form(
         &self,
-        client: Client,
+        client: ClientConnection,
         uploader: &Uploader,
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, S3Error> {
         let is_foreign = is_from_foreign_page(request.headers());
         match s3::SignedForm::read(request).await? {
             Some(form) => form.store(&self.keyring().await?, uploader).await,
-            None if is_foreign => Err(foreign()),
+            None if is_foreign => Err(cross_origin_error()),
             None => {
-                self.is_open().await?;
-                Ok(refusal(unproven(client, &self.keys().await?), false))
+                self.check_serving().await?;
+                Ok(refusal(unauthenticated(client, &self.keys().await?), false))
             }
         }
     }
@@ -178,15 +191,16 @@ impl Server {
 
     async fn unsigned(
         &self,
-        client: Client,
+        client: ClientConnection,
         uploader: &Uploader,
         password: Option<(String, String)>,
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, S3Error> {
-        let (path, reads) = (request.uri().path(), matches!(*request.method(), Method::GET | Method::HEAD));
+        let path = request.uri().path();
+        let reads = matches!(*request.method(), Method::GET | Method::HEAD);
         let is_own = path == "/" || path.starts_with(OWN_PAGES);
-        if let Some(answer) = page::shell(&request).filter(|_| is_own || password.is_none()) {
-            return Ok(answer);
+        if let Some(response) = page::serve_asset(&request).filter(|_| is_own || password.is_none()) {
+            return Ok(response);
         }
         if reads && path.starts_with(page::SHARED) {
             return page::shared(&self.s3, &self.store, &self.keyring().await?, request).await;
@@ -197,15 +211,15 @@ impl Server {
         if path.starts_with(OWN_PAGES) {
             return Ok(self.call(client, password, request).await);
         }
-        self.is_open().await?;
+        self.check_serving().await?;
         if path == "/" && reads {
             self.keys().await?;
             return Ok(text_response(StatusCode::OK, WELCOME));
         }
         if !reads && is_from_foreign_page(request.headers()) {
-            return Err(foreign());
+            return Err(cross_origin_error());
         }
-        let Some((id, secret)) = password else { return self.show(client, request).await };
+        let Some((id, secret)) = password else { return self.serve_file_to_browser(client, request).await };
         let keyring = match *request.method() {
             Method::PUT | Method::POST => self.store.keyring_for_upload(&id, &secret).await,
             _ => self.store.keyring().await,
@@ -214,12 +228,12 @@ impl Server {
         let key = self.verify(&keyring, client, &id, &secret).await?;
         uploader.identify(&key);
         check_encryption(client, &key)?;
-        plain::answer(&self.s3, keyring.handle(key), request).await
+        plain::respond(&self.s3, keyring.handle(key), request).await
     }
 
     /// Everybody gets it, because a device needs it before it can log in safely.
     async fn root_certificate(&self) -> Result<Response<Body>, S3Error> {
-        self.is_open().await?;
+        self.check_serving().await?;
         let root = authority(self.store.node()).await.map_err(|error| to_s3(error.into()))?.root_pem();
         let mut response = Response::new(Body::from(root));
         let headers = response.headers_mut();
@@ -232,7 +246,7 @@ impl Server {
         Ok(response)
     }
 
-    pub(super) async fn is_open(&self) -> Result<(), S3Error> {
+    pub(super) async fn check_serving(&self) -> Result<(), S3Error> {
         if self.store.node().member().is_none() {
             return Err(s3_error!(ServiceUnavailable, "this node is starting, or belongs to no cluster yet"));
         }
@@ -261,7 +275,7 @@ impl Server {
     pub(super) async fn key(
         &self,
         keyring: &Keyring,
-        client: Client,
+        client: ClientConnection,
         id: &str,
         secret: &str,
     ) -> Result<AccessKey, S3Error> {
@@ -273,12 +287,12 @@ impl Server {
     async fn verify(
         &self,
         keyring: &Keyring,
-        client: Client,
+        client: ClientConnection,
         id: &str,
         secret: &str,
     ) -> Result<AccessKey, S3Error> {
         let Some(key) = keyring.verify(id, secret, client.from).await.map_err(to_s3)? else {
-            let mut refusal = unproven(client, &self.keys().await?);
+            let mut refusal = unauthenticated(client, &self.keys().await?);
             if refusal.status_code() == Some(StatusCode::UNAUTHORIZED) {
                 refusal.set_message(
                     "the user or the password is wrong; they are the id and the secret of an access key",
@@ -290,7 +304,7 @@ impl Server {
     }
 }
 
-fn check_encryption(client: Client, key: &AccessKey) -> Result<(), S3Error> {
+fn check_encryption(client: ClientConnection, key: &AccessKey) -> Result<(), S3Error> {
     if client.is_private() || key.allow_http {
         return Ok(());
     }
@@ -301,7 +315,7 @@ fn check_encryption(client: Client, key: &AccessKey) -> Result<(), S3Error> {
     ))
 }
 
-fn foreign() -> S3Error {
+fn cross_origin_error() -> S3Error {
     s3_error!(AccessDenied, "cross-origin requests may not change anything")
 }
 
@@ -310,7 +324,7 @@ fn foreign() -> S3Error {
 /// After status 401, a browser asks for the password and sends it. So where others could read that, it is
 /// directed to https. Cameras that know only http wait for the 401, too, so it is sent once there is an access
 /// key for them.
-pub(super) fn unproven(client: Client, keys: &[AccessKey]) -> S3Error {
+pub(super) fn unauthenticated(client: ClientConnection, keys: &[AccessKey]) -> S3Error {
     if !client.is_private() && !keys.iter().any(|key| key.allow_http) {
         return s3_error!(
             AccessDenied,
@@ -331,8 +345,8 @@ mod tests {
     fn nobody_is_asked_for_a_password_that_others_could_read() {
         let key = |allow_http| AccessKey { allow_http, ..access_key(AccessRole::Add, "") };
         let status = |from: &str, is_encrypted, keys: &[AccessKey]| {
-            let client = Client { from: from.parse().unwrap(), is_encrypted };
-            unproven(client, keys).status_code().unwrap()
+            let client = ClientConnection { from: from.parse().unwrap(), is_encrypted };
+            unauthenticated(client, keys).status_code().unwrap()
         };
         let laptop = "192.168.1.9";
         assert_eq!(status(laptop, false, &[key(false)]), StatusCode::FORBIDDEN);

@@ -1,6 +1,6 @@
 //! A client's socket, which is given up when the client takes bytes too slowly.
 //!
-//! Disconnects clients that stop reading for [`UNREAD_TIMEOUT_MS`], or that keep reading less than
+//! Disconnects clients that stop reading for [`UNREAD_TIMEOUT`], or that keep reading less than
 //! [`RATE_MIN_BYTES`] a second (`rate_timeout`): the response may hold one of the few permits for
 //! downloads, for which others wait. What the client sends is timed elsewhere, where it is known whether
 //! anything is expected.
@@ -21,7 +21,7 @@ use tokio::{
 
 use crate::rate_timeout::RateTimeout;
 
-const UNREAD_TIMEOUT_MS: u64 = 60_000;
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// In a second, while there is something to send.
 const RATE_MIN_BYTES: u64 = 16 << 10;
 /// The system takes more bytes only once a third of its buffer is free. Left to itself, it makes the buffer
@@ -30,8 +30,8 @@ const SEND_BUFFER_BYTES: usize = 256 << 10;
 /// How long a client may go on sending after the end of the conversation, and how long it may pause
 /// meanwhile. If the socket were closed at once, with bytes of the client unread, the system would discard
 /// what the client has not read yet: for example that it has to prove who it is.
-const PARTING_TIMEOUT_MS: u64 = 5_000;
-const PARTING_PAUSE_MS: u64 = 300;
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+const DRAIN_PAUSE: Duration = Duration::from_millis(300);
 
 pub struct TimedSocket {
     socket: TcpStream,
@@ -39,12 +39,12 @@ pub struct TimedSocket {
     timer: Pin<Box<Sleep>>,
     timeout: RateTimeout,
     /// When to close the socket, once everything is said.
-    parting: Option<Instant>,
+    drain_until: Option<Instant>,
 }
 
 impl TimedSocket {
     pub fn new(socket: TcpStream) -> TimedSocket {
-        TimedSocket::within(Duration::from_millis(UNREAD_TIMEOUT_MS), socket)
+        TimedSocket::within(UNREAD_TIMEOUT, socket)
     }
 
     fn within(timeout: Duration, socket: TcpStream) -> TimedSocket {
@@ -52,15 +52,15 @@ impl TimedSocket {
         let _ = socket.set_nodelay(true);
         let _ = set_socket_send_buffer_size(&socket, SEND_BUFFER_BYTES);
         let timer = Box::pin(sleep(timeout));
-        TimedSocket { socket, timer, timeout: RateTimeout::new(timeout, RATE_MIN_BYTES), parting: None }
+        TimedSocket { socket, timer, timeout: RateTimeout::new(timeout, RATE_MIN_BYTES), drain_until: None }
     }
 
     fn timed(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         if let Poll::Ready(written) = written {
-            self.timeout.passed(*written.as_ref().unwrap_or(&0), Instant::now());
+            self.timeout.record_bytes(*written.as_ref().unwrap_or(&0), Instant::now());
             return Poll::Ready(written);
         }
-        if let Some(until) = self.timeout.waits(Instant::now()) {
+        if let Some(until) = self.timeout.begin_wait(Instant::now()) {
             self.timer.as_mut().reset(until);
         }
         ready!(self.timer.as_mut().poll(cx));
@@ -103,13 +103,12 @@ impl AsyncWrite for TimedSocket {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let socket = self.get_mut();
-        let pause = Duration::from_millis(PARTING_PAUSE_MS);
-        let until = match socket.parting {
+        let until = match socket.drain_until {
             Some(until) => until,
             None => {
                 ready!(Pin::new(&mut socket.socket).poll_shutdown(cx))?;
-                socket.timer.as_mut().reset(Instant::now() + pause);
-                *socket.parting.insert(Instant::now() + Duration::from_millis(PARTING_TIMEOUT_MS))
+                socket.timer.as_mut().reset(Instant::now() + DRAIN_PAUSE);
+                *socket.drain_until.insert(Instant::now() + DRAIN_TIMEOUT)
             }
         };
         let mut ignored = [0; 4 << 10];
@@ -117,7 +116,7 @@ impl AsyncWrite for TimedSocket {
             let mut ignored = ReadBuf::new(&mut ignored);
             match Pin::new(&mut socket.socket).poll_read(cx, &mut ignored) {
                 Poll::Ready(Ok(())) if !ignored.filled().is_empty() => {
-                    socket.timer.as_mut().reset(Instant::now() + pause);
+                    socket.timer.as_mut().reset(Instant::now() + DRAIN_PAUSE);
                 }
                 Poll::Ready(_) => break,
                 Poll::Pending => {
@@ -169,15 +168,15 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_is_still_sending_reads_its_answer() {
         let (mut socket, mut client) = pair(Duration::from_secs(10)).await;
-        let answered = tokio::spawn(async move {
+        let result = tokio::spawn(async move {
             socket.write_all(b"no").await.unwrap();
             socket.shutdown().await.unwrap();
         });
         client.write_all(&vec![7; 8 << 20]).await.unwrap();
         client.shutdown().await.unwrap();
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).await.unwrap();
-        assert_eq!(answer, "no");
-        answered.await.unwrap();
+        let mut response = String::new();
+        client.read_to_string(&mut response).await.unwrap();
+        assert_eq!(response, "no");
+        result.await.unwrap();
     }
 }

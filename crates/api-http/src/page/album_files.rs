@@ -6,7 +6,7 @@
 use rules::media::is_sidecar;
 use store::{
     View,
-    folders::{File, Timeline, is_indexing},
+    gallery::{GalleryFile, Timeline, is_indexing},
     keys::prefix_end,
 };
 
@@ -15,8 +15,8 @@ use super::error::PageError;
 /// File managers leave these in the folders that they show.
 const CLUTTER: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
-pub enum Found {
-    File(File),
+pub enum ArchiveEntry {
+    File(GalleryFile),
     /// A key that HTTP cannot name, as text: it is not UTF-8, or too long.
     BadName(String),
     /// Clutter, or a file of another album.
@@ -27,15 +27,15 @@ pub enum Found {
 pub fn walk(
     view: View<'_>,
     folder: &str,
-    mut visit: impl FnMut(Found) -> Result<(), PageError>,
+    mut visit: impl FnMut(ArchiveEntry) -> Result<(), PageError>,
 ) -> Result<(), PageError> {
     let is_indexed = !is_indexing(view)?;
     let mut keys = view.list_dir(folder.as_bytes(), b"")?;
     while let Some(entry) = keys.next().transpose()? {
-        let Some(file) = File::of(view, &entry.key, &entry.head)? else {
+        let Some(file) = GalleryFile::of(view, &entry.key, &entry.head)? else {
             let key = String::from_utf8_lossy(&entry.key).into_owned();
             let is_wanted = !is_clutter(&key[folder.len()..], entry.head.meta.size);
-            visit(if is_wanted { Found::BadName(key) } else { Found::Skipped })?;
+            visit(if is_wanted { ArchiveEntry::BadName(key) } else { ArchiveEntry::Skipped })?;
             continue;
         };
         let inner = inner_album(view, folder, &file, is_indexed)?;
@@ -44,7 +44,7 @@ pub fn walk(
             keys = keys.starting_at(&prefix_end(inner.as_bytes()));
         }
         let is_wanted = inner.is_none() && !is_clutter(&file.key[folder.len()..], file.size);
-        visit(if is_wanted { Found::File(file) } else { Found::Skipped })?;
+        visit(if is_wanted { ArchiveEntry::File(file) } else { ArchiveEntry::Skipped })?;
     }
     Ok(())
 }
@@ -53,7 +53,7 @@ pub fn walk(
 fn inner_album<'a>(
     view: View<'_>,
     folder: &str,
-    file: &'a File,
+    file: &'a GalleryFile,
     is_indexed: bool,
 ) -> store::Result<Option<&'a str>> {
     for (slash, _) in file.album().match_indices('/').filter(|(slash, _)| *slash >= folder.len()) {

@@ -11,20 +11,20 @@ const EXTENSION_MAX_BYTES: usize = 16;
 
 /// Gives each file a path that stays inside the target directory and replaces no other file, also on file systems
 /// that ignore case.
-pub struct Paths {
+pub struct ArchivePaths {
     /// Hashes, since a path can have hundreds of folders. A collision only adds a number to a name.
     taken: HashSet<u64>,
     number: usize,
 }
 
-impl Paths {
+impl ArchivePaths {
     /// Reserves the folders of these names.
-    pub fn new<'a>(names: impl Iterator<Item = &'a str>) -> Paths {
+    pub fn new<'a>(names: impl Iterator<Item = &'a str>) -> ArchivePaths {
         let mut taken = HashSet::new();
         for path in names.map(safe_path) {
             taken.extend(path.match_indices('/').map(|(slash, _)| hash(&path[..slash])));
         }
-        Paths { taken, number: 1 }
+        ArchivePaths { taken, number: 1 }
     }
 
     pub fn assign(&mut self, name: &str) -> String {
@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn names_change_only_where_they_must() {
         let names = ["Rom\u{e4} & 1.jpg", "a/1.jpg", "A/1.JPG", "../x", "/x", "c:\\x", "nul.jpg", "a"];
-        let mut paths = Paths::new(names.into_iter());
+        let mut paths = ArchivePaths::new(names.into_iter());
         assert_eq!(
             names.map(|name| paths.assign(name)),
             ["Rom\u{e4} & 1.jpg", "a/1.jpg", "A/1-2.JPG", ".._/x", "_/x", "c__x", "_nul.jpg", "a-3"]
@@ -99,7 +99,7 @@ mod tests {
                 picks.iter().map(|pick| pieces[usize::from(*pick) % pieces.len()]).collect()
             };
             let names: Vec<String> = (0..200).map(name).collect();
-            let mut paths = Paths::new(names.iter().map(String::as_str));
+            let mut paths = ArchivePaths::new(names.iter().map(String::as_str));
             let all: HashSet<String> = names.iter().map(|name| paths.assign(name).to_lowercase()).collect();
             assert_eq!(all.len(), names.len(), "seed {seed}");
             for path in &all {

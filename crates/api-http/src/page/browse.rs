@@ -5,8 +5,9 @@ use s3s::Body;
 use serde::Serialize;
 use store::{
     Access, Error, Handle, KEPT, View,
-    folders::{
-        self, Album, Day, Entry, File, Folder, Kind, Page, Time, Timeline, WrongClock, ZonedTime, parent,
+    gallery::{
+        self, Album, DaySummary, DisplayTime, FileType, Folder, GalleryFile, ListingEntry, ListingPage,
+        Timeline, WrongClock, ZonedTime, parent,
     },
     keys::{prefix_end, successor},
     visible,
@@ -31,7 +32,7 @@ const SUBFOLDERS: usize = 100;
 const BETWEEN_MAX: usize = 50;
 
 #[derive(Serialize)]
-struct Cameras {
+struct CameraPage {
     cameras: Vec<Album>,
     /// Whether there is any bucket that the viewer may see.
     has_buckets: bool,
@@ -40,11 +41,11 @@ struct Cameras {
 
 /// What the start page needs besides the folders.
 #[derive(Serialize)]
-struct Start {
+struct StartPage {
     #[serde(flatten)]
-    found: Cameras,
+    found: CameraPage,
     /// The cameras of `camera add`, also those without a picture.
-    registered: Vec<Registered>,
+    registered: Vec<RegisteredCamera>,
     /// The folders of the buckets whose rules delete files, for viewers who may upload.
     deleting: Vec<String>,
     /// Files from before an upgrade may be missing.
@@ -52,7 +53,7 @@ struct Start {
 }
 
 #[derive(Serialize)]
-struct Registered {
+struct RegisteredCamera {
     name: String,
     folder: String,
 }
@@ -62,7 +63,8 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
     let mut from = params.position("from")?.unwrap_or_default();
     let folder = params.text("in")?;
     let found = store.view(move |view| {
-        let (mut cameras, buckets) = (Vec::new(), buckets(view)?);
+        let mut cameras = Vec::new();
+        let buckets = buckets(view)?;
         let mut folders = match &folder[..] {
             "" => buckets.iter().filter(|bucket| *bucket != KEPT).collect(),
             _ => Vec::from_iter(buckets.iter().any(|bucket| folder.starts_with(bucket)).then_some(&folder)),
@@ -74,39 +76,40 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
             if from >= prefix_end(readable) {
                 continue;
             }
-            let page = folders::albums(view, readable, &from, CAMERAS.saturating_sub(cameras.len()).max(1))?;
+            let page = gallery::albums(view, readable, &from, CAMERAS.saturating_sub(cameras.len()).max(1))?;
             cameras.extend(page.albums);
             if let Some(next) = page.next {
-                return Ok(Cameras { cameras, has_buckets: true, next: Some(position(&next)) });
+                return Ok(CameraPage { cameras, has_buckets: true, next: Some(position(&next)) });
             }
             from = prefix_end(readable);
             if cameras.len() >= CAMERAS {
-                return Ok(Cameras { cameras, has_buckets: true, next: Some(position(&from)) });
+                return Ok(CameraPage { cameras, has_buckets: true, next: Some(position(&from)) });
             }
         }
-        Ok(Cameras { cameras, has_buckets: !buckets.is_empty(), next: None })
+        Ok(CameraPage { cameras, has_buckets: !buckets.is_empty(), next: None })
     });
     let found = found.await?;
     let may_upload = store.principal().check_any(Access::Add).is_ok();
     let start = store.view(move |view| {
-        let registered = view.camera_folders()?.into_iter().map(|(name, folder)| Registered { name, folder });
+        let registered =
+            view.camera_folders()?.into_iter().map(|(name, folder)| RegisteredCamera { name, folder });
         let deleting = view.buckets()?.into_iter().filter(|bucket| may_upload && bucket.rules.deletes());
         let deleting = deleting.map(|bucket| bucket.name + "/").collect();
-        Ok(Start {
+        Ok(StartPage {
             found,
             registered: registered.collect(),
             deleting,
-            is_indexing: folders::is_indexing(view)?,
+            is_indexing: gallery::is_indexing(view)?,
         })
     });
     Ok(json(&start.await?))
 }
 
 #[derive(Default, Serialize)]
-struct Days {
-    days: Vec<Day>,
+struct DayPage {
+    days: Vec<DaySummary>,
     /// Instead of days, all pictures and videos, if they are few. The last one comes first.
-    files: Vec<File>,
+    files: Vec<GalleryFile>,
     folders: Vec<String>,
     /// The rest are in the listing by name.
     has_more_folders: bool,
@@ -121,47 +124,49 @@ struct Days {
 
 /// The days of an album, the last one first. Where the index has none, the page lists the folder by name.
 pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
-    let (name, before, offset_s) = (folder_name(params)?, params.position("before")?, utc_offset_s(params)?);
+    let name = folder_name(params)?;
+    let before = params.position("before")?;
+    let offset_s = utc_offset_s(params)?;
     let found = store.view(move |view| {
-        let mut found = Days { is_indexing: folders::is_indexing(view)?, ..Days::default() };
+        let mut found = DayPage { is_indexing: gallery::is_indexing(view)?, ..DayPage::default() };
         if before.is_none() {
             let folder = Folder::open(view, name.as_bytes())?;
-            (found.folders, found.has_more_folders) = folders::subalbums(view, &folder, SUBFOLDERS)?;
-            found.wrong_clock = folders::wrong_clock(view, &name)?;
+            (found.folders, found.has_more_folders) = gallery::subalbums(view, &folder, SUBFOLDERS)?;
+            found.wrong_clock = gallery::wrong_clock(view, &name)?;
         }
         let Some(timeline) = Timeline::open(view, &name, offset_s)? else { return Ok(found) };
         if before.is_none()
-            && let Page { entries, next: None } = timeline.page(None, None, FEW)?
+            && let ListingPage { entries, next: None } = timeline.page(None, None, FEW)?
         {
             let files = entries.into_iter().filter_map(|entry| match entry {
-                Entry::File(file) => Some(file),
-                Entry::Folder { .. } => None,
+                ListingEntry::File(file) => Some(file),
+                ListingEntry::Folder { .. } => None,
             });
-            return Ok(Days { files: files.collect(), ..found });
+            return Ok(DayPage { files: files.collect(), ..found });
         }
         let (days, next) = timeline.days(before.as_deref(), DAYS)?;
-        Ok(Days { days, next: next.as_deref().map(position), ..found })
+        Ok(DayPage { days, next: next.as_deref().map(position), ..found })
     });
     Ok(json(&found.await?))
 }
 
 /// Some of the entries of a folder.
 #[derive(Default, Serialize)]
-struct Entries {
-    entries: Vec<Entry>,
+struct EntryPage {
+    entries: Vec<ListingEntry>,
     next: Option<String>,
     /// The last file before and the first one after the time asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
-    before: Option<File>,
+    before: Option<GalleryFile>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    after: Option<File>,
+    after: Option<GalleryFile>,
     #[serde(skip_serializing_if = "Option::is_none")]
     wrong_clock: Option<WrongClock>,
 }
 
-impl From<Page> for Entries {
-    fn from(page: Page) -> Entries {
-        Entries { entries: page.entries, next: page.next.as_deref().map(position), ..Entries::default() }
+impl From<ListingPage> for EntryPage {
+    fn from(page: ListingPage) -> EntryPage {
+        EntryPage { entries: page.entries, next: page.next.as_deref().map(position), ..EntryPage::default() }
     }
 }
 
@@ -169,17 +174,18 @@ impl From<Page> for Entries {
 pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let name = folder_name(params)?;
     let datetime = |name| ZonedTime::read(&params.text(name)?).ok_or_else(PageError::wrong);
-    let (since, until) = (datetime("since")?, datetime("until")?);
+    let since = datetime("since")?;
+    let until = datetime("until")?;
     let before = params.position("from")?;
     let most = params.text("most")?.parse().map_or(ENTRIES, |most: usize| most.clamp(1, DAY_ENTRIES_MAX));
     let found = store.view(move |view| {
         let Some(timeline) = Timeline::open(view, &name, since.utc_offset_s())? else {
-            return Ok(Entries::default());
+            return Ok(EntryPage::default());
         };
-        let mut found = Entries::from(timeline.page(Some([&since, &until]), before.as_deref(), most)?);
+        let mut found = EntryPage::from(timeline.page(Some([&since, &until]), before.as_deref(), most)?);
         [found.before, found.after] = timeline.around([&since, &until])?;
         if before.is_none() {
-            found.wrong_clock = folders::wrong_clock(view, &name)?;
+            found.wrong_clock = gallery::wrong_clock(view, &name)?;
         }
         Ok(found)
     });
@@ -190,35 +196,39 @@ pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, 
 pub async fn folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     if params.text("in")?.is_empty() {
         let buckets = store.view(buckets).await?;
-        let entries = buckets.into_iter().map(|folder| Entry::Folder { folder }).collect();
-        return Ok(json(&Entries { entries, ..Entries::default() }));
+        let entries = buckets.into_iter().map(|folder| ListingEntry::Folder { folder }).collect();
+        return Ok(json(&EntryPage { entries, ..EntryPage::default() }));
     }
-    let (name, is_up, from) = (folder_name(params)?, params.text("order")? == "up", params.position("from")?);
+    let name = folder_name(params)?;
+    let is_up = params.text("order")? == "up";
+    let from = params.position("from")?;
     let page = store.view(move |view| {
         let folder = Folder::open(view, name.as_bytes())?;
-        let (begin, end, from) = (folder.readable, prefix_end(folder.readable), from.as_deref());
+        let begin = folder.readable;
+        let end = prefix_end(folder.readable);
+        let from = from.as_deref();
         if is_up {
-            folders::forwards(view, &folder, from.map_or(begin, |from| from.max(begin)), &end, ENTRIES)
+            gallery::forwards(view, &folder, from.map_or(begin, |from| from.max(begin)), &end, ENTRIES)
         } else {
-            folders::backwards(view, &folder, begin, from.map_or(&end, |from| from.min(&end)), ENTRIES)
+            gallery::backwards(view, &folder, begin, from.map_or(&end, |from| from.min(&end)), ENTRIES)
         }
     });
-    Ok(json(&Entries::from(page.await?)))
+    Ok(json(&EntryPage::from(page.await?)))
 }
 
 #[derive(Serialize)]
-struct One {
-    file: File,
+struct FileResponse {
+    file: GalleryFile,
     /// The folder of the camera that has taken it.
     folder: String,
     /// It is on the page of its day.
     has_day: bool,
     /// A time on that day.
-    day: Option<Time>,
+    day: Option<DisplayTime>,
     /// Always `None`; pages of older versions read it.
     form: Option<String>,
-    earlier: Option<File>,
-    later: Option<File>,
+    earlier: Option<GalleryFile>,
+    later: Option<GalleryFile>,
     /// How long the trash of its bucket would keep it, at most. 0 if there is none.
     trash_s: u64,
 }
@@ -229,11 +239,11 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     let head = store.head(&params.key()?).await?;
     let offset_s = utc_offset_s(params)?;
     let found = store.view(move |view| {
-        let file = File::of(view, key.as_bytes(), &head)?.ok_or(Error::NotFound)?;
+        let file = GalleryFile::of(view, key.as_bytes(), &head)?.ok_or(Error::NotFound)?;
         let album = file.album().to_owned();
         let (has_day, [earlier, later]) = match Timeline::open(view, &album, offset_s)? {
             Some(timeline) => (
-                timeline.size()? > FEW as u64 && file.kind != Kind::Other && file.size > 0,
+                timeline.size()? > FEW as u64 && file.kind != FileType::Other && file.size > 0,
                 timeline.beside(&file)?,
             ),
             None => {
@@ -244,7 +254,7 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         };
         let bucket = view.bucket(key.split('/').next().unwrap_or_default())?;
         let trash_s = bucket.trash.map_or(0, |trash| trash.keep_s);
-        Ok(One { day: file.time, file, folder: album, has_day, form: None, earlier, later, trash_s })
+        Ok(FileResponse { day: file.time, file, folder: album, has_day, form: None, earlier, later, trash_s })
     });
     Ok(json(&found.await?))
 }
@@ -255,17 +265,19 @@ fn neighbour(
     folder: &Folder<'_>,
     limit: &[u8],
     is_later: bool,
-) -> store::Result<Option<File>> {
-    let (first, end) = (folder.readable, prefix_end(folder.readable));
-    let (mut limit, mut passed) = (limit.to_vec(), 0);
+) -> store::Result<Option<GalleryFile>> {
+    let first = folder.readable;
+    let end = prefix_end(folder.readable);
+    let mut limit = limit.to_vec();
+    let mut passed = 0;
     while passed < BETWEEN_MAX {
         let page = match is_later {
-            true => folders::forwards(view, folder, &limit, &end, 2)?,
-            false => folders::backwards(view, folder, first, &limit, 1)?,
+            true => gallery::forwards(view, folder, &limit, &end, 2)?,
+            false => gallery::backwards(view, folder, first, &limit, 1)?,
         };
         passed += page.entries.len().max(1);
         let found = page.entries.into_iter().find_map(|entry| match entry {
-            Entry::File(file) if file.kind != Kind::Other => Some(file),
+            ListingEntry::File(file) if file.kind != FileType::Other => Some(file),
             _ => None,
         });
         match (found, page.next) {

@@ -21,14 +21,14 @@ const SCAN_BYTES: usize = 1 << 20;
 struct ShownBucket {
     name: String,
     /// The state has it only for buckets with rules. The page counts the others.
-    size: Option<Size>,
+    size: Option<BucketSize>,
     keep_s: Option<u64>,
     max_bytes: Option<u64>,
     deletes_oldest: bool,
 }
 
 #[derive(Debug, Default, PartialEq, Serialize)]
-struct Size {
+struct BucketSize {
     files: u64,
     bytes: u64,
     /// Where the next call continues counting.
@@ -41,7 +41,7 @@ pub async fn list(store: &Handle) -> Result<Response<Body>, PageError> {
         let usage = bucket.usage.filter(|_| !bucket.is_being_listed);
         ShownBucket {
             name: bucket.name,
-            size: usage.map(|usage| Size { files: usage.values, bytes: usage.bytes, next: None }),
+            size: usage.map(|usage| BucketSize { files: usage.values, bytes: usage.bytes, next: None }),
             keep_s: bucket.rules.keep_s,
             max_bytes: bucket.rules.max_bytes,
             deletes_oldest: bucket.rules.when_full == WhenFull::DeleteOldest,
@@ -58,8 +58,8 @@ pub async fn size(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     Ok(json(&store.view(move |view| count(view, prefix.as_bytes(), from, COUNT_KEYS_MAX)).await?))
 }
 
-fn count(view: View<'_>, prefix: &[u8], mut from: Vec<u8>, keys_max: usize) -> store::Result<Size> {
-    let mut size = Size::default();
+fn count(view: View<'_>, prefix: &[u8], mut from: Vec<u8>, keys_max: usize) -> store::Result<BucketSize> {
+    let mut size = BucketSize::default();
     while size.files < keys_max as u64 {
         let heads = view.list(prefix, &from, SCAN_KEYS.min(keys_max), SCAN_BYTES)?;
         let Some((last, _)) = heads.last() else { return Ok(size) };
@@ -67,7 +67,7 @@ fn count(view: View<'_>, prefix: &[u8], mut from: Vec<u8>, keys_max: usize) -> s
         size.files += heads.len() as u64;
         size.bytes = heads.iter().fold(size.bytes, |sum, (_, head)| sum.saturating_add(head.meta.size));
     }
-    Ok(Size { next: Some(position(&from)), ..size })
+    Ok(BucketSize { next: Some(position(&from)), ..size })
 }
 
 #[cfg(test)]
@@ -82,6 +82,6 @@ mod tests {
         let first = count(fixture.view(), b"cams/", Vec::new(), 2).unwrap();
         assert_eq!((first.files, first.bytes), (2, 10));
         let rest = count(fixture.view(), b"cams/", hex::decode(first.next.unwrap()).unwrap(), 2).unwrap();
-        assert_eq!(rest, Size { files: 1, bytes: 5, next: None });
+        assert_eq!(rest, BucketSize { files: 1, bytes: 5, next: None });
     }
 }

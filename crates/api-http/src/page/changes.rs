@@ -7,13 +7,13 @@ use hyper::Response;
 use s3s::Body;
 use serde::Serialize;
 use store::{
-    Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Metadata, Record, Value, dates,
+    Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Metadata, Record, Value,
     keys::{OBJECT_KEY_MAX_BYTES, split_extension},
-    now, visible,
+    media_probe, now, visible,
 };
 
 use super::{
-    error::{PageError, Why},
+    error::{ErrorCode, PageError},
     json::json,
     params::Params,
     uploads,
@@ -39,14 +39,15 @@ pub async fn delete(store: &Handle, key: Key, revision: u64) -> Result<(), PageE
 pub async fn move_to_album(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let album = Some(params.text("to")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
     let name = album + params.text("key")?.rsplit('/').next().unwrap_or_default();
-    let (key, target) = (params.key()?, uploads::checked(&name)?);
+    let key = params.key()?;
+    let target = uploads::parse_album_key(&name)?;
     store.principal().check(Access::Change, key.as_bytes())?;
     let source = store.find(&key).await?;
     if source.record.modified != params.number("revision")? {
         return Err(changed());
     }
     store.prepare_bucket(&target).await.map_err(uploads::refused)?;
-    match store.move_to_free_name(&source, &name, about(&source.record)).await {
+    match store.move_to_free_name(&source, &name, metadata_of_copy(&source.record)).await {
         Ok(key) => Ok(json(&NewKey { key: String::from_utf8_lossy(key.as_bytes()).into_owned() })),
         Err(Error::ConditionFalse(_) | Error::SourceChanged) => Err(changed()),
         Err(error) => Err(error.into()),
@@ -69,27 +70,30 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
         return Ok(NewKey { key: key.to_owned() });
     }
     if key.len() > OBJECT_KEY_MAX_BYTES {
-        return Err(PageError::new(Why::Wrong, "the name of this file is too long to keep it"));
+        return Err(PageError::new(ErrorCode::Wrong, "the name of this file is too long to keep it"));
     }
     let names = names(key);
     if !store.principal().may(Access::Add, names[0].as_bytes()) {
         return Err(PageError::new(
-            Why::Forbidden,
+            ErrorCode::Forbidden,
             "this access key does not open the bucket kept, where pictures are kept",
         ));
     }
     for _ in 0..TRIES_MAX {
-        let source = store.find(&named(key)?).await?;
+        let source = store.find(&parse_key(key)?).await?;
         if shown.is_some_and(|revision| revision != source.record.modified) {
             return Err(changed());
         }
-        let Some((name, is_there)) = free(store, &names, &source.record).await? else {
-            return Err(PageError::new(Why::Full, "too many files of this name are kept already"));
+        let Some((name, is_there)) = find_free_name(store, &names, &source.record).await? else {
+            return Err(PageError::new(ErrorCode::Full, "too many files of this name are kept already"));
         };
         if is_there {
             return Ok(NewKey { key: name });
         }
-        match store.copy(&source, named(&name)?, Condition::Absent, about(&source.record)).await {
+        match store
+            .copy(&source, parse_key(&name)?, Condition::Absent, metadata_of_copy(&source.record))
+            .await
+        {
             Ok(_) => return Ok(NewKey { key: name }),
             Err(Error::NoBucket(_)) => make_bucket(store).await?,
             Err(Error::ConditionFalse(_) | Error::SourceChanged) => {}
@@ -100,12 +104,13 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
 }
 
 /// The name under which to keep a file, and whether it is there already.
-async fn free(
+async fn find_free_name(
     store: &Handle,
     names: &[String],
     source: &Record,
 ) -> Result<Option<(String, bool)>, PageError> {
-    let (names, value) = (names.to_vec(), source.value.clone());
+    let names = names.to_vec();
+    let value = source.value.clone();
     let free = store.view(move |view| {
         for name in names {
             let Ok(key) = Key::new(name.as_str()) else { break };
@@ -137,28 +142,29 @@ fn names(key: &str) -> Vec<String> {
 }
 
 /// The copy is written now, and keeps the time of the original in a header.
-fn about(source: &Record) -> Metadata {
+fn metadata_of_copy(source: &Record) -> Metadata {
     let old = source.about.clone().unwrap_or_default();
     let written_ns = i64::try_from(old.written.ms).ok().and_then(|ms| ms.checked_mul(1_000_000));
-    let mtime_ns = written_ns.filter(|_| dates::is_plausible(old.written) && dates::mtime_ns(&old).is_none());
-    dates::with_mtime(Metadata { written: now(), ..old }, mtime_ns)
+    let mtime_ns = written_ns
+        .filter(|_| media_probe::is_plausible(old.written) && media_probe::mtime_ns(&old).is_none());
+    media_probe::with_mtime(Metadata { written: now(), ..old }, mtime_ns)
 }
 
 async fn make_bucket(store: &Handle) -> Result<(), PageError> {
     match store.create_bucket_with_trash(KEPT_BUCKET).await {
         Err(Error::TooMany) => {
-            Err(PageError::new(Why::Full, "there are too many buckets to make the bucket kept"))
+            Err(PageError::new(ErrorCode::Full, "there are too many buckets to make the bucket kept"))
         }
         created => Ok(created.map(drop)?),
     }
 }
 
-fn named(key: &str) -> Result<Key, PageError> {
+fn parse_key(key: &str) -> Result<Key, PageError> {
     Key::new(key).map_err(|_| PageError::wrong())
 }
 
 pub fn changed() -> PageError {
-    PageError::new(Why::Changed, "this file was replaced meanwhile; look at it again")
+    PageError::new(ErrorCode::Changed, "this file was replaced meanwhile; look at it again")
 }
 
 #[cfg(test)]
@@ -192,9 +198,9 @@ mod tests {
             }),
             ordinal: 0,
         };
-        let copy = about(&record(&[("content-type", "image/jpeg")]));
+        let copy = metadata_of_copy(&record(&[("content-type", "image/jpeg")]));
         assert_eq!(copy.header(MODIFIED), Some("1797759492.345"));
         assert_eq!(copy.header("content-type"), Some("image/jpeg"));
-        assert_eq!(about(&record(&[(MODIFIED, "1.5")])).header(MODIFIED), Some("1.5"));
+        assert_eq!(metadata_of_copy(&record(&[(MODIFIED, "1.5")])).header(MODIFIED), Some("1.5"));
     }
 }

@@ -1,4 +1,4 @@
-//! The state of the cluster for the page: its boards, its free space and its alerts. All judgements come from the
+//! The state of the cluster for the page: its boards, its free space and its alerts. All of it comes from the
 //! monitor's report, which needs no quorum.
 
 use alerts::{Alert, BoardState, Condition, Report};
@@ -7,12 +7,12 @@ use raft::NodeId;
 use serde::Serialize;
 use store::{Access, Principal};
 
-use super::details::page_address;
+use super::cluster_details::page_address;
 
 #[derive(Debug, Serialize)]
-pub struct Cluster {
+pub struct ClusterSummary {
     name: String,
-    boards: Vec<Board>,
+    boards: Vec<BoardSummary>,
     #[serde(rename = "room")]
     space: LeastSpace,
     alerts: Vec<ShownAlert>,
@@ -25,14 +25,14 @@ pub struct Cluster {
 }
 
 #[derive(Debug, Serialize)]
-struct Board {
+struct BoardSummary {
     name: String,
-    /// It is the one that answers.
+    /// This board has sent the response.
     is_here: bool,
     is_up: bool,
     /// For how long it is down; 0 if it is up, and `None` if that is unknown.
     silent_s: Option<u64>,
-    /// Where it is taken to show this page, `host:port`.
+    /// Where it probably serves this page, `host:port`.
     address: Option<String>,
 }
 
@@ -58,16 +58,16 @@ struct ShownAlert {
     since_ms: Option<u64>,
 }
 
-impl Cluster {
+impl ClusterSummary {
     /// `None` if the node belongs to no cluster. `uptime_s`: of the page.
-    pub fn of(node: &Node, report: &Report, viewer: &Principal, uptime_s: u64) -> Option<Cluster> {
+    pub fn of(node: &Node, report: &Report, viewer: &Principal, uptime_s: u64) -> Option<ClusterSummary> {
         let status = node.member().filter(|_| !report.boards.is_empty())?.engine.status();
         let name_of = |id| match id == node.id() {
             true => node.config().node_name.to_string(),
             false => node.book().name_of(id).unwrap_or_else(|| id.to_string()),
         };
         let now_ms = clock::now().ms;
-        let board = |board: &alerts::Board| Board {
+        let board = |board: &alerts::Board| BoardSummary {
             name: board.name.clone(),
             is_here: board.id == node.id(),
             is_up: board.state != BoardState::Down,
@@ -77,7 +77,7 @@ impl Cluster {
             },
             address: page_address(node, board).filter(|_| board.id != node.id()),
         };
-        let boards: Vec<Board> = report.boards.iter().map(board).collect();
+        let boards: Vec<BoardSummary> = report.boards.iter().map(board).collect();
         let outages = boards.iter().filter(|board| !board.is_up).filter_map(|board| board.silent_s);
         let spaces = report.boards.iter().filter_map(|board| {
             board.readings.as_ref().map(|readings| (readings.available_bytes, readings.free_bytes, board.id))
@@ -85,12 +85,12 @@ impl Cluster {
         let own = || (u64::try_from(disk_of(node).spare_bytes).unwrap_or(0), 0, node.id());
         let (spare_bytes, _, fullest) = spaces.min().unwrap_or_else(own);
         let is_certain = report.boards.iter().all(|board| board.state != BoardState::Unresponsive);
-        Some(Cluster {
+        Some(ClusterSummary {
             name: node.config().cluster_name.to_string(),
             unchanged_s: outages.min().unwrap_or(uptime_s),
             boards,
             space: LeastSpace { board: name_of(fullest), spare_bytes, is_certain },
-            alerts: shown_to(viewer, report, fullest),
+            alerts: alerts_for(viewer, report, fullest),
             is_short: spare_bytes == 0,
             is_full: status.refusing,
             is_led: status.leader.is_some(),
@@ -101,7 +101,7 @@ impl Cluster {
 
 /// The owner's key may read everything, and gets all alerts. Any other learns only why the page or its cameras do not
 /// work: no node ids, commands, rules or hardware. `fullest`: the one board whose free space it knows.
-fn shown_to(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<ShownAlert> {
+fn alerts_for(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<ShownAlert> {
     let reduced = |alert: Alert| {
         // The subject has the node id if two boards have the same name.
         let board = report.boards.iter().find(|board| Some(board.id) == alert.node);
@@ -162,7 +162,7 @@ mod tests {
             advice: ADVICE.into(),
             since_ms: None,
         }));
-        shown_to(&Principal::Key(access_key(role, prefix)), &report, NodeId(fullest))
+        alerts_for(&Principal::Key(access_key(role, prefix)), &report, NodeId(fullest))
     }
 
     #[test]
@@ -183,9 +183,9 @@ mod tests {
     /// docs/home-assistant.md declares these fields stable.
     #[test]
     fn stable_fields_keep_their_names_and_types() {
-        let cluster = Cluster {
+        let cluster = ClusterSummary {
             name: "home".into(),
-            boards: vec![Board {
+            boards: vec![BoardSummary {
                 name: "pi1".into(),
                 is_here: true,
                 is_up: true,

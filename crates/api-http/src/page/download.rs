@@ -21,19 +21,19 @@ use s3s::{Body, dto::StreamingBlob};
 use serde::Serialize;
 use store::{
     Download, Error, Handle, Key, View,
-    folders::{Entry, File, Timeline, ZonedTime},
+    gallery::{GalleryFile, ListingEntry, Timeline, ZonedTime},
     now, optional, visible,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
 
 use super::{
-    album_files::{self, Found},
-    archive::{Paths, safe_name},
-    error::{PageError, Why},
+    album_files::{self, ArchiveEntry},
+    archive::{ArchivePaths, safe_name},
+    error::{ErrorCode, PageError},
     json::{for_own_page, json},
     params::Params,
-    zip_writer::{Modified, ZipWriter},
+    zip_writer::{ModifiedTime, ZipWriter},
 };
 use crate::parse::percent::encoded;
 
@@ -50,31 +50,31 @@ const MISSING: &str = "MISSING.txt";
 
 /// What an archive is to contain.
 #[derive(Default)]
-struct Contents {
+struct ArchiveContents {
     folder: String,
     /// The archive's name, without `.zip`.
     title: String,
     utc_offset_s: i64,
-    files: Vec<Item>,
+    files: Vec<ArchiveFile>,
     bad_names: Vec<String>,
     bytes: u64,
     key_bytes: usize,
     skipped: usize,
 }
 
-struct Item {
+struct ArchiveFile {
     key: String,
-    modified: Option<Modified>,
+    modified: Option<ModifiedTime>,
 }
 
-enum Opened {
+enum OpenResult {
     /// The first bytes of a file, and the rest.
     File(Bytes, Download),
-    Missing(Cause),
+    Missing(MissingCause),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Cause {
+enum MissingCause {
     Damaged,
     Deleted,
     BadName,
@@ -96,7 +96,7 @@ pub async fn size(
     Ok(json(&DownloadSize { files: contents.files.len(), bytes: contents.bytes }))
 }
 
-pub async fn answer(
+pub async fn respond(
     permits: &Arc<Semaphore>,
     store: &Handle,
     params: &Params<'_>,
@@ -127,12 +127,14 @@ pub async fn answer(
 
 fn permit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, PageError> {
     let line = format!("this board is sending {ARCHIVES_MAX} archives already; try again when one is done");
-    permits.clone().try_acquire_owned().map_err(|_| PageError::new(Why::Busy, line))
+    permits.clone().try_acquire_owned().map_err(|_| PageError::new(ErrorCode::Busy, line))
 }
 
-async fn list(store: &Handle, params: &Params<'_>) -> Result<Contents, PageError> {
+async fn list(store: &Handle, params: &Params<'_>) -> Result<ArchiveContents, PageError> {
     let folder = Some(params.text("in")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
-    let (since, until, names) = (params.text("since")?, params.text("until")?, params.texts("name")?);
+    let since = params.text("since")?;
+    let until = params.text("until")?;
+    let names = params.texts("name")?;
     let mut title = folder.trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned();
     let mut utc_offset_s = params.text("ahead")?.parse::<i16>().map_or(0, |minutes| i64::from(minutes) * 60);
     let mut span = None;
@@ -145,7 +147,7 @@ async fn list(store: &Handle, params: &Params<'_>) -> Result<Contents, PageError
     let named = names.iter().map(|name| Key::new(format!("{folder}{name}")).map_err(|_| PageError::wrong()));
     let keys = named.collect::<Result<Vec<_>, _>>()?;
     let revisions = params.numbers("revisions")?;
-    let mut contents = Contents { folder, title, utc_offset_s, ..Contents::default() };
+    let mut contents = ArchiveContents { folder, title, utc_offset_s, ..ArchiveContents::default() };
     let listed = store.view(move |view| {
         let added = match span {
             _ if !keys.is_empty() => contents.add_keys(view, &keys, &revisions),
@@ -156,16 +158,16 @@ async fn list(store: &Handle, params: &Params<'_>) -> Result<Contents, PageError
     });
     Some(listed.await??)
         .filter(|contents| !contents.files.is_empty() || !contents.bad_names.is_empty())
-        .ok_or_else(|| PageError::new(Why::Gone, "there is nothing to download here"))
+        .ok_or_else(|| PageError::new(ErrorCode::Gone, "there is nothing to download here"))
 }
 
-impl Contents {
+impl ArchiveContents {
     /// The oldest file first, since retention deletes in that order.
     fn add_album(&mut self, view: View<'_>) -> Result<(), PageError> {
         album_files::walk(view, &self.folder.clone(), |found| match found {
-            Found::File(file) => self.add_file(file),
-            Found::BadName(key) => self.add_bad_name(key),
-            Found::Skipped => self.skip(),
+            ArchiveEntry::File(file) => self.add_file(file),
+            ArchiveEntry::BadName(key) => self.add_bad_name(key),
+            ArchiveEntry::Skipped => self.skip(),
         })?;
         self.files.sort_by_key(|item| item.modified.map(|time| time.local_s));
         Ok(())
@@ -175,13 +177,16 @@ impl Contents {
     fn add_day(&mut self, view: View<'_>, span: &[ZonedTime; 2]) -> Result<(), PageError> {
         let name = self.folder.clone();
         let Some(timeline) = Timeline::open(view, &name, self.utc_offset_s)? else {
-            return Err(PageError::new(Why::Changed, "this folder is not sorted by day; reload the page"));
+            return Err(PageError::new(
+                ErrorCode::Changed,
+                "this folder is not sorted by day; reload the page",
+            ));
         };
         let mut before: Option<Vec<u8>> = None;
         loop {
             let page = timeline.page(Some(span.each_ref()), before.as_deref(), PAGE_ENTRIES)?;
             for entry in page.entries {
-                if let Entry::File(file) = entry {
+                if let ListingEntry::File(file) = entry {
                     self.add_file(file)?;
                 }
             }
@@ -198,13 +203,12 @@ impl Contents {
             match optional(view.head(key))? {
                 Some(head) if revisions.get(index).is_some_and(|shown| *shown != head.meta.modified) => {
                     let line = format!("{} was replaced meanwhile", String::from_utf8_lossy(key.as_bytes()));
-                    return Err(PageError::new(Why::Changed, line));
+                    return Err(PageError::new(ErrorCode::Changed, line));
                 }
-                Some(head) => {
-                    self.add_file(File::of(view, key.as_bytes(), &head)?.ok_or_else(PageError::wrong)?)?
-                }
+                Some(head) => self
+                    .add_file(GalleryFile::of(view, key.as_bytes(), &head)?.ok_or_else(PageError::wrong)?)?,
                 // To be listed as missing.
-                None => self.add(Item {
+                None => self.add(ArchiveFile {
                     key: String::from_utf8_lossy(key.as_bytes()).into_owned(),
                     modified: None,
                 })?,
@@ -213,16 +217,16 @@ impl Contents {
         Ok(())
     }
 
-    fn add_file(&mut self, file: File) -> Result<(), PageError> {
-        let modified = file.time.map(|time| Modified {
+    fn add_file(&mut self, file: GalleryFile) -> Result<(), PageError> {
+        let modified = file.time.map(|time| ModifiedTime {
             local_s: time.local_ms(self.utc_offset_s).div_euclid(1_000),
             utc_s: time.is_utc.then(|| time.local_ms(0).div_euclid(1_000)),
         });
         self.bytes += file.size;
-        self.add(Item { key: file.key, modified })
+        self.add(ArchiveFile { key: file.key, modified })
     }
 
-    fn add(&mut self, item: Item) -> Result<(), PageError> {
+    fn add(&mut self, item: ArchiveFile) -> Result<(), PageError> {
         self.reserve(&item.key)?;
         self.files.push(item);
         Ok(())
@@ -245,7 +249,7 @@ impl Contents {
         if self.skipped > SKIPPED_MAX { Err(too_many(SKIPPED_MAX)) } else { Ok(()) }
     }
 
-    fn name<'a>(&self, item: &'a Item) -> &'a str {
+    fn name<'a>(&self, item: &'a ArchiveFile) -> &'a str {
         item.key.strip_prefix(&self.folder).unwrap_or(&item.key)
     }
 }
@@ -254,27 +258,27 @@ fn too_many(files: usize) -> PageError {
     let line = format!(
         "these are more than {files} files, too many for one archive; download single days, or use `rusty-kv download`"
     );
-    PageError::new(Why::Wrong, line)
+    PageError::new(ErrorCode::Wrong, line)
 }
 
 async fn send(
     store: &Handle,
-    contents: &Contents,
+    contents: &ArchiveContents,
     chunks: &mpsc::Sender<io::Result<Bytes>>,
 ) -> io::Result<()> {
     let emit = |bytes: Vec<u8>| async move {
         chunks.send(Ok(bytes.into())).await.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
     };
-    let mut paths = Paths::new(contents.files.iter().map(|item| contents.name(item)));
+    let mut paths = ArchivePaths::new(contents.files.iter().map(|item| contents.name(item)));
     let mut archive = ZipWriter::default();
-    let mut missing = BTreeMap::<Cause, Vec<&str>>::new();
+    let mut missing = BTreeMap::<MissingCause, Vec<&str>>::new();
     for key in &contents.bad_names {
-        missing.entry(Cause::BadName).or_default().push(key);
+        missing.entry(MissingCause::BadName).or_default().push(key);
     }
     for item in &contents.files {
         let (first, mut rest) = match open(store, &item.key).await.map_err(io::Error::other)? {
-            Opened::File(first, rest) => (first, rest),
-            Opened::Missing(cause) => {
+            OpenResult::File(first, rest) => (first, rest),
+            OpenResult::Missing(cause) => {
                 missing.entry(cause).or_default().push(&item.key);
                 continue;
             }
@@ -290,47 +294,47 @@ async fn send(
         let sections: Vec<_> = missing.iter().map(|(cause, keys)| missing_section(*cause, keys)).collect();
         let text = sections.join("\n");
         let now_s = (now().ms / 1_000).cast_signed();
-        let modified = Modified { local_s: now_s + contents.utc_offset_s, utc_s: Some(now_s) };
+        let modified = ModifiedTime { local_s: now_s + contents.utc_offset_s, utc_s: Some(now_s) };
         archive.start_file(paths.assign(MISSING), text.len() as u64, Some(modified))?;
         emit(archive.write(text.as_bytes())?).await?;
     }
     emit(archive.finish()?).await
 }
 
-fn missing_section(cause: Cause, keys: &[&str]) -> String {
+fn missing_section(cause: MissingCause, keys: &[&str]) -> String {
     let heading = match cause {
-        Cause::Damaged => "These files are damaged, and no board that responds has an intact copy:",
-        Cause::Deleted => "These files were deleted or moved before they could be downloaded:",
-        Cause::BadName => "The names of these files are too long, or not UTF-8; use `rusty-kv get`:",
+        MissingCause::Damaged => "These files are damaged, and no board that responds has an intact copy:",
+        MissingCause::Deleted => "These files were deleted or moved before they could be downloaded:",
+        MissingCause::BadName => "The names of these files are too long, or not UTF-8; use `rusty-kv get`:",
     };
     let lines: String = keys.iter().map(|key| key.replace(char::is_control, "_") + "\n").collect();
     format!("{heading}\n\n{lines}")
 }
 
-async fn open(store: &Handle, key: &str) -> store::Result<Opened> {
+async fn open(store: &Handle, key: &str) -> store::Result<OpenResult> {
     let key = Key::new(key).expect("it was listed as a key");
     let object = match visible(store.find(&key).await) {
         Ok(Some(object)) => object,
-        Ok(None) => return Ok(Opened::Missing(Cause::Deleted)),
+        Ok(None) => return Ok(OpenResult::Missing(MissingCause::Deleted)),
         // A small value is read with its key, and the peers have been asked for their copies.
         Err(Error::Node(error)) if error.reason() == Reason::BlobMissing => {
-            return Ok(Opened::Missing(Cause::Damaged));
+            return Ok(OpenResult::Missing(MissingCause::Damaged));
         }
         Err(error) => return Err(error),
     };
     let begun = async {
         // Once a file has begun, it is too late to leave it out for a part that is lost.
         if store.is_lost(&object).await? {
-            return Ok(Opened::Missing(Cause::Damaged));
+            return Ok(OpenResult::Missing(MissingCause::Damaged));
         }
         let mut rest = store.stream(&object, 0).await?;
         let first = rest.next().await.transpose()?.unwrap_or_default();
-        Ok(Opened::File(first, rest))
+        Ok(OpenResult::File(first, rest))
     };
     match begun.await {
         // Its bytes may have been freed since the lookup.
-        Err(_) | Ok(Opened::Missing(_)) if visible(store.find(&key).await)?.is_none() => {
-            Ok(Opened::Missing(Cause::Deleted))
+        Err(_) | Ok(OpenResult::Missing(_)) if visible(store.find(&key).await)?.is_none() => {
+            Ok(OpenResult::Missing(MissingCause::Deleted))
         }
         begun => begun,
     }
@@ -344,7 +348,7 @@ mod tests {
     fn keys_that_http_cannot_name_are_reported() {
         let keys: [&[u8]; 3] = [b"cams/a/1.jpg", b"cams/a/caf\xe9.jpg", b"cams/a/._caf\xe9.jpg"];
         let fixture = store::fixture::Fixture::named(keys);
-        let mut contents = Contents { folder: "cams/a/".into(), ..Contents::default() };
+        let mut contents = ArchiveContents { folder: "cams/a/".into(), ..ArchiveContents::default() };
         contents.add_album(fixture.view()).unwrap();
         assert_eq!(contents.files.len(), 1);
         assert_eq!(contents.bad_names, ["cams/a/caf\u{fffd}.jpg"]);
@@ -352,7 +356,7 @@ mod tests {
 
     #[test]
     fn a_listing_ends_after_too_many_skipped_keys() {
-        let mut contents = Contents::default();
+        let mut contents = ArchiveContents::default();
         (0..SKIPPED_MAX).for_each(|_| contents.skip().unwrap());
         assert!(contents.skip().is_err());
     }
@@ -360,8 +364,8 @@ mod tests {
     #[test]
     fn too_many_files_or_too_long_names_are_refused() {
         for (key_bytes, most) in [(10, FILES_MAX), (1_024, KEYS_MAX_BYTES / 1_024)] {
-            let mut contents = Contents::default();
-            let mut add = || contents.add(Item { key: "a".repeat(key_bytes), modified: None });
+            let mut contents = ArchiveContents::default();
+            let mut add = || contents.add(ArchiveFile { key: "a".repeat(key_bytes), modified: None });
             (0..most).for_each(|_| add().unwrap());
             assert!(add().unwrap_err().line.contains(&format!("more than {most} files")));
         }

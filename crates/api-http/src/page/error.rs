@@ -11,7 +11,7 @@ use crate::errors::to_s3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Why {
+pub enum ErrorCode {
     /// Nobody is logged in.
     Login,
     /// The session has ended, because it was long or because the access key was revoked.
@@ -37,57 +37,57 @@ pub enum Why {
 
 #[derive(Debug, Serialize)]
 pub struct PageError {
-    pub why: Why,
+    pub why: ErrorCode,
     pub line: String,
 }
 
 impl PageError {
-    pub fn new(why: Why, line: impl Into<String>) -> PageError {
+    pub fn new(why: ErrorCode, line: impl Into<String>) -> PageError {
         PageError { why, line: line.into() }
     }
 
     pub fn wrong() -> PageError {
-        PageError::new(Why::Wrong, "this request is incomplete or unknown; reload the page")
+        PageError::new(ErrorCode::Wrong, "this request is incomplete or unknown; reload the page")
     }
 
     pub fn gone() -> PageError {
-        PageError::new(Why::Gone, "there is no such file or folder any more")
+        PageError::new(ErrorCode::Gone, "there is no such file or folder any more")
     }
 
     pub fn status(&self) -> StatusCode {
         match self.why {
-            Why::Login | Why::Ended => StatusCode::UNAUTHORIZED,
-            Why::Https | Why::Forbidden => StatusCode::FORBIDDEN,
-            Why::Wrong => StatusCode::BAD_REQUEST,
-            Why::Gone => StatusCode::NOT_FOUND,
-            Why::Picture => StatusCode::UNPROCESSABLE_ENTITY,
-            Why::Changed => StatusCode::CONFLICT,
-            Why::Away | Why::Busy => StatusCode::SERVICE_UNAVAILABLE,
-            Why::Full => StatusCode::INSUFFICIENT_STORAGE,
-            Why::Unknown => StatusCode::INTERNAL_SERVER_ERROR,
+            ErrorCode::Login | ErrorCode::Ended => StatusCode::UNAUTHORIZED,
+            ErrorCode::Https | ErrorCode::Forbidden => StatusCode::FORBIDDEN,
+            ErrorCode::Wrong => StatusCode::BAD_REQUEST,
+            ErrorCode::Gone => StatusCode::NOT_FOUND,
+            ErrorCode::Picture => StatusCode::UNPROCESSABLE_ENTITY,
+            ErrorCode::Changed => StatusCode::CONFLICT,
+            ErrorCode::Away | ErrorCode::Busy => StatusCode::SERVICE_UNAVAILABLE,
+            ErrorCode::Full => StatusCode::INSUFFICIENT_STORAGE,
+            ErrorCode::Unknown => StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
 
     /// Without the header that makes a browser ask for a password by itself.
-    pub fn answer(&self) -> Response<Body> {
-        let mut answer = json(self);
-        *answer.status_mut() = self.status();
-        answer
+    pub fn respond(&self) -> Response<Body> {
+        let mut response = json(self);
+        *response.status_mut() = self.status();
+        response
     }
 }
 
 impl From<S3Error> for PageError {
     fn from(error: S3Error) -> PageError {
         let why = match (error.code(), error.status_code()) {
-            (S3ErrorCode::SlowDown, _) => Why::Busy,
-            (_, Some(StatusCode::UNAUTHORIZED)) => Why::Login,
-            (_, Some(StatusCode::FORBIDDEN)) => Why::Forbidden,
-            (_, Some(StatusCode::NOT_FOUND)) => Why::Gone,
-            (_, Some(StatusCode::CONFLICT | StatusCode::PRECONDITION_FAILED)) => Why::Changed,
-            (_, Some(StatusCode::SERVICE_UNAVAILABLE)) => Why::Away,
-            (_, Some(StatusCode::INSUFFICIENT_STORAGE)) => Why::Full,
-            (_, Some(status)) if status.is_client_error() => Why::Wrong,
-            _ => Why::Unknown,
+            (S3ErrorCode::SlowDown, _) => ErrorCode::Busy,
+            (_, Some(StatusCode::UNAUTHORIZED)) => ErrorCode::Login,
+            (_, Some(StatusCode::FORBIDDEN)) => ErrorCode::Forbidden,
+            (_, Some(StatusCode::NOT_FOUND)) => ErrorCode::Gone,
+            (_, Some(StatusCode::CONFLICT | StatusCode::PRECONDITION_FAILED)) => ErrorCode::Changed,
+            (_, Some(StatusCode::SERVICE_UNAVAILABLE)) => ErrorCode::Away,
+            (_, Some(StatusCode::INSUFFICIENT_STORAGE)) => ErrorCode::Full,
+            (_, Some(status)) if status.is_client_error() => ErrorCode::Wrong,
+            _ => ErrorCode::Unknown,
         };
         PageError::new(why, error.message().unwrap_or("something went wrong"))
     }
@@ -122,20 +122,20 @@ mod tests {
     #[test]
     fn the_page_learns_what_to_do_and_people_read_a_line() {
         let why = |error: S3Error| PageError::from(error).why;
-        assert_eq!(why(busy()), Why::Busy);
-        assert_eq!(why(s3_error!(AccessDenied, "no")), Why::Forbidden);
-        assert_eq!(why(s3_error!(NoSuchBucket, "no")), Why::Gone);
-        assert_eq!(PageError::from(not_executed(Reason::NoLeader, "")).why, Why::Away);
-        assert_eq!(PageError::from(not_executed(Reason::NoRoom, "")).why, Why::Full);
-        assert_eq!(PageError::from(unknown(Reason::TimedOut, "")).why, Why::Unknown);
+        assert_eq!(why(busy()), ErrorCode::Busy);
+        assert_eq!(why(s3_error!(AccessDenied, "no")), ErrorCode::Forbidden);
+        assert_eq!(why(s3_error!(NoSuchBucket, "no")), ErrorCode::Gone);
+        assert_eq!(PageError::from(not_executed(Reason::NoLeader, "")).why, ErrorCode::Away);
+        assert_eq!(PageError::from(not_executed(Reason::NoRoom, "")).why, ErrorCode::Full);
+        assert_eq!(PageError::from(unknown(Reason::TimedOut, "")).why, ErrorCode::Unknown);
     }
 
     #[test]
     fn a_refusal_makes_no_browser_ask_for_a_password() {
-        let answer = PageError::new(Why::Login, "a \"line\"\n").answer();
-        assert_eq!(answer.status(), StatusCode::UNAUTHORIZED);
-        assert!(!answer.headers().contains_key("www-authenticate"));
-        let text = answer.into_body().bytes().unwrap();
+        let response = PageError::new(ErrorCode::Login, "a \"line\"\n").respond();
+        assert_eq!(response.status(), StatusCode::UNAUTHORIZED);
+        assert!(!response.headers().contains_key("www-authenticate"));
+        let text = response.into_body().bytes().unwrap();
         assert_eq!(text, r#"{"why":"login","line":"a \"line\"\n"}"#);
     }
 }

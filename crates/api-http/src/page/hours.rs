@@ -7,7 +7,7 @@ use hyper::Response;
 use s3s::Body;
 use store::{
     Handle,
-    folders::{Timeline, ZonedTime},
+    gallery::{Timeline, ZonedTime},
 };
 
 use super::{error::PageError, json::json, params::Params};

@@ -7,13 +7,13 @@ use hyper::{
 use s3s::Body;
 use serde::Serialize;
 
-pub fn json(answer: &impl Serialize) -> Response<Body> {
-    let text = serde_json::to_string(answer).expect("our own answers have a form");
-    let mut answer = Response::new(Body::from(text));
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    for_own_page(answer.headers_mut());
-    answer
+pub fn json(response: &impl Serialize) -> Response<Body> {
+    let text = serde_json::to_string(response).expect("our own answers have a form");
+    let mut response = Response::new(Body::from(text));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    for_own_page(response.headers_mut());
+    response
 }
 
 /// Other pages on the same host can send the cookies of this one along. They must not show what they get.

@@ -1,30 +1,30 @@
 //! The web page: what browsers show for `http://pi1.local:50080/`.
 //!
-//! - `shell`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
+//! - `assets`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
 //! - `browse`, `hours`: folders and files; `changes`: delete, keep and move; `uploads`: new files;
 //! - `download`, `album_files`, `archive`, `zip_writer`: several files as a zip archive;
 //! - `share`: links to single files;
 //! - `trash`: what was deleted, and how it comes back;
 //! - `thumbnails`: small pictures; `cluster`: the state of the cluster, and its alerts;
-//! - `details`, `buckets`: what the cluster view adds to that;
+//! - `cluster_details`, `buckets`: what the cluster view adds to that;
 //! - `params`, `json`, `error`: the form of calls and responses.
 //!
 //! The page makes calls below `/-/`, and gets JSON. A call reads a bounded part of the state, however large that is.
 
 mod album_files;
 mod archive;
+mod assets;
 mod browse;
 mod buckets;
 mod changes;
 mod cluster;
-mod details;
+mod cluster_details;
 mod download;
 mod error;
 mod hours;
 mod json;
 mod params;
 mod share;
-mod shell;
 #[cfg(test)]
 mod tests;
 mod thumbnails;
@@ -45,21 +45,21 @@ use serde::Serialize;
 use store::{Access, AccessKey, Handle, KEPT, Principal};
 use tokio::{sync::Semaphore, time::timeout};
 
-use self::{cluster::Cluster, details::Details, error::busy, params::Params};
+use self::{cluster::ClusterSummary, cluster_details::ClusterDetails, error::busy, params::Params};
 use crate::{body::RequestBody, thumbnails::Thumbnails};
 
-pub use error::{PageError, Why};
+pub use assets::respond as serve_asset;
+pub use error::{ErrorCode, PageError};
 pub use json::{for_own_page, json};
 pub use share::{SHARED, open as shared};
-pub use shell::answer as shell;
 
 /// Calls that read the state at a time. Each can take a few megabytes, if pictures are small and many.
 const READS_MAX: usize = 4;
-/// How long a call waits for its turn.
-const PERMIT_TIMEOUT_MS: u64 = 10_000;
+/// How long a call waits for a permit.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the page's calls share.
-pub struct Page {
+pub struct WebPage {
     reads: Semaphore,
     archives: Arc<Semaphore>,
     monitor: Arc<Monitor>,
@@ -69,12 +69,12 @@ pub struct Page {
 
 /// What the page knows of the cluster and of its viewer.
 #[derive(Serialize)]
-struct State {
+struct StateResponse {
     #[serde(flatten)]
-    cluster: Cluster,
+    cluster: ClusterSummary,
     viewer: Viewer,
     #[serde(skip_serializing_if = "Option::is_none")]
-    details: Option<Details>,
+    details: Option<ClusterDetails>,
     /// Logs the browser in at another board; `None` if the browser has no session of ours.
     pass: Option<String>,
 }
@@ -90,9 +90,9 @@ struct Viewer {
     may_upload: bool,
 }
 
-impl Page {
-    pub fn new(monitor: Arc<Monitor>) -> Page {
-        Page {
+impl WebPage {
+    pub fn new(monitor: Arc<Monitor>) -> WebPage {
+        WebPage {
             reads: Semaphore::new(READS_MAX),
             archives: Arc::new(Semaphore::new(download::ARCHIVES_MAX)),
             monitor,
@@ -115,9 +115,10 @@ impl Page {
     ) -> Result<Response<Body>, PageError> {
         let report = self.monitor.current().await;
         let principal = Principal::Key(key.clone());
-        let cluster = Cluster::of(node, &report, &principal, self.started.elapsed().as_secs());
-        let cluster = cluster.ok_or_else(|| PageError::new(Why::Away, "this board belongs to no cluster"))?;
-        let details = principal.may(Access::Read, b"").then(|| Details::of(node, &report));
+        let cluster = ClusterSummary::of(node, &report, &principal, self.started.elapsed().as_secs());
+        let cluster =
+            cluster.ok_or_else(|| PageError::new(ErrorCode::Away, "this board belongs to no cluster"))?;
+        let details = principal.may(Access::Read, b"").then(|| ClusterDetails::of(node, &report));
         let viewer = Viewer {
             name: key.name,
             prefix: String::from_utf8_lossy(&key.prefix).into_owned(),
@@ -125,7 +126,7 @@ impl Page {
             may_keep: principal.may(Access::Add, KEPT.as_bytes()),
             may_upload: principal.check_any(Access::Add).is_ok(),
         };
-        Ok(json(&State { cluster, viewer, details, pass: pass.map(Pass::text) }))
+        Ok(json(&StateResponse { cluster, viewer, details, pass: pass.map(Pass::text) }))
     }
 
     /// Answers everything that needs a quorum and an access key.
@@ -138,13 +139,13 @@ impl Page {
         let params = Params::of(&request.uri);
         match (&request.method, request.uri.path()) {
             (&Method::GET, "/-/thumbnail") => {
-                thumbnails::answer(&self.thumbnails, store, &params, &request.headers).await
+                thumbnails::respond(&self.thumbnails, store, &params, &request.headers).await
             }
             (&Method::GET, "/-/trash-thumbnail") => {
                 thumbnails::of_trashed(&self.thumbnails, store, &params, &request.headers).await
             }
             (&Method::GET, path) => {
-                let permit = timeout(Duration::from_millis(PERMIT_TIMEOUT_MS), self.reads.acquire()).await;
+                let permit = timeout(PERMIT_TIMEOUT, self.reads.acquire()).await;
                 let _permit = permit.map_err(|_| busy())?;
                 match path {
                     "/-/buckets" => buckets::list(store).await,
@@ -155,7 +156,7 @@ impl Page {
                     "/-/hours" => hours::first_files(store, &params).await,
                     "/-/folder" => browse::folder(store, &params).await,
                     "/-/file" => browse::file(store, &params).await,
-                    "/-/download" => download::answer(&self.archives, store, &params).await,
+                    "/-/download" => download::respond(&self.archives, store, &params).await,
                     "/-/download-size" => download::size(&self.archives, store, &params).await,
                     "/-/trash" => trash::list(store, &params).await,
                     "/-/trashes" => trash::sizes(store).await,

@@ -14,7 +14,7 @@ use serde::Serialize;
 use store::{AccessKey, Handle, Key, Keyring, Principal, Store, visible};
 
 use super::{
-    error::{PageError, Why},
+    error::{ErrorCode, PageError},
     json::json,
     params::Params,
 };
@@ -30,16 +30,16 @@ const VALID_MAX_S: u64 = 7 * 86_400;
 /// Domain separation from anything else derived from a secret.
 const CONTEXT: &str = "rusty-kv 2026-12-28 01:30:00 link to one file";
 
-struct Link {
+struct ShareLink {
     key_id: String,
     until_s: u64,
     revision: u64,
     file: String,
 }
 
-impl Link {
+impl ShareLink {
     fn mac(&self, key: &AccessKey) -> blake3::Hash {
-        let Link { until_s, revision, file, .. } = self;
+        let ShareLink { until_s, revision, file, .. } = self;
         let by = blake3::derive_key(CONTEXT, key.secret.as_bytes());
         blake3::keyed_hash(&by, format!("{}.{until_s}.{revision}/{file}", key.id).as_bytes())
     }
@@ -49,12 +49,13 @@ impl Link {
     }
 
     /// Parses a path without verifying it.
-    fn parse(path: &str) -> Option<(Link, blake3::Hash)> {
+    fn parse(path: &str) -> Option<(ShareLink, blake3::Hash)> {
         let (token, file) = path.strip_prefix(SHARED)?.split_once('/')?;
         let mut parts = token.rsplitn(4, '.');
         let mac = blake3::Hash::from_hex(parts.next()?).ok()?;
-        let (revision, until_s) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-        Some((Link { key_id: parts.next()?.to_owned(), until_s, revision, file: decoded(file)? }, mac))
+        let revision = parts.next()?.parse().ok()?;
+        let until_s = parts.next()?.parse().ok()?;
+        Some((ShareLink { key_id: parts.next()?.to_owned(), until_s, revision, file: decoded(file)? }, mac))
     }
 }
 
@@ -67,10 +68,11 @@ struct NewLink {
 /// Returns the token for the file that the viewer has seen.
 pub async fn create(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let Principal::Key(key) = store.principal() else { return Err(PageError::wrong()) };
-    let (revision, seconds) = (params.number("revision")?, params.number("seconds")?);
+    let revision = params.number("revision")?;
+    let seconds = params.number("seconds")?;
     if !(1..=VALID_MAX_S).contains(&seconds) {
         return Err(PageError::new(
-            Why::Wrong,
+            ErrorCode::Wrong,
             "this duration is out of range: a link must be valid for 1 second to 7 days",
         ));
     }
@@ -78,7 +80,7 @@ pub async fn create(store: &Handle, params: &Params<'_>) -> Result<Response<Body
         return Err(super::changes::changed());
     }
     let until_s = authority::time(store.node()).await?.0 + seconds;
-    let link = Link { key_id: key.id.clone(), until_s, revision, file: params.text("key")? };
+    let link = ShareLink { key_id: key.id.clone(), until_s, revision, file: params.text("key")? };
     Ok(json(&NewLink { token: link.token(key), until_s }))
 }
 
@@ -89,12 +91,13 @@ pub async fn open(
     keyring: &Keyring,
     mut request: Request<RequestBody>,
 ) -> Result<Response<Body>, S3Error> {
-    let (link, mac) = Link::parse(request.uri().path()).ok_or_else(invalid)?;
+    let (link, mac) = ShareLink::parse(request.uri().path()).ok_or_else(invalid)?;
     let now_s = authority::time(store.node()).await.map_err(|error| to_s3(error.into()))?.0;
     let key = keyring.find(&link.key_id).await.map_err(to_s3)?;
     // Hashes are compared in constant time.
     let key = key.filter(|key| link.mac(key) == mac && now_s < link.until_s).ok_or_else(invalid)?;
-    let (store, file) = (keyring.handle(key), Key::new(link.file.as_str()).map_err(|_| invalid())?);
+    let store = keyring.handle(key);
+    let file = Key::new(link.file.as_str()).map_err(|_| invalid())?;
     // Without the query, which could name another S3 call.
     *request.uri_mut() = Uri::try_from(format!("/{}", encoded(&link.file))).map_err(|_| invalid())?;
     request.extensions_mut().insert(store.clone());

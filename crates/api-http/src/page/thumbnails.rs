@@ -15,7 +15,7 @@ use store::{Handle, Object};
 use thumbnails::Size;
 
 use super::{
-    error::{PageError, Why, busy},
+    error::{ErrorCode, PageError, busy},
     json::for_own_page,
     params::Params,
 };
@@ -25,17 +25,18 @@ const KEEP: &str = "private, max-age=31536000, immutable";
 /// As long as the node itself remembers it.
 const KEEP_ERROR: &str = "private, max-age=600";
 
-pub async fn answer(
+pub async fn respond(
     thumbnails: &Arc<Thumbnails>,
     store: &Handle,
     params: &Params<'_>,
     headers: &HeaderMap,
 ) -> Result<Response<Body>, PageError> {
-    let (key, revision) = (params.key()?, params.number("revision")?);
+    let key = params.key()?;
+    let revision = params.number("revision")?;
     let size = Size::fitting(if params.text("size")?.is_empty() { 0 } else { params.number("size")? });
     let object = store.get(&key).await?;
     if object.record.modified != revision {
-        return Err(PageError::new(Why::Changed, "this picture was replaced meanwhile"));
+        return Err(PageError::new(ErrorCode::Changed, "this picture was replaced meanwhile"));
     }
     scaled(thumbnails, store, object, size, headers).await
 }
@@ -61,30 +62,33 @@ async fn scaled(
 ) -> Result<Response<Body>, PageError> {
     let etag = format!("\"{}\"", object.record.modified);
     if headers.get(IF_NONE_MATCH).is_some_and(|known| *known == *etag) {
-        let mut answer = Response::new(Body::empty());
-        *answer.status_mut() = StatusCode::NOT_MODIFIED;
-        return Ok(lasting(answer, &etag));
+        let mut response = Response::new(Body::empty());
+        *response.status_mut() = StatusCode::NOT_MODIFIED;
+        return Ok(with_etag(response, &etag));
     }
     match thumbnails.get(store, object, size).await {
         Ok(jpeg) => {
-            let mut answer = Response::new(Body::from(jpeg));
-            answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("image/jpeg"));
-            Ok(lasting(answer, &etag))
+            let mut response = Response::new(Body::from(jpeg));
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("image/jpeg"));
+            Ok(with_etag(response, &etag))
         }
         Err(ThumbnailError::Busy) => Err(busy().into()),
-        Err(error) => Ok(kept(PageError::new(Why::Picture, error.to_string()).answer(), KEEP_ERROR)),
+        Err(error) => Ok(with_cache_control(
+            PageError::new(ErrorCode::Picture, error.to_string()).respond(),
+            KEEP_ERROR,
+        )),
     }
 }
 
-fn lasting(mut answer: Response<Body>, etag: &str) -> Response<Body> {
-    answer.headers_mut().insert(ETAG, HeaderValue::try_from(etag).expect("a number is ASCII"));
-    kept(answer, KEEP)
+fn with_etag(mut response: Response<Body>, etag: &str) -> Response<Body> {
+    response.headers_mut().insert(ETAG, HeaderValue::try_from(etag).expect("a number is ASCII"));
+    with_cache_control(response, KEEP)
 }
 
-fn kept(mut answer: Response<Body>, how_long: &'static str) -> Response<Body> {
-    let headers = answer.headers_mut();
+fn with_cache_control(mut response: Response<Body>, how_long: &'static str) -> Response<Body> {
+    let headers = response.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static(how_long));
     headers.insert(VARY, HeaderValue::from_static("cookie"));
     for_own_page(headers);
-    answer
+    response
 }

@@ -7,12 +7,13 @@ use rules::options::{Retention, lost_rules_advice};
 use s3s::Body;
 use serde::Serialize;
 use store::{
-    Access, Handle, RestorePosition, Restored, Trash, Trashed, View, WhenFull, dates, folders::Kind,
+    Access, Handle, RestoreOutcome, RestorePosition, Trash, TrashedFile, View, WhenFull, gallery::FileType,
+    media_probe,
 };
 
 use super::{
     changes::{self, NewKey},
-    error::{PageError, Why},
+    error::{ErrorCode, PageError},
     json::json,
     params::{Params, position},
 };
@@ -34,7 +35,7 @@ struct ShownEntry {
     id: String,
     key: String,
     size: u64,
-    kind: Kind,
+    kind: FileType,
     /// `None` if the board's clock was not set.
     deleted_ms: Option<u64>,
     by: String,
@@ -50,7 +51,7 @@ struct TrashPage {
 }
 
 #[derive(Serialize)]
-struct Deleted {
+struct DeleteResponse {
     /// The entry in the trash, if it was found.
     id: Option<String>,
 }
@@ -75,14 +76,14 @@ pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     let before = if params.text("before")?.is_empty() { u64::MAX } else { params.number("before")? };
     let page = store.view(move |view| view.recently_trashed(bucket.as_deref(), before, ENTRIES_MAX)).await?;
     let warnings = store.view(rules_warnings).await?;
-    let show = |(bucket, entry): (String, Trashed)| ShownEntry {
+    let show = |(bucket, entry): (String, TrashedFile)| ShownEntry {
         rules_warning: warnings.get(&bucket).cloned(),
         bucket,
         id: entry.id.to_string(),
         key: String::from_utf8_lossy(&entry.key).into_owned(),
         size: entry.size,
         kind: entry.kind,
-        deleted_ms: dates::is_plausible(entry.deleted).then_some(entry.deleted.ms),
+        deleted_ms: media_probe::is_plausible(entry.deleted).then_some(entry.deleted.ms),
         by: entry.by,
         may_restore: store.principal().may(Access::Change, &entry.key),
     };
@@ -111,26 +112,29 @@ fn rules_warnings(view: View<'_>) -> store::Result<HashMap<String, String>> {
 
 /// Deletes a file for a viewer who was promised a trash, and returns the id of its entry.
 pub async fn delete(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
-    let (key, revision) = (params.key()?, params.number("revision")?);
+    let key = params.key()?;
+    let revision = params.number("revision")?;
     let own = key.clone();
     let position = store.view(move |view| view.trash_position(&own)).await?;
-    let position = position
-        .ok_or_else(|| PageError::new(Why::Changed, "this bucket's trash is off now; reload the page"))?;
+    let position = position.ok_or_else(|| {
+        PageError::new(ErrorCode::Changed, "this bucket's trash is off now; reload the page")
+    })?;
     changes::delete(store, key.clone(), revision).await?;
     // The file is deleted, even if this lookup fails.
     let entry = store.view(move |view| view.trashed_since(&key, position)).await.ok().flatten();
     let id = entry.filter(|entry| entry.revision == revision).map(|entry| entry.id.to_string());
-    Ok(json(&Deleted { id }))
+    Ok(json(&DeleteResponse { id }))
 }
 
 /// Replaces nothing, so it can be repeated.
 pub async fn restore(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
-    let (bucket, id) = (params.text("bucket")?, params.number("id")?);
+    let bucket = params.text("bucket")?;
+    let id = params.number("id")?;
     match store.restore_trashed(&bucket, &[id], false).await?.pop().expect("each id has a result") {
-        Restored::At { key, .. } => {
+        RestoreOutcome::At { key, .. } => {
             Ok(json(&NewKey { key: String::from_utf8_lossy(key.as_bytes()).into_owned() }))
         }
-        Restored::Failed(reason) => Err(PageError::new(Why::Changed, reason)),
+        RestoreOutcome::Failed(reason) => Err(PageError::new(ErrorCode::Changed, reason)),
     }
 }
 

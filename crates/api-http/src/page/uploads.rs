@@ -5,10 +5,10 @@
 
 use hyper::{HeaderMap, body::Body as _, header::CONTENT_TYPE};
 use serde::Serialize;
-use store::{ADDED_NAME_MAX_BYTES, Added, Error, Handle, Key, Metadata, dates::with_mtime, now};
+use store::{ADDED_NAME_MAX_BYTES, AddedFile, Error, Handle, Key, Metadata, media_probe::with_mtime, now};
 
 use super::{
-    error::{PageError, Why},
+    error::{ErrorCode, PageError},
     params::Params,
 };
 use crate::{body::RequestBody, errors::to_s3};
@@ -16,13 +16,14 @@ use crate::{body::RequestBody, errors::to_s3};
 const TYPE_MAX_BYTES: usize = 100;
 
 #[derive(Serialize)]
-pub struct Stored {
+pub struct UploadResponse {
     key: String,
     is_new: bool,
 }
 
 pub async fn prepare(store: &Handle, params: &Params<'_>) -> Result<(), PageError> {
-    let (key, size) = (checked(&params.text("key")?)?, params.number("size")?);
+    let key = parse_album_key(&params.text("key")?)?;
+    let size = params.number("size")?;
     not_empty(size)?;
     store.prepare_add(&key, size).await.map_err(refused)
 }
@@ -32,9 +33,9 @@ pub async fn upload(
     params: &Params<'_>,
     headers: &HeaderMap,
     mut body: RequestBody,
-) -> Result<Stored, PageError> {
+) -> Result<UploadResponse, PageError> {
     let name = params.text("key")?;
-    let key = checked(&name)?;
+    let key = parse_album_key(&name)?;
     let mtime_ns = params.text("mtime_ms")?.parse::<i64>().ok().and_then(|ms| ms.checked_mul(1_000_000));
     store.existing(&key).await.map_err(refused)?;
     let mut upload = store.upload(&key, body.size_hint().exact()).await?;
@@ -45,23 +46,27 @@ pub async fn upload(
     let mut uploaded = upload.finish(None).await?;
     let mut about = with_mtime(Metadata::written(now()), mtime_ns);
     about.set_header("content-type", media_type(headers));
-    let Added { key, is_new, .. } = store.add(&name, &mut uploaded, about).await.map_err(refused)?;
-    Ok(Stored { key, is_new })
+    let AddedFile { key, is_new, .. } = store.add(&name, &mut uploaded, about).await.map_err(refused)?;
+    Ok(UploadResponse { key, is_new })
 }
 
 /// Phones hand out empty files for photographs that they have moved to a cloud.
 fn not_empty(size: u64) -> Result<(), PageError> {
-    if size == 0 { Err(PageError::new(Why::Wrong, "the file is empty; nothing was stored")) } else { Ok(()) }
+    if size == 0 {
+        Err(PageError::new(ErrorCode::Wrong, "the file is empty; nothing was stored"))
+    } else {
+        Ok(())
+    }
 }
 
 /// The key of a file in a bucket, if a URL can name it.
-pub fn checked(name: &str) -> Result<Key, PageError> {
+pub fn parse_album_key(name: &str) -> Result<Key, PageError> {
     let is_path = name.contains('/') && name.split('/').all(|part| !matches!(part, "" | "." | ".."));
     if !is_path || name.contains('\0') {
-        return Err(PageError::new(Why::Wrong, "an album or a file cannot have this name"));
+        return Err(PageError::new(ErrorCode::Wrong, "an album or a file cannot have this name"));
     }
     let key = Key::new(name).ok().filter(|_| name.len() <= ADDED_NAME_MAX_BYTES);
-    key.ok_or_else(|| PageError::new(Why::Wrong, "the name of the album or of the file is too long"))
+    key.ok_or_else(|| PageError::new(ErrorCode::Wrong, "the name of the album or of the file is too long"))
 }
 
 /// The type that the browser gave, if it is that of a picture or a video.
@@ -77,7 +82,7 @@ pub fn refused(error: Error) -> PageError {
 }
 
 fn broken_off() -> PageError {
-    PageError::new(Why::Busy, "the file is incomplete, or came too slowly; nothing was stored")
+    PageError::new(ErrorCode::Busy, "the file is incomplete, or came too slowly; nothing was stored")
 }
 
 #[cfg(test)]
@@ -86,12 +91,12 @@ mod tests {
 
     #[test]
     fn only_reachable_names_are_accepted() {
-        assert!(checked("photos/Rome & <b>/.image.jpg").is_ok());
+        assert!(parse_album_key("photos/Rome & <b>/.image.jpg").is_ok());
         let long = format!("photos/{}", "a".repeat(ADDED_NAME_MAX_BYTES));
         for name in
             ["", "a.jpg", "photos/", "/a.jpg", "photos//a.jpg", "photos/../a.jpg", "photos/a\0", &long]
         {
-            assert!(checked(name).is_err(), "{name}");
+            assert!(parse_album_key(name).is_err(), "{name}");
         }
     }
 }

@@ -42,7 +42,7 @@ const BLOCK_HEADER_BYTES: u64 = 5;
 
 /// A modification time, in seconds since 1970.
 #[derive(Clone, Copy)]
-pub struct Modified {
+pub struct ModifiedTime {
     /// By the viewer's clock.
     pub local_s: i64,
     /// `None` if the time zone is unknown.
@@ -54,15 +54,15 @@ pub struct ZipWriter {
     /// The bytes that the caller has not taken yet.
     output: Vec<u8>,
     taken_bytes: u64,
-    current: Option<Entry>,
+    current: Option<ZipEntry>,
     directory: Vec<u8>,
     files: u64,
 }
 
-struct Entry {
+struct ZipEntry {
     path: String,
     size: u64,
-    modified: Option<Modified>,
+    modified: Option<ModifiedTime>,
     offset: u64,
     written_bytes: u64,
     crc: crc32fast::Hasher,
@@ -70,10 +70,10 @@ struct Entry {
 
 impl ZipWriter {
     /// Exactly `size` bytes have to follow.
-    pub fn start_file(&mut self, path: String, size: u64, modified: Option<Modified>) -> io::Result<()> {
+    pub fn start_file(&mut self, path: String, size: u64, modified: Option<ModifiedTime>) -> io::Result<()> {
         self.end_file()?;
         let crc = crc32fast::Hasher::new();
-        let entry = Entry { path, size, modified, offset: self.position(), written_bytes: 0, crc };
+        let entry = ZipEntry { path, size, modified, offset: self.position(), written_bytes: 0, crc };
         entry.put_local_header(&mut self.output);
         entry.put_block_header(&mut self.output);
         self.current = Some(entry);
@@ -152,7 +152,7 @@ impl ZipWriter {
     }
 }
 
-impl Entry {
+impl ZipEntry {
     /// Whether the descriptor has sizes of 64 bits. Java tells that from the bytes that it has read, and others from the
     /// local header, so this has to be exact.
     fn is_large(&self) -> bool {

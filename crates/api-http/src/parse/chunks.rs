@@ -21,7 +21,7 @@ const END: &[u8] = b"\r\n";
 const LAST_LINE: &[u8] = b"0\r\n";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Broken {
+pub enum ChunkError {
     #[error("a signed chunk of {0} bytes; at most {SIGNED_CHUNK_MAX_BYTES}")]
     TooLong(u64),
     #[error("the chunks of the body are malformed")]
@@ -30,13 +30,13 @@ pub enum Broken {
 
 /// Follows the chunks of a body, and makes the unsigned ones small.
 #[derive(Debug)]
-pub struct Chunks {
+pub struct ChunkParser {
     is_signed: bool,
-    at: At,
+    state: ParserState,
 }
 
 #[derive(Debug)]
-enum At {
+enum ParserState {
     /// In the line before a chunk, of which this much has come.
     Line(BytesMut),
     /// This many bytes before the end of a chunk.
@@ -45,22 +45,23 @@ enum At {
     End(usize),
     /// After the line of the last chunk, which is empty. Headers may follow; `s3s` has a limit for them.
     Rest,
-    Broken(Broken),
+    Broken(ChunkError),
 }
 
-impl Chunks {
-    pub fn new(is_signed: bool) -> Chunks {
-        Chunks { is_signed, at: At::Line(BytesMut::new()) }
+impl ChunkParser {
+    pub fn new(is_signed: bool) -> ChunkParser {
+        ChunkParser { is_signed, state: ParserState::Line(BytesMut::new()) }
     }
 
     /// Takes bytes of a body, and adds what is to be passed on to `out`. After an error, nothing more is.
-    pub fn take(&mut self, mut bytes: Bytes, out: &mut VecDeque<Bytes>) -> Result<(), Broken> {
-        if let At::Broken(broken) = self.at {
-            return Err(broken);
+    pub fn take(&mut self, mut bytes: Bytes, out: &mut VecDeque<Bytes>) -> Result<(), ChunkError> {
+        if let ParserState::Broken(error) = self.state {
+            return Err(error);
         }
         let as_it_is = bytes.clone();
         while !bytes.is_empty() {
-            self.at = self.next(&mut bytes, out).inspect_err(|broken| self.at = At::Broken(*broken))?;
+            self.state =
+                self.next(&mut bytes, out).inspect_err(|error| self.state = ParserState::Broken(*error))?;
         }
         if self.is_signed && !as_it_is.is_empty() {
             out.push_back(as_it_is);
@@ -69,55 +70,59 @@ impl Chunks {
     }
 
     /// Takes at least one byte.
-    fn next(&mut self, bytes: &mut Bytes, out: &mut VecDeque<Bytes>) -> Result<At, Broken> {
-        match &mut self.at {
-            At::Line(line) => {
+    fn next(&mut self, bytes: &mut Bytes, out: &mut VecDeque<Bytes>) -> Result<ParserState, ChunkError> {
+        match &mut self.state {
+            ParserState::Line(line) => {
                 let end = bytes.iter().position(|byte| *byte == b'\n').map(|at| at + 1);
                 let part = bytes.split_to(end.unwrap_or(bytes.len()));
                 if line.len() + part.len() > LINE_MAX_BYTES {
-                    return Err(Broken::Line);
+                    return Err(ChunkError::Line);
                 }
                 line.extend_from_slice(&part);
                 let line = std::mem::take(line);
-                if end.is_some() { self.begin(&line, out) } else { Ok(At::Line(line)) }
+                if end.is_some() { self.begin(&line, out) } else { Ok(ParserState::Line(line)) }
             }
-            At::Chunk(left) => {
+            ParserState::Chunk(left) => {
                 let chunk = bytes.split_to((*left).min(bytes.len() as u64) as usize);
                 let left = *left - chunk.len() as u64;
                 if !self.is_signed {
                     out.push_back(format!("{:x}\r\n", chunk.len()).into());
                     out.extend([chunk, Bytes::from_static(END)]);
                 }
-                Ok(if left == 0 { At::End(0) } else { At::Chunk(left) })
+                Ok(if left == 0 { ParserState::End(0) } else { ParserState::Chunk(left) })
             }
-            At::End(seen) if bytes[0] == END[*seen] => {
+            ParserState::End(seen) if bytes[0] == END[*seen] => {
                 bytes.advance(1);
-                Ok(if *seen + 1 == END.len() { At::Line(BytesMut::new()) } else { At::End(*seen + 1) })
+                Ok(if *seen + 1 == END.len() {
+                    ParserState::Line(BytesMut::new())
+                } else {
+                    ParserState::End(*seen + 1)
+                })
             }
-            At::End(_) => Err(Broken::Line),
-            At::Rest => {
+            ParserState::End(_) => Err(ChunkError::Line),
+            ParserState::Rest => {
                 let rest = std::mem::take(bytes);
                 if !self.is_signed {
                     out.push_back(rest);
                 }
-                Ok(At::Rest)
+                Ok(ParserState::Rest)
             }
-            At::Broken(broken) => Err(*broken),
+            ParserState::Broken(error) => Err(*error),
         }
     }
 
     /// After the line before a chunk.
-    fn begin(&self, line: &[u8], out: &mut VecDeque<Bytes>) -> Result<At, Broken> {
+    fn begin(&self, line: &[u8], out: &mut VecDeque<Bytes>) -> Result<ParserState, ChunkError> {
         let digits_max = if self.is_signed { SIGNED_DIGITS_MAX } else { DIGITS_MAX };
-        match length(line, digits_max).ok_or(Broken::Line)? {
+        match length(line, digits_max).ok_or(ChunkError::Line)? {
             0 => {
                 if !self.is_signed {
                     out.push_back(Bytes::from_static(LAST_LINE));
                 }
-                Ok(At::Rest)
+                Ok(ParserState::Rest)
             }
-            length if self.is_signed && length > SIGNED_CHUNK_MAX_BYTES => Err(Broken::TooLong(length)),
-            length => Ok(At::Chunk(length)),
+            length if self.is_signed && length > SIGNED_CHUNK_MAX_BYTES => Err(ChunkError::TooLong(length)),
+            length => Ok(ParserState::Chunk(length)),
         }
     }
 }
@@ -136,8 +141,9 @@ mod tests {
     use super::*;
 
     /// What comes out of a body that arrives in blocks of this length.
-    fn cut(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, Broken> {
-        let (mut chunks, mut out) = (Chunks::new(is_signed), VecDeque::new());
+    fn cut(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, ChunkError> {
+        let mut chunks = ChunkParser::new(is_signed);
+        let mut out = VecDeque::new();
         for bytes in body.chunks(block) {
             chunks.take(Bytes::copy_from_slice(bytes), &mut out)?;
         }
@@ -147,7 +153,8 @@ mod tests {
     #[test]
     fn unsigned_chunk_is_split() {
         let body = b"b\r\nhello world\r\n0\r\nx-amz-checksum-crc32:DUoRhQ==\r\n\r\n";
-        let (trailer, uncut) = (&body[16..], cut(false, body, body.len()).unwrap());
+        let trailer = &body[16..];
+        let uncut = cut(false, body, body.len()).unwrap();
         assert_eq!(uncut, body);
         // The first block of eight bytes has five of the chunk.
         let expected = [&b"5\r\nhello\r\n6\r\n world\r\n"[..], trailer].concat();
@@ -164,10 +171,11 @@ mod tests {
 
     #[test]
     fn only_signed_chunks_have_a_limit() {
-        let (allowed, more) = (b"100000;chunk-signature=00\r\n", b"100001;chunk-signature=00\r\n");
+        let allowed = b"100000;chunk-signature=00\r\n";
+        let more = b"100001;chunk-signature=00\r\n";
         for block in [1, 99] {
             assert_eq!(cut(true, allowed, block).unwrap(), allowed);
-            assert_eq!(cut(true, more, block), Err(Broken::TooLong(0x100001)));
+            assert_eq!(cut(true, more, block), Err(ChunkError::TooLong(0x100001)));
         }
         assert_eq!(cut(false, b"ffffffffffff\r\nabc", 99).unwrap(), b"3\r\nabc\r\n");
     }
@@ -180,21 +188,22 @@ mod tests {
             ["40000000 \r\n", "40000000g\r\n", &long, "000000010f;\r\n", "+5\r\n", "5\n", ";\r\n", "\r\n"]
         {
             for block in [1, 7, 1_000] {
-                assert_eq!(cut(true, line.as_bytes(), block), Err(Broken::Line), "{line:?}");
+                assert_eq!(cut(true, line.as_bytes(), block), Err(ChunkError::Line), "{line:?}");
             }
         }
         for body in ["hello\r\n", "3\r\nabcdef\r\n", "3\r\nabc\r\r\n"] {
             for block in [1, 7, 1_000] {
-                assert_eq!(cut(false, body.as_bytes(), block), Err(Broken::Line), "{body:?}");
+                assert_eq!(cut(false, body.as_bytes(), block), Err(ChunkError::Line), "{body:?}");
             }
         }
     }
 
     #[test]
     fn nothing_is_passed_on_after_an_error() {
-        let (mut chunks, mut out) = (Chunks::new(true), VecDeque::new());
+        let mut chunks = ChunkParser::new(true);
+        let mut out = VecDeque::new();
         for line in [&b"x\r\n"[..], b"1\r\n", b""] {
-            assert_eq!(chunks.take(Bytes::from_static(line), &mut out), Err(Broken::Line));
+            assert_eq!(chunks.take(Bytes::from_static(line), &mut out), Err(ChunkError::Line));
         }
         assert!(out.is_empty());
     }

@@ -14,17 +14,17 @@ pub const BOUNDARY_MAX_BYTES: usize = 256;
 const LINE_END: &[u8] = b"\r\n";
 const HEAD_END: &[u8] = b"\r\n\r\n";
 
-pub struct Form {
+pub struct FormParser {
     /// What ends a part.
     delimiter: Vec<u8>,
     held: BytesMut,
     /// Of the bytes held, the end of a head is not among so many.
     searched: usize,
-    at: At,
+    state: ParserState,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum At {
+enum ParserState {
     /// Before the first boundary.
     Preamble,
     Head,
@@ -34,7 +34,7 @@ enum At {
 }
 
 /// What comes next in a part.
-enum Ahead {
+enum Lookahead {
     Bytes(usize),
     Boundary,
     /// Deciding takes more bytes.
@@ -42,11 +42,11 @@ enum Ahead {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum FormEvent {
     /// Nothing can be said before more bytes arrive.
     More,
     /// A part begins, so the one before it is complete.
-    Part(Part),
+    Part(PartHead),
     /// Never empty.
     Bytes(Bytes),
     /// The form is complete.
@@ -55,7 +55,7 @@ pub enum Step {
 
 /// What the head of a part says about it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Part {
+pub struct PartHead {
     /// The name of the form's field.
     pub field: String,
     pub file_name: Option<String>,
@@ -63,7 +63,7 @@ pub struct Part {
     pub content_type: Option<String>,
 }
 
-impl Part {
+impl PartHead {
     /// Some devices give their pictures no file name.
     pub fn is_file(&self) -> bool {
         self.file_name.is_some()
@@ -73,7 +73,7 @@ impl Part {
 
 /// The head of a part is too long, or is not UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Malformed;
+pub struct MalformedForm;
 
 /// The boundary that a request's content type names; `None` if it is no form.
 pub fn boundary(content_type: &str) -> Option<&str> {
@@ -83,11 +83,11 @@ pub fn boundary(content_type: &str) -> Option<&str> {
     (1..=BOUNDARY_MAX_BYTES).contains(&boundary.len()).then_some(boundary)
 }
 
-impl Form {
-    pub fn new(boundary: &str) -> Form {
+impl FormParser {
+    pub fn new(boundary: &str) -> FormParser {
         let delimiter = [LINE_END, b"--", boundary.as_bytes()].concat();
         // The first boundary may be at the very beginning, where no line ends before it.
-        Form { delimiter, held: LINE_END.into(), searched: 0, at: At::Preamble }
+        FormParser { delimiter, held: LINE_END.into(), searched: 0, state: ParserState::Preamble }
     }
 
     pub fn take(&mut self, bytes: &[u8]) {
@@ -102,50 +102,55 @@ impl Form {
 
     /// Whether the form may end with the bytes taken so far. Its last boundary may lack the two dashes.
     pub fn may_end(&self) -> bool {
-        self.at == At::Epilogue || self.at == At::Head && self.held.trim_ascii().is_empty()
+        self.state == ParserState::Epilogue
+            || self.state == ParserState::Head && self.held.trim_ascii().is_empty()
     }
 
     /// To be called until it needs more bytes.
-    pub fn step(&mut self) -> Result<Step, Malformed> {
+    pub fn step(&mut self) -> Result<FormEvent, MalformedForm> {
         loop {
-            match self.at {
-                At::Epilogue => return Ok(Step::End),
-                At::Head if self.held.starts_with(b"--") => self.at = At::Epilogue,
-                At::Head => {
-                    let Some(part) = self.head()? else { return Ok(Step::More) };
-                    self.at = At::Content;
-                    return Ok(Step::Part(part));
+            match self.state {
+                ParserState::Epilogue => return Ok(FormEvent::End),
+                ParserState::Head if self.held.starts_with(b"--") => self.state = ParserState::Epilogue,
+                ParserState::Head => {
+                    let Some(part) = self.head()? else { return Ok(FormEvent::More) };
+                    self.state = ParserState::Content;
+                    return Ok(FormEvent::Part(part));
                 }
-                At::Preamble | At::Content => match self.ahead() {
-                    Ahead::Unknown => return Ok(Step::More),
-                    Ahead::Boundary => {
+                ParserState::Preamble | ParserState::Content => match self.ahead() {
+                    Lookahead::Unknown => return Ok(FormEvent::More),
+                    Lookahead::Boundary => {
                         self.held.advance(self.delimiter.len());
-                        self.at = At::Head;
+                        self.state = ParserState::Head;
                     }
-                    Ahead::Bytes(known) if self.at == At::Preamble => self.held.advance(known),
-                    Ahead::Bytes(known) => return Ok(Step::Bytes(self.held.split_to(known).freeze())),
+                    Lookahead::Bytes(known) if self.state == ParserState::Preamble => {
+                        self.held.advance(known)
+                    }
+                    Lookahead::Bytes(known) => {
+                        return Ok(FormEvent::Bytes(self.held.split_to(known).freeze()));
+                    }
                 },
             }
         }
     }
 
-    fn ahead(&self) -> Ahead {
+    fn ahead(&self) -> Lookahead {
         let known = match find(&self.held, &self.delimiter) {
-            Some(0) => return Ahead::Boundary,
+            Some(0) => return Lookahead::Boundary,
             Some(end) => end,
             // The rest may be the beginning of a boundary.
             None => self.held.len().saturating_sub(self.delimiter.len() - 1),
         };
-        if known == 0 { Ahead::Unknown } else { Ahead::Bytes(known) }
+        if known == 0 { Lookahead::Unknown } else { Lookahead::Bytes(known) }
     }
 
     /// The head of the next part, once it is here.
-    fn head(&mut self) -> Result<Option<Part>, Malformed> {
+    fn head(&mut self) -> Result<Option<PartHead>, MalformedForm> {
         let found = find(&self.held[self.searched..], HEAD_END);
         let found = found.map(|end| self.searched + end + HEAD_END.len());
-        // Judged by the length of the head alone, however many bytes came with it.
+        // Decided by the length of the head alone, however many bytes came with it.
         if found.unwrap_or(self.held.len() + 1) > HEAD_MAX_BYTES {
-            return Err(Malformed);
+            return Err(MalformedForm);
         }
         let Some(end) = found else {
             // A client may send a byte at a time, and what has come is not searched again for each.
@@ -154,7 +159,7 @@ impl Form {
         };
         self.searched = 0;
         let head = self.held.split_to(end);
-        let head = std::str::from_utf8(&head).map_err(|_| Malformed)?;
+        let head = std::str::from_utf8(&head).map_err(|_| MalformedForm)?;
         let header = |name: &str| {
             let mut lines = head.lines().filter_map(|line| line.split_once(':'));
             lines.find(|(known, _)| known.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
@@ -162,7 +167,7 @@ impl Form {
         let disposition = header("content-disposition").unwrap_or_default();
         let name = parameter(disposition, "filename").or_else(|| parameter(disposition, "filename*"));
         let content_type = header("content-type").filter(|given| !given.contains(char::is_control));
-        Ok(Some(Part {
+        Ok(Some(PartHead {
             field: parameter(disposition, "name").unwrap_or_default().to_owned(),
             file_name: name.map(str::to_owned),
             content_type: content_type.map(str::to_owned),
@@ -216,20 +221,22 @@ fn find(bytes: &[u8], pattern: &[u8]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    type Parts = Vec<(Part, Vec<u8>)>;
+    type Parts = Vec<(PartHead, Vec<u8>)>;
 
     /// The parts of a form that arrives in blocks of this length; `None` if it breaks off.
-    fn read(form: &[u8], block: usize) -> Result<Option<Parts>, Malformed> {
-        let (mut parser, mut blocks, mut parts) = (Form::new("xyz"), form.chunks(block), Parts::new());
+    fn read(form: &[u8], block: usize) -> Result<Option<Parts>, MalformedForm> {
+        let mut parser = FormParser::new("xyz");
+        let mut blocks = form.chunks(block);
+        let mut parts = Parts::new();
         loop {
             match parser.step()? {
-                Step::More => match blocks.next() {
+                FormEvent::More => match blocks.next() {
                     Some(block) => parser.take(block),
                     None => return Ok(parser.may_end().then_some(parts)),
                 },
-                Step::Part(part) => parts.push((part, Vec::new())),
-                Step::Bytes(bytes) => parts.last_mut().unwrap().1.extend_from_slice(&bytes),
-                Step::End => return Ok(Some(parts)),
+                FormEvent::Part(part) => parts.push((part, Vec::new())),
+                FormEvent::Bytes(bytes) => parts.last_mut().unwrap().1.extend_from_slice(&bytes),
+                FormEvent::End => return Ok(Some(parts)),
             }
         }
     }
@@ -240,8 +247,8 @@ mod tests {
 
     #[test]
     fn parts_are_found_wherever_the_form_is_cut() {
-        let field = Part { field: "camera".into(), ..Part::default() };
-        let file = Part {
+        let field = PartHead { field: "camera".into(), ..PartHead::default() };
+        let file = PartHead {
             field: "f;1".into(),
             file_name: Some("a b.jpg".into()),
             content_type: Some("image/jpeg".into()),
@@ -263,13 +270,14 @@ mod tests {
     #[test]
     fn endless_head_is_refused() {
         let endless = [&b"--xyz\r\n"[..], &[b'a'; 2 * HEAD_MAX_BYTES]].concat();
-        assert_eq!(read(&endless, 1_000), Err(Malformed));
+        assert_eq!(read(&endless, 1_000), Err(MalformedForm));
     }
 
     #[test]
     fn the_longest_head_is_the_same_wherever_the_form_is_cut() {
         // The head begins with the end of the boundary's line.
-        let (around, file) = ("\r\nContent-Type: image/png\r\nX: \r\n\r\n", "1\r\n--xyz--");
+        let around = "\r\nContent-Type: image/png\r\nX: \r\n\r\n";
+        let file = "1\r\n--xyz--";
         for (length, is_read) in [(HEAD_MAX_BYTES, true), (HEAD_MAX_BYTES + 1, false)] {
             let filler = "x".repeat(length - around.len());
             let form = format!("--xyz\r\nContent-Type: image/png\r\nX: {filler}\r\n\r\n{file}");

@@ -10,7 +10,7 @@ const HOST_MAX_BYTES: usize = 253;
 
 /// The beginning of a host name, up to a dot.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Split {
+pub struct HostSplit {
     pub bucket: String,
     /// The rest is an address, or one of the cluster's own names.
     pub is_before_own_name: bool,
@@ -20,7 +20,7 @@ pub struct Split {
 ///
 /// `board`: the names of this board, which are its own in any domain. `shared`: the cluster's name. It is often that of
 /// a bucket too, so it is an own name only in the domains of the certificate.
-pub fn splits(host: &str, board: &[&str], shared: Option<&str>) -> Vec<Split> {
+pub fn splits(host: &str, board: &[&str], shared: Option<&str>) -> Vec<HostSplit> {
     let name = host.split(':').next().unwrap_or_default().trim_end_matches('.').to_ascii_lowercase();
     if name.len() > HOST_MAX_BYTES {
         return Vec::new();
@@ -36,7 +36,7 @@ pub fn splits(host: &str, board: &[&str], shared: Option<&str>) -> Vec<Split> {
         let rest: &str = &name[dot + 1..];
         let is_shared = rest.split('.').next() == shared;
         let is_before_own_name = (is_own(rest) || is_shared) && !DOMAINS.contains(&rest);
-        Split { bucket: name[..dot].into(), is_before_own_name }
+        HostSplit { bucket: name[..dot].into(), is_before_own_name }
     };
     let splits = name.match_indices('.').map(split);
     splits.filter(|split| split.is_before_own_name || !is_own(&name)).collect()
@@ -46,7 +46,7 @@ pub fn splits(host: &str, board: &[&str], shared: Option<&str>) -> Vec<Split> {
 mod tests {
     use super::*;
 
-    fn splits_of(host: &str) -> Vec<Split> {
+    fn splits_of(host: &str) -> Vec<HostSplit> {
         splits(host, &["pi1", "home"], Some("cams"))
     }
 
@@ -80,7 +80,10 @@ mod tests {
             ("cams.nas.lan", "cams", false),
             ("photos.home.arpa", "photos", false),
         ] {
-            assert!(splits_of(host).contains(&Split { bucket: bucket.into(), is_before_own_name }), "{host}");
+            assert!(
+                splits_of(host).contains(&HostSplit { bucket: bucket.into(), is_before_own_name }),
+                "{host}"
+            );
         }
     }
 }

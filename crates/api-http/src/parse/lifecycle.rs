@@ -24,7 +24,7 @@ const WITH_TEXT: [&str; 15] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
+pub enum LifecycleXmlError {
     #[error("Days must be a whole number")]
     Days,
     #[error("unexpected element: a configuration must contain only Rule elements")]
@@ -35,27 +35,29 @@ pub enum Unreadable {
     Markup,
 }
 
-pub fn check(xml: &str) -> Result<(), Unreadable> {
-    let (mut open, mut rest) = (Vec::new(), xml);
+pub fn check(xml: &str) -> Result<(), LifecycleXmlError> {
+    let mut open = Vec::new();
+    let mut rest = xml;
     while let Some((text, markup)) = rest.split_once('<') {
-        let (parent, text) = (open.last().copied().unwrap_or(""), text.trim_ascii());
+        let parent = open.last().copied().unwrap_or("");
+        let text = text.trim_ascii();
         if parent == "Days" && !text.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(Unreadable::Days);
+            return Err(LifecycleXmlError::Days);
         }
         if !text.is_empty() && !WITH_TEXT.contains(&parent) {
-            return Err(Unreadable::StrayText);
+            return Err(LifecycleXmlError::StrayText);
         }
         let end = if markup.starts_with("!--") { "-->" } else { ">" };
         let Some((tag, after)) = markup.split_once(end) else { break };
         rest = after;
         match tag.as_bytes() {
             [b'!', b'-', b'-', ..] | [b'?', ..] => {}
-            [b'!', ..] => return Err(Unreadable::Markup),
+            [b'!', ..] => return Err(LifecycleXmlError::Markup),
             [b'/', ..] => _ = open.pop(),
             _ => {
                 let name = tag.trim_end_matches('/').split_ascii_whitespace().next().unwrap_or_default();
                 if open.len() == 1 && name != "Rule" {
-                    return Err(Unreadable::NoRule);
+                    return Err(LifecycleXmlError::NoRule);
                 }
                 open.extend((!tag.ends_with('/')).then_some(name));
             }
@@ -76,11 +78,11 @@ mod tests {
     fn nothing_is_dropped() {
         assert_eq!(check(XML), Ok(()));
         for (right, wrong, error) in [
-            (">30<", ">3O<", Unreadable::Days),
-            (">30<", ">1,000<", Unreadable::Days),
-            ("<Filter/>", "<Filter>tmp/</Filter>", Unreadable::StrayText),
-            ("<Filter/>", "<Prefix><![CDATA[tmp/]]></Prefix>", Unreadable::Markup),
-            ("<Rule>", "<Prefix>tmp/</Prefix><Rule>", Unreadable::NoRule),
+            (">30<", ">3O<", LifecycleXmlError::Days),
+            (">30<", ">1,000<", LifecycleXmlError::Days),
+            ("<Filter/>", "<Filter>tmp/</Filter>", LifecycleXmlError::StrayText),
+            ("<Filter/>", "<Prefix><![CDATA[tmp/]]></Prefix>", LifecycleXmlError::Markup),
+            ("<Rule>", "<Prefix>tmp/</Prefix><Rule>", LifecycleXmlError::NoRule),
         ] {
             assert_eq!(check(&XML.replace(right, wrong)), Err(error), "{wrong}");
         }

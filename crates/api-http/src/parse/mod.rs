@@ -2,7 +2,7 @@
 //! the calls of S3.
 //!
 //! - [`form`]: the parts of posted forms; [`chunks`]: bodies that come in chunks with a length each;
-//! - [`claim`]: who a request says that it is from; [`signature`]: what its signature covers;
+//! - [`auth_header`]: who a request says that it is from; [`signature`]: what its signature covers;
 //! - [`policy`]: the signature and the conditions of a presigned form;
 //! - [`percent`]: text in URLs; [`media_type`]: the extension of a file;
 //! - [`headers`]: the headers that are kept with a file;
@@ -13,7 +13,7 @@
 //! - memory has a limit that does not depend on the length of the input;
 //! - the result is the same wherever the network has cut the input.
 
-pub mod claim;
+pub mod auth_header;
 pub mod form;
 pub mod headers;
 pub mod host;

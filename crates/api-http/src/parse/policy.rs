@@ -82,7 +82,8 @@ pub fn check(policy: &PostPolicy, fields: &Fields, now: &Timestamp) -> S3Result<
         return Err(s3_error!(AccessDenied, "the policy has expired"));
     }
     let sent = |name: &String| fields.get(name).map_or("", String::as_str);
-    let (mut sizes, mut named) = (0..=u64::MAX, EXEMPT.to_vec());
+    let mut sizes = 0..=u64::MAX;
+    let mut named = EXEMPT.to_vec();
     for condition in &policy.conditions {
         let (field, holds) = match condition {
             PostPolicyCondition::ContentLengthRange { min, max } => {

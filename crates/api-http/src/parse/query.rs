@@ -72,7 +72,8 @@ fn is_of_signature(name: &str) -> bool {
 /// Whether the two are equal but for one added, missing or wrong letter, or two swapped ones. A word of three letters
 /// with a wrong one is another word.
 fn is_typo_of(word: &str, right: &str) -> bool {
-    let (mut word_rest, mut right_rest) = (word.as_bytes(), right.as_bytes());
+    let mut word_rest = word.as_bytes();
+    let mut right_rest = right.as_bytes();
     loop {
         (word_rest, right_rest) = match (word_rest, right_rest) {
             ([a, word @ ..], [b, right @ ..]) | ([word @ .., a], [right @ .., b]) if a == b => (word, right),

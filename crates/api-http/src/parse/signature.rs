@@ -37,7 +37,7 @@ const EMPTY_CHECKSUMS: [&str; 4] = [
 /// client names, the host must be among it. Version 2 always covers such headers, but ends only in an
 /// URL; `aws s3 presign` still makes such URLs.
 ///
-/// What is judged here must be what `s3s` has checked. It decodes the names of parameters, and chooses among
+/// What is examined here must be what `s3s` has checked. It decodes the names of parameters, and chooses among
 /// several signatures. No client needs either.
 pub fn is_fully_signed(uri: &Uri, headers: &HeaderMap) -> bool {
     let in_url = is_in_url(uri);

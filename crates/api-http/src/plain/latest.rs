@@ -12,11 +12,11 @@ const NAME: &str = "latest";
 
 /// The key that such a URL stands for; `None` if it is an ordinary one.
 pub async fn find(store: &Handle, uri: &Uri) -> Result<Option<String>, S3Error> {
-    let Some(asked) = decoded(uri.path().trim_start_matches('/')) else { return Ok(None) };
-    let Some(folder) = asked.strip_suffix(NAME).filter(|folder| folder.ends_with('/')) else {
+    let Some(path) = decoded(uri.path().trim_start_matches('/')) else { return Ok(None) };
+    let Some(folder) = path.strip_suffix(NAME).filter(|folder| folder.ends_with('/')) else {
         return Ok(None);
     };
-    let Ok(key) = Key::new(asked.as_str()) else { return Ok(None) };
+    let Ok(key) = Key::new(path.as_str()) else { return Ok(None) };
     if visible(store.view(move |view| view.head(&key)).await).map_err(to_s3)?.is_some() {
         return Ok(None);
     }

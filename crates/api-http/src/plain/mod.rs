@@ -2,9 +2,9 @@
 //!
 //! They read, store and delete single keys as S3 clients do, without signatures. For them alone there are
 //! pictures that get their name here (`post`), and the newest picture of a folder (`latest`). Buckets are
-//! left to signed requests (`paths`), and pictures that curl has damaged are refused (`damage`).
+//! left to signed requests (`paths`), and pictures that curl has damaged are refused (`curl_data_check`).
 
-mod damage;
+mod curl_data_check;
 mod latest;
 mod paths;
 mod post;
@@ -19,7 +19,7 @@ use store::Handle;
 use crate::{body::RequestBody, parse::percent::encoded, responses::text_response, s3};
 
 /// Handles a request whose access key is authenticated.
-pub async fn answer(
+pub async fn respond(
     s3: &S3Service,
     store: Handle,
     mut request: Request<RequestBody>,
@@ -31,8 +31,8 @@ pub async fn answer(
             latest::find(&store, request.uri()).await?
         }
         Method::PUT | Method::DELETE => {
-            paths::spare_buckets(request.method(), request.uri())?;
-            damage::refuse(&mut request).await?;
+            paths::reject_bucket_url(request.method(), request.uri())?;
+            curl_data_check::refuse(&mut request).await?;
             None
         }
         _ => {
@@ -46,12 +46,12 @@ pub async fn answer(
     let Some(picture) = latest else { return s3::call(s3, request).await.map(with_new_name) };
     let path = format!("/{}", encoded(&picture));
     *request.uri_mut() = Uri::try_from(path.as_str()).expect("an encoded path is a URL");
-    let mut answer = s3::call(s3, request).await?;
+    let mut response = s3::call(s3, request).await?;
     // Another picture will soon be there.
-    answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     let location = HeaderValue::try_from(path).expect("an encoded path is ASCII");
-    answer.headers_mut().insert(CONTENT_LOCATION, location);
-    Ok(answer)
+    response.headers_mut().insert(CONTENT_LOCATION, location);
+    Ok(response)
 }
 
 /// Names the file in the body too, as for a POST, if a PUT has stored it under another name.

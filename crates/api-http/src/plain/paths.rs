@@ -11,7 +11,7 @@ use store::{Handle, Key, visible};
 use crate::{errors::to_s3, parse::percent::decoded};
 
 /// An error if the request would create or delete a bucket.
-pub fn spare_buckets(method: &Method, uri: &Uri) -> Result<(), S3Error> {
+pub fn reject_bucket_url(method: &Method, uri: &Uri) -> Result<(), S3Error> {
     if !path(uri).is_some_and(|path| names_bucket(&path)) {
         return Ok(());
     }
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn a_file_is_stored_and_deleted_and_a_bucket_is_not() {
-        let is_spared = |method, url: &str| spare_buckets(&method, &url.parse().unwrap()).is_err();
+        let is_spared = |method, url: &str| reject_bucket_url(&method, &url.parse().unwrap()).is_err();
         for url in ["/cams", "/cams/", "/picture.jpg", "/cams?versioning", "/c%61ms%2F"] {
             assert!(is_spared(Method::PUT, url) && is_spared(Method::DELETE, url), "{url}");
             assert!(!is_spared(Method::GET, url), "{url}");

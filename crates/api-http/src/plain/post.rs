@@ -17,15 +17,17 @@ use rules::{
     names::{numbered, stem},
 };
 use s3s::{Body, S3Error, s3_error};
-use store::{Condition, Error, Handle, Key, Metadata, Uploaded, WallTime, keys::OBJECT_KEY_MAX_BYTES, now};
+use store::{
+    Condition, Error, Handle, Key, Metadata, UploadedValue, WallTime, keys::OBJECT_KEY_MAX_BYTES, now,
+};
 
-use super::damage;
+use super::curl_data_check;
 use crate::{
     body::RequestBody,
     errors::to_s3,
     form_reader::{FormReader, boundary_of, broken_off},
     parse::{
-        form::Part,
+        form::PartHead,
         media_type::{EXTENSION_MAX_BYTES, extension},
         percent::{decoded, encoded},
     },
@@ -43,27 +45,31 @@ const FORM_EXTRA_BYTES: u64 = 1 << 20;
 const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100.".len() + EXTENSION_MAX_BYTES;
 
 pub async fn store(store: &Handle, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
-    let came = now();
+    let arrived = now();
     let folder = folder(request.uri().path())?;
-    let stem = format!("{folder}{}", stem(came.ms));
+    let stem = format!("{folder}{}", stem(arrived.ms));
     let stem_key = key(&stem)?;
     // The bucket is checked before the picture is received, and again when it is stored.
     store.existing(&stem_key).await.map_err(to_s3)?;
-    damage::refuse(&mut request).await?;
+    curl_data_check::refuse(&mut request).await?;
     let (head, body) = request.into_parts();
     let files = receive(store, &stem_key, &head.headers, body).await?;
-    let is_shown = |file: &File| is_picture(&format!(".{}", file.extension), file.content_type.as_deref());
+    let is_shown =
+        |file: &ReceivedFile| is_picture(&format!(".{}", file.extension), file.content_type.as_deref());
     let first_picture = files.iter().position(is_shown).unwrap_or(0);
-    let (mut names, mut numbers) = (Vec::new(), BTreeMap::new());
+    let mut names = Vec::new();
+    let mut numbers = BTreeMap::new();
     for file in files {
         let number = numbers.entry(file.extension.clone()).or_insert(0);
-        let name = keep(store, &stem, number, came, file).await.map_err(|error| after(&names, error))?;
+        let name = store_under_free_name(store, &stem, number, arrived, file)
+            .await
+            .map_err(|error| with_stored_names(&names, error))?;
         names.push(name);
     }
-    let mut answer = text_response(StatusCode::CREATED, &stored(&names));
+    let mut response = text_response(StatusCode::CREATED, &stored(&names));
     let url = HeaderValue::try_from(format!("/{}", encoded(&names[first_picture])));
-    answer.headers_mut().insert(LOCATION, url.expect("an encoded path is ASCII"));
-    Ok(answer)
+    response.headers_mut().insert(LOCATION, url.expect("an encoded path is ASCII"));
+    Ok(response)
 }
 
 fn stored(names: &[String]) -> String {
@@ -71,7 +77,7 @@ fn stored(names: &[String]) -> String {
 }
 
 /// The error for a file of a form, with the files before it, which stay.
-fn after(names: &[String], mut error: S3Error) -> S3Error {
+fn with_stored_names(names: &[String], mut error: S3Error) -> S3Error {
     if !names.is_empty() {
         let message =
             format!("{}\nthe next file failed: {}", stored(names), error.message().unwrap_or_default());
@@ -99,24 +105,24 @@ fn folder(path: &str) -> Result<String, S3Error> {
 }
 
 /// A file that has arrived, and has no key yet.
-struct File {
+struct ReceivedFile {
     extension: String,
     content_type: Option<String>,
-    uploaded: Uploaded,
+    uploaded: UploadedValue,
 }
 
 /// A body that is one file, or a form.
-enum Files {
-    Bare { head: Option<Part>, body: RequestBody },
+enum FileSource {
+    Bare { head: Option<PartHead>, body: RequestBody },
     Form(FormReader),
 }
 
-impl Files {
+impl FileSource {
     /// Skips to the next file.
-    async fn file(&mut self) -> Result<Option<Part>, S3Error> {
+    async fn file(&mut self) -> Result<Option<PartHead>, S3Error> {
         match self {
-            Files::Bare { head, .. } => Ok(head.take()),
-            Files::Form(form) => loop {
+            FileSource::Bare { head, .. } => Ok(head.take()),
+            FileSource::Form(form) => loop {
                 match form.part().await? {
                     Some(part) if !part.is_file() => {}
                     file => return Ok(file),
@@ -128,8 +134,8 @@ impl Files {
     /// The next bytes; `None` at the end of a complete file.
     async fn bytes(&mut self) -> Result<Option<Bytes>, S3Error> {
         match self {
-            Files::Form(form) => form.bytes().await,
-            Files::Bare { body, .. } => loop {
+            FileSource::Form(form) => form.bytes().await,
+            FileSource::Bare { body, .. } => loop {
                 match body.next().await.transpose().map_err(|_| broken_off())? {
                     Some(bytes) if bytes.is_empty() => {}
                     bytes => return Ok(bytes),
@@ -145,20 +151,21 @@ async fn receive(
     stem: &Key,
     headers: &HeaderMap,
     body: RequestBody,
-) -> Result<Vec<File>, S3Error> {
+) -> Result<Vec<ReceivedFile>, S3Error> {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let (mut source, extra_bytes) = match boundary_of(headers) {
-        Some(boundary) => (Files::Form(FormReader::new(boundary, body)), FORM_EXTRA_BYTES),
+        Some(boundary) => (FileSource::Form(FormReader::new(boundary, body)), FORM_EXTRA_BYTES),
         None => {
-            let head = Part { content_type: text(CONTENT_TYPE).map(str::to_owned), ..Part::default() };
-            (Files::Bare { head: Some(head), body }, 0)
+            let head =
+                PartHead { content_type: text(CONTENT_TYPE).map(str::to_owned), ..PartHead::default() };
+            (FileSource::Bare { head: Some(head), body }, 0)
         }
     };
     // Of all files together, so that a form that can never fit is rejected at once.
     let mut least_size =
         text(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok()?.checked_sub(extra_bytes));
     let mut files = Vec::new();
-    while let Some(Part { file_name, content_type, .. }) = source.file().await? {
+    while let Some(PartHead { file_name, content_type, .. }) = source.file().await? {
         // Browsers also send the fields in which no file was chosen.
         let Some(first) = source.bytes().await? else { continue };
         if files.len() == FILES_MAX {
@@ -174,12 +181,16 @@ async fn receive(
             upload.write(bytes).await.map_err(to_s3)?;
             next = source.bytes().await?;
         }
-        files.push(File { extension, content_type, uploaded: upload.finish(None).await.map_err(to_s3)? });
+        files.push(ReceivedFile {
+            extension,
+            content_type,
+            uploaded: upload.finish(None).await.map_err(to_s3)?,
+        });
     }
     match source {
         _ if !files.is_empty() => Ok(files),
-        Files::Bare { .. } => Err(s3_error!(InvalidRequest, "the picture is empty; nothing was stored")),
-        Files::Form(_) => Err(s3_error!(
+        FileSource::Bare { .. } => Err(s3_error!(InvalidRequest, "the picture is empty; nothing was stored")),
+        FileSource::Form(_) => Err(s3_error!(
             InvalidRequest,
             "there is no file in this form, or an empty one; nothing was stored"
         )),
@@ -190,23 +201,23 @@ fn key(name: &str) -> Result<Key, S3Error> {
     Key::new(name).map_err(|_| s3_error!(KeyTooLongError, "this URL is too long"))
 }
 
-fn about(came: WallTime, content_type: Option<&str>) -> Metadata {
+fn new_metadata(arrived: WallTime, content_type: Option<&str>) -> Metadata {
     let is_short = |given: &&str| given.len() <= TYPE_MAX_BYTES;
     let content_type = known_type(content_type).filter(is_short);
     let headers = content_type.map(|given| ("content-type".to_owned(), given.to_owned()));
-    Metadata { headers: headers.into_iter().collect(), ..Metadata::written(came) }
+    Metadata { headers: headers.into_iter().collect(), ..Metadata::written(arrived) }
 }
 
 /// Writes the file under the first free name after `number`, and returns it.
-async fn keep(
+async fn store_under_free_name(
     store: &Handle,
     stem: &str,
     number: &mut usize,
-    came: WallTime,
-    file: File,
+    arrived: WallTime,
+    file: ReceivedFile,
 ) -> Result<String, S3Error> {
-    let File { extension, content_type, mut uploaded } = file;
-    let about = about(came, content_type.as_deref());
+    let ReceivedFile { extension, content_type, mut uploaded } = file;
+    let about = new_metadata(arrived, content_type.as_deref());
     while *number < SAME_TIME_MAX {
         *number += 1;
         let name = numbered(stem, *number, &extension);

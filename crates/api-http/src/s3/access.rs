@@ -16,9 +16,9 @@ use store::{AccessKey, Handle, Keyring, Store};
 
 use super::{checksums::uncheckable, lifecycle, payload, routing};
 use crate::{
+    camera_refusals::Uploader,
     errors::to_s3,
     parse::signature::{hoisted_headers, is_fully_signed, is_in_url, is_version_2},
-    uploader::Uploader,
 };
 
 /// Header prefixes that we reject instead of ignoring: encryption, protection from being deleted,
@@ -33,7 +33,7 @@ const REJECTED_HEADERS: [&str; 6] = [
 ];
 
 /// The access keys in the state, as `s3s` asks for them.
-pub struct Gate(pub Store);
+pub struct Authenticator(pub Store);
 
 pub async fn find_key(keyring: &Keyring, id: &str) -> S3Result<AccessKey> {
     let key = keyring.find(id).await.map_err(to_s3)?;
@@ -41,7 +41,7 @@ pub async fn find_key(keyring: &Keyring, id: &str) -> S3Result<AccessKey> {
 }
 
 #[async_trait::async_trait]
-impl S3Auth for Gate {
+impl S3Auth for Authenticator {
     async fn get_secret_key(&self, id: &str) -> S3Result<SecretKey> {
         // The listener has waited for a read barrier, and `check` looks the key up again with its keyring.
         Ok(find_key(&self.0.local_keyring(), id).await?.secret.into())
@@ -49,7 +49,7 @@ impl S3Auth for Gate {
 }
 
 #[async_trait::async_trait]
-impl S3Access for Gate {
+impl S3Access for Authenticator {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
         if let Some(id) = request.credentials().map(|proven| proven.access_key.clone()) {
             if !matches!(request.extensions_mut().get(), Some(FullySigned(true))) {
@@ -87,7 +87,7 @@ impl S3Access for Gate {
 #[derive(Clone)]
 struct FullySigned(bool);
 
-/// Notes what the signature covers, and then turns the parameters of a presigned URL that stand for headers into
+/// Records what the signature covers, and then turns the parameters of a presigned URL that stand for headers into
 /// headers. Version 4 covers them as parameters, and version 2 as headers.
 pub fn prepare_signed(request: &mut HttpRequest) -> S3Result<()> {
     if is_version_2(request.uri(), request.headers()) && !is_in_url(request.uri()) {

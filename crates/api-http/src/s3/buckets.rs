@@ -11,7 +11,7 @@ use s3s::{
 };
 use store::{Bucket, Error, Handle};
 
-use super::{Reply, conditions::date, text::readable};
+use super::{Reply, conditions::date, xml_escape::readable};
 use crate::errors::to_s3;
 
 /// Clients may name any region; responses name this one.
@@ -41,7 +41,7 @@ pub async fn list(store: &Handle, request: S3Request<ListBucketsInput>) -> Reply
 }
 
 pub async fn head(store: &Handle, request: S3Request<HeadBucketInput>) -> Reply<HeadBucketOutput> {
-    known(store, &request.input.bucket).await?;
+    require_bucket(store, &request.input.bucket).await?;
     Ok(S3Response::new(HeadBucketOutput { bucket_region: Some(REGION.into()), ..Default::default() }))
 }
 
@@ -50,7 +50,7 @@ pub async fn head(store: &Handle, request: S3Request<HeadBucketInput>) -> Reply<
 pub async fn create(store: &Handle, request: S3Request<CreateBucketInput>) -> Reply<CreateBucketOutput> {
     let name = request.input.bucket.clone();
     let created = S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")) });
-    if known(store, &name).await.is_ok() {
+    if require_bucket(store, &name).await.is_ok() {
         return Ok(created);
     }
     match store.create_bucket(&name).await {
@@ -73,7 +73,7 @@ pub async fn location(
     store: &Handle,
     request: S3Request<GetBucketLocationInput>,
 ) -> Reply<GetBucketLocationOutput> {
-    known(store, &request.input.bucket).await?;
+    require_bucket(store, &request.input.bucket).await?;
     Ok(S3Response::new(GetBucketLocationOutput::default()))
 }
 
@@ -82,11 +82,11 @@ pub async fn versioning(
     store: &Handle,
     request: S3Request<GetBucketVersioningInput>,
 ) -> Reply<GetBucketVersioningOutput> {
-    known(store, &request.input.bucket).await?;
+    require_bucket(store, &request.input.bucket).await?;
     Ok(S3Response::new(GetBucketVersioningOutput::default()))
 }
 
 /// An error unless the bucket exists and the caller may know it.
-pub async fn known(store: &Handle, name: &str) -> S3Result<Bucket> {
+pub async fn require_bucket(store: &Handle, name: &str) -> S3Result<Bucket> {
     store.bucket(name).await.map_err(to_s3)
 }

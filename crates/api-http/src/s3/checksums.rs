@@ -8,7 +8,7 @@ use hyper::{
     header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderName, HeaderValue, TRANSFER_ENCODING},
 };
 use s3s::{S3Result, TrailingHeaders, checksum::ChecksumHasher, dto::Checksum, s3_error};
-use store::{Upload, Uploaded};
+use store::{Upload, UploadedValue};
 
 use super::headers::CHECKSUM;
 use crate::errors::to_s3;
@@ -66,17 +66,17 @@ pub fn uncheckable(headers: &HeaderMap) -> Option<String> {
 }
 
 /// Checksums that a client has sent or will send, as a hash over the bytes that they are of.
-pub struct Sums {
+pub struct ChecksumVerifier {
     hasher: ChecksumHasher,
     /// Each with its value, unless that comes after the body.
     announced: Vec<(&'static Algorithm, Option<String>)>,
 }
 
-impl Sums {
-    pub fn of(headers: &HeaderMap) -> Sums {
+impl ChecksumVerifier {
+    pub fn of(headers: &HeaderMap) -> ChecksumVerifier {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         let later = text("x-amz-trailer").unwrap_or_default();
-        let mut sums = Sums { hasher: ChecksumHasher::default(), announced: Vec::new() };
+        let mut sums = ChecksumVerifier { hasher: ChecksumHasher::default(), announced: Vec::new() };
         for algorithm in &ALGORITHMS {
             let value = text(algorithm.header);
             let comes_later = later.split(',').any(|name| name.trim().eq_ignore_ascii_case(algorithm.header));
@@ -121,7 +121,7 @@ impl Sums {
 pub struct ExpectedChecksums {
     pub length: Option<u64>,
     md5: Option<[u8; 16]>,
-    sums: Sums,
+    sums: ChecksumVerifier,
     trailers: Option<TrailingHeaders>,
 }
 
@@ -164,12 +164,17 @@ impl ExpectedChecksums {
             let md5 = STANDARD.decode(sent.as_bytes()).ok().and_then(|md5| <[u8; 16]>::try_from(md5).ok());
             md5.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 must be 16 bytes in base64"))
         });
-        Ok(ExpectedChecksums { length: None, md5: md5.transpose()?, sums: Sums::of(headers), trailers: None })
+        Ok(ExpectedChecksums {
+            length: None,
+            md5: md5.transpose()?,
+            sums: ChecksumVerifier::of(headers),
+            trailers: None,
+        })
     }
 }
 
 /// The bytes of an upload.
-pub trait Source: Send {
+pub trait BodySource: Send {
     /// `None` once all have arrived intact.
     fn bytes(&mut self) -> impl Future<Output = S3Result<Option<Bytes>>> + Send;
 }
@@ -177,21 +182,21 @@ pub trait Source: Send {
 /// Takes in a body of any length. Returns also the checksums that it was compared with, as headers.
 pub async fn receive(
     mut upload: Upload,
-    mut body: impl Source,
-    mut promise: ExpectedChecksums,
-) -> S3Result<(Uploaded, Vec<(String, String)>)> {
+    mut body: impl BodySource,
+    mut expected: ExpectedChecksums,
+) -> S3Result<(UploadedValue, Vec<(String, String)>)> {
     while let Some(bytes) = body.bytes().await? {
-        promise.sums.update(&bytes);
+        expected.sums.update(&bytes);
         upload.write(bytes).await.map_err(to_s3)?;
     }
     let size = upload.size();
-    if promise.length.is_some_and(|length| length != size) {
+    if expected.length.is_some_and(|length| length != size) {
         return Err(s3_error!(IncompleteBody, "{size} bytes came, and not as many as announced"));
     }
-    let trailers = promise.trailers.and_then(|trailers| trailers.take());
-    let checked = promise.sums.check(trailers.as_ref())?;
+    let trailers = expected.trailers.and_then(|trailers| trailers.take());
+    let checked = expected.sums.check(trailers.as_ref())?;
     let received = upload.finish(None).await.map_err(to_s3)?;
-    if promise.md5.is_some_and(|sent| sent != received.md5()) {
+    if expected.md5.is_some_and(|sent| sent != received.md5()) {
         return Err(s3_error!(BadDigest, "the bytes received do not have the MD5 sent"));
     }
     Ok((received, checked))
@@ -215,7 +220,7 @@ mod tests {
     }
 
     fn check(sent: &[(&'static str, &str)], later: &[(&'static str, &str)]) -> Result<usize, S3ErrorCode> {
-        let mut sums = Sums::of(&map(sent));
+        let mut sums = ChecksumVerifier::of(&map(sent));
         sums.update(b"hello ");
         sums.update(b"world");
         sums.check(Some(&map(later))).map(|checked| checked.len()).map_err(|error| error.code().clone())

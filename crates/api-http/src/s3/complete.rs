@@ -21,7 +21,7 @@ use tokio_stream::StreamExt as _;
 
 use super::{
     Reply,
-    checksums::Sums,
+    checksums::ChecksumVerifier,
     conditions::{Precondition, listed_etag},
     endpoint::Endpoint,
     errors::conflict,
@@ -34,7 +34,7 @@ use crate::errors::to_s3;
 const PART_MIN_BYTES: u64 = 5 << 20;
 /// After this time the answer begins, with a status of success and white space, so that the client keeps
 /// waiting. An error can then only be reported in the body, which not all clients read.
-const ANSWER_AFTER_MS: u64 = 20_000;
+const ANSWER_AFTER: Duration = Duration::from_secs(20);
 
 pub async fn complete(
     store: &Handle,
@@ -45,7 +45,7 @@ pub async fn complete(
     let is_of_whole = request.headers.get("x-amz-checksum-type").is_some_and(|kind| kind == "FULL_OBJECT");
     let completion = Completion {
         store: store.clone(),
-        demand: Precondition::of(&request.headers, store, &key)?,
+        precondition: Precondition::of(&request.headers, store, &key)?,
         key,
         bucket: input.bucket.clone(),
         name: input.key.clone(),
@@ -56,7 +56,7 @@ pub async fn complete(
         headers: if is_of_whole { request.headers.clone() } else { HeaderMap::new() },
     };
     let mut task = tokio::spawn(async move { completion.run().await });
-    match timeout(Duration::from_millis(ANSWER_AFTER_MS), &mut task).await {
+    match timeout(ANSWER_AFTER, &mut task).await {
         Ok(done) => Ok(S3Response::new(done.map_err(S3Error::internal_error)??)),
         Err(_) => {
             let rest = async move { task.await.map_err(S3Error::internal_error)? };
@@ -73,7 +73,7 @@ struct Completion {
     url: Option<String>,
     key: Key,
     id: String,
-    demand: Precondition,
+    precondition: Precondition,
     /// The parts that the client lists.
     wanted: Vec<CompletedPart>,
     size: Option<i64>,
@@ -88,16 +88,16 @@ impl Completion {
         for _ in 0..TRIES_MAX {
             // The upload is read before its parts: if one of them changes in between, the upload shows it.
             let upload = match self.store.multipart(Access::Add, &self.id, &self.key).await {
-                Err(Error::NoUpload) => return self.earlier().await.map_err(to_s3),
+                Err(Error::NoUpload) => return self.earlier_result().await.map_err(to_s3),
                 upload => upload.map_err(to_s3)?,
             };
             let uploaded = self.store.parts(&upload, 0, PARTS_MAX.into()).await.map_err(to_s3)?;
-            let parts = chosen(&self.wanted, &uploaded)?;
+            let parts = select_parts(&self.wanted, &uploaded)?;
             let size: u64 = parts.iter().map(|part| part.size).sum();
             if self.size.is_some_and(|said| said as u64 != size) {
                 return Err(s3_error!(InvalidRequest, "the parts have {size} bytes together"));
             }
-            let condition = self.demand.condition(&self.store, &self.bucket, &self.key).await?;
+            let condition = self.precondition.condition(&self.store, &self.bucket, &self.key).await?;
             let hash = match read.take() {
                 Some((same, hash)) if same == parts => hash,
                 _ => self.hash(&upload, &parts).await?,
@@ -105,7 +105,7 @@ impl Completion {
             let etag = etag_of(&parts);
             match self.store.complete_multipart(&upload, &parts, hash, etag, condition).await {
                 Ok(_) => {
-                    return Ok(self.answer(ETag::Strong(format!("{}-{}", hex::encode(etag), parts.len()))));
+                    return Ok(self.respond(ETag::Strong(format!("{}-{}", hex::encode(etag), parts.len()))));
                 }
                 Err(Error::ConditionFalse(_) | Error::SourceChanged | Error::NoUpload) => {
                     read = Some((parts, hash))
@@ -116,7 +116,7 @@ impl Completion {
         Err(conflict())
     }
 
-    fn answer(&self, etag: ETag) -> CompleteMultipartUploadOutput {
+    fn respond(&self, etag: ETag) -> CompleteMultipartUploadOutput {
         CompleteMultipartUploadOutput {
             bucket: Some(self.bucket.clone()),
             key: Some(self.name.clone()),
@@ -127,16 +127,16 @@ impl Completion {
     }
 
     /// After a lost answer, a client completes the upload again. It is gone by then, and the object names it.
-    async fn earlier(&self) -> store::Result<CompleteMultipartUploadOutput> {
+    async fn earlier_result(&self) -> store::Result<CompleteMultipartUploadOutput> {
         let upload = self.store.upload_ids().await?.number(&self.id).ok_or(Error::NoUpload)?;
         let head = self.store.existing(&self.key).await?;
         let head = head.filter(|head| matches!(&head.value, HeadValue::Whole(value) if names(value, upload)));
-        head.as_ref().and_then(listed_etag).map(|etag| self.answer(etag)).ok_or(Error::NoUpload)
+        head.as_ref().and_then(listed_etag).map(|etag| self.respond(etag)).ok_or(Error::NoUpload)
     }
 
     /// The hash of these parts together. That of a single one is known.
     async fn hash(&self, upload: &Multipart, parts: &[Part]) -> S3Result<[u8; 32]> {
-        let mut sums = Sums::of(&self.headers);
+        let mut sums = ChecksumVerifier::of(&self.headers);
         if let [only] = parts
             && sums.is_empty()
         {
@@ -159,7 +159,7 @@ fn names(value: &Value, upload: u64) -> bool {
 }
 
 /// The parts that the client lists, if they are those that were uploaded.
-fn chosen(wanted: &[CompletedPart], uploaded: &[Part]) -> S3Result<Vec<Part>> {
+fn select_parts(wanted: &[CompletedPart], uploaded: &[Part]) -> S3Result<Vec<Part>> {
     let mut chosen: Vec<Part> = Vec::with_capacity(wanted.len());
     for part in wanted {
         let number = part.part_number.unwrap_or_default();
@@ -220,7 +220,7 @@ mod tests {
             ..Default::default()
         };
         let wanted: Vec<CompletedPart> = numbers.iter().map(part).collect();
-        let chosen = chosen(&wanted, uploaded).map_err(|error| error.code().clone())?;
+        let chosen = select_parts(&wanted, uploaded).map_err(|error| error.code().clone())?;
         Ok(chosen.iter().map(|part| part.number).collect())
     }
 

@@ -16,7 +16,7 @@ use s3s::{
 };
 use store::{
     Access, Condition, Etag, Handle, Head, HeadValue, Key, Metadata, Record, Value, WallTime,
-    dates::is_plausible,
+    media_probe::is_plausible,
 };
 
 use super::keys::may;
@@ -26,18 +26,18 @@ use crate::errors::to_s3;
 const LAST_MS: u64 = 253_402_300_799_999;
 
 pub fn etag(record: &Record) -> ETag {
-    stored(record.about.as_ref()).unwrap_or_else(|| of_value(&record.value))
+    stored_etag(record.about.as_ref()).unwrap_or_else(|| of_value(&record.value))
 }
 
 /// `None` if it depends on the value, which was not read.
 pub fn listed_etag(head: &Head) -> Option<ETag> {
-    stored(head.about.as_ref()).or_else(|| match &head.value {
+    stored_etag(head.about.as_ref()).or_else(|| match &head.value {
         HeadValue::Whole(value) => Some(of_value(value)),
         HeadValue::Hash(_) => None,
     })
 }
 
-fn stored(about: Option<&Metadata>) -> Option<ETag> {
+fn stored_etag(about: Option<&Metadata>) -> Option<ETag> {
     match about?.etag {
         Etag::OfValue => None,
         Etag::Md5(md5) => Some(ETag::Strong(hex::encode(md5))),
@@ -64,7 +64,7 @@ pub fn date(time: WallTime) -> Timestamp {
 
 /// What a client that reads has set as conditions.
 #[derive(Debug, Default)]
-pub struct Conditions {
+pub struct ReadConditions {
     same: Option<Vec<ETagCondition>>,
     other: Option<Vec<ETagCondition>>,
     modified_since: Option<Timestamp>,
@@ -79,16 +79,16 @@ pub enum ConditionResult {
     Failed,
 }
 
-impl Conditions {
+impl ReadConditions {
     /// Those of a request. An unreadable date is ignored (RFC 9110, section 13.1.3). The headers of a copy have a
     /// prefix.
-    pub fn of(headers: &HeaderMap, prefix: &str) -> S3Result<Conditions> {
+    pub fn of(headers: &HeaderMap, prefix: &str) -> S3Result<ReadConditions> {
         let date = |name| {
             let value = headers.get(format!("{prefix}{name}"))?.to_str().ok()?;
             let obsolete = || httpdate::parse_http_date(value).ok().map(Timestamp::from);
             Timestamp::parse(TimestampFormat::HttpDate, value).ok().or_else(obsolete)
         };
-        Ok(Conditions {
+        Ok(ReadConditions {
             same: etags(headers, &format!("{prefix}if-match"))?,
             other: etags(headers, &format!("{prefix}if-none-match"))?,
             modified_since: date("if-modified-since"),
@@ -97,7 +97,7 @@ impl Conditions {
     }
 
     /// An ETag decides alone, whatever the date next to it says.
-    pub fn judge(&self, etag: &ETag, written: WallTime) -> ConditionResult {
+    pub fn evaluate(&self, etag: &ETag, written: WallTime) -> ConditionResult {
         let is_newer = |than: &Timestamp| {
             let second = WallTime { ms: written.ms / 1_000 * 1_000, ..written };
             if is_plausible(written) {
@@ -174,7 +174,7 @@ impl Precondition {
         }
     }
 
-    /// The condition under which a write meets the demand, given the object as it is now.
+    /// The condition under which a write meets the precondition, given the object as it is now.
     ///
     /// The state evaluates it when the write is applied. A check here alone would let two clients both see the old
     /// object and both replace it.
@@ -240,12 +240,12 @@ mod tests {
         headers
     }
 
-    /// Judges an object that was written half a second after noon.
-    fn judge(pairs: &[(&'static str, &str)], is_certain: bool) -> ConditionResult {
+    /// Evaluates conditions for an object that was written half a second after noon.
+    fn evaluate(pairs: &[(&'static str, &str)], is_certain: bool) -> ConditionResult {
         let noon = Timestamp::parse(TimestampFormat::HttpDate, "Sun, 20 Dec 2026 12:00:00 GMT").unwrap();
         let written = WallTime { ms: 1_797_768_000_500, is_certain };
         assert_eq!(date(WallTime { ms: 1_797_768_000_000, is_certain }), noon);
-        Conditions::of(&headers(pairs), "").unwrap().judge(&ETag::Strong("abc".into()), written)
+        ReadConditions::of(&headers(pairs), "").unwrap().evaluate(&ETag::Strong("abc".into()), written)
     }
 
     #[test]
@@ -262,29 +262,29 @@ mod tests {
 
     #[test]
     fn cached_object_is_not_modified() {
-        assert_eq!(judge(&[], true), ConditionResult::Fine);
-        assert_eq!(judge(&[("if-none-match", "\"abc\"")], true), ConditionResult::NotModified);
-        assert_eq!(judge(&[("if-none-match", "\"abd\"")], true), ConditionResult::Fine);
+        assert_eq!(evaluate(&[], true), ConditionResult::Fine);
+        assert_eq!(evaluate(&[("if-none-match", "\"abc\"")], true), ConditionResult::NotModified);
+        assert_eq!(evaluate(&[("if-none-match", "\"abd\"")], true), ConditionResult::Fine);
         assert_eq!(
-            judge(&[("if-modified-since", "Sun, 20 Dec 2026 12:00:00 GMT")], true),
+            evaluate(&[("if-modified-since", "Sun, 20 Dec 2026 12:00:00 GMT")], true),
             ConditionResult::NotModified
         );
         assert_eq!(
-            judge(&[("if-modified-since", "Sun, 20 Dec 2026 11:59:59 GMT")], true),
+            evaluate(&[("if-modified-since", "Sun, 20 Dec 2026 11:59:59 GMT")], true),
             ConditionResult::Fine
         );
     }
 
     #[test]
     fn a_client_that_wants_another_object_gets_none() {
-        assert_eq!(judge(&[("if-match", "\"abc\"")], true), ConditionResult::Fine);
-        assert_eq!(judge(&[("if-match", "abd")], true), ConditionResult::Failed);
+        assert_eq!(evaluate(&[("if-match", "\"abc\"")], true), ConditionResult::Fine);
+        assert_eq!(evaluate(&[("if-match", "abd")], true), ConditionResult::Failed);
         assert_eq!(
-            judge(&[("if-unmodified-since", "Sun, 20 Dec 2026 12:00:00 GMT")], true),
+            evaluate(&[("if-unmodified-since", "Sun, 20 Dec 2026 12:00:00 GMT")], true),
             ConditionResult::Fine
         );
         assert_eq!(
-            judge(&[("if-unmodified-since", "Sun, 20 Dec 2026 11:59:59 GMT")], true),
+            evaluate(&[("if-unmodified-since", "Sun, 20 Dec 2026 11:59:59 GMT")], true),
             ConditionResult::Failed
         );
     }
@@ -292,57 +292,62 @@ mod tests {
     #[test]
     fn conditions_may_list_etags() {
         let long = r#""x,y", W/"abc" ,, "abd""#;
-        assert_eq!(judge(&[("if-none-match", long)], true), ConditionResult::NotModified);
-        assert_eq!(judge(&[("if-match", long)], true), ConditionResult::Fine);
-        assert_eq!(judge(&[("if-match", r#""x,abc", "abd""#)], true), ConditionResult::Failed);
-        assert_eq!(judge(&[("if-match", "*")], true), ConditionResult::Fine);
-        assert_eq!(judge(&[("if-none-match", "*")], true), ConditionResult::NotModified);
+        assert_eq!(evaluate(&[("if-none-match", long)], true), ConditionResult::NotModified);
+        assert_eq!(evaluate(&[("if-match", long)], true), ConditionResult::Fine);
+        assert_eq!(evaluate(&[("if-match", r#""x,abc", "abd""#)], true), ConditionResult::Failed);
+        assert_eq!(evaluate(&[("if-match", "*")], true), ConditionResult::Fine);
+        assert_eq!(evaluate(&[("if-none-match", "*")], true), ConditionResult::NotModified);
         // What cannot be read is no condition that holds.
-        assert_eq!(judge(&[("if-match", "")], true), ConditionResult::Failed);
-        assert!(Conditions::of(&headers(&[("if-match", r#""abc", "abd"#)]), "").is_err());
+        assert_eq!(evaluate(&[("if-match", "")], true), ConditionResult::Failed);
+        assert!(ReadConditions::of(&headers(&[("if-match", r#""abc", "abd"#)]), "").is_err());
     }
 
     #[test]
     fn an_etag_decides_before_a_date() {
         let old = "Sun, 20 Dec 2026 11:00:00 GMT";
         assert_eq!(
-            judge(&[("if-match", "\"abc\""), ("if-unmodified-since", old)], true),
+            evaluate(&[("if-match", "\"abc\""), ("if-unmodified-since", old)], true),
             ConditionResult::Fine
         );
         let new = "Sun, 20 Dec 2026 13:00:00 GMT";
         assert_eq!(
-            judge(&[("if-none-match", "\"abd\""), ("if-modified-since", new)], true),
+            evaluate(&[("if-none-match", "\"abd\""), ("if-modified-since", new)], true),
             ConditionResult::Fine
         );
     }
 
     #[test]
     fn uncertain_dates_are_compared() {
-        let (old, new) = ("Sun, 20 Dec 2026 11:00:00 GMT", "Sun, 20 Dec 2026 13:00:00 GMT");
-        assert_eq!(judge(&[("if-modified-since", new)], false), ConditionResult::NotModified);
-        assert_eq!(judge(&[("if-modified-since", old)], false), ConditionResult::Fine);
-        assert_eq!(judge(&[("if-unmodified-since", new)], false), ConditionResult::Fine);
-        assert_eq!(judge(&[("if-unmodified-since", old)], false), ConditionResult::Failed);
+        let old = "Sun, 20 Dec 2026 11:00:00 GMT";
+        let new = "Sun, 20 Dec 2026 13:00:00 GMT";
+        assert_eq!(evaluate(&[("if-modified-since", new)], false), ConditionResult::NotModified);
+        assert_eq!(evaluate(&[("if-modified-since", old)], false), ConditionResult::Fine);
+        assert_eq!(evaluate(&[("if-unmodified-since", new)], false), ConditionResult::Fine);
+        assert_eq!(evaluate(&[("if-unmodified-since", old)], false), ConditionResult::Failed);
     }
 
     #[test]
     fn unset_clock_hides_no_change() {
-        let judge = |since, ms| {
-            let conditions = Conditions::of(&headers(&[("if-modified-since", since)]), "").unwrap();
-            conditions.judge(&ETag::Strong("abc".into()), WallTime { ms, is_certain: false })
+        let evaluate = |since, ms| {
+            let conditions = ReadConditions::of(&headers(&[("if-modified-since", since)]), "").unwrap();
+            conditions.evaluate(&ETag::Strong("abc".into()), WallTime { ms, is_certain: false })
         };
-        assert_eq!(judge("Sun, 20 Dec 2026 13:00:00 GMT", 60_500), ConditionResult::Fine);
-        assert_eq!(judge("Thu, 01 Jan 1970 00:01:00 GMT", 60_500), ConditionResult::NotModified);
-        assert_eq!(judge("Thu, 01 Jan 1970 00:00:00 GMT", 0), ConditionResult::Fine);
+        assert_eq!(evaluate("Sun, 20 Dec 2026 13:00:00 GMT", 60_500), ConditionResult::Fine);
+        assert_eq!(evaluate("Thu, 01 Jan 1970 00:01:00 GMT", 60_500), ConditionResult::NotModified);
+        assert_eq!(evaluate("Thu, 01 Jan 1970 00:00:00 GMT", 0), ConditionResult::Fine);
     }
 
     #[test]
     fn obsolete_dates_are_read_and_unreadable_ones_ignored() {
         for date in ["Sunday, 20-Dec-26 13:00:00 GMT", "Sun Dec 20 13:00:00 2026"] {
-            assert_eq!(judge(&[("if-modified-since", date)], true), ConditionResult::NotModified, "{date}");
+            assert_eq!(
+                evaluate(&[("if-modified-since", date)], true),
+                ConditionResult::NotModified,
+                "{date}"
+            );
         }
         for name in ["if-modified-since", "if-unmodified-since"] {
-            assert_eq!(judge(&[(name, "yesterday")], true), ConditionResult::Fine);
+            assert_eq!(evaluate(&[(name, "yesterday")], true), ConditionResult::Fine);
         }
     }
 

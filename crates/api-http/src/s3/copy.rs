@@ -12,7 +12,7 @@ use store::{Access, Error, Handle, Key, Metadata, Object, Record, now, optional}
 
 use super::{
     Reply,
-    conditions::{ConditionResult, Conditions, Precondition, date, etag, written},
+    conditions::{ConditionResult, Precondition, ReadConditions, date, etag, written},
     errors::conflict,
     headers::{checksum, kept},
     keys::{may, no_version, object_key},
@@ -22,18 +22,19 @@ use crate::errors::to_s3;
 
 /// A copy onto the object itself only changes its headers; so programs set the time of a file.
 pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<CopyObjectOutput> {
-    let (input, headers) = (&request.input, &request.headers);
+    let input = &request.input;
+    let headers = &request.headers;
     let key = object_key(&input.bucket, &input.key)?;
-    let demand = Precondition::of(headers, store, &key)?;
+    let precondition = Precondition::of(headers, store, &key)?;
     let from = source_key(store, &input.copy_source)?;
     let is_new =
         input.metadata_directive.as_ref().map(MetadataDirective::as_str) == Some(MetadataDirective::REPLACE);
     let new = if is_new { Some(kept(headers, request.credentials.is_some())?) } else { None };
-    let conditions = Conditions::of(headers, "x-amz-copy-source-")?;
+    let conditions = ReadConditions::of(headers, "x-amz-copy-source-")?;
     for _ in 0..TRIES_MAX {
-        let condition = demand.condition(store, &input.bucket, &key).await?;
+        let condition = precondition.condition(store, &input.bucket, &key).await?;
         let source = source(store, &from, &key, &conditions).await?;
-        let about = about(&source.record, new.as_ref());
+        let about = metadata_of_copy(&source.record, new.as_ref());
         let result = CopyObjectResult {
             e_tag: Some(etag(&source.record)),
             last_modified: Some(date(about.written)),
@@ -53,7 +54,7 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
 
 /// What is known of a copy: the same as of its source, or what the client says instead. The bytes are
 /// the same, and so are their checksum and ETag.
-fn about(source: &Record, new: Option<&Vec<(String, String)>>) -> Metadata {
+fn metadata_of_copy(source: &Record, new: Option<&Vec<(String, String)>>) -> Metadata {
     let old = source.about.clone().unwrap_or_default();
     let headers = match new {
         Some(new) => new.iter().chain(checksum(&old)).cloned().collect(),
@@ -73,10 +74,10 @@ pub fn source_key(store: &Handle, source: &CopySource) -> S3Result<Key> {
 }
 
 /// The source of a copy as it is now, if it meets the conditions.
-pub async fn source(store: &Handle, from: &Key, to: &Key, conditions: &Conditions) -> S3Result<Object> {
+pub async fn source(store: &Handle, from: &Key, to: &Key, conditions: &ReadConditions) -> S3Result<Object> {
     let source = optional(store.copy_source(from, to).await).map_err(to_s3)?;
     let source = source.ok_or_else(|| s3_error!(NoSuchKey, "there is no object to copy"))?;
-    match conditions.judge(&etag(&source.record), written(source.record.about.as_ref())) {
+    match conditions.evaluate(&etag(&source.record), written(source.record.about.as_ref())) {
         ConditionResult::Fine => Ok(source),
         _ => Err(s3_error!(PreconditionFailed, "the object to copy does not meet the precondition")),
     }
@@ -96,9 +97,9 @@ mod tests {
         let value = Value::Blob { hash: [2; 32], size: 3 };
         let source =
             Record { created: 1, modified: 1, expires: None, value, about: Some(known.clone()), ordinal: 0 };
-        assert_eq!(about(&source, None).headers, known.headers);
+        assert_eq!(metadata_of_copy(&source, None).headers, known.headers);
         let new = vec![pair("x-amz-meta-mtime", "1.5")];
-        let copy = about(&source, Some(&new));
+        let copy = metadata_of_copy(&source, Some(&new));
         assert_eq!(copy.headers, [new[0].clone(), known.headers[1].clone()]);
         assert_eq!(copy.etag, known.etag);
     }

@@ -10,7 +10,7 @@ use s3s::{
 };
 use store::{CorsRule, Handle, check_cors};
 
-use super::{Reply, text::readable};
+use super::{Reply, xml_escape::readable};
 use crate::errors::to_s3;
 
 pub async fn get(store: &Handle, request: S3Request<GetBucketCorsInput>) -> Reply<GetBucketCorsOutput> {
@@ -18,12 +18,12 @@ pub async fn get(store: &Handle, request: S3Request<GetBucketCorsInput>) -> Repl
     if rules.is_empty() {
         return Err(s3_error!(NoSuchCORSConfiguration, "this bucket has no CORS rules"));
     }
-    Ok(S3Response::new(GetBucketCorsOutput { cors_rules: Some(rules.into_iter().map(shown).collect()) }))
+    Ok(S3Response::new(GetBucketCorsOutput { cors_rules: Some(rules.into_iter().map(rule_to_s3).collect()) }))
 }
 
 pub async fn put(store: &Handle, request: S3Request<PutBucketCorsInput>) -> Reply<PutBucketCorsOutput> {
     let PutBucketCorsInput { bucket, cors_configuration, .. } = request.input;
-    let rules = cors_configuration.cors_rules.into_iter().map(stored).collect::<S3Result<Vec<_>>>()?;
+    let rules = cors_configuration.cors_rules.into_iter().map(rule_from_s3).collect::<S3Result<Vec<_>>>()?;
     if rules.is_empty() {
         return Err(s3_error!(MalformedXML, "the configuration is empty: it must have at least one rule"));
     }
@@ -40,7 +40,7 @@ pub async fn delete(
     Ok(S3Response::new(DeleteBucketCorsOutput::default()))
 }
 
-fn stored(rule: CORSRule) -> S3Result<CorsRule> {
+fn rule_from_s3(rule: CORSRule) -> S3Result<CorsRule> {
     let max_age_s = rule.max_age_seconds.map(u32::try_from).transpose();
     Ok(CorsRule {
         id: rule.id,
@@ -52,7 +52,7 @@ fn stored(rule: CORSRule) -> S3Result<CorsRule> {
     })
 }
 
-fn shown(rule: CorsRule) -> CORSRule {
+fn rule_to_s3(rule: CorsRule) -> CORSRule {
     CORSRule {
         id: rule.id.map(readable),
         allowed_origins: rule.origins,

@@ -14,19 +14,19 @@ use s3s::{Body, HttpResponse, StdError, dto::StreamingBlob, stream::ByteStream};
 use tokio_stream::Stream;
 
 /// The answer with one declaration. Only answers of this kind have the header: objects have a length.
-pub fn declared_once(answer: HttpResponse) -> HttpResponse {
-    if !answer.headers().contains_key(TRANSFER_ENCODING) {
-        return answer;
+pub fn declared_once(response: HttpResponse) -> HttpResponse {
+    if !response.headers().contains_key(TRANSFER_ENCODING) {
+        return response;
     }
-    answer.map(|body| StreamingBlob::new(Begun { body, is_declared: false }).into())
+    response.map(|body| StreamingBlob::new(StripXmlDeclaration { body, is_declared: false }).into())
 }
 
-struct Begun {
+struct StripXmlDeclaration {
     body: Body,
     is_declared: bool,
 }
 
-impl Stream for Begun {
+impl Stream for StripXmlDeclaration {
     type Item = Result<Bytes, StdError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -36,7 +36,7 @@ impl Stream for Begun {
     }
 }
 
-impl ByteStream for Begun {}
+impl ByteStream for StripXmlDeclaration {}
 
 fn undeclared(mut part: Bytes) -> Bytes {
     let end = part.windows(2).position(|end| end == b"?>").filter(|_| part.starts_with(b"<?xml"));
@@ -55,11 +55,11 @@ mod tests {
         let parts: Vec<_> =
             parts.iter().map(|part| Ok::<_, std::io::Error>(Bytes::from(part.to_string()))).collect();
         let body = Body::from(StreamingBlob::wrap(tokio_stream::iter(parts)));
-        let mut answer = Response::new(body);
+        let mut response = Response::new(body);
         if let Some(encoding) = encoding {
-            answer.headers_mut().insert(TRANSFER_ENCODING, encoding.parse().unwrap());
+            response.headers_mut().insert(TRANSFER_ENCODING, encoding.parse().unwrap());
         }
-        let parts: Vec<_> = declared_once(answer).into_body().collect().await;
+        let parts: Vec<_> = declared_once(response).into_body().collect().await;
         String::from_utf8(parts.into_iter().flat_map(Result::unwrap).collect()).unwrap()
     }
 

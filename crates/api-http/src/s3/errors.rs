@@ -29,13 +29,13 @@ const VERSION_2_MISMATCH: &str =
     "the signature of version 2 does not match; set the client to version 4, and then check the secret";
 
 /// Gives an error a message if it has none: `aws` and others would call it unknown.
-pub fn explained(mut answer: HttpResponse, is_version_2: bool) -> HttpResponse {
-    let is_error = answer.status().is_client_error() || answer.status().is_server_error();
-    let body = answer.body().bytes().filter(|body| is_error && body.len() <= ERROR_MAX_BYTES);
+pub fn add_message(mut response: HttpResponse, is_version_2: bool) -> HttpResponse {
+    let is_error = response.status().is_client_error() || response.status().is_server_error();
+    let body = response.body().bytes().filter(|body| is_error && body.len() <= ERROR_MAX_BYTES);
     if let Some(xml) = body.and_then(|body| with_message(str::from_utf8(&body).ok()?, is_version_2)) {
-        *answer.body_mut() = Body::from(xml);
+        *response.body_mut() = Body::from(xml);
     }
-    answer
+    response
 }
 
 fn with_message(xml: &str, is_version_2: bool) -> Option<String> {
@@ -86,8 +86,8 @@ mod tests {
     #[test]
     fn an_error_without_a_message_gets_one() {
         let text = |error: S3Error| {
-            let answer = explained(error.to_http_response().unwrap(), false);
-            String::from_utf8(answer.into_body().bytes().unwrap().to_vec()).unwrap()
+            let response = add_message(error.to_http_response().unwrap(), false);
+            String::from_utf8(response.into_body().bytes().unwrap().to_vec()).unwrap()
         };
         let wrong = text(s3_error!(SignatureDoesNotMatch));
         assert!(wrong.contains("<Code>SignatureDoesNotMatch</Code><Message>the secret is wrong"), "{wrong}");

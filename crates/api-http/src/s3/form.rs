@@ -16,22 +16,22 @@ use store::{Keyring, now};
 
 use super::{
     access::{check_headers, find_key},
-    checksums::{ExpectedChecksums, Source},
+    checksums::{BodySource, ExpectedChecksums},
     conditions::date,
     endpoint::Endpoint,
     headers::is_kept,
     objects::{NewObject, write},
     routing::not_path_style,
-    text::readable,
+    xml_escape::readable,
 };
 use crate::{
     body::RequestBody,
+    camera_refusals::Uploader,
     form_reader::{FormReader, boundary_of, fields_too_large},
     parse::{
         percent::decoded,
         policy::{self, Fields, Signature, field},
     },
-    uploader::Uploader,
 };
 
 /// Names and values of the fields before the file, as in S3.
@@ -61,7 +61,8 @@ impl SignedForm {
     pub async fn read(request: Request<RequestBody>) -> S3Result<Option<SignedForm>> {
         let (head, body) = request.into_parts();
         let Some(boundary) = boundary_of(&head.headers) else { return Ok(None) };
-        let (mut reader, mut fields) = (FormReader::new(boundary, body), Fields::new());
+        let mut reader = FormReader::new(boundary, body);
+        let mut fields = Fields::new();
         reader.limit(MARGIN_MAX_BYTES);
         let file_name = read_fields(&mut reader, &mut fields).await;
         if !fields.contains_key("policy") {
@@ -91,12 +92,13 @@ impl SignedForm {
         if least_size.is_some_and(|size| size > *sizes.end()) {
             return Err(too_large(&sizes));
         }
-        let (name, headers) = (field(&fields, "key")?, headers_of(&fields)?);
+        let name = field(&fields, "key")?;
+        let headers = headers_of(&fields)?;
         check_headers(&headers)?;
         let object =
             NewObject { bucket: &bucket, name, headers: &headers, is_signed: true, size: least_size };
         reader.limit(u64::MAX);
-        let file = File { reader, sizes, size: 0 };
+        let file = FormFile { reader, sizes, size: 0 };
         let (md5, _) =
             write(&keyring.handle(key), object, ExpectedChecksums::of_form(&headers)?, file).await?;
         respond(&fields, &endpoint.url(&bucket, name), &bucket, name, &format!("\"{md5}\""))
@@ -152,13 +154,13 @@ fn headers_of(fields: &Fields) -> S3Result<HeaderMap> {
 }
 
 /// The file of a form. It ends with an error unless its size is allowed and the rest of the form arrives.
-struct File {
+struct FormFile {
     reader: FormReader,
     sizes: RangeInclusive<u64>,
     size: u64,
 }
 
-impl Source for File {
+impl BodySource for FormFile {
     async fn bytes(&mut self) -> S3Result<Option<Bytes>> {
         if let Some(bytes) = self.reader.bytes().await? {
             self.size += bytes.len() as u64;

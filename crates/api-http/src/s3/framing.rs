@@ -6,7 +6,7 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use crate::parse::chunks::Chunks;
+use crate::parse::chunks::ChunkParser;
 use bytes::Bytes;
 use s3s::{Body, HttpRequest, StdError, dto::StreamingBlob, stream::ByteStream};
 use tokio_stream::Stream;
@@ -19,31 +19,32 @@ pub fn in_small_chunks(request: HttpRequest) -> HttpRequest {
         Some(payload) if payload.starts_with("STREAMING-") => true,
         _ => return request,
     };
-    let cut = |body| Cut { body, chunks: Chunks::new(is_signed), ready: VecDeque::new() };
-    request.map(|body| StreamingBlob::new(cut(body)).into())
+    let rechunked =
+        |body| RechunkedBody { body, chunks: ChunkParser::new(is_signed), ready: VecDeque::new() };
+    request.map(|body| StreamingBlob::new(rechunked(body)).into())
 }
 
-struct Cut {
+struct RechunkedBody {
     body: Body,
-    chunks: Chunks,
+    chunks: ChunkParser,
     ready: VecDeque<Bytes>,
 }
 
-impl Stream for Cut {
+impl Stream for RechunkedBody {
     type Item = Result<Bytes, StdError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let cut = &mut *self;
+        let rechunked = &mut *self;
         loop {
-            if let Some(bytes) = cut.ready.pop_front() {
+            if let Some(bytes) = rechunked.ready.pop_front() {
                 return Poll::Ready(Some(Ok(bytes)));
             }
-            match ready!(Pin::new(&mut cut.body).poll_next(cx)) {
-                Some(Ok(bytes)) => cut.chunks.take(bytes, &mut cut.ready)?,
+            match ready!(Pin::new(&mut rechunked.body).poll_next(cx)) {
+                Some(Ok(bytes)) => rechunked.chunks.take(bytes, &mut rechunked.ready)?,
                 other => return Poll::Ready(other),
             }
         }
     }
 }
 
-impl ByteStream for Cut {}
+impl ByteStream for RechunkedBody {}

@@ -24,7 +24,7 @@ use tokio_stream::{Stream, StreamExt as _};
 
 use super::{
     Reply,
-    conditions::{ConditionResult, Conditions, date, etag, written},
+    conditions::{ConditionResult, ReadConditions, date, etag, written},
     headers::{KEPT, served},
     keys::{no_version, object_key},
     lifecycle::expiration,
@@ -50,9 +50,9 @@ macro_rules! output {
 pub async fn get(store: &Handle, request: S3Request<GetObjectInput>) -> Reply<GetObjectOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
-    let wanted =
-        Wanted { part: input.part_number, range: range(&request.headers), headers: &request.headers };
-    let found = look(store, &input.bucket, &input.key, wanted).await?;
+    let options =
+        ReadOptions { part: input.part_number, range: range(&request.headers), headers: &request.headers };
+    let found = select(store, &input.bucket, &input.key, options).await?;
     let body = match found.span.length {
         0 => None,
         length => Some(open(store, &found.object, found.span.start, length).await?),
@@ -65,8 +65,8 @@ pub async fn head(store: &Handle, request: S3Request<HeadObjectInput>) -> Reply<
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
     // A range is of what is sent, and here nothing is.
-    let wanted = Wanted { part: input.part_number, range: None, headers: &request.headers };
-    let found = look(store, &input.bucket, &input.key, wanted).await?;
+    let options = ReadOptions { part: input.part_number, range: None, headers: &request.headers };
+    let found = select(store, &input.bucket, &input.key, options).await?;
     Ok(S3Response::with_headers(output!(HeadObjectOutput, found), found.headers))
 }
 
@@ -94,7 +94,7 @@ fn without_replaced(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
 }
 
 /// What a client wants of an object.
-struct Wanted<'a> {
+struct ReadOptions<'a> {
     part: Option<i32>,
     range: Option<Range>,
     headers: &'a HeaderMap,
@@ -105,7 +105,7 @@ struct Selection {
     etag: ETag,
     date: Timestamp,
     expiration: Option<String>,
-    span: Span,
+    span: ByteSpan,
     /// How many parts the object has, if one of them was asked for.
     parts: Option<i32>,
     headers: HeaderMap,
@@ -113,16 +113,16 @@ struct Selection {
 
 /// The bytes of a value that are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Span {
+struct ByteSpan {
     start: u64,
     length: u64,
     /// Size of the whole value, if the client has asked for a part of it.
     of: Option<u64>,
 }
 
-impl Span {
+impl ByteSpan {
     fn header(&self) -> Option<String> {
-        let Span { start, length, of } = *self;
+        let ByteSpan { start, length, of } = *self;
         of.map(|size| format!("bytes {start}-{}/{size}", start + length - 1))
     }
 }
@@ -134,11 +134,11 @@ fn range(headers: &HeaderMap) -> Option<Range> {
 }
 
 /// An empty value has no range. Its last bytes are all that there is of it.
-fn span(range: Option<Range>, size: u64) -> S3Result<Span> {
-    let whole = Span { start: 0, length: size, of: None };
+fn span(range: Option<Range>, size: u64) -> S3Result<ByteSpan> {
+    let whole = ByteSpan { start: 0, length: size, of: None };
     match range.map(|range| range.check(size)).transpose()? {
         Some(range) if !range.is_empty() => {
-            Ok(Span { start: range.start, length: range.end - range.start, of: Some(size) })
+            Ok(ByteSpan { start: range.start, length: range.end - range.start, of: Some(size) })
         }
         _ => Ok(whole),
     }
@@ -146,29 +146,30 @@ fn span(range: Option<Range>, size: u64) -> S3Result<Span> {
 
 /// Part `number` of a value whose parts have these sizes. They are counted from 1, whatever numbers they had
 /// when they were uploaded.
-fn part(number: i32, sizes: &[u64]) -> S3Result<Span> {
+fn part(number: i32, sizes: &[u64]) -> S3Result<ByteSpan> {
     let before = usize::try_from(number).ok().and_then(|number| number.checked_sub(1));
     let Some((before, length)) = before.and_then(|before| Some((before, *sizes.get(before)?))) else {
         return Err(s3_error!(InvalidRange, "the object has no part {number}"));
     };
     let size = sizes.iter().sum();
-    Ok(Span { start: sizes[..before].iter().sum(), length, of: (length > 0).then_some(size) })
+    Ok(ByteSpan { start: sizes[..before].iter().sum(), length, of: (length > 0).then_some(size) })
 }
 
-async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S3Result<Selection> {
+async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'_>) -> S3Result<Selection> {
     let object = store.get(&object_key(bucket, name)?).await.map_err(to_s3)?;
     let record = &object.record;
-    let (etag, written) = (etag(record), written(record.about.as_ref()));
-    match Conditions::of(wanted.headers, "")?.judge(&etag, written) {
+    let etag = etag(record);
+    let written = written(record.about.as_ref());
+    match ReadConditions::of(options.headers, "")?.evaluate(&etag, written) {
         ConditionResult::Fine => {}
         ConditionResult::NotModified => return Err(not_modified(&etag)),
         ConditionResult::Failed => {
             return Err(s3_error!(PreconditionFailed, "the object does not meet the precondition"));
         }
     }
-    let range = wanted.range.filter(|_| goes_on(wanted.headers, &etag));
-    let (span, parts) = match wanted.part {
-        Some(_) if wanted.range.is_some() => {
+    let range = options.range.filter(|_| if_range_matches(options.headers, &etag));
+    let (span, parts) = match options.part {
+        Some(_) if options.range.is_some() => {
             return Err(s3_error!(InvalidRequest, "a part and a range cannot be asked for together"));
         }
         Some(number) => {
@@ -180,7 +181,7 @@ async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S
         None => (span(range, record.meta().size)?, None),
     };
     // A checksum is one of the whole value, and clients compare it with what they get.
-    let mode = wanted.headers.get("x-amz-checksum-mode").map(HeaderValue::as_bytes);
+    let mode = options.headers.get("x-amz-checksum-mode").map(HeaderValue::as_bytes);
     let with_checksum = span.of.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
     let headers = served(record.about.as_ref(), name, with_checksum);
     let expiration = expiration(&object.rules, record);
@@ -188,15 +189,15 @@ async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S
 }
 
 /// Begins to read a value. It waits for the first bytes, because an error before them can still be reported.
-async fn open(store: &Handle, object: &Object, start: u64, length: u64) -> S3Result<Sending> {
+async fn open(store: &Handle, object: &Object, start: u64, length: u64) -> S3Result<DownloadBody> {
     let mut rest = store.download(object, start, length).await.map_err(to_s3)?;
     let first = rest.next().await.transpose().map_err(to_s3)?;
-    Ok(Sending { first, rest })
+    Ok(DownloadBody { first, rest })
 }
 
 /// With `If-Range`, a client goes on with a download. If the object is another one by now, it gets all of it.
 /// A date is not exact enough for that.
-fn goes_on(headers: &HeaderMap, etag: &ETag) -> bool {
+fn if_range_matches(headers: &HeaderMap, etag: &ETag) -> bool {
     let begun = headers.get(IF_RANGE).map(|begun| ETag::parse_http_header(begun.as_bytes()).ok());
     begun.is_none_or(|begun| begun.as_ref() == Some(etag))
 }
@@ -209,12 +210,12 @@ fn not_modified(etag: &ETag) -> s3s::S3Error {
 
 /// The bytes of a value on their way to a client. If they end too early, the connection is aborted: what came
 /// must not look complete.
-struct Sending {
+struct DownloadBody {
     first: Option<Bytes>,
     rest: Download,
 }
 
-impl Stream for Sending {
+impl Stream for DownloadBody {
     type Item = Result<Bytes, StdError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -225,7 +226,7 @@ impl Stream for Sending {
     }
 }
 
-impl ByteStream for Sending {
+impl ByteStream for DownloadBody {
     fn remaining_length(&self) -> RemainingLength {
         let left = self.rest.remaining() + self.first.as_ref().map_or(0, |first| first.len() as u64);
         usize::try_from(left).map_or_else(|_| RemainingLength::unknown(), RemainingLength::new_exact)
@@ -236,40 +237,40 @@ impl ByteStream for Sending {
 mod tests {
     use super::*;
 
-    const WHOLE: Span = Span { start: 0, length: 10, of: None };
+    const WHOLE: ByteSpan = ByteSpan { start: 0, length: 10, of: None };
 
-    fn asked(text: &str) -> Option<Range> {
+    fn parse_range(text: &str) -> Option<Range> {
         range(&[(RANGE, text.parse().unwrap())].into_iter().collect())
     }
 
-    fn found(text: &str, size: u64) -> Option<Span> {
-        span(Some(asked(text).unwrap()), size).ok()
+    fn found(text: &str, size: u64) -> Option<ByteSpan> {
+        span(Some(parse_range(text).unwrap()), size).ok()
     }
 
     #[test]
     fn a_range_that_is_not_known_means_the_whole_object() {
         assert_eq!(range(&HeaderMap::new()), None);
-        assert_eq!(asked("bytes=2-4"), Some(Range::Int { first: 2, last: Some(4) }));
+        assert_eq!(parse_range("bytes=2-4"), Some(Range::Int { first: 2, last: Some(4) }));
         for unknown in ["bytes=0-1,5-6", "bytes=0-1, -2", "seconds=1-2", "bytes=4-2", "bytes", ""] {
-            assert_eq!(asked(unknown), None, "{unknown}");
+            assert_eq!(parse_range(unknown), None, "{unknown}");
         }
     }
 
     #[test]
     fn a_range_is_cut_to_the_value_and_must_begin_in_it() {
         assert_eq!(span(None, 10).unwrap(), WHOLE);
-        assert_eq!(found("bytes=2-4", 10), Some(Span { start: 2, length: 3, of: Some(10) }));
-        assert_eq!(found("bytes=8-99", 10), Some(Span { start: 8, length: 2, of: Some(10) }));
+        assert_eq!(found("bytes=2-4", 10), Some(ByteSpan { start: 2, length: 3, of: Some(10) }));
+        assert_eq!(found("bytes=8-99", 10), Some(ByteSpan { start: 8, length: 2, of: Some(10) }));
         assert_eq!(found("bytes=-3", 10).unwrap().header().unwrap(), "bytes 7-9/10");
         assert_eq!(found("bytes=10-", 10), None);
         assert_eq!(found("bytes=0-", 0), None);
-        assert_eq!(found("bytes=-3", 0), Some(Span { start: 0, length: 0, of: None }));
+        assert_eq!(found("bytes=-3", 0), Some(ByteSpan { start: 0, length: 0, of: None }));
     }
 
     #[test]
     fn parts_are_counted_from_one() {
         let sizes = [5, 5, 2];
-        assert_eq!(part(1, &sizes).unwrap(), Span { start: 0, length: 5, of: Some(12) });
+        assert_eq!(part(1, &sizes).unwrap(), ByteSpan { start: 0, length: 5, of: Some(12) });
         assert_eq!(part(3, &sizes).unwrap().header().unwrap(), "bytes 10-11/12");
         assert!(part(0, &sizes).is_err());
         assert!(part(4, &sizes).is_err());
@@ -279,8 +280,10 @@ mod tests {
     #[test]
     fn a_download_goes_on_only_with_the_same_object() {
         let etag = ETag::Strong("abc".into());
-        let with = |begun: &str| goes_on(&[(IF_RANGE, begun.parse().unwrap())].into_iter().collect(), &etag);
-        assert!(goes_on(&HeaderMap::new(), &etag));
+        let with = |begun: &str| {
+            if_range_matches(&[(IF_RANGE, begun.parse().unwrap())].into_iter().collect(), &etag)
+        };
+        assert!(if_range_matches(&HeaderMap::new(), &etag));
         assert!(with("\"abc\""));
         assert!(!with("\"abd\""));
         assert!(!with("Sun, 20 Dec 2026 12:00:00 GMT"));

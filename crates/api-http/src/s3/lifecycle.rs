@@ -21,7 +21,7 @@ use store::{BucketRules, Handle, Record, WallTime, WhenFull};
 
 use super::{
     Reply,
-    buckets::known,
+    buckets::require_bucket,
     conditions::{date, written},
 };
 use crate::errors::to_s3;
@@ -33,9 +33,9 @@ const XML_MAX_BYTES: usize = 64 << 10;
 
 /// What is wrong with the XML of a configuration, if anything.
 #[derive(Clone)]
-struct Inspected(Result<(), String>);
+struct XmlCheck(Result<(), String>);
 
-/// Looks at the XML of a configuration before `s3s` has parsed it (`crate::parse::lifecycle`).
+/// Checks the XML of a configuration before `s3s` has parsed it (`crate::parse::lifecycle`).
 pub async fn inspect(request: &mut HttpRequest) {
     let mut names = request.uri().query().unwrap_or_default().split(['&', '=']);
     let is_for_bucket = !request.uri().path().trim_matches('/').contains('/');
@@ -48,14 +48,14 @@ pub async fn inspect(request: &mut HttpRequest) {
         }
         Err(_) => Err(format!("the body is incomplete, or longer than {XML_MAX_BYTES} bytes")),
     };
-    request.extensions_mut().insert(Inspected(inspected));
+    request.extensions_mut().insert(XmlCheck(inspected));
 }
 
 /// An error if [`inspect`] has found a fault, or has missed a configuration.
 pub fn check_inspected(request: &mut S3AccessContext<'_>) -> S3Result<()> {
     let is_configuration = request.s3_op().name() == "PutBucketLifecycleConfiguration";
     match request.extensions_mut().get() {
-        Some(Inspected(Err(why))) => Err(s3_error!(MalformedXML, "{why}")),
+        Some(XmlCheck(Err(why))) => Err(s3_error!(MalformedXML, "{why}")),
         None if is_configuration => Err(s3_error!(InvalidURI, "write /BUCKET?lifecycle without escapes")),
         _ => Ok(()),
     }
@@ -66,7 +66,7 @@ pub async fn get(
     request: S3Request<GetBucketLifecycleConfigurationInput>,
 ) -> Reply<GetBucketLifecycleConfigurationOutput> {
     let name = &request.input.bucket;
-    let Some(keep_s) = known(store, name).await?.rules.keep_s else {
+    let Some(keep_s) = require_bucket(store, name).await?.rules.keep_s else {
         return Err(s3_error!(
             NoSuchLifecycleConfiguration,
             "this bucket keeps its objects until somebody deletes them"
@@ -82,11 +82,11 @@ pub async fn put(
 ) -> Reply<PutBucketLifecycleConfigurationOutput> {
     let name = request.input.bucket.clone();
     store.check_bucket_owner(&name).map_err(to_s3)?;
-    let asked = request.input.lifecycle_configuration.unwrap_or_default().rules;
-    if asked.is_empty() {
+    let requested = request.input.lifecycle_configuration.unwrap_or_default().rules;
+    if requested.is_empty() {
         return Err(s3_error!(MalformedXML, "the configuration is empty: it must have at least one rule"));
     }
-    store.set_retention(&name, shortest_keep_s(&asked)?).await.map_err(to_s3)?;
+    store.set_retention(&name, shortest_keep_s(&requested)?).await.map_err(to_s3)?;
     Ok(S3Response::new(PutBucketLifecycleConfigurationOutput::default()))
 }
 

@@ -14,11 +14,11 @@ use store::{
 
 use super::{
     conditions::{listed_etag, written},
-    text::Text,
+    xml_escape::KeyEncoding,
 };
 
 #[derive(Debug)]
-pub struct Query {
+pub struct ListQuery {
     /// The keys of the bucket begin with it: its name and a slash.
     pub bucket: String,
     /// Beginning of the keys that are asked for, without the bucket.
@@ -30,7 +30,7 @@ pub struct Query {
     pub from: Vec<u8>,
     pub max: usize,
     /// How the answer shows keys.
-    pub text: Text,
+    pub encoding: KeyEncoding,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,15 +40,16 @@ pub enum Entry {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Page {
+pub struct ObjectPage {
     pub entries: Vec<Entry>,
     /// Where the next page begins, without the bucket; `None` after the last one.
     pub next: Option<Vec<u8>>,
 }
 
-pub fn page(view: View<'_>, query: &Query) -> store::Result<Page> {
-    let Query { bucket, prefix, delimiter, max, .. } = query;
-    let (prefix, from) = (format!("{bucket}{prefix}"), [bucket.as_bytes(), &query.from].concat());
+pub fn page(view: View<'_>, query: &ListQuery) -> store::Result<ObjectPage> {
+    let ListQuery { bucket, prefix, delimiter, max, .. } = query;
+    let prefix = format!("{bucket}{prefix}");
+    let from = [bucket.as_bytes(), &query.from].concat();
     let mut dir = view.list_dir(prefix.as_bytes(), delimiter.as_bytes())?.starting_at(&from);
     let mut entries = Vec::new();
     while *max > 0
@@ -61,11 +62,11 @@ pub fn page(view: View<'_>, query: &Query) -> store::Result<Page> {
             name => name.map(Entry::Folder),
         };
         if entry.is_some() && entries.len() == *max {
-            return Ok(Page { entries, next: Some(position) });
+            return Ok(ObjectPage { entries, next: Some(position) });
         }
         entries.extend(entry);
     }
-    Ok(Page { entries, next: None })
+    Ok(ObjectPage { entries, next: None })
 }
 
 /// Where a listing goes on after a key or a folder that the client names. What is in a folder counts as
@@ -88,15 +89,16 @@ fn object(view: View<'_>, key: &[u8], name: String, mut head: Head) -> store::Re
         head = record.into();
         etag = listed_etag(&head);
     }
-    let (size, written) = (head.meta.size, written(head.about.as_ref()));
+    let size = head.meta.size;
+    let written = written(head.about.as_ref());
     Ok(etag.map(|etag| Entry::Object { key: name, size, etag, written }))
 }
 
-impl Query {
+impl ListQuery {
     /// The text of a key that a request could name and the answer can hold.
     fn name(&self, key: &[u8]) -> Option<String> {
         let is_short = (1..=OBJECT_KEY_MAX_BYTES).contains(&key.len());
-        let name = str::from_utf8(key).ok().filter(|name| is_short && self.text.can_hold(name));
+        let name = str::from_utf8(key).ok().filter(|name| is_short && self.encoding.can_hold(name));
         name.map(str::to_owned)
     }
 }
@@ -111,20 +113,20 @@ mod tests {
         Fixture::named(keys.iter().copied())
     }
 
-    fn query(prefix: &str, delimiter: &str, max: usize) -> Query {
-        Query {
+    fn query(prefix: &str, delimiter: &str, max: usize) -> ListQuery {
+        ListQuery {
             bucket: "cams/".into(),
             prefix: prefix.into(),
             delimiter: delimiter.into(),
 
             from: Vec::new(),
             max,
-            text: Text::Encoded,
+            encoding: KeyEncoding::Encoded,
         }
     }
 
     /// All pages of a listing, each as the names that it shows.
-    fn pages(store: &Fixture, mut query: Query) -> Vec<Vec<String>> {
+    fn pages(store: &Fixture, mut query: ListQuery) -> Vec<Vec<String>> {
         let mut pages = Vec::new();
         loop {
             let page = page(store.view(), &query).unwrap();
@@ -184,7 +186,7 @@ mod tests {
     fn a_named_key_or_folder_is_where_the_next_page_begins() {
         let after = |marker: &str, delimiter| {
             let from = resume(marker, "", delimiter);
-            pages(&store(&KEYS), Query { from, ..query("", delimiter, 1_000) }).concat()
+            pages(&store(&KEYS), ListQuery { from, ..query("", delimiter, 1_000) }).concat()
         };
         assert_eq!(after("", "/"), ["a", "back/", "front/", "z"]);
         assert_eq!(after("a", "/"), ["back/", "front/", "z"]);
@@ -204,13 +206,13 @@ mod tests {
     #[test]
     fn keys_that_the_answer_cannot_hold_are_left_out_and_paging_ends() {
         let keys = store(&[b"cams/a", b"cams/b\x01", b"cams/b\x01/1", b"cams/c", b"cams/d\x1b", b"cams/e"]);
-        let plain = |max| Query { text: Text::Plain, ..query("", "/", max) };
+        let plain = |max| ListQuery { encoding: KeyEncoding::Plain, ..query("", "/", max) };
         assert_eq!(pages(&keys, plain(1)), [["a"], ["c"], ["e"]]);
         assert_eq!(pages(&keys, plain(3)), [["a", "c", "e"]]);
         assert_eq!(pages(&keys, query("", "/", 1_000))[0].len(), 6);
         // A client of the first version goes on from the last key that it received.
         let from = resume("a", "", "/");
-        assert_eq!(pages(&keys, Query { from, ..plain(1) }), [["c"], ["e"]]);
+        assert_eq!(pages(&keys, ListQuery { from, ..plain(1) }), [["c"], ["e"]]);
     }
 
     #[test]

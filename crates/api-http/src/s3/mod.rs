@@ -3,17 +3,16 @@
 //! The object `PATH` of the bucket `NAME` is the key `NAME/PATH`. `s3s` parses requests, checks signatures and
 //! writes responses; calls that are not here are answered with `NotImplemented`.
 //!
-//! - `access`: authentication; `aside`: headers that `s3s` would reject; `framing`, `payload`: chunked bodies;
+//! - `access`: authentication; `lenient_headers`: headers that `s3s` would reject; `framing`, `payload`: chunked bodies;
 //!   `checksums`: whether a body arrived as it was sent; `early_response`: responses that begin early;
 //! - `routing`: requests that were meant as another call; `keys`: the key that a request names;
 //! - `buckets`, `objects`, `get`, `copy`: calls for buckets and objects; `lifecycle`: expiration rules;
 //! - `cors`: CORS rules; `form`: presigned POST; `endpoint`: the URLs of objects;
-//! - `listing`: one page of a bucket; `lists`: the calls that show it; `text`: keys in XML;
+//! - `listing`: one page of a bucket; `list_objects`: the calls that show it; `xml_escape`: keys in XML;
 //! - `parts`, `uploads`, `complete`: multipart uploads;
 //! - `headers`, `conditions`: an object's metadata, and conditional requests; `errors`.
 
 mod access;
-mod aside;
 mod buckets;
 mod checksums;
 mod complete;
@@ -28,15 +27,16 @@ mod framing;
 mod get;
 mod headers;
 mod keys;
+mod lenient_headers;
 mod lifecycle;
+mod list_objects;
 mod listing;
-mod lists;
 mod objects;
 mod parts;
 mod payload;
 mod routing;
-mod text;
 mod uploads;
+mod xml_escape;
 
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ use s3s::{
 };
 use store::{Handle, Store, now};
 
-use self::{access::Gate, errors::explained};
+use self::{access::Authenticator, errors::add_message};
 pub use self::{
     endpoint::Endpoint,
     form::{SignedForm, is_form},
@@ -67,9 +67,9 @@ type Reply<T> = S3Result<S3Response<T>>;
 
 /// The service for [`call`].
 pub fn service(store: &Store) -> S3Service {
-    let mut service = S3ServiceBuilder::new(Calls);
-    service.set_auth(Gate(store.clone()));
-    service.set_access(Gate(store.clone()));
+    let mut service = S3ServiceBuilder::new(S3Handlers);
+    service.set_auth(Authenticator(store.clone()));
+    service.set_access(Authenticator(store.clone()));
     service.set_config(Arc::new(Settings::default()));
     service.build()
 }
@@ -86,17 +86,17 @@ pub async fn call(service: &S3Service, request: Request<RequestBody>) -> S3Resul
         payload::withhold(&mut request);
     }
     let is_version_2 = is_version_2(request.uri(), request.headers());
-    aside::set_aside(&mut request);
+    lenient_headers::hide(&mut request);
     lifecycle::inspect(&mut request).await;
     let response = service.call(framing::in_small_chunks(request)).await;
     let response = response.map_err(|_| s3_error!(InternalError, "the response could not be written"))?;
-    Ok(early_response::declared_once(explained(response, is_version_2)))
+    Ok(early_response::declared_once(add_message(response, is_version_2)))
 }
 
-/// Settings of `s3s`. Without a synchronized clock the dates of signatures cannot be judged: a board that
+/// Settings of `s3s`. Without a synchronized clock the dates of signatures cannot be checked: a board that
 /// boots in 1970 would refuse everybody.
 struct Settings {
-    dates_judged: Arc<S3Config>,
+    dates_checked: Arc<S3Config>,
     dates_ignored: Arc<S3Config>,
 }
 
@@ -113,25 +113,25 @@ impl Default for Settings {
             config.form_max_parts = 16;
             Arc::new(config)
         };
-        Settings { dates_judged: with_skew(SKEW_MAX_S), dates_ignored: with_skew(u32::MAX) }
+        Settings { dates_checked: with_skew(SKEW_MAX_S), dates_ignored: with_skew(u32::MAX) }
     }
 }
 
 impl S3ConfigProvider for Settings {
     fn snapshot(&self) -> Arc<S3Config> {
-        if now().is_certain { self.dates_judged.clone() } else { self.dates_ignored.clone() }
+        if now().is_certain { self.dates_checked.clone() } else { self.dates_ignored.clone() }
     }
 }
 
-struct Calls;
+struct S3Handlers;
 
 /// Implements each call by the function of the same meaning in one of the modules.
 macro_rules! calls {
     ($($name:ident($input:ident) -> $output:ident = $function:path;)*) => {
         #[async_trait::async_trait]
-        impl S3 for Calls {
+        impl S3 for S3Handlers {
             $(async fn $name(&self, mut request: S3Request<$input>) -> Reply<$output> {
-                aside::give_back(&mut request);
+                lenient_headers::restore(&mut request);
                 let store = request.extensions.remove::<Handle>().expect("the gate has authenticated it");
                 $function(&store, request).await
             })*
@@ -155,8 +155,8 @@ calls! {
     put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput = cors::put;
     delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput = cors::delete;
 
-    list_objects(ListObjectsInput) -> ListObjectsOutput = lists::list_objects_v1;
-    list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = lists::list_objects_v2;
+    list_objects(ListObjectsInput) -> ListObjectsOutput = list_objects::list_objects_v1;
+    list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = list_objects::list_objects_v2;
 
     get_object(GetObjectInput) -> GetObjectOutput = get::get;
     head_object(HeadObjectInput) -> HeadObjectOutput = get::head;

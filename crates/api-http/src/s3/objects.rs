@@ -17,14 +17,14 @@ use tokio::task::JoinSet;
 
 use super::{
     Reply,
-    buckets::known,
-    checksums::{ExpectedChecksums, Source, receive},
+    buckets::require_bucket,
+    checksums::{BodySource, ExpectedChecksums, receive},
     conditions::{Precondition, etags},
     errors::conflict,
     headers::{kept, map},
     keys::{may, no_version, object_key},
     payload::Payload,
-    text::readable,
+    xml_escape::readable,
 };
 use crate::{errors::to_s3, parse::percent::encoded};
 
@@ -36,12 +36,13 @@ const DELETED_MAX: usize = 1_000;
 const AT_A_TIME: usize = 16;
 
 pub async fn put(store: &Handle, request: S3Request<PutObjectInput>) -> Reply<PutObjectOutput> {
-    let (input, headers) = (request.input, &request.headers);
-    let promise = ExpectedChecksums::of(headers, request.trailing_headers)?;
+    let input = request.input;
+    let headers = &request.headers;
+    let expected = ExpectedChecksums::of(headers, request.trailing_headers)?;
     let is_signed = request.credentials.is_some();
     let object =
-        NewObject { bucket: &input.bucket, name: &input.key, headers, is_signed, size: promise.length };
-    let (md5, sums) = write(store, object, promise, Payload::of(&request.extensions, input.body)).await?;
+        NewObject { bucket: &input.bucket, name: &input.key, headers, is_signed, size: expected.length };
+    let (md5, sums) = write(store, object, expected, Payload::of(&request.extensions, input.body)).await?;
     let output = PutObjectOutput { e_tag: Some(ETag::Strong(md5)), ..Default::default() };
     Ok(S3Response::with_headers(output, map(&sums)))
 }
@@ -61,34 +62,35 @@ pub struct NewObject<'a> {
 pub async fn write(
     store: &Handle,
     object: NewObject<'_>,
-    promise: ExpectedChecksums,
-    body: impl Source,
+    expected: ExpectedChecksums,
+    body: impl BodySource,
 ) -> S3Result<(String, Vec<(String, String)>)> {
     let NewObject { bucket, name, headers, is_signed, size } = object;
     let key = object_key(bucket, name)?;
-    let demand = Precondition::of(headers, store, &key)?;
-    let mut own = kept(headers, is_signed)?;
+    let precondition = Precondition::of(headers, store, &key)?;
+    let mut stored_headers = kept(headers, is_signed)?;
     // A camera cannot choose another name, and would lose the picture.
-    let (path, content_type) = (format!("{bucket}/{name}"), headers.get(CONTENT_TYPE));
+    let path = format!("{bucket}/{name}");
+    let content_type = headers.get(CONTENT_TYPE);
     let may_rename = !is_signed
-        && demand == Precondition::Absent(S3ErrorCode::AccessDenied)
+        && precondition == Precondition::Absent(S3ErrorCode::AccessDenied)
         && store.needs_free_name(&path, content_type.and_then(|given| given.to_str().ok()));
-    // Looked at before the bytes come, so that none are sent in vain.
+    // Checked before the bytes come, so that none are sent in vain.
     let condition = match may_rename {
         true => store.existing(&key).await.map(|_| Condition::Absent).map_err(to_s3)?,
-        false => demand.condition_for(store, bucket, &key, headers, size).await?,
+        false => precondition.condition_for(store, bucket, &key, headers, size).await?,
     };
     let upload = store.upload(&key, size).await.map_err(to_s3)?;
-    let (mut uploaded, mut sums) = receive(upload, body, promise).await?;
-    own.extend(sums.iter().cloned());
-    let about = Metadata { headers: own, ..Metadata::written(now()) };
+    let (mut uploaded, mut sums) = receive(upload, body, expected).await?;
+    stored_headers.extend(sums.iter().cloned());
+    let about = Metadata { headers: stored_headers, ..Metadata::written(now()) };
     match store.put(key.clone(), &mut uploaded, condition, about.clone()).await {
         Err(store::Error::ConditionFalse(_)) if may_rename && uploaded.size() > 0 => {
             let added = store.add(&path, &mut uploaded, about).await.map_err(to_s3)?;
             sums.push((LOCATION.to_string(), format!("/{}", encoded(&added.key))));
         }
         Err(store::Error::ConditionFalse(_)) => {
-            demand.condition(store, bucket, &key).await?;
+            precondition.condition(store, bucket, &key).await?;
             return Err(conflict());
         }
         stored => _ = stored.map_err(to_s3)?,
@@ -100,9 +102,9 @@ pub async fn write(
 pub async fn delete(store: &Handle, request: S3Request<DeleteObjectInput>) -> Reply<DeleteObjectOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
-    let demand = etags(&request.headers, "if-match")?.map_or(Precondition::Nothing, Precondition::Same);
+    let precondition = etags(&request.headers, "if-match")?.map_or(Precondition::Nothing, Precondition::Same);
     let key = object_key(&input.bucket, &input.key)?;
-    remove(store, &input.bucket, key, &demand).await?;
+    remove(store, &input.bucket, key, &precondition).await?;
     Ok(S3Response::new(DeleteObjectOutput::default()))
 }
 
@@ -114,27 +116,29 @@ pub async fn delete_many(
     if delete.objects.len() > DELETED_MAX {
         return Err(s3_error!(MalformedXML, "too many objects: a request must name at most {DELETED_MAX}"));
     }
-    known(store, &bucket).await?;
-    let (mut deleted, mut errors) = (Vec::new(), Vec::new());
-    let mut note = |(key, result): (String, S3Result)| match result {
+    require_bucket(store, &bucket).await?;
+    let mut deleted = Vec::new();
+    let mut errors = Vec::new();
+    let mut record_result = |(key, result): (String, S3Result)| match result {
         Ok(()) => deleted.push(DeletedObject { key: Some(readable(key)), ..Default::default() }),
-        Err(error) => errors.push(named(key, &error)),
+        Err(error) => errors.push(delete_error(key, &error)),
     };
     let mut tasks = JoinSet::new();
     for object in delete.objects {
         if tasks.len() == AT_A_TIME
             && let Some(done) = tasks.join_next().await
         {
-            note(done.map_err(S3Error::internal_error)?);
+            record_result(done.map_err(S3Error::internal_error)?);
         }
-        let (store, bucket) = (store.clone(), bucket.clone());
+        let store = store.clone();
+        let bucket = bucket.clone();
         tasks.spawn(async move {
             let result = delete_one(&store, &bucket, &object).await;
             (object.key, result)
         });
     }
     while let Some(done) = tasks.join_next().await {
-        note(done.map_err(S3Error::internal_error)?);
+        record_result(done.map_err(S3Error::internal_error)?);
     }
     let is_quiet = delete.quiet.unwrap_or_default();
     Ok(S3Response::new(DeleteObjectsOutput {
@@ -151,19 +155,19 @@ async fn delete_one(store: &Handle, bucket: &str, object: &ObjectIdentifier) -> 
         return Err(s3_error!(NotImplemented, "only an ETag can be a condition"));
     }
     let key = object_key(bucket, &object.key)?;
-    let demand = object
+    let precondition = object
         .e_tag
         .clone()
         .map_or(Precondition::Nothing, |etag| Precondition::Same(vec![ETagCondition::ETag(etag)]));
-    remove(store, bucket, key, &demand).await
+    remove(store, bucket, key, &precondition).await
 }
 
-async fn remove(store: &Handle, bucket: &str, key: Key, demand: &Precondition) -> S3Result {
+async fn remove(store: &Handle, bucket: &str, key: Key, precondition: &Precondition) -> S3Result {
     may(store, Access::Change, &key)?;
     for _ in 0..TRIES_MAX {
-        let condition = match demand {
+        let condition = match precondition {
             Precondition::Nothing => Condition::Always,
-            _ => demand.condition(store, bucket, &key).await?,
+            _ => precondition.condition(store, bucket, &key).await?,
         };
         match store.delete(key.clone(), condition).await {
             Ok(_) | Err(store::Error::NotFound) => return Ok(()),
@@ -174,7 +178,7 @@ async fn remove(store: &Handle, bucket: &str, key: Key, demand: &Precondition) -
     Err(conflict())
 }
 
-fn named(key: String, error: &S3Error) -> Error {
+fn delete_error(key: String, error: &S3Error) -> Error {
     Error {
         key: Some(readable(key)),
         code: Some(error.code().as_str().to_owned()),

@@ -12,18 +12,18 @@ use s3s::{
     },
     s3_error,
 };
-use store::{Access, Handle, Metadata, Multipart, PARTS_MAX, Uploaded, now};
+use store::{Access, Handle, Metadata, Multipart, PARTS_MAX, UploadedValue, now};
 use tokio_stream::StreamExt as _;
 
 use super::{
     Reply,
     checksums::{ExpectedChecksums, receive},
-    conditions::{Conditions, Precondition, date},
+    conditions::{Precondition, ReadConditions, date},
     copy::{source, source_key},
     headers::{kept, map},
     keys::{may, object_key},
     payload::Payload,
-    text::Text,
+    xml_escape::KeyEncoding,
 };
 use crate::errors::to_s3;
 
@@ -33,16 +33,16 @@ pub async fn begin(
 ) -> Reply<CreateMultipartUploadOutput> {
     let input = &request.input;
     // The answers to this call and to the last one have the key in them.
-    if !Text::Plain.can_hold(&input.key) {
+    if !KeyEncoding::Plain.can_hold(&input.key) {
         return Err(s3_error!(
             InvalidArgument,
             "a key with control characters cannot be uploaded in parts; upload it in one request, or rename it"
         ));
     }
     let key = object_key(&input.bucket, &input.key)?;
-    let demand = Precondition::of(&request.headers, store, &key)?;
+    let precondition = Precondition::of(&request.headers, store, &key)?;
     let headers = kept(&request.headers, request.credentials.is_some())?;
-    demand.condition_for(store, &input.bucket, &key, &request.headers, None).await?;
+    precondition.condition_for(store, &input.bucket, &key, &request.headers, None).await?;
 
     let about = Metadata { headers, ..Metadata::written(now()) };
     let id = store.begin_multipart(key, about).await.map_err(to_s3)?;
@@ -61,10 +61,10 @@ pub async fn put(store: &Handle, request: S3Request<UploadPartInput>) -> Reply<U
     may(store, Access::Add, &key)?;
     let number = number(input.part_number)?;
     let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
-    let promise = ExpectedChecksums::of(&request.headers, request.trailing_headers.clone())?;
-    let part = store.upload_part(&upload, number, promise.length).await.map_err(to_s3)?;
+    let expected = ExpectedChecksums::of(&request.headers, request.trailing_headers.clone())?;
+    let part = store.upload_part(&upload, number, expected.length).await.map_err(to_s3)?;
     let (received, sums) =
-        receive(part, Payload::of(&request.extensions, request.input.body), promise).await?;
+        receive(part, Payload::of(&request.extensions, request.input.body), expected).await?;
     let etag = add(store, &upload, number, received).await?;
     let output = UploadPartOutput { e_tag: Some(etag), ..Default::default() };
     Ok(S3Response::with_headers(output, map(&sums)))
@@ -79,9 +79,9 @@ pub async fn copy(store: &Handle, request: S3Request<UploadPartCopyInput>) -> Re
     let number = number(input.part_number)?;
     let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
     let from = source_key(store, &input.copy_source)?;
-    let conditions = Conditions::of(&request.headers, "x-amz-copy-source-")?;
+    let conditions = ReadConditions::of(&request.headers, "x-amz-copy-source-")?;
     let source = source(store, &from, &key, &conditions).await?;
-    let (start, length) = copied(input.copy_source_range.as_deref(), source.record.value.size())?;
+    let (start, length) = copy_range(input.copy_source_range.as_deref(), source.record.value.size())?;
     let copying = async {
         let mut part = store.upload_part(&upload, number, Some(length)).await?;
         let mut chunks = store.download(&source, start, length).await?;
@@ -109,7 +109,7 @@ pub async fn abort(
 }
 
 /// Adds a part to an upload, and returns its ETag.
-async fn add(store: &Handle, upload: &Multipart, number: u16, part: Uploaded) -> S3Result<ETag> {
+async fn add(store: &Handle, upload: &Multipart, number: u16, part: UploadedValue) -> S3Result<ETag> {
     let etag = ETag::Strong(hex::encode(part.md5()));
     store.put_part(upload, number, part).await.map(|()| etag).map_err(to_s3)
 }
@@ -122,7 +122,7 @@ fn number(number: i32) -> S3Result<u16> {
 }
 
 /// First byte and length of what is copied. Unlike the range of a download, this one must lie in the object.
-fn copied(range: Option<&str>, size: u64) -> S3Result<(u64, u64)> {
+fn copy_range(range: Option<&str>, size: u64) -> S3Result<(u64, u64)> {
     match range.map(Range::parse) {
         None => Ok((0, size)),
         Some(Ok(Range::Int { first, last: Some(last) })) if last < size => Ok((first, last - first + 1)),
@@ -148,10 +148,10 @@ mod tests {
 
     #[test]
     fn a_copied_range_lies_in_the_object() {
-        assert_eq!(copied(None, 10).unwrap(), (0, 10));
-        assert_eq!(copied(Some("bytes=2-9"), 10).unwrap(), (2, 8));
+        assert_eq!(copy_range(None, 10).unwrap(), (0, 10));
+        assert_eq!(copy_range(Some("bytes=2-9"), 10).unwrap(), (2, 8));
         for wrong in ["bytes=2-10", "bytes=2-", "bytes=-2", "2-9"] {
-            assert!(copied(Some(wrong), 10).is_err(), "{wrong}");
+            assert!(copy_range(Some(wrong), 10).is_err(), "{wrong}");
         }
     }
 }

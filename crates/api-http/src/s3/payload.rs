@@ -21,7 +21,7 @@ use s3s::{
 use tokio_stream::StreamExt as _;
 
 use super::{
-    checksums::Source,
+    checksums::BodySource,
     errors::{broken_body, sha256_mismatch},
 };
 
@@ -35,7 +35,7 @@ pub struct Payload {
 
 /// Extensions of a request must be `Clone`.
 #[derive(Clone)]
-struct Withheld(Arc<Mutex<Option<Payload>>>);
+struct WithheldPayload(Arc<Mutex<Option<Payload>>>);
 
 /// Takes the body out of a signed upload that has no length.
 pub fn withhold(request: &mut HttpRequest) {
@@ -51,13 +51,13 @@ pub fn withhold(request: &mut HttpRequest) {
         _ => return,
     };
     let body = Some(std::mem::take(request.body_mut()).into());
-    request.extensions_mut().insert(Withheld(Arc::new(Mutex::new(Some(Payload { body, sha256 })))));
+    request.extensions_mut().insert(WithheldPayload(Arc::new(Mutex::new(Some(Payload { body, sha256 })))));
 }
 
 /// An error if the call would miss the body that was withheld.
 pub fn check_withheld(request: &mut S3AccessContext<'_>) -> S3Result<()> {
     let is_upload = UPLOADS.contains(&request.s3_op().name());
-    match request.extensions_mut().get::<Withheld>() {
+    match request.extensions_mut().get::<WithheldPayload>() {
         Some(_) if !is_upload => Err(s3_error!(MissingContentLength, "this call needs a Content-Length")),
         _ => Ok(()),
     }
@@ -66,12 +66,13 @@ pub fn check_withheld(request: &mut S3AccessContext<'_>) -> S3Result<()> {
 impl Payload {
     /// `body`: the one that `s3s` has passed to the call.
     pub fn of(extensions: &Extensions, body: Option<StreamingBlob>) -> Payload {
-        let withheld = extensions.get::<Withheld>().and_then(|withheld| withheld.0.lock().unwrap().take());
+        let withheld =
+            extensions.get::<WithheldPayload>().and_then(|withheld| withheld.0.lock().unwrap().take());
         withheld.unwrap_or(Payload { body, sha256: None })
     }
 }
 
-impl Source for Payload {
+impl BodySource for Payload {
     async fn bytes(&mut self) -> S3Result<Option<Bytes>> {
         let Some(body) = &mut self.body else { return Ok(None) };
         let bytes = body.next().await.transpose().map_err(|error| broken_body(&error))?;

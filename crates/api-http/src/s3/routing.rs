@@ -11,7 +11,7 @@ use store::{Store, check_bucket_name};
 use crate::{
     errors::to_s3,
     parse::{
-        host::{Split, splits},
+        host::{HostSplit, splits},
         query::{lists_objects, may_be_for_bucket, unexpected},
     },
 };
@@ -38,7 +38,7 @@ async fn check_host(store: &Store, request: &mut S3AccessContext<'_>) -> S3Resul
     let board = [config.node_name.as_str(), hostname.split('.').next().unwrap_or_default()];
     let shared = store.node().settings().shared();
     let is_root = request.s3_op().name() == "ListBuckets";
-    for Split { bucket, is_before_own_name } in splits(host, &board, shared.name.as_deref()) {
+    for HostSplit { bucket, is_before_own_name } in splits(host, &board, shared.name.as_deref()) {
         let is_rejected = match (is_before_own_name, exists(store, &bucket).await?) {
             (true, true) => true,
             // A mistyped bucket, or an alias of this board.

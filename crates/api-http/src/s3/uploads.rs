@@ -14,9 +14,9 @@ use super::{
     buckets::owner,
     conditions::date,
     keys::object_key,
+    list_objects::items_max,
     listing::resume,
-    lists::items_max,
-    text::{Text, readable},
+    xml_escape::{KeyEncoding, readable},
 };
 use crate::errors::to_s3;
 
@@ -24,8 +24,10 @@ pub async fn parts(store: &Handle, request: S3Request<ListPartsInput>) -> Reply<
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
     let upload = store.multipart(Access::Read, &input.upload_id, &key).await.map_err(to_s3)?;
-    let (max, after) = (items_max(input.max_parts)?, input.part_number_marker.unwrap_or_default());
-    let (first, wanted) = (after.clamp(0, u16::MAX.into()) as u16, max as usize + 1);
+    let max = items_max(input.max_parts)?;
+    let after = input.part_number_marker.unwrap_or_default();
+    let first = after.clamp(0, u16::MAX.into()) as u16;
+    let wanted = max as usize + 1;
     let found = store.parts(&upload, first, wanted).await.map_err(to_s3)?;
     let parts: Vec<Part> = found
         .iter()
@@ -61,33 +63,34 @@ pub async fn list(
     let delimiter = input.delimiter.clone().unwrap_or_default();
     let bucket = format!("{}/", input.bucket);
     let open = store.multiparts(format!("{bucket}{prefix}")).await.map_err(to_s3)?;
-    let open = open.into_iter().filter_map(|upload| Open::of(upload, &bucket)).collect();
-    let (ids, marker) =
-        (store.upload_ids().await.map_err(to_s3)?, input.key_marker.as_deref().unwrap_or_default());
+    let open = open.into_iter().filter_map(|upload| OpenUpload::of(upload, &bucket)).collect();
+    let ids = store.upload_ids().await.map_err(to_s3)?;
+    let marker = input.key_marker.as_deref().unwrap_or_default();
     let last = input.upload_id_marker.as_deref().and_then(|id| ids.number(id));
     let max = items_max(input.max_uploads)?;
     let page = page(open, &prefix, &delimiter, (marker, last), max as usize);
-    let text = Text::of(input.encoding_type.as_ref());
+    let encoding = KeyEncoding::of(input.encoding_type.as_ref());
     let uploads = page.uploads.into_iter().map(|upload| MultipartUpload {
-        key: Some(text.show(upload.key)),
+        key: Some(encoding.encode(upload.key)),
         upload_id: Some(ids.id(upload.id)),
         initiated: Some(date(upload.began)),
         owner: Some(owner()),
         ..Default::default()
     });
-    let folders = page.folders.into_iter().map(|folder| CommonPrefix { prefix: Some(text.show(folder)) });
+    let folders =
+        page.folders.into_iter().map(|folder| CommonPrefix { prefix: Some(encoding.encode(folder)) });
     let (next_key, next) = page.next.unzip();
     // After a folder there is no id, and some clients expect one all the same.
     let next_id = next.map(|next| next.map_or_else(String::new, |upload| ids.id(upload)));
     Ok(S3Response::new(ListMultipartUploadsOutput {
         bucket: Some(input.bucket.clone()),
-        prefix: Some(text.show(prefix)),
-        delimiter: text.delimiter(input.delimiter.clone()),
-        key_marker: Some(text.show(marker.to_owned())),
+        prefix: Some(encoding.encode(prefix)),
+        delimiter: encoding.delimiter(input.delimiter.clone()),
+        key_marker: Some(encoding.encode(marker.to_owned())),
         upload_id_marker: input.upload_id_marker.clone().map(readable),
         max_uploads: Some(max),
         is_truncated: Some(next_key.is_some()),
-        next_key_marker: next_key.map(|key| text.show(key)),
+        next_key_marker: next_key.map(|key| encoding.encode(key)),
         next_upload_id_marker: next_id,
         uploads: Some(uploads.collect()),
         common_prefixes: Some(folders.collect()),
@@ -98,22 +101,26 @@ pub async fn list(
 
 /// An open upload in a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Open {
+struct OpenUpload {
     key: String,
     id: u64,
     began: WallTime,
 }
 
-impl Open {
-    fn of(upload: Multipart, bucket: &str) -> Option<Open> {
+impl OpenUpload {
+    fn of(upload: Multipart, bucket: &str) -> Option<OpenUpload> {
         let key = upload.key.as_bytes().strip_prefix(bucket.as_bytes())?;
-        Some(Open { key: String::from_utf8(key.to_vec()).ok()?, id: upload.id, began: upload.about.written })
+        Some(OpenUpload {
+            key: String::from_utf8(key.to_vec()).ok()?,
+            id: upload.id,
+            began: upload.about.written,
+        })
     }
 }
 
 #[derive(Debug, Default)]
-struct Page {
-    uploads: Vec<Open>,
+struct UploadPage {
+    uploads: Vec<OpenUpload>,
     folders: Vec<String>,
     /// Key and id of the last upload that is shown, or the last folder, if there are more.
     next: Option<(String, Option<u64>)>,
@@ -121,15 +128,22 @@ struct Page {
 
 /// One page of uploads, by key and then by age. `after`: the last key of the page before, and the id of the
 /// upload. Without an id, all uploads of that key were shown.
-fn page(mut open: Vec<Open>, prefix: &str, delimiter: &str, after: (&str, Option<u64>), max: usize) -> Page {
+fn page(
+    mut open: Vec<OpenUpload>,
+    prefix: &str,
+    delimiter: &str,
+    after: (&str, Option<u64>),
+    max: usize,
+) -> UploadPage {
     open.sort_by(|a, b| (&a.key, a.id).cmp(&(&b.key, b.id)));
-    let (marker, from) = (after.0, resume(after.0, prefix, delimiter));
+    let marker = after.0;
+    let from = resume(after.0, prefix, delimiter);
     let last_id = after.1.unwrap_or(u64::MAX);
-    let is_next = |upload: &Open| {
+    let is_next = |upload: &OpenUpload| {
         upload.key.as_bytes() >= &from[..]
             || !marker.is_empty() && upload.key == marker && upload.id > last_id
     };
-    let mut page = Page::default();
+    let mut page = UploadPage::default();
     let mut last = None;
     for upload in open.into_iter().filter(is_next) {
         let folder = common_prefix(upload.key.as_bytes(), prefix.as_bytes(), delimiter.as_bytes());
@@ -159,14 +173,15 @@ fn page(mut open: Vec<Open>, prefix: &str, delimiter: &str, after: (&str, Option
 mod tests {
     use super::*;
 
-    fn open() -> Vec<Open> {
-        let upload = |(key, id): (&str, u64)| Open { key: key.into(), id, began: WallTime::default() };
+    fn open() -> Vec<OpenUpload> {
+        let upload = |(key, id): (&str, u64)| OpenUpload { key: key.into(), id, began: WallTime::default() };
         [("b/2", 3), ("a", 9), ("b/1", 4), ("a", 10), ("c", 1)].map(upload).into()
     }
 
     /// All pages, each as the keys with their ids.
     fn pages(delimiter: &str, max: usize) -> Vec<Vec<String>> {
-        let (mut pages, mut after) = (Vec::new(), (String::new(), None));
+        let mut pages = Vec::new();
+        let mut after = (String::new(), None);
         loop {
             let page = page(open(), "", delimiter, (&after.0, after.1), max);
             let uploads = page.uploads.iter().map(|upload| format!("{} {}", upload.key, upload.id));

@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{Id, Thumbnails, decode, decoder::Priority};
+use super::{ThumbnailId, Thumbnails, decode, decoder::Priority};
 
 /// Uploads have paused once no picture has arrived for this long.
 const QUIET: Duration = Duration::from_millis(250);
@@ -51,7 +51,8 @@ impl Thumbnails {
     async fn make_tile(&self, store: &Store, key: &Key) {
         let store = store.handle(Caller { remote: None, proven: Proven::Local });
         let Ok(object) = store.find(key).await else { return };
-        let (node, id) = (store.node(), Id::of(&object, Size::Tile));
+        let node = store.node();
+        let id = ThumbnailId::of(&object, Size::Tile);
         let has_space = node.thumbnails().bytes() > 0 || node::retention::cache_growth_bytes(node) > 0;
         if !has_space || id.load(node).await.is_some() {
             return;

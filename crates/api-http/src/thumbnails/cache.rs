@@ -11,59 +11,59 @@ use std::{
 
 use tokio::{sync::watch, time::Instant};
 
-use super::{Made, ThumbnailError};
+use super::{ThumbnailError, ThumbnailResult};
 
 /// About a thousand thumbnails.
 const CACHE_MAX_BYTES: usize = 16 << 20;
 /// What an entry takes beside its JPEG, roughly.
 const ENTRY_BYTES: usize = 256;
-const ERROR_KEPT_MS: u64 = 600_000;
+const ERROR_KEPT: Duration = Duration::from_secs(600);
 /// Pictures that wait for their turn. A browser asks for about six at a time.
 const WAITING_MAX: usize = 32;
 
 /// Of the picture and the size.
 pub type Hash = [u8; 32];
-type Awaited = watch::Receiver<Option<Made>>;
+type ResultReceiver = watch::Receiver<Option<ThumbnailResult>>;
 
-pub enum Lookup {
-    Finished(Made),
-    Pending(Awaited),
+pub enum CacheLookup {
+    Finished(ThumbnailResult),
+    Pending(ResultReceiver),
     /// Nobody has asked for it yet. The caller has it made.
-    New(Awaited),
+    New(ResultReceiver),
     /// Too many pictures wait.
     Full,
 }
 
 #[derive(Default)]
-pub struct Cache(Mutex<Contents>);
+pub struct Cache(Mutex<CacheEntries>);
 
 #[derive(Default)]
-struct Contents {
-    finished: HashMap<Hash, (Made, Instant)>,
+struct CacheEntries {
+    finished: HashMap<Hash, (ThumbnailResult, Instant)>,
     /// The oldest is in front.
     order: VecDeque<Hash>,
     bytes: usize,
-    pending: HashMap<Hash, watch::Sender<Option<Made>>>,
+    pending: HashMap<Hash, watch::Sender<Option<ThumbnailResult>>>,
 }
 
 impl Cache {
-    pub fn find(&self, hash: Hash, now: Instant) -> Lookup {
+    pub fn find(&self, hash: Hash, now: Instant) -> CacheLookup {
         let mut contents = self.0.lock().unwrap();
         if let Some((made, since)) = contents.finished.get(&hash) {
-            if made.is_ok() || now.duration_since(*since) < Duration::from_millis(ERROR_KEPT_MS) {
-                return Lookup::Finished(made.clone());
+            if made.is_ok() || now.duration_since(*since) < ERROR_KEPT {
+                return CacheLookup::Finished(made.clone());
             }
             contents.remove(&hash);
         }
         if let Some(sender) = contents.pending.get(&hash) {
-            return Lookup::Pending(sender.subscribe());
+            return CacheLookup::Pending(sender.subscribe());
         }
         if contents.pending.len() == WAITING_MAX {
-            return Lookup::Full;
+            return CacheLookup::Full;
         }
         let (sender, awaited) = watch::channel(None);
         contents.pending.insert(hash, sender);
-        Lookup::New(awaited)
+        CacheLookup::New(awaited)
     }
 
     /// Forgets a pending picture if nobody waits for it any more. Returns whether that was so.
@@ -77,7 +77,7 @@ impl Cache {
     }
 
     /// Answers all who wait. What could only not be made now is not remembered.
-    pub fn finish(&self, hash: Hash, made: Made, now: Instant) {
+    pub fn finish(&self, hash: Hash, made: ThumbnailResult, now: Instant) {
         let mut contents = self.0.lock().unwrap();
         if made != Err(ThumbnailError::Busy) {
             contents.bytes += weight(&made);
@@ -99,7 +99,7 @@ impl Cache {
     }
 }
 
-impl Contents {
+impl CacheEntries {
     fn remove(&mut self, hash: &Hash) {
         if let Some((made, _)) = self.finished.remove(hash) {
             self.bytes -= weight(&made);
@@ -108,7 +108,7 @@ impl Contents {
     }
 }
 
-fn weight(made: &Made) -> usize {
+fn weight(made: &ThumbnailResult) -> usize {
     ENTRY_BYTES + made.as_ref().map_or(0, bytes::Bytes::len)
 }
 
@@ -122,9 +122,9 @@ mod tests {
         *blake3::hash(&number.to_le_bytes()).as_bytes()
     }
 
-    fn asked_first(cache: &Cache, hash: Hash) -> Awaited {
+    fn asked_first(cache: &Cache, hash: Hash) -> ResultReceiver {
         match cache.find(hash, Instant::now()) {
-            Lookup::New(awaited) => awaited,
+            CacheLookup::New(awaited) => awaited,
             _ => panic!("nobody has asked before"),
         }
     }
@@ -133,25 +133,30 @@ mod tests {
     fn all_who_wait_for_a_picture_get_the_same_thumbnail() {
         let cache = Cache::default();
         let first = asked_first(&cache, hash(1));
-        let Lookup::Pending(second) = cache.find(hash(1), Instant::now()) else { panic!("it is pending") };
+        let CacheLookup::Pending(second) = cache.find(hash(1), Instant::now()) else {
+            panic!("it is pending")
+        };
         let made = Ok(Bytes::from_static(b"small"));
         cache.finish(hash(1), made.clone(), Instant::now());
         assert_eq!(
             (first.borrow().clone(), second.borrow().clone()),
             (Some(made.clone()), Some(made.clone()))
         );
-        let Lookup::Finished(found) = cache.find(hash(1), Instant::now()) else { panic!("it is finished") };
+        let CacheLookup::Finished(found) = cache.find(hash(1), Instant::now()) else {
+            panic!("it is finished")
+        };
         assert_eq!(found, made);
     }
 
     #[test]
     fn a_broken_picture_is_remembered_for_a_while() {
-        let (cache, now) = (Cache::default(), Instant::now());
+        let cache = Cache::default();
+        let now = Instant::now();
         let _awaited = asked_first(&cache, hash(1));
         cache.finish(hash(1), Err(thumbnails::Error::Damaged.into()), now);
-        let kept = Duration::from_millis(ERROR_KEPT_MS);
-        assert!(matches!(cache.find(hash(1), now + kept / 2), Lookup::Finished(Err(_))));
-        assert!(matches!(cache.find(hash(1), now + kept), Lookup::New(_)));
+        let kept = ERROR_KEPT;
+        assert!(matches!(cache.find(hash(1), now + kept / 2), CacheLookup::Finished(Err(_))));
+        assert!(matches!(cache.find(hash(1), now + kept), CacheLookup::New(_)));
     }
 
     #[test]
@@ -165,9 +170,9 @@ mod tests {
     #[test]
     fn only_so_many_pictures_wait_and_those_that_nobody_wants_give_way() {
         let cache = Cache::default();
-        let mut waiting: Vec<Awaited> =
+        let mut waiting: Vec<ResultReceiver> =
             (0..WAITING_MAX).map(|number| asked_first(&cache, hash(number))).collect();
-        assert!(matches!(cache.find(hash(WAITING_MAX), Instant::now()), Lookup::Full));
+        assert!(matches!(cache.find(hash(WAITING_MAX), Instant::now()), CacheLookup::Full));
         assert!(!cache.give_up_if_unwanted(&hash(0)));
         waiting.remove(0);
         assert!(cache.give_up_if_unwanted(&hash(0)));
@@ -185,7 +190,7 @@ mod tests {
             assert!(contents.bytes <= CACHE_MAX_BYTES);
             assert_eq!(contents.order.len(), contents.finished.len());
         }
-        assert!(matches!(cache.find(hash(19), Instant::now()), Lookup::Finished(Ok(_))));
+        assert!(matches!(cache.find(hash(19), Instant::now()), CacheLookup::Finished(Ok(_))));
         asked_first(&cache, hash(0));
     }
 }

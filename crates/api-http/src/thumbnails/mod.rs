@@ -14,13 +14,13 @@ pub mod decoder;
 
 mod background;
 mod cache;
-mod maker;
+mod decoder_client;
 mod sandbox;
 
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cache::{Cache, Hash, Lookup};
+use cache::{Cache, CacheLookup, Hash};
 use node::{Node, retention};
 use store::{Handle, Object};
 use thiserror::Error;
@@ -34,7 +34,7 @@ use tokio::{
 use self::decoder::Priority;
 
 /// How long a request waits for its thumbnail. After that the client has to retry.
-const WAIT_MS: u64 = 20_000;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Each blocks a thread while the disk stalls. Further thumbnails stay in memory.
 const SAVES_MAX: usize = 16;
 /// Part of each cache key. Change it when thumbnails that are cached should be made again.
@@ -55,7 +55,7 @@ pub enum ThumbnailError {
     Busy,
 }
 
-type Made = Result<Bytes, ThumbnailError>;
+type ThumbnailResult = Result<Bytes, ThumbnailError>;
 
 /// A node's thumbnails.
 pub struct Thumbnails {
@@ -80,28 +80,28 @@ impl Default for Thumbnails {
 
 /// One size of one picture.
 #[derive(Clone, Copy)]
-struct Id {
+struct ThumbnailId {
     hash: Hash,
     size: Size,
 }
 
 impl Thumbnails {
     /// A smaller JPEG of a stored picture.
-    pub async fn get(self: &Arc<Self>, store: &Handle, object: Object, size: Size) -> Made {
-        let id = Id::of(&object, size);
+    pub async fn get(self: &Arc<Self>, store: &Handle, object: Object, size: Size) -> ThumbnailResult {
+        let id = ThumbnailId::of(&object, size);
         if let Some(jpeg) = id.load(store.node()).await {
             return Ok(jpeg);
         }
         let mut made = match self.cache.find(id.hash, Instant::now()) {
-            Lookup::Finished(made) => return made,
-            Lookup::Full => return Err(ThumbnailError::Busy),
-            Lookup::Pending(made) => made,
-            Lookup::New(made) => {
+            CacheLookup::Finished(made) => return made,
+            CacheLookup::Full => return Err(ThumbnailError::Busy),
+            CacheLookup::Pending(made) => made,
+            CacheLookup::New(made) => {
                 tokio::spawn(self.clone().make(store.clone(), object, id));
                 made
             }
         };
-        let finished = timeout(Duration::from_millis(WAIT_MS), made.wait_for(Option::is_some)).await;
+        let finished = timeout(WAIT_TIMEOUT, made.wait_for(Option::is_some)).await;
         match finished {
             Ok(Ok(made)) => made.clone().expect("waited for it"),
             _ => Err(ThumbnailError::Busy),
@@ -109,7 +109,7 @@ impl Thumbnails {
     }
 
     /// Makes the thumbnail when its turn comes, and caches it.
-    async fn make(self: Arc<Self>, store: Handle, object: Object, id: Id) {
+    async fn make(self: Arc<Self>, store: Handle, object: Object, id: ThumbnailId) {
         self.requested.notify_waiters();
         let permit = self.permit.acquire().await.expect("nobody closes it");
         if self.cache.give_up_if_unwanted(&id.hash) {
@@ -127,21 +127,24 @@ impl Thumbnails {
     }
 }
 
-async fn decode(store: &Handle, object: &Object, size: Size, priority: Priority) -> Made {
+async fn decode(store: &Handle, object: &Object, size: Size, priority: Priority) -> ThumbnailResult {
     match object.record.value.size() {
         0 => Err(thumbnails::Error::NoPicture.into()),
         bytes if bytes > thumbnails::FILE_MAX_BYTES as u64 => Err(thumbnails::Error::TooLarge.into()),
         _ => match store.stream(object, 0).await {
-            Ok(picture) => maker::make(maker::own_program(size, priority), picture).await,
+            Ok(picture) => decoder_client::make(decoder_client::own_program(size, priority), picture).await,
             Err(_) => Err(ThumbnailError::Busy),
         },
     }
 }
 
-impl Id {
-    fn of(object: &Object, size: Size) -> Id {
+impl ThumbnailId {
+    fn of(object: &Object, size: Size) -> ThumbnailId {
         let mut hasher = blake3::Hasher::new_keyed(&node::convert::hash_of(&object.record.value));
-        Id { hash: hasher.update(&[VERSION]).update(&size.side().to_le_bytes()).finalize().into(), size }
+        ThumbnailId {
+            hash: hasher.update(&[VERSION]).update(&size.side().to_le_bytes()).finalize().into(),
+            size,
+        }
     }
 
     async fn load(self, node: &Arc<Node>) -> Option<Bytes> {
@@ -151,7 +154,8 @@ impl Id {
 
     /// Returns whether it is on the disk now.
     async fn save(self, node: &Arc<Node>, jpeg: Bytes) -> bool {
-        let (node, growth_bytes) = (node.clone(), retention::cache_growth_bytes(node));
+        let growth_bytes = retention::cache_growth_bytes(node);
+        let node = node.clone();
         let put = move || {
             node.thumbnails().put(&self.hash, self.size, &jpeg, growth_bytes, Instant::now().into_std())
         };

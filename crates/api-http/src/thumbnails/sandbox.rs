@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn files_sockets_and_processes_are_out_of_reach() {
-        let (file, process) = (tempfile::NamedTempFile::new().unwrap(), getpid());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let process = getpid();
         let attempts = || {
             [
                 fs::read(&file).is_ok(),

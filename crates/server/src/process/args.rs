@@ -47,7 +47,7 @@ pub fn main() -> ExitCode {
         return manual::main(&command(), dir.as_ref());
     }
     let (verb, request) = match parse(argv) {
-        Ok(asked) => asked,
+        Ok(parsed) => parsed,
         Err(error) => {
             // Help and version are "errors" of clap that go to stdout. It does not matter if the pipe is
             // closed.
@@ -68,8 +68,8 @@ pub fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     match (loaded, verb) {
-        (Err(error), verb) => refuse(&error, &verb),
-        (Ok(config), Verb::CheckConfig) => confirm(&config),
+        (Err(error), verb) => report_invalid_config(&error, &verb),
+        (Ok(config), Verb::CheckConfig) => report_valid_config(&config),
         (Ok(config), Verb::Run) => {
             logging::init(config.log_level);
             config.warnings().for_each(|warning| log::warn!("{warning}"));
@@ -91,10 +91,10 @@ pub fn main() -> ExitCode {
 
 fn hold_address(config: &Config, dir: &Path) -> ExitCode {
     logging::init(config.log_level);
-    crate::address::unit::hold(config, dir)
+    crate::failover::unit::hold(config, dir)
 }
 
-fn refuse(error: &ConfigError, verb: &Verb) -> ExitCode {
+fn report_invalid_config(error: &ConfigError, verb: &Verb) -> ExitCode {
     let mut stderr = io::stderr().lock();
     let _ = writeln!(stderr, "rusty-kvd: {error}");
     if !matches!(verb, Verb::CheckConfig) {
@@ -107,7 +107,7 @@ fn refuse(error: &ConfigError, verb: &Verb) -> ExitCode {
     ExitCode::from(EXIT_CONFIG)
 }
 
-fn confirm(config: &Config) -> ExitCode {
+fn report_valid_config(config: &Config) -> ExitCode {
     let files: Vec<String> = config.files.iter().map(|file| file.display().to_string()).collect();
     let read = if files.is_empty() { "no file".to_owned() } else { files.join(", ") };
     let _ = writeln!(io::stdout(), "ok: {read}");

@@ -14,7 +14,7 @@ use storage::SpaceMonitor;
 use config::{Config, InMemory};
 
 #[derive(Debug, Serialize)]
-struct Description {
+struct ConfigDescription {
     data_dir: String,
     port: u16,
     cluster_name: String,
@@ -44,7 +44,7 @@ struct Description {
 
 pub fn describe(config: &Config) -> ExitCode {
     let space = SpaceMonitor::new(&config.data_dir, config.storage.low_mark_bytes).read().ok();
-    let described = Description {
+    let described = ConfigDescription {
         data_dir: config.data_dir.display().to_string(),
         port: config.port,
         cluster_name: config.cluster_name.to_string(),

@@ -20,7 +20,7 @@ use config::Config;
 const LOG: &str = "raft";
 
 #[derive(Debug, Default, Serialize)]
-struct Description {
+struct DataDescription {
     data_dir: String,
     /// The node's name in the configuration.
     node_name: String,
@@ -39,19 +39,19 @@ struct Description {
 
 /// Prints the description. The exit code shows whether there is trouble.
 pub fn describe(config: &Config) -> ExitCode {
-    let found = look(config);
+    let found = inspect(config);
     let text = toml::to_string(&found).expect("plain fields have a form");
     // The program that asked may have ended.
     let _ = io::stdout().write_all(text.as_bytes());
     if found.trouble.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn look(config: &Config) -> Description {
+fn inspect(config: &Config) -> DataDescription {
     let path = &config.data_dir;
-    let mut found = Description {
+    let mut found = DataDescription {
         data_dir: path.display().to_string(),
         node_name: config.node_name.to_string(),
-        ..Description::default()
+        ..DataDescription::default()
     };
     if let Err(error) = read(path, config.cluster_name.as_str(), &mut found) {
         found.trouble = Some(match error {
@@ -64,7 +64,7 @@ fn look(config: &Config) -> Description {
     found
 }
 
-fn read(path: &Path, cluster_name: &str, found: &mut Description) -> Result<(), Error> {
+fn read(path: &Path, cluster_name: &str, found: &mut DataDescription) -> Result<(), Error> {
     // Opening the directory would create a new node in it.
     if !path.join(LOG).is_dir() {
         return Err(Error::Uninhabited { path: path.into() });

@@ -13,7 +13,7 @@ use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 use super::logging;
 
 /// Short, because the node reacts to no other signal meanwhile, not even to one that stops it.
-const READ_TIMEOUT_MS: u64 = 2_000;
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Reloader {
     request: Request,
@@ -28,7 +28,7 @@ impl Reloader {
     pub async fn reload(&mut self, node: &Node) {
         let request = self.request.clone();
         let reading = spawn_blocking(move || config::load(&request, &Surroundings::of_process()));
-        match timeout(Duration::from_millis(READ_TIMEOUT_MS), reading).await {
+        match timeout(READ_TIMEOUT, reading).await {
             Ok(Ok(Ok(new))) => self.apply(new, node),
             Ok(Ok(Err(error))) => {
                 log::error!(error:%; "the configuration is wrong; keeping the previous one")

@@ -20,7 +20,7 @@ use crate::wiring;
 /// Threads for blocking file work. Uploads hold one each, up to eight of this node and sixteen of each peer;
 /// others hold one only while they read.
 const BLOCKING_THREADS_MAX: usize = 96;
-const EXIT_GRACE_MS: u64 = 200;
+const EXIT_GRACE: Duration = Duration::from_millis(200);
 const EXIT_FAILURE: u8 = 1;
 
 /// Runs the node until a signal stops it, and ends the process. `config` was made from `request`, which is
@@ -40,7 +40,7 @@ pub fn run(config: Config, request: Request) -> ExitCode {
         }
     };
     let ended = runtime.block_on(serve(config, request));
-    runtime.shutdown_timeout(Duration::from_millis(EXIT_GRACE_MS));
+    runtime.shutdown_timeout(EXIT_GRACE);
     match ended {
         Ok(()) => exit(0),
         Err(reason) => {

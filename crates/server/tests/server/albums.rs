@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use store::{AccessRole, Added, Error, Handle, Metadata, fixture::access_key, now};
+use store::{AccessRole, AddedFile, Error, Handle, Metadata, fixture::access_key, now};
 
 use crate::cluster::{Cluster, key, retry};
 
@@ -12,7 +12,7 @@ fn viewer(cluster: &Cluster, at: usize, role: AccessRole, prefix: &str) -> Handl
     cluster.store(at).local_keyring().handle(access_key(role, prefix))
 }
 
-async fn add(cluster: &Cluster, at: usize, bytes: &[u8]) -> Added {
+async fn add(cluster: &Cluster, at: usize, bytes: &[u8]) -> AddedFile {
     let add = async || {
         let store = viewer(cluster, at, AccessRole::Write, "");
         store.prepare_add(&key(NAME), bytes.len() as u64).await?;

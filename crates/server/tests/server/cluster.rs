@@ -38,15 +38,15 @@ pub struct Cluster {
 }
 
 /// What a node needs to start again.
-pub struct Stopped {
+pub struct StoppedNode {
     config: Config,
     disk: Disk,
 }
 
-impl Stopped {
+impl StoppedNode {
     /// As after a power cut before the first flush: only a quorum lets the node rebuild its state from its log.
-    pub fn without_state(self) -> Stopped {
-        Stopped { disk: (self.disk.0, Arc::new(MemHome::new())), ..self }
+    pub fn without_state(self) -> StoppedNode {
+        StoppedNode { disk: (self.disk.0, Arc::new(MemHome::new())), ..self }
     }
 }
 
@@ -109,15 +109,16 @@ impl Cluster {
     }
 
     /// Stops a node as SIGTERM does.
-    pub async fn stop(&mut self, index: usize) -> Stopped {
+    pub async fn stop(&mut self, index: usize) -> StoppedNode {
         let mut node = self.nodes[index].take().expect("the node is up");
         let stopping = node.running.take().unwrap().stop();
         node.runtime.as_ref().unwrap().spawn(stopping).await.unwrap();
-        Stopped { config: node.store.node().config().clone(), disk: node.disk.clone() }
+        StoppedNode { config: node.store.node().config().clone(), disk: node.disk.clone() }
     }
 
-    pub fn start_again(&mut self, index: usize, stopped: Stopped) {
-        let (id, listener) = (NodeId(index as u64 + 1), self.ports[index].try_clone().unwrap());
+    pub fn start_again(&mut self, index: usize, stopped: StoppedNode) {
+        let id = NodeId(index as u64 + 1);
+        let listener = self.ports[index].try_clone().unwrap();
         self.nodes[index] = Some(TestNode::start(stopped.config, id, listener, Some(stopped.disk)));
     }
 
@@ -156,7 +157,8 @@ impl TestNode {
         let Opened { dir, anchor, formation, .. } = open_data_dir(&config, id);
         let disk = disk.unwrap_or_else(|| (Arc::new(MemLog::create(&formation)), Arc::new(MemHome::new())));
         let (log, home) = disk.clone();
-        let (image, state) = (log.load(0).unwrap(), home.open(0).unwrap());
+        let image = log.load(0).unwrap();
+        let state = home.open(0).unwrap();
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let context = runtime.enter();
@@ -182,7 +184,8 @@ impl Drop for TestNode {
 /// The log is in memory, so a used directory has an anchor that its empty `raft/` contradicts. Both are created
 /// again, and all other files are kept.
 fn open_data_dir(config: &Config, id: NodeId) -> Opened {
-    let (path, used) = (&config.data_dir, config.data_dir.with_extension("used"));
+    let path = &config.data_dir;
+    let used = config.data_dir.with_extension("used");
     let is_used = fs::rename(path, &used).is_ok();
     let opened = DataDir::open(path, id, config.cluster_name.as_str()).unwrap();
     if is_used {
@@ -205,14 +208,19 @@ fn config(data_dir: &Path, port: u16, ports: &[u16]) -> Config {
     let peers =
         ports.iter().filter(|peer| **peer != port).map(|peer| format!("127.0.0.1:{peer}").parse().unwrap());
     config.formation = Formation::Peers(peers.collect());
-    (config.port, config.board) = (port, Some(port.to_string()));
-    (config.data_dir, config.socket) = (data_dir.into(), data_dir.join("control.sock"));
+    config.port = port;
+    config.board = Some(port.to_string());
+    config.data_dir = data_dir.into();
+    config.socket = data_dir.join("control.sock");
     config.storage.low_mark_bytes = Some(1 << 20);
     // The temporary directory may be a tmpfs.
     config.storage.in_memory = config::InMemory::Allowed;
     let network = &mut config.network;
-    (network.mdns, network.mdns_when_closed) = (None, None);
-    (network.metrics, network.http, network.ftp) = (None, None, None);
+    network.mdns = None;
+    network.mdns_when_closed = None;
+    network.metrics = None;
+    network.http = None;
+    network.ftp = None;
     config
 }
 

@@ -1,6 +1,6 @@
 //! A photograph keeps its EXIF time however it is stored.
 
-use store::{Access, Condition, Error, Metadata, fixture::photograph, folders::File};
+use store::{Access, Condition, Error, Metadata, fixture::photograph, gallery::GalleryFile};
 
 use crate::cluster::{Cluster, key, retry};
 
@@ -9,7 +9,7 @@ const SHOWN: &str = "2025-07-13T10:15:42";
 
 async fn shown(cluster: &Cluster, at: usize, name: &'static str) -> String {
     let file = move |view: store::View<'_>| -> Result<_, Error> {
-        File::of(view, name.as_bytes(), &view.head(&key(name))?)
+        GalleryFile::of(view, name.as_bytes(), &view.head(&key(name))?)
     };
     retry(async || cluster.admin(at).view(file).await).await.unwrap().unwrap().time.unwrap().to_string()
 }
@@ -35,7 +35,8 @@ async fn exif_time_is_stored_on_every_write_path() {
     let at = cluster.roles().await.1[0];
     retry(async || cluster.admin(at).create_bucket("cams").await).await.unwrap();
     retry(async || cluster.store(at).require_level(6).await).await.unwrap();
-    let (small, large) = (photograph(EXIF, 100), photograph(EXIF, 300_000));
+    let small = photograph(EXIF, 100);
+    let large = photograph(EXIF, 300_000);
 
     let set = async || cluster.admin(at).set(key("cams/set.jpg"), small.clone(), Condition::Always).await;
     retry(set).await.unwrap();
@@ -43,7 +44,8 @@ async fn exif_time_is_stored_on_every_write_path() {
     cluster.write(at, "cams/large.jpg", &large).await.unwrap();
     retry(async || upload_in_parts(&cluster, at, "cams/parts.jpg", &[&large]).await).await.unwrap();
     let copy_with_new_headers = async || {
-        let (store, to) = (cluster.admin(at), key("cams/copy.jpg"));
+        let store = cluster.admin(at);
+        let to = key("cams/copy.jpg");
         let source = store.copy_source(&key("cams/large.jpg"), &to).await?;
         store.copy(&source, to, Condition::Always, Metadata::default()).await
     };

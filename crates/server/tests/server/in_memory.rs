@@ -12,15 +12,15 @@ use crate::cluster::{Cluster, wait_for};
 const UNIT: &str = include_str!("../../../../systemd/rusty-kv.service");
 
 /// A directory on a tmpfs, which is removed with this value.
-struct Memory(PathBuf);
+struct TmpfsDir(PathBuf);
 
-impl Memory {
-    fn new(test: &str) -> Memory {
-        Memory(format!("/dev/shm/rusty-kv-{test}-{}", std::process::id()).into())
+impl TmpfsDir {
+    fn new(test: &str) -> TmpfsDir {
+        TmpfsDir(format!("/dev/shm/rusty-kv-{test}-{}", std::process::id()).into())
     }
 }
 
-impl Drop for Memory {
+impl Drop for TmpfsDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
@@ -28,7 +28,7 @@ impl Drop for Memory {
 
 #[tokio::test]
 async fn service_starts_no_new_node_in_memory() {
-    let memory = Memory::new("service");
+    let memory = TmpfsDir::new("service");
     let service: Vec<_> =
         UNIT.lines().filter_map(|line| line.strip_prefix("Environment=")?.split_once('=')).collect();
     let open = async |name: &str, vars: &[(&str, &str)]| {
@@ -52,7 +52,7 @@ async fn service_starts_no_new_node_in_memory() {
 
 #[tokio::test]
 async fn alert_is_critical_unless_memory_is_allowed() {
-    let memory = Memory::new("alert");
+    let memory = TmpfsDir::new("alert");
     let cluster = Cluster::start_with(|config| {
         if config.data_dir.ends_with("0") {
             config.storage.in_memory = InMemory::Alert;

@@ -3,7 +3,7 @@
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use node::Node;
-use server::address::report::{self, State};
+use server::failover::report::{self, NodeState};
 use store::{AccessKey, AccessRole, fixture::access_key};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
@@ -55,13 +55,13 @@ pub async fn exchange(socket: &mut BufReader<TcpStream>, text: &str, expected: &
 async fn stop_during(mut cluster: Cluster, node: &Node, finish: impl Future<Output = ()>) {
     let mut reports = UnixStream::connect(report::socket(node.config(), SHARED)).await.unwrap();
     reports.write_u8(report::WATCH).await.unwrap();
-    while State::from_byte(reports.read_u8().await.unwrap()) != State::Ready {}
+    while NodeState::from_byte(reports.read_u8().await.unwrap()) != NodeState::Ready {}
     let client = async {
         // A node that did not wait would have begun to stop by now.
         sleep(Duration::from_millis(100)).await;
         assert!(!node.is_stopping());
         let state = reports.read_u8().await.expect("the address stays during the upload");
-        assert_ne!(State::from_byte(state), State::Down);
+        assert_ne!(NodeState::from_byte(state), NodeState::Down);
         finish.await;
         reports.read_to_end(&mut Vec::new()).await.unwrap();
     };

@@ -176,7 +176,7 @@ async fn list_dir_groups_folders_in_both_directions() {
     let list = async |handle: Handle, reversed: bool| {
         let names = move |view: store::View<'_>| -> Result<Vec<String>, Error> {
             let dir = view.list_dir(b"cams/", b"/")?;
-            let name = |entry: store::DirEntry| {
+            let name = |entry: store::FolderEntry| {
                 String::from_utf8_lossy(entry.folder().unwrap_or(&entry.key)).into_owned()
             };
             (if reversed { dir.reversed() } else { dir }).map(|entry| entry.map(name)).collect()
@@ -211,9 +211,9 @@ async fn latest_without_a_picture_counts_as_a_read() {
     let (cluster, at) = cluster_with(&["cams/front/1.jpg"]).await;
     // The download of a picture that was found is what counts.
     for (folder, reads) in [("cams/front/", 0), ("cams/back/", 1)] {
-        let before = cluster.node(at).counts().reads.tally().count;
+        let before = cluster.node(at).counts().reads.totals().count;
         retry(async || cluster.admin(at).latest(folder.into()).await).await.unwrap();
-        assert_eq!(cluster.node(at).counts().reads.tally().count - before, reads, "{folder}");
+        assert_eq!(cluster.node(at).counts().reads.totals().count - before, reads, "{folder}");
     }
 }
 
@@ -224,9 +224,9 @@ async fn relayed_requests_are_counted_once() {
         let counts = (0..NODES).map(|index| cluster.node(index).counts());
         counts.fold([0; 3], |[reads, writes, uploads], counts| {
             [
-                reads + counts.reads.tally().count,
-                writes + counts.writes.tally().count,
-                uploads + counts.uploads.tally().count,
+                reads + counts.reads.totals().count,
+                writes + counts.writes.totals().count,
+                uploads + counts.uploads.totals().count,
             ]
         })
     };

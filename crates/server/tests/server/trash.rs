@@ -1,7 +1,8 @@
 //! The trash on a running cluster: who may do what, and what a stolen key cannot get around.
 
 use store::{
-    AccessRole, BucketRules, Condition, Error, Handle, Restored, Trashed, WhenFull, fixture::access_key,
+    AccessRole, BucketRules, Condition, Error, Handle, RestoreOutcome, TrashedFile, WhenFull,
+    fixture::access_key,
 };
 
 use crate::cluster::{Cluster, key, retry, wait_for};
@@ -28,11 +29,11 @@ fn with_key(cluster: &Cluster, at: usize, role: AccessRole, prefix: &str) -> Han
     cluster.store(at).local_keyring().handle(access_key(role, prefix))
 }
 
-async fn entries(store: impl Fn() -> Handle) -> Result<Vec<Trashed>, Error> {
+async fn entries(store: impl Fn() -> Handle) -> Result<Vec<TrashedFile>, Error> {
     retry(async || store().view(|view| view.trashed(b"", None, 100, usize::MAX)).await).await
 }
 
-async fn restore(store: impl Fn() -> Handle, entry: &Trashed) -> Result<Restored, Error> {
+async fn restore(store: impl Fn() -> Handle, entry: &TrashedFile) -> Result<RestoreOutcome, Error> {
     retry(async || store().restore_trashed("photos", &[entry.id], false).await)
         .await
         .map(|mut all| all.remove(0))
@@ -53,14 +54,15 @@ async fn entries_have_the_permissions_of_their_keys() {
     {
         assert!(matches!(restore(|| anna(role), entry).await, Err(Error::Denied(_))), "{role:?}");
     }
-    let Ok(Restored::At { key: beside, .. }) = restore(|| anna(AccessRole::Write), &all[0]).await else {
+    let Ok(RestoreOutcome::At { key: beside, .. }) = restore(|| anna(AccessRole::Write), &all[0]).await
+    else {
         panic!()
     };
     let name = str::from_utf8(beside.as_bytes()).unwrap();
     assert_eq!(cluster.read(at, name).await.unwrap(), contents("photos/anna/a.jpg"));
     assert_eq!(cluster.read(at, "photos/anna/a.jpg").await.unwrap(), b"noise");
     let again = restore(|| anna(AccessRole::Write), &all[0]).await.unwrap();
-    assert_eq!(again, Restored::At { key: beside, is_new: false });
+    assert_eq!(again, RestoreOutcome::At { key: beside, is_new: false });
 }
 
 #[tokio::test]
@@ -103,5 +105,5 @@ async fn restore_respects_a_limit_that_was_just_set() {
         BucketRules { keep_s: None, max_bytes: Some(entry.size * 3 / 2), when_full: WhenFull::DeleteOldest };
     retry(async || cluster.admin(at).set_rules("photos", rules).await).await.unwrap();
     let restored = restore(|| cluster.admin(at), &entry).await.unwrap();
-    assert!(matches!(restored, Restored::Failed(_)), "{restored:?}");
+    assert!(matches!(restored, RestoreOutcome::Failed(_)), "{restored:?}");
 }

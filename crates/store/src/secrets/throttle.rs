@@ -13,46 +13,46 @@ use std::{
 
 use tokio::time::Instant;
 
-const FIRST_DELAY_MS: u64 = 50;
-const DELAY_MAX_MS: u64 = 10_000;
+const FIRST_DELAY: Duration = Duration::from_millis(50);
+const DELAY_MAX: Duration = Duration::from_secs(10);
 /// An address is forgotten so long after its last wrong secret.
-const FORGOTTEN_AFTER_MS: u64 = 600_000;
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
 /// With more addresses than this, the one that was quiet for the longest time is forgotten.
 const ADDRESSES_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
-pub struct Throttle {
-    wrong: Mutex<BTreeMap<IpAddr, Guesser>>,
+pub struct GuessThrottle {
+    wrong: Mutex<BTreeMap<IpAddr, FailedAttempts>>,
 }
 
 #[derive(Debug)]
-struct Guesser {
+struct FailedAttempts {
     count: u32,
     last: Instant,
 }
 
-impl Throttle {
-    /// Notes a wrong secret. Returns how long its answer has to wait.
-    pub fn note(&self, address: IpAddr, now: Instant) -> Duration {
-        let address = home(address);
+impl GuessThrottle {
+    /// Records a wrong secret. Returns how long its answer has to wait.
+    pub fn record_failure(&self, address: IpAddr, now: Instant) -> Duration {
+        let address = network_of(address);
         let mut wrong = self.wrong.lock().unwrap();
-        wrong.retain(|_, guesser| now - guesser.last < Duration::from_millis(FORGOTTEN_AFTER_MS));
+        wrong.retain(|_, guesser| now - guesser.last < FORGOTTEN_AFTER);
         if wrong.len() >= ADDRESSES_MAX && !wrong.contains_key(&address) {
             let quietest = wrong.iter().min_by_key(|(_, guesser)| guesser.last).map(|(address, _)| *address);
             quietest.and_then(|address| wrong.remove(&address));
         }
-        let guesser = wrong.entry(address).or_insert(Guesser { count: 0, last: now });
-        let delay_ms = (FIRST_DELAY_MS << guesser.count).min(DELAY_MAX_MS);
-        *guesser = Guesser { count: (guesser.count + 1).min(DOUBLINGS_MAX), last: now };
-        Duration::from_millis(delay_ms)
+        let guesser = wrong.entry(address).or_insert(FailedAttempts { count: 0, last: now });
+        let delay = (FIRST_DELAY * 2u32.pow(guesser.count)).min(DELAY_MAX);
+        *guesser = FailedAttempts { count: (guesser.count + 1).min(DOUBLINGS_MAX), last: now };
+        delay
     }
 }
 
 /// After so many doublings, the delay is as long as it gets.
-const DOUBLINGS_MAX: u32 = (DELAY_MAX_MS / FIRST_DELAY_MS).ilog2() + 1;
+const DOUBLINGS_MAX: u32 = (DELAY_MAX.as_millis() / FIRST_DELAY.as_millis()).ilog2() + 1;
 
 /// Whoever has one address of IPv6 has its whole network of 2^64.
-fn home(address: IpAddr) -> IpAddr {
+fn network_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         v4 => v4,
@@ -65,24 +65,33 @@ mod tests {
 
     #[test]
     fn each_wrong_secret_of_an_address_waits_longer_up_to_a_limit() {
-        let (throttle, now) = (Throttle::default(), Instant::now());
+        let throttle = GuessThrottle::default();
+        let now = Instant::now();
         let guesser: IpAddr = "192.168.1.9".parse().unwrap();
-        let delays: Vec<u128> = (0..100).map(|_| throttle.note(guesser, now).as_millis()).collect();
+        let delays: Vec<u128> = (0..100).map(|_| throttle.record_failure(guesser, now).as_millis()).collect();
         assert_eq!(delays[..4], [50, 100, 200, 400]);
         assert!(delays.is_sorted());
-        assert_eq!(delays.last(), Some(&u128::from(DELAY_MAX_MS)));
-        assert_eq!(throttle.note("192.168.1.10".parse().unwrap(), now).as_millis(), 50, "others do not wait");
-        let later = now + Duration::from_millis(FORGOTTEN_AFTER_MS);
-        assert_eq!(throttle.note(guesser, later).as_millis(), 50, "it is forgotten");
+        assert_eq!(delays.last(), Some(&DELAY_MAX.as_millis()));
+        assert_eq!(
+            throttle.record_failure("192.168.1.10".parse().unwrap(), now).as_millis(),
+            50,
+            "others do not wait"
+        );
+        let later = now + FORGOTTEN_AFTER;
+        assert_eq!(throttle.record_failure(guesser, later).as_millis(), 50, "it is forgotten");
     }
 
     #[test]
     fn a_network_of_ipv6_is_one_guesser_and_memory_is_limited() {
-        let (throttle, now) = (Throttle::default(), Instant::now());
-        throttle.note("fd00::1".parse().unwrap(), now);
-        assert_eq!(throttle.note("fd00::2".parse().unwrap(), now).as_millis(), 100);
+        let throttle = GuessThrottle::default();
+        let now = Instant::now();
+        throttle.record_failure("fd00::1".parse().unwrap(), now);
+        assert_eq!(throttle.record_failure("fd00::2".parse().unwrap(), now).as_millis(), 100);
         for number in 0..2 * ADDRESSES_MAX as u32 {
-            throttle.note(IpAddr::from(number.to_be_bytes()), now + Duration::from_millis(number.into()));
+            throttle.record_failure(
+                IpAddr::from(number.to_be_bytes()),
+                now + Duration::from_millis(number.into()),
+            );
         }
         assert_eq!(throttle.wrong.lock().unwrap().len(), ADDRESSES_MAX);
     }

@@ -5,21 +5,21 @@ use std::{cell::OnceCell, sync::Arc};
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 use trust::{Credentials, Subject, Who};
 
-use crate::{der, handshake::meet, pki, script::Script};
+use crate::{der, handshake::run_handshake, pki, script::Script};
 
-struct Ends {
+struct EndConfigs {
     server: Arc<ServerConfig>,
     caller: Arc<ClientConfig>,
     joiner: Arc<ClientConfig>,
 }
 
 thread_local! {
-    static ENDS: OnceCell<Ends> = const { OnceCell::new() };
+    static ENDS: OnceCell<EndConfigs> = const { OnceCell::new() };
 }
 
 /// The end that checks the chain.
 #[derive(Clone, Copy, PartialEq)]
-enum Judge {
+enum VerifyingEnd {
     /// A node that receives a connection.
     Server,
     /// A client that has opened a connection.
@@ -31,7 +31,8 @@ enum Judge {
 /// A certificate is accepted only if the authority has signed it, and only for the identity that it names.
 pub fn certificate(bytes: &[u8]) {
     let mut script = Script::new(bytes);
-    let judge = [Judge::Server, Judge::Caller, Judge::Joiner][script.below(3) as usize];
+    let verifier =
+        [VerifyingEnd::Server, VerifyingEnd::Caller, VerifyingEnd::Joiner][script.below(3) as usize];
     let made = script.below(7);
     let beside = match script.below(5) {
         0 => vec![],
@@ -57,23 +58,23 @@ pub fn certificate(bytes: &[u8]) {
         Credentials { leaf: leaf.clone(), key: key.to_vec(), authorities: vec![pki::AUTHORITY.to_vec()] };
     read_as_owner(&credentials, is_ours);
     let chain = [vec![leaf.clone()], beside.clone()].concat();
-    let is_believed = show(&chain, key, judge);
-    if is_believed {
+    let is_accepted = accepts_chain(&chain, key, verifier);
+    if is_accepted {
         assert!(is_ours, "believed, and not signed by the authority");
         let subject = trust::subject_of(&leaf).expect("believed, and names nobody");
         assert_eq!(subject.cluster_id, pki::CLUSTER, "believed, and of another cluster");
-        assert!(judge == Judge::Server || matches!(subject.who, Who::Node(_)), "a client serves");
+        assert!(verifier == VerifyingEnd::Server || matches!(subject.who, Who::Node(_)), "a client serves");
         assert!(
-            judge == Judge::Joiner || credentials.expires().expect("believed") >= pki::NOW,
+            verifier == VerifyingEnd::Joiner || credentials.expires().expect("believed") >= pki::NOW,
             "believed beyond its end"
         );
         assert!(
-            judge != Judge::Joiner || beside.iter().any(|cert| cert == pki::AUTHORITY),
+            verifier != VerifyingEnd::Joiner || beside.iter().any(|cert| cert == pki::AUTHORITY),
             "the token's authority is not there"
         );
     }
-    let is_intact = leaf == pki::NODE || judge == Judge::Server && leaf == pki::CLIENT;
-    assert!(is_believed || !is_intact || beside != [pki::AUTHORITY], "an honest chain is refused");
+    let is_intact = leaf == pki::NODE || verifier == VerifyingEnd::Server && leaf == pki::CLIENT;
+    assert!(is_accepted || !is_intact || beside != [pki::AUTHORITY], "an honest chain is refused");
 }
 
 /// Reads the certificate as its owner does, before anybody has verified it.
@@ -96,30 +97,34 @@ fn uri(bytes: &[u8]) {
     }
 }
 
-fn show(chain: &[Vec<u8>], key: &[u8], judge: Judge) -> bool {
+fn accepts_chain(chain: &[Vec<u8>], key: &[u8], verifier: VerifyingEnd) -> bool {
     ENDS.with(|ends| {
-        let ends = ends.get_or_init(|| Ends {
+        let ends = ends.get_or_init(|| EndConfigs {
             server: pki::server(),
             caller: pki::caller(),
             joiner: trust::pinned_config(trust::hash_of(pki::AUTHORITY)),
         });
-        let (mut server, mut caller, mut name) =
-            (ends.server.clone(), ends.caller.clone(), trust::server_name(&pki::CLUSTER));
+        let mut server = ends.server.clone();
+        let mut caller = ends.caller.clone();
+        let mut name = trust::server_name(&pki::CLUSTER);
         let shown = pki::showing(chain, key);
-        match judge {
-            Judge::Server => Arc::make_mut(&mut caller).client_auth_cert_resolver = shown,
-            Judge::Caller => Arc::make_mut(&mut server).cert_resolver = shown,
-            Judge::Joiner => {
+        match verifier {
+            VerifyingEnd::Server => Arc::make_mut(&mut caller).client_auth_cert_resolver = shown,
+            VerifyingEnd::Caller => Arc::make_mut(&mut server).cert_resolver = shown,
+            VerifyingEnd::Joiner => {
                 Arc::make_mut(&mut server).cert_resolver = shown;
-                (caller, name) = (ends.joiner.clone(), trust::joining_name());
+                caller = ends.joiner.clone();
+                name = trust::joining_name();
             }
         }
         let server = ServerConnection::new(server).expect("its configuration is in order");
         let caller = ClientConnection::new(caller, name).expect("its configuration is in order");
-        let met = meet(server, caller, |_, wire| wire);
-        match judge {
-            Judge::Server => met.server.is_some_and(|server| server.peer_certificates().is_some()),
-            Judge::Caller | Judge::Joiner => met.caller.is_some(),
+        let connected = run_handshake(server, caller, |_, wire| wire);
+        match verifier {
+            VerifyingEnd::Server => {
+                connected.server.is_some_and(|server| server.peer_certificates().is_some())
+            }
+            VerifyingEnd::Caller | VerifyingEnd::Joiner => connected.caller.is_some(),
         }
     })
 }

@@ -12,13 +12,13 @@ use crate::{scratch::Scratch, script::Script};
 const SIGHTINGS_MAX: usize = 6;
 const STEPS_MAX: usize = 4;
 
-struct Stored {
+struct ScratchLog {
     scratch: Scratch,
     log: SegmentLog,
 }
 
 thread_local! {
-    static STORED: OnceCell<Stored> = const { OnceCell::new() };
+    static SCRATCH_LOG: OnceCell<ScratchLog> = const { OnceCell::new() };
 }
 
 /// An accepted record is read back unchanged, and leads to valid steps.
@@ -26,8 +26,8 @@ pub fn formation_record(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let is_intact = script.below(4) > 0;
     let data = script.bytes();
-    STORED.with(|stored| {
-        let Stored { scratch, log } = stored.get_or_init(stored_log);
+    SCRATCH_LOG.with(|stored| {
+        let ScratchLog { scratch, log } = stored.get_or_init(stored_log);
         scratch.put("log/formation", &if is_intact { sealed(data) } else { data.to_vec() });
         let Ok(record) = log.formation() else { return };
         log.save_formation(&record).expect("memory can be written");
@@ -36,11 +36,11 @@ pub fn formation_record(bytes: &[u8]) {
     });
 }
 
-fn stored_log() -> Stored {
+fn stored_log() -> ScratchLog {
     let scratch = Scratch::new();
     let blank = Record { node: NodeId(1), cluster_name: "home".into(), promised: None, started: None };
     let log = SegmentLog::create(&scratch.path().join("log"), &blank).expect("memory can be written");
-    Stored { scratch, log }
+    ScratchLog { scratch, log }
 }
 
 fn form(record: Record, script: &mut Script<'_>) {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use api_http::parse::chunks::{Broken, Chunks, SIGNED_CHUNK_MAX_BYTES};
+use api_http::parse::chunks::{ChunkError, ChunkParser, SIGNED_CHUNK_MAX_BYTES};
 use bytes::Bytes;
 
 use crate::script::Script;
@@ -11,27 +11,30 @@ use crate::script::Script;
 /// reads the result finds the same bytes in it, and no chunk longer than what arrived at once.
 pub fn http_chunks(bytes: &[u8]) {
     let mut script = Script::new(bytes);
-    let (is_signed, block) = (script.flag(), usize::from(script.byte()) + 1);
+    let is_signed = script.flag();
+    let block = usize::from(script.byte()) + 1;
     let body = script.rest();
-    let (whole, cut) = (passed_on(is_signed, body, body.len().max(1)), passed_on(is_signed, body, block));
+    let whole = passed_on(is_signed, body, body.len().max(1));
+    let cut = passed_on(is_signed, body, block);
     let (Ok(whole), Ok(cut)) = (&whole, &cut) else {
         assert_eq!(whole.err(), cut.err(), "blocks of {block} bytes have another result");
         return;
     };
-    let before = Reading::of(body).expect("what was passed on can be read");
+    let before = DecodedBody::of(body).expect("what was passed on can be read");
     if is_signed {
         assert!(whole == body && cut == body, "signed bytes were changed");
         assert!(before.longest <= SIGNED_CHUNK_MAX_BYTES, "a chunk of {} bytes", before.longest);
     }
     for (passed_on, block) in [(whole, body.len()), (cut, block)] {
-        let after = Reading::of(passed_on).expect("what was passed on can be read");
+        let after = DecodedBody::of(passed_on).expect("what was passed on can be read");
         assert_eq!((&after.bytes, after.rest), (&before.bytes, before.rest), "other bytes were passed on");
         assert!(is_signed || after.longest <= block as u64, "a chunk of {} bytes", after.longest);
     }
 }
 
-fn passed_on(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, Broken> {
-    let (mut chunks, mut out) = (Chunks::new(is_signed), VecDeque::new());
+fn passed_on(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, ChunkError> {
+    let mut chunks = ChunkParser::new(is_signed);
+    let mut out = VecDeque::new();
     for block in body.chunks(block) {
         chunks.take(Bytes::copy_from_slice(block), &mut out)?;
     }
@@ -40,7 +43,7 @@ fn passed_on(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, Brok
 
 /// What somebody reads who has the whole body. As `s3s` does, it ignores what follows the digits of a length.
 #[derive(Debug)]
-struct Reading<'a> {
+struct DecodedBody<'a> {
     bytes: Vec<u8>,
     /// The longest chunk, whether or not all of it has come.
     longest: u64,
@@ -48,17 +51,18 @@ struct Reading<'a> {
     rest: &'a [u8],
 }
 
-impl Reading<'_> {
+impl DecodedBody<'_> {
     /// `None` if what should be a line before a chunk is none. The body may break off anywhere.
-    fn of(mut body: &[u8]) -> Option<Reading<'_>> {
-        let (mut bytes, mut longest) = (Vec::new(), 0);
+    fn of(mut body: &[u8]) -> Option<DecodedBody<'_>> {
+        let mut bytes = Vec::new();
+        let mut longest = 0;
         while let Some(end) = body.iter().position(|byte| *byte == b'\n') {
             let (line, after) = body.split_at(end + 1);
             let digits = line.iter().take_while(|byte| byte.is_ascii_hexdigit()).count();
             let length = u64::from_str_radix(str::from_utf8(&line[..digits]).ok()?, 16).ok()?;
             longest = longest.max(length);
             if length == 0 {
-                return Some(Reading { bytes, longest, rest: after });
+                return Some(DecodedBody { bytes, longest, rest: after });
             }
             let chunk = usize::try_from(length).map_or(after.len(), |length| length.min(after.len()));
             bytes.extend_from_slice(&after[..chunk]);
@@ -68,6 +72,6 @@ impl Reading<'_> {
             }
             body = body.get(2..).unwrap_or_default();
         }
-        Some(Reading { bytes, longest, rest: &[] })
+        Some(DecodedBody { bytes, longest, rest: &[] })
     }
 }

@@ -1,7 +1,7 @@
 //! A posted form with fields and files.
 
 use api_http::parse::{
-    form::{BOUNDARY_MAX_BYTES, Form, HEAD_MAX_BYTES, Malformed, Part, Step, boundary},
+    form::{BOUNDARY_MAX_BYTES, FormEvent, FormParser, HEAD_MAX_BYTES, MalformedForm, PartHead, boundary},
     headers, media_type,
 };
 
@@ -15,10 +15,10 @@ const FORM_MAX_BYTES: usize = 12 << 10;
 
 /// What a form contains, as far as it came.
 #[derive(Debug, PartialEq, Eq)]
-struct Found {
-    parts: Vec<(Part, Vec<u8>)>,
+struct ParsedForm {
+    parts: Vec<(PartHead, Vec<u8>)>,
     /// Whether the form is complete.
-    ended: Result<bool, Malformed>,
+    ended: Result<bool, MalformedForm>,
 }
 
 /// The result does not depend on where the form is cut, little of it stays in memory, and each part was in it.
@@ -56,24 +56,25 @@ pub fn http_form(bytes: &[u8]) {
     }
 }
 
-fn read(boundary: &str, form: &[u8], block: usize) -> Found {
-    let (mut parser, mut blocks) = (Form::new(boundary), form.chunks(block));
-    let mut found = Found { parts: Vec::new(), ended: Ok(false) };
+fn read(boundary: &str, form: &[u8], block: usize) -> ParsedForm {
+    let mut parser = FormParser::new(boundary);
+    let mut blocks = form.chunks(block);
+    let mut found = ParsedForm { parts: Vec::new(), ended: Ok(false) };
     loop {
         match parser.step() {
-            Ok(Step::More) => {
+            Ok(FormEvent::More) => {
                 assert!(parser.held_bytes() <= HEAD_MAX_BYTES, "{} bytes are held", parser.held_bytes());
                 let Some(block) = blocks.next() else {
-                    return Found { ended: Ok(parser.may_end()), ..found };
+                    return ParsedForm { ended: Ok(parser.may_end()), ..found };
                 };
                 parser.take(block);
             }
-            Ok(Step::Part(part)) => found.parts.push((part, Vec::new())),
-            Ok(Step::Bytes(bytes)) => {
+            Ok(FormEvent::Part(part)) => found.parts.push((part, Vec::new())),
+            Ok(FormEvent::Bytes(bytes)) => {
                 found.parts.last_mut().expect("bytes of a part").1.extend_from_slice(&bytes)
             }
-            Ok(Step::End) => return Found { ended: Ok(true), ..found },
-            Err(malformed) => return Found { ended: Err(malformed), ..found },
+            Ok(FormEvent::End) => return ParsedForm { ended: Ok(true), ..found },
+            Err(malformed) => return ParsedForm { ended: Err(malformed), ..found },
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The head of a request: its address and headers.
 
 use api_http::parse::{
-    claim::{Claim, is_from_foreign_page},
+    auth_header::{ClaimedAuth, is_from_foreign_page},
     headers, percent,
     signature::{is_among, is_fully_signed, signed_headers},
 };
@@ -20,7 +20,8 @@ pub fn http_head(bytes: &[u8]) {
     let mut map = HeaderMap::new();
     for line in lines {
         let Some(colon) = line.iter().position(|byte| *byte == b':') else { continue };
-        let (name, value) = (HeaderName::from_bytes(&line[..colon]), line[colon + 1..].trim_ascii());
+        let name = HeaderName::from_bytes(&line[..colon]);
+        let value = line[colon + 1..].trim_ascii();
         if let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value)) {
             map.append(name, value);
         }
@@ -42,7 +43,7 @@ fn path(bytes: &[u8]) {
 
 /// A password is the one that was sent.
 fn caller(uri: &Uri, headers: &HeaderMap) {
-    if let Claim::Password { id, secret } = Claim::of(uri, headers) {
+    if let ClaimedAuth::Password { id, secret } = ClaimedAuth::of(uri, headers) {
         let sent = headers[AUTHORIZATION].to_str().expect("it was read");
         let encoded = BASE64.encode(format!("{id}:{secret}"));
         assert!(sent.ends_with(&encoded) && !id.contains(':'), "another password");
@@ -54,7 +55,7 @@ fn signature(uri: &Uri, mut headers: HeaderMap) {
     if !is_fully_signed(uri, &headers) {
         return;
     }
-    assert!(Claim::of(uri, &headers) == Claim::Signed, "a signed request of somebody else");
+    assert!(ClaimedAuth::of(uri, &headers) == ClaimedAuth::Signed, "a signed request of somebody else");
     const ADDED: &str = "x-amz-copy-source";
     // Signatures of version 2 cover such headers without a list.
     let Some(signed) = signed_headers(uri, &headers).filter(|signed| !is_among(signed, ADDED)) else {

@@ -5,16 +5,16 @@ use std::{cell::OnceCell, sync::Arc};
 
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, pki_types::ServerName};
 
-use crate::{der, handshake::meet, pki, script::Script};
+use crate::{der, handshake::run_handshake, pki, script::Script};
 
-struct Ends {
+struct EndConfigs {
     server: Arc<ServerConfig>,
     /// A caller with a certificate and one with only a token, each with the server name that it expects.
     callers: [(Arc<ClientConfig>, ServerName<'static>); 2],
 }
 
 thread_local! {
-    static ENDS: OnceCell<Ends> = const { OnceCell::new() };
+    static ENDS: OnceCell<EndConfigs> = const { OnceCell::new() };
 }
 
 /// Arbitrary bytes never authenticate anybody and never complete a handshake. If both ends accept a modified
@@ -22,7 +22,7 @@ thread_local! {
 pub fn tls_bytes(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     ENDS.with(|ends| {
-        let ends = ends.get_or_init(|| Ends {
+        let ends = ends.get_or_init(|| EndConfigs {
             server: pki::server(),
             callers: [
                 (pki::caller(), trust::server_name(&pki::CLUSTER)),
@@ -76,7 +76,8 @@ fn wire(mut script: Script<'_>) -> Vec<u8> {
     }
     let mut wire = Vec::new();
     while !script.is_over() {
-        let (kind, data) = (script.byte(), script.long_bytes());
+        let kind = script.byte();
+        let data = script.long_bytes();
         let [high, low] = (data.len() as u16).to_be_bytes();
         wire.extend([&[kind, 3, 3, high, low], data].concat());
     }
@@ -85,13 +86,10 @@ fn wire(mut script: Script<'_>) -> Vec<u8> {
 
 fn meddle(server: ServerConnection, caller: ClientConnection, is_joiner: bool, mut script: Script<'_>) {
     let meddled = script.below(4) as usize;
-    let met =
-        meet(
-            server,
-            caller,
-            |turn, wire| if turn == meddled { der::edited_bytes(&wire, &mut script) } else { wire },
-        );
-    let (Some(server), Some(caller)) = (met.server, met.caller) else { return };
+    let connected = run_handshake(server, caller, |turn, wire| {
+        if turn == meddled { der::edited_bytes(&wire, &mut script) } else { wire }
+    });
+    let (Some(server), Some(caller)) = (connected.server, connected.caller) else { return };
     assert_eq!(trust::exporter(&server), trust::exporter(&caller), "somebody sits between them");
     let shown = server.peer_certificates().map(|chain| chain[0].as_ref());
     assert_eq!(shown, (!is_joiner).then_some(pki::CLIENT), "somebody else is let in");

@@ -11,7 +11,7 @@ use node::{
 use proto::v1 as wire;
 use store::{Handle, Head, HeadValue, keys::successor};
 
-use crate::services::messages::failure;
+use crate::services::convert::failure;
 
 const PAGE_ITEMS: usize = 512;
 /// Bytes of keys and small values per page. The record that exceeds the limit ends the page.

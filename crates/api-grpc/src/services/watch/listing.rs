@@ -12,47 +12,47 @@ use proto::v1::{self as wire, ChangeType, KeyChange};
 use raft::Index;
 use store::{View, keys::successor};
 
-use super::{End, Watch};
-use crate::services::messages::failure;
+use super::{Watch, WatchEnd};
+use crate::services::convert::failure;
 
 const PAGE_ITEMS: usize = 512;
 /// Bytes of keys and small values per page. The record that exceeds the limit ends the page.
 const PAGE_BYTES: usize = 64 << 10;
 
 /// A listing in progress.
-pub struct Listing {
+pub struct InitialListing {
     prefix: Bytes,
     /// The last key that was sent.
     sent: Option<Bytes>,
 }
 
 /// Some keys as of one revision.
-struct Page {
+struct KeyPage {
     keys: Vec<KeyChange>,
     /// Inclusive bounds on that revision.
     between: (Index, Index),
 }
 
-impl Listing {
-    pub fn new(prefix: Bytes, listed: Option<wire::Listed>) -> Listing {
-        Listing { prefix, sent: listed.map(|listed| listed.key) }
+impl InitialListing {
+    pub fn new(prefix: Bytes, listed: Option<wire::Listed>) -> InitialListing {
+        InitialListing { prefix, sent: listed.map(|listed| listed.key) }
     }
 }
 
 impl Watch {
     /// Sends all current keys.
-    pub(super) async fn list(&self, mut listing: Listing) -> Result<(), End> {
+    pub(super) async fn list(&self, mut listing: InitialListing) -> Result<(), WatchEnd> {
         loop {
             let page = self.page(&listing).await?;
             let until = page.between.1;
-            let mut news = News::since(&listing, &page);
+            let mut filter = ChangeFilter::since(&listing, &page);
             let last = page.keys.last().map(|last| last.key.clone());
             let mut changes = page.keys;
             // An entry is visible in the state shortly before its changes can be read.
             self.node.changes().reached(until).await;
             loop {
                 let batch = self.read(until)?;
-                changes.extend(batch.changes.into_iter().filter(|change| news.has(change)));
+                changes.extend(batch.changes.into_iter().filter(|change| filter.is_new(change)));
                 if batch.complete >= until {
                     break;
                 }
@@ -70,8 +70,8 @@ impl Watch {
         }
     }
 
-    async fn page(&self, listing: &Listing) -> Result<Page, End> {
-        let _turn = self.node.changes().page().await;
+    async fn page(&self, listing: &InitialListing) -> Result<KeyPage, WatchEnd> {
+        let _permit = self.node.changes().page().await;
 
         let prefix = listing.prefix.clone();
         let from = listing.sent.as_deref().map(successor).unwrap_or_default();
@@ -79,16 +79,16 @@ impl Watch {
     }
 }
 
-fn read(view: View<'_>, prefix: &[u8], from: &[u8]) -> store::Result<Page> {
+fn read(view: View<'_>, prefix: &[u8], from: &[u8]) -> store::Result<KeyPage> {
     let before = view.revision()?;
     let records = view.records(prefix, from, PAGE_ITEMS, PAGE_BYTES)?;
     let after = view.revision()?;
     let keys = records.into_iter().map(|(key, record)| present(key, record)).collect();
-    Ok(Page { keys, between: (before, after) })
+    Ok(KeyPage { keys, between: (before, after) })
 }
 
 /// Decides which changes are new to a client that gets a page.
-struct News {
+struct ChangeFilter {
     /// The last key of the pages before.
     sent: Option<Bytes>,
     /// The last key of the page; `None` if no page follows.
@@ -98,9 +98,9 @@ struct News {
     known: HashMap<Bytes, Index>,
 }
 
-impl News {
-    fn since(listing: &Listing, page: &Page) -> News {
-        News {
+impl ChangeFilter {
+    fn since(listing: &InitialListing, page: &KeyPage) -> ChangeFilter {
+        ChangeFilter {
             sent: listing.sent.clone(),
             last: page.keys.last().map(|last| last.key.clone()),
             before: page.between.0,
@@ -108,7 +108,7 @@ impl News {
         }
     }
 
-    fn has(&mut self, change: &KeyChange) -> bool {
+    fn is_new(&mut self, change: &KeyChange) -> bool {
         if self.sent.as_ref().is_some_and(|sent| change.key <= *sent) {
             return true;
         }
@@ -196,8 +196,9 @@ mod tests {
             let mut random = Rng::with_seed(seed);
             let mut world = World::default();
             (0..random.u64(..30)).for_each(|_| world.change(&mut random));
-            let mut listing = Listing { prefix: Bytes::new(), sent: None };
-            let (mut client, mut seen) = (BTreeMap::new(), Vec::new());
+            let mut listing = InitialListing { prefix: Bytes::new(), sent: None };
+            let mut client = BTreeMap::new();
+            let mut seen = Vec::new();
             let mut from = world.revision();
             loop {
                 (0..random.u64(..4)).for_each(|_| world.change(&mut random));
@@ -206,11 +207,11 @@ mod tests {
                 let keys = world.page(listing.sent.as_ref());
                 (0..random.u64(..4)).for_each(|_| world.change(&mut random));
                 let until = world.revision();
-                let page = Page { keys, between: (before, until) };
-                let mut news = News::since(&listing, &page);
+                let page = KeyPage { keys, between: (before, until) };
+                let mut filter = ChangeFilter::since(&listing, &page);
                 let changes = &world.changes[from as usize..until as usize];
                 page.keys.iter().for_each(|key| deliver(&mut client, &mut seen, key));
-                for change in changes.iter().filter(|change| news.has(change)) {
+                for change in changes.iter().filter(|change| filter.is_new(change)) {
                     deliver(&mut client, &mut seen, change);
                 }
                 from = until;

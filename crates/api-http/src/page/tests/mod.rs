@@ -11,31 +11,31 @@ const DECLARATIONS: &str = include_str!("../files/page.d.ts");
 
 /// The Rust type that each call serializes.
 const RESPONSES: &[(&str, &str)] = &[
-    ("/-/state", "State"),
+    ("/-/state", "StateResponse"),
     ("/-/buckets", "Vec<ShownBucket>"),
-    ("/-/bucket-size", "Size"),
-    ("/-/cameras", "Start"),
-    ("/-/days", "Days"),
-    ("/-/day", "Entries"),
-    ("/-/hours", "Vec<Option<File>>"),
-    ("/-/folder", "Entries"),
-    ("/-/file", "One"),
+    ("/-/bucket-size", "BucketSize"),
+    ("/-/cameras", "StartPage"),
+    ("/-/days", "DayPage"),
+    ("/-/day", "EntryPage"),
+    ("/-/hours", "Vec<Option<GalleryFile>>"),
+    ("/-/folder", "EntryPage"),
+    ("/-/file", "FileResponse"),
     ("/-/trashes", "Vec<ShownTrash>"),
     ("/-/trash", "TrashPage"),
-    ("/-/move-to-trash", "Deleted"),
+    ("/-/move-to-trash", "DeleteResponse"),
     ("/-/restore", "NewKey"),
     ("/-/restore-folder", "FolderStep"),
     ("/-/download-size", "DownloadSize"),
     ("/-/share", "NewLink"),
     ("/-/move", "NewKey"),
     ("/-/keep", "NewKey"),
-    ("/-/upload", "Stored"),
+    ("/-/upload", "UploadResponse"),
     ("/-/prepare-upload", "()"),
     ("/-/delete", "()"),
 ];
 
 fn compare(declarations: &str) -> Result<(), String> {
-    let rust = RustTypes::read(&["src/page", "../store/src/folders"]);
+    let rust = RustTypes::read(&["src/page", "../store/src/gallery"]);
     let declared = Declarations::new(declarations);
     rust.shape("PageError").fits(&declared.shape("Failure"))?;
     let sent = RESPONSES.iter().map(|(path, name)| (path.to_string(), rust.shape(name)));

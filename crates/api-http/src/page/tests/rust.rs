@@ -43,8 +43,8 @@ impl RustTypes {
             "()" => Shape::Null,
             "bool" => Shape::Boolean,
             "u32" | "u64" | "usize" => Shape::Number,
-            // `Time` implements `Serialize` itself.
-            "String" | "&'static str" | "Time" => Shape::String,
+            // `DisplayTime` implements `Serialize` itself.
+            "String" | "&'static str" | "DisplayTime" => Shape::String,
             _ => self.item(name),
         }
     }

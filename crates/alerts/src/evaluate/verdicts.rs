@@ -1,0 +1,128 @@
+//! Collects the verdicts on all conditions, and merges them with the alerts that are open already.
+
+use raft::NodeId;
+use rules::health::Condition;
+
+use crate::{
+    advice::advice,
+    facts::ClusterFacts,
+    report::{Alert, Report},
+};
+
+pub enum AlertCheck {
+    /// `since_ms`: when it began, if the facts show that.
+    Holds {
+        message: String,
+        since_ms: Option<u64>,
+    },
+    Clear,
+    /// The facts are missing.
+    Unknown,
+}
+
+/// A board is identified by its id, and anything else by its name.
+#[derive(Clone, Copy)]
+pub struct AlertSubject<'a> {
+    pub name: &'a str,
+    pub node: Option<NodeId>,
+}
+
+pub struct Verdicts<'a> {
+    pub facts: &'a ClusterFacts,
+    report: Report,
+}
+
+impl AlertCheck {
+    pub fn holds(message: String) -> AlertCheck {
+        AlertCheck::Holds { message, since_ms: None }
+    }
+
+    pub fn when(holds: bool, message: impl FnOnce() -> String) -> AlertCheck {
+        if holds { AlertCheck::holds(message()) } else { AlertCheck::Clear }
+    }
+}
+
+impl<'a> AlertSubject<'a> {
+    pub fn named(name: &'a str) -> AlertSubject<'a> {
+        AlertSubject { name, node: None }
+    }
+
+    pub fn find(self, condition: Condition, alerts: &[Alert]) -> Option<&Alert> {
+        alerts.iter().find(|alert| {
+            alert.condition == condition
+                && alert.node == self.node
+                && (self.node.is_some() || alert.subject == self.name)
+        })
+    }
+}
+
+impl<'a> Verdicts<'a> {
+    pub fn new(facts: &'a ClusterFacts) -> Verdicts<'a> {
+        Verdicts { facts, report: Report::default() }
+    }
+
+    pub fn open(&self, condition: Condition, subject: AlertSubject<'_>) -> Option<&'a Alert> {
+        subject
+            .find(condition, &self.facts.recorded)
+            .or_else(|| subject.find(condition, &self.facts.previous))
+    }
+
+    pub fn add(&mut self, condition: Condition, subject: AlertSubject<'_>, verdict: AlertCheck) {
+        let open = self.open(condition, subject);
+        let name = open.map_or_else(|| self.unused_name(condition, subject), |open| open.subject.clone());
+        match verdict {
+            AlertCheck::Clear => {}
+            AlertCheck::Unknown => {
+                self.report.unknown.insert((condition, Some(name)));
+                self.report.alerts.extend(open.cloned());
+            }
+            AlertCheck::Holds { message, since_ms } => {
+                let recorded = subject.find(condition, &self.facts.recorded).and_then(|alert| alert.since_ms);
+                let previous = subject.find(condition, &self.facts.previous).and_then(|alert| alert.since_ms);
+                let earliest = previous.into_iter().chain(since_ms).min();
+                let since_ms = recorded.or(earliest).or(self.facts.now().map(|now| now.ms));
+                let node = subject.node;
+                let advice = advice(condition, node);
+                self.report.alerts.push(Alert { condition, subject: name, node, message, advice, since_ms });
+            }
+        }
+    }
+
+    /// Keeps the open alerts of a condition whose subjects are unknown.
+    pub fn add_unknown(&mut self, condition: Condition) {
+        self.report.unknown.insert((condition, None));
+        for open in self.facts.recorded.iter().chain(&self.facts.previous) {
+            if open.condition == condition && !self.report.alerts.iter().any(|alert| alert.is_same(open)) {
+                self.report.alerts.push(open.clone());
+            }
+        }
+    }
+
+    /// The alerts that have been found so far.
+    pub fn alerts(&self) -> &[Alert] {
+        &self.report.alerts
+    }
+
+    pub fn unchecked(&mut self, what: String) {
+        self.report.unchecked.push(what);
+    }
+
+    pub fn into_report(self) -> Report {
+        let mut report = self.report;
+        report.alerts.sort_by(|a, b| (a.condition, &a.subject).cmp(&(b.condition, &b.subject)));
+        report.has_quorum = report.alerts.iter().all(|alert| alert.condition != Condition::NoQuorum);
+        report
+    }
+
+    /// Boards may have the same name, but their alerts must differ.
+    fn unused_name(&self, condition: Condition, subject: AlertSubject<'_>) -> String {
+        let mut alerts = self.report.alerts.iter().chain(&self.facts.recorded).chain(&self.facts.previous);
+        let is_taken = alerts.any(|alert| alert.condition == condition && alert.subject == subject.name);
+        let namesakes =
+            self.facts.own_status().members.iter().filter(|member| member.name == subject.name).count();
+        match subject.node {
+            Some(id) if is_taken || namesakes > 1 => format!("{} ({id})", subject.name),
+            _ => subject.name.to_owned(),
+        }
+    }
+}

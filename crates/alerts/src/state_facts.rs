@@ -1,0 +1,116 @@
+//! Reads what the alerts need from this node's state. There is no read barrier, because that needs a quorum. The cost
+//! does not grow with the number of files.
+
+use std::collections::BTreeMap;
+
+use raft::{Index, NodeId};
+use replica::{
+    Error,
+    state::{self, Camera, CameraWatch, Incident, MirrorStatus, Purged, WhenFull},
+};
+use rules::health::Condition;
+use storage::StateStore;
+use store::gallery::wrong_clock_in_state;
+
+use crate::facts::CameraClock;
+
+#[derive(Debug, Default)]
+pub struct StateFacts {
+    pub incidents: Vec<Incident>,
+    /// Those that have an access key. Revoking it is how an owner switches a camera off.
+    pub cameras: Vec<StoredCamera>,
+    /// Those with `--keep` and `delete-oldest` that have values.
+    pub buckets: Vec<StoredBucket>,
+    pub evictable_bytes: u64,
+    /// The buckets whose trashes have lost files for space.
+    pub purged: Vec<(String, Purged)>,
+    pub last_backup_ms: Option<u64>,
+    pub protected_backups: Vec<state::ProtectedBackup>,
+    pub backup_findings: Vec<state::BackupFindings>,
+    pub mirrors: Vec<MirrorStatus>,
+    pub expiry_time: u64,
+}
+
+#[derive(Debug)]
+pub struct StoredCamera {
+    pub camera: Camera,
+    pub watch: CameraWatch,
+    pub clock: CameraClock,
+}
+
+#[derive(Clone, Debug)]
+pub struct StoredBucket {
+    pub name: String,
+    pub keep_s: u64,
+    pub deleted_values: u64,
+    pub oldest_revision: Index,
+    /// The expiry time at which that value was written.
+    pub oldest_at: i64,
+}
+
+impl StateFacts {
+    /// `oldest`: the oldest revision that each bucket had before. A database is slow to skip deleted values.
+    pub fn read(state: &dyn StateStore, oldest: &BTreeMap<String, Index>) -> Result<StateFacts, Error> {
+        let mut state_facts = StateFacts {
+            incidents: state::incidents(state)?,
+            purged: state::trashes(state)?
+                .into_iter()
+                .filter_map(|trash| Some((trash.name, trash.purged?)))
+                .collect(),
+            last_backup_ms: state::last_backup(state)?.map(|note| note.at.ms),
+            protected_backups: state::protected_backups(state)?,
+            backup_findings: state::backup_findings(state)?,
+            mirrors: state::mirrors(state)?,
+            ..StateFacts::default()
+        };
+        let cameras = if state::has_picture_index(state)? { state::cameras(state)? } else { Vec::new() };
+        for camera in cameras {
+            if state::access_key(state, &camera.key_id)?.is_some() {
+                // One damaged picture must not keep the other alerts from being evaluated.
+                let clock = match wrong_clock_in_state(state, &camera.folder()) {
+                    Ok(None) => CameraClock::Plausible,
+                    Ok(Some(clock)) => CameraClock::Wrong(clock.time.datetime.date()),
+                    Err(_) => CameraClock::Unknown,
+                };
+                state_facts.cameras.push(StoredCamera {
+                    watch: state::camera_watch(state, &camera)?,
+                    camera,
+                    clock,
+                });
+            }
+        }
+        for bucket in state::buckets(state)? {
+            let Some(usage) = bucket.usage.filter(|_| bucket.rules.when_full == WhenFull::DeleteOldest)
+            else {
+                continue;
+            };
+            state_facts.evictable_bytes = state_facts.evictable_bytes.saturating_add(usage.bytes);
+            let Some(keep_s) = bucket.rules.keep_s.filter(|_| !bucket.is_being_listed) else { continue };
+            let after = oldest.get(&bucket.name).map_or(0, |revision| revision.saturating_sub(1));
+            if let Some(first) = state::aged(state, &bucket.name, after, 1)?.first() {
+                state_facts.buckets.push(StoredBucket {
+                    name: bucket.name,
+                    keep_s,
+                    deleted_values: usage.retired_values,
+                    oldest_revision: first.revision,
+                    oldest_at: first.at,
+                });
+            }
+        }
+        // Read last, so that no deletion seems earlier than it was.
+        Ok(StateFacts { expiry_time: state::expiry_time(state)?, ..state_facts })
+    }
+
+    /// When the last outage of each board ended.
+    pub fn returned_ms(&self) -> BTreeMap<NodeId, u64> {
+        let outages = self.incidents.iter().filter(|known| known.alert == Condition::BoardDown.name());
+        let mut ends: Vec<_> = outages.filter_map(|outage| outage.node().zip(outage.ended_ms)).collect();
+        // A board that was renamed has an incident under each name.
+        ends.sort_unstable();
+        ends.into_iter().collect()
+    }
+
+    pub fn oldest(&self) -> BTreeMap<String, Index> {
+        self.buckets.iter().map(|bucket| (bucket.name.clone(), bucket.oldest_revision)).collect()
+    }
+}

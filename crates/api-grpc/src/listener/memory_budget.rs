@@ -1,0 +1,261 @@
+//! Large requests wait for a permit, so that the memory for them is bounded however many arrive.
+//!
+//! A message begins with its length. A large one is read further only when all of it fits into the budget, where it
+//! stays until it is answered. Meanwhile, flow control holds its sender back.
+//!
+//! Invariants:
+//! - a request that has its permit never waits for memory again, so requests cannot wait for each other;
+//! - one connection gets only a part of the budget, so a client that stalls does not stop the others;
+//! - small requests, uploads and peers never wait here.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use node::error::not_executed;
+use proto::v1::Reason;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_stream::{Stream, StreamExt as _};
+use tonic::Status;
+
+use super::body_limits::PREFIX_BYTES;
+
+/// A message up to this size needs no permit: one value of 64 KiB with its key and conditions.
+const SMALL_MAX_BYTES: u32 = 80 << 10;
+/// Large messages that are being read or executed. This is half of what Raft leaves uncommitted, so they do not
+/// make it refuse other writes.
+const ACTIVE_MAX_BYTES: u32 = 8 << 20;
+/// The same for one connection. The largest message has to fit.
+pub const SHARE_MAX_BYTES: u32 = 4 << 20;
+/// What can arrive of a message that waits: its first frame, and the window of its stream.
+pub const UNREAD_MAX_BYTES: u32 = 320 << 10;
+/// The same for all messages that wait. Further ones are refused.
+const WAITING_MAX_BYTES: u32 = 24 << 20;
+/// The same for one connection.
+pub const SHARE_WAITING_MAX_BYTES: u32 = 4 << 20;
+/// Deflate cannot compress better than this.
+const GZIP_RATIO_MAX: u32 = 1_032;
+
+/// The budget of a node. The semaphores count bytes.
+#[derive(Clone, Debug)]
+pub struct MemoryBudget {
+    active: Arc<Semaphore>,
+    waiting: Arc<Semaphore>,
+}
+
+/// The part of the budget that one connection may use.
+#[derive(Clone, Debug)]
+pub struct ConnectionShare {
+    active: Arc<Semaphore>,
+    waiting: Arc<Semaphore>,
+}
+
+/// The memory of one request, until this is dropped.
+#[derive(Debug)]
+pub struct MemoryPermit {
+    _of_connection: OwnedSemaphorePermit,
+    _of_node: OwnedSemaphorePermit,
+}
+
+impl Default for MemoryBudget {
+    fn default() -> MemoryBudget {
+        MemoryBudget { active: permits(ACTIVE_MAX_BYTES), waiting: permits(WAITING_MAX_BYTES) }
+    }
+}
+
+impl Default for ConnectionShare {
+    fn default() -> ConnectionShare {
+        ConnectionShare { active: permits(SHARE_MAX_BYTES), waiting: permits(SHARE_WAITING_MAX_BYTES) }
+    }
+}
+
+impl MemoryBudget {
+    /// Waits until the message with this prefix may be read. Its service accepts up to `max_bytes`.
+    pub async fn wait(
+        &self,
+        share: &ConnectionShare,
+        prefix: &[u8],
+        max_bytes: u32,
+    ) -> Result<Option<MemoryPermit>, Status> {
+        // The service rejects a message that is cut short or too long, without reading further.
+        let Some(&[compression, ref length @ ..]) = prefix.first_chunk::<PREFIX_BYTES>() else {
+            return Ok(None);
+        };
+        let sent_bytes = u32::from_be_bytes(*length);
+        let ratio = if compression == 0 { 1 } else { GZIP_RATIO_MAX };
+        let bytes = sent_bytes.saturating_mul(ratio).min(max_bytes);
+        if bytes <= SMALL_MAX_BYTES || sent_bytes > max_bytes {
+            return Ok(None);
+        }
+        if let Some(permit) = self.try_take(share, bytes) {
+            return Ok(Some(permit));
+        }
+        let unread_bytes = sent_bytes.min(UNREAD_MAX_BYTES);
+        let full = |_| not_executed(Reason::Overloaded, "too many large requests are waiting; try again");
+        let _at_connection = share.waiting.try_acquire_many(unread_bytes).map_err(full)?;
+        let _at_node = self.waiting.try_acquire_many(unread_bytes).map_err(full)?;
+        Ok(Some(MemoryPermit {
+            _of_connection: share.active.clone().acquire_many_owned(bytes).await.expect("nobody closes it"),
+            _of_node: self.active.clone().acquire_many_owned(bytes).await.expect("nobody closes it"),
+        }))
+    }
+
+    fn try_take(&self, share: &ConnectionShare, bytes: u32) -> Option<MemoryPermit> {
+        Some(MemoryPermit {
+            _of_connection: share.active.clone().try_acquire_many_owned(bytes).ok()?,
+            _of_node: self.active.clone().try_acquire_many_owned(bytes).ok()?,
+        })
+    }
+}
+
+/// Returns the prefix of the first message, or as much as there is of it, and the whole body.
+pub async fn peek_prefix<E>(
+    mut body: impl Stream<Item = Result<Bytes, E>> + Unpin,
+) -> (Vec<u8>, impl Stream<Item = Result<Bytes, E>>) {
+    let mut prefix = Vec::new();
+    let mut read = Vec::new();
+    while prefix.len() < PREFIX_BYTES
+        && let Some(chunk) = body.next().await
+    {
+        let Ok(bytes) = &chunk else {
+            read.push(chunk);
+            break;
+        };
+        if !bytes.is_empty() {
+            prefix.extend(bytes.iter().take(PREFIX_BYTES - prefix.len()));
+            read.push(chunk);
+        }
+    }
+    (prefix, tokio_stream::iter(read).chain(body))
+}
+
+/// Reads a refused message to its end, or beyond `max_bytes`, and keeps nothing. Otherwise its frames would arrive for
+/// a stream that was reset. HTTP/2 counts those as errors, and many of them end the connection with all its requests.
+pub async fn discard<E>(mut body: impl Stream<Item = Result<Bytes, E>> + Unpin, max_bytes: usize) {
+    let mut read_bytes = 0;
+    while read_bytes <= PREFIX_BYTES + max_bytes
+        && let Some(Ok(chunk)) = body.next().await
+    {
+        read_bytes += chunk.len();
+    }
+}
+
+fn permits(bytes: u32) -> Arc<Semaphore> {
+    Arc::new(Semaphore::new(bytes as usize))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        pin::Pin,
+        task::{Context, Poll, Waker},
+    };
+
+    use super::*;
+
+    const MIB: u32 = 1 << 20;
+    const PLAIN: u8 = 0;
+    const GZIP: u8 = 1;
+
+    type Request = Pin<Box<dyn Future<Output = Result<Option<MemoryPermit>, Status>>>>;
+
+    fn request(
+        memory_budget: &MemoryBudget,
+        share: &ConnectionShare,
+        compression: u8,
+        bytes: u32,
+    ) -> Request {
+        let memory_budget = memory_budget.clone();
+        let share = share.clone();
+        let prefix = [&[compression][..], &bytes.to_be_bytes()].concat();
+        Box::pin(async move { memory_budget.wait(&share, &prefix, MIB).await })
+    }
+
+    fn poll(request: &mut Request) -> Poll<Result<Option<MemoryPermit>, Status>> {
+        request.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    /// The permits that one connection gets without waiting.
+    fn fill(
+        memory_budget: &MemoryBudget,
+        share: &ConnectionShare,
+        compression: u8,
+        bytes: u32,
+    ) -> Vec<MemoryPermit> {
+        let mut taken = Vec::new();
+        while let Poll::Ready(Ok(Some(permit))) = poll(&mut request(memory_budget, share, compression, bytes))
+        {
+            taken.push(permit);
+        }
+        taken
+    }
+
+    #[test]
+    fn only_large_requests_wait_for_a_full_budget() {
+        let memory_budget = MemoryBudget::default();
+        let mut taken = [(); 3].map(|()| fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB));
+        assert_eq!(taken.each_ref().map(Vec::len), [4, 4, 0]);
+        let share = ConnectionShare::default();
+        for bytes in [SMALL_MAX_BYTES, MIB + 1] {
+            assert!(matches!(
+                poll(&mut request(&memory_budget, &share, PLAIN, bytes)),
+                Poll::Ready(Ok(None))
+            ));
+        }
+        let mut large = request(&memory_budget, &share, PLAIN, SMALL_MAX_BYTES + 1);
+        assert!(poll(&mut large).is_pending());
+        taken[0].pop();
+        assert!(matches!(poll(&mut large), Poll::Ready(Ok(Some(_)))));
+    }
+
+    #[test]
+    fn a_compressed_message_counts_as_what_it_may_become() {
+        assert_eq!(fill(&MemoryBudget::default(), &ConnectionShare::default(), GZIP, 2_000).len(), 4);
+    }
+
+    #[test]
+    fn a_connection_with_a_full_queue_is_refused_alone() {
+        let memory_budget = MemoryBudget::default();
+        let stalled = ConnectionShare::default();
+        let _taken = fill(&memory_budget, &stalled, PLAIN, MIB);
+        let another = || request(&memory_budget, &stalled, PLAIN, MIB);
+        let mut waiting: Vec<Request> =
+            (0..SHARE_WAITING_MAX_BYTES / UNREAD_MAX_BYTES).map(|_| another()).collect();
+        assert!(waiting.iter_mut().all(|request| poll(request).is_pending()));
+        assert!(matches!(poll(&mut another()), Poll::Ready(Err(_))));
+        assert_eq!(fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB).len(), 4);
+        waiting.pop();
+        assert!(poll(&mut another()).is_pending(), "a cancelled request leaves the queue");
+    }
+
+    #[test]
+    fn the_queue_of_all_connections_is_limited() {
+        let memory_budget = MemoryBudget::default();
+        let _taken = [(); 2].map(|()| fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB));
+        let another = || request(&memory_budget, &ConnectionShare::default(), PLAIN, MIB);
+        let mut waiting: Vec<Request> =
+            (0..WAITING_MAX_BYTES / UNREAD_MAX_BYTES).map(|_| another()).collect();
+        assert!(waiting.iter_mut().all(|request| poll(request).is_pending()));
+        assert!(matches!(poll(&mut another()), Poll::Ready(Err(_))));
+    }
+
+    #[tokio::test]
+    async fn peeking_loses_nothing_wherever_the_body_is_cut() {
+        let message = b"\0\0\0\0\x03abc";
+        for size in 1..=message.len() {
+            let chunks: Vec<_> = message.chunks(size).map(|chunk| Ok(Bytes::from(chunk))).collect();
+            for arrived in 0..=chunks.len() {
+                let sent = [&chunks[..arrived], &[Err("reset")]].concat();
+                let (prefix, body) = peek_prefix(tokio_stream::iter(sent.clone())).await;
+                assert_eq!(prefix, message[..PREFIX_BYTES.min(arrived * size)]);
+                assert_eq!(body.collect::<Vec<_>>().await, sent);
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn only_one_message_is_discarded() {
+        let mut body = tokio_stream::iter(vec![Ok::<_, ()>(Bytes::from_static(&[0; 10])); 5]);
+        discard(&mut body, 20).await;
+        assert_eq!(body.collect::<Vec<_>>().await.len(), 2);
+    }
+}

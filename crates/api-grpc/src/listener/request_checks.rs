@@ -1,0 +1,417 @@
+//! Checks and limits that apply to every request before a service sees any of it.
+//!
+//! - A caller without a certificate may ask to be admitted, and nothing else; the peers' service, whose messages
+//!   may be large, is for nodes. The services check both again; here it is checked before a message is read into
+//!   memory.
+//! - A revoked login gets an error that says so, whatever it asks. The writes of any other take it to the leader.
+//! - A stream counts as open on its connection until it has ended.
+//! - The incoming bytes of a client's request are counted, and must not arrive too slowly; see `body_limits`.
+//! - A large request waits for memory; see `memory_budget`.
+//! - A request ends at the deadline that its caller sets.
+//! - Error details are sent in the form that the caller understands; see `error_details`.
+
+use std::{
+    convert::Infallible,
+    pin::Pin,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use node::{
+    caller::{Caller, Proven, WITHOUT_LOGIN, revoked},
+    current_login,
+    error::{forbidden, not_executed, rejected, too_late},
+};
+use proto::v1::Reason;
+use tokio::time::timeout;
+use tonic::{
+    Status,
+    body::Body,
+    codegen::{Service, http},
+    service::AxumBody,
+};
+use tower::Layer;
+use trust::Role;
+
+use super::{
+    ConnectionInfo, OpenStream,
+    body_limits::{DiscardFlag, IncomingBudget, LimitedBody, MinimumRate},
+    deadline::time_for,
+    error_details::DetailsFormat,
+    memory_budget::{ConnectionShare, MemoryBudget, SHARE_MAX_BYTES, discard, peek_prefix},
+};
+
+/// Streams of a connection without a certificate: one request for admission, and a few retries.
+const UNAUTHENTICATED_STREAMS_MAX: usize = 4;
+/// Bytes of incomplete messages in clients' requests, over all connections.
+const INCOMING_MAX_BYTES: usize = 64 << 20;
+
+const ADMISSION: &str = "/rustykv.v1.Trust/Admit";
+const PEERS: &str = "/rustykv.v1.Raft/";
+/// Health and reflection, which do not check their callers themselves. Nodes do not need them.
+const LIBRARY_SERVICES: &str = "/grpc.";
+/// Methods whose streams may be silent for as long as the client likes.
+const SILENT: [&str; 2] = ["/rustykv.v1.Kv/Calls", "/grpc.reflection."];
+
+/// The methods that take one message which may be large: each path, and the message's limit in bytes.
+type LargeMethods = &'static [(&'static str, usize)];
+
+#[derive(Clone, Debug)]
+pub struct RequestChecksLayer {
+    incoming: IncomingBudget,
+    memory_budget: MemoryBudget,
+    large_methods: LargeMethods,
+}
+
+#[derive(Clone, Debug)]
+pub struct RequestChecks<S> {
+    inner: S,
+    incoming: IncomingBudget,
+    memory_budget: MemoryBudget,
+    large_methods: LargeMethods,
+}
+
+impl RequestChecksLayer {
+    pub fn new(large_methods: LargeMethods) -> RequestChecksLayer {
+        assert!(large_methods.iter().all(|(_, max_bytes)| *max_bytes <= SHARE_MAX_BYTES as usize));
+        RequestChecksLayer {
+            incoming: IncomingBudget::of(INCOMING_MAX_BYTES),
+            memory_budget: MemoryBudget::default(),
+            large_methods,
+        }
+    }
+}
+
+impl<S> Layer<S> for RequestChecksLayer {
+    type Service = RequestChecks<S>;
+
+    fn layer(&self, inner: S) -> RequestChecks<S> {
+        RequestChecks {
+            inner,
+            incoming: self.incoming.clone(),
+            memory_budget: self.memory_budget.clone(),
+            large_methods: self.large_methods,
+        }
+    }
+}
+
+type HttpResponse = http::Response<Body>;
+
+impl<S> Service<http::Request<Body>> for RequestChecks<S>
+where
+    S: Service<http::Request<Body>, Response = HttpResponse, Error = Infallible> + Clone + Send + 'static,
+    S::Future: Send + 'static,
+{
+    type Response = HttpResponse;
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<HttpResponse, Infallible>> + Send>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let form = DetailsFormat::for_request(request.headers());
+        let time = time_for(request.headers());
+        let path = request.uri().path();
+        let large = self.large_methods.iter().find(|(large, _)| *large == path);
+        let discarding = large.map(|_| DiscardFlag::default());
+        let (request, open_stream, share) = match self.admit(request, discarding.clone()) {
+            Ok(passed) => passed,
+            Err(refusal) => {
+                return Box::pin(async move { Ok(form.convert_response(refusal.into_http(), None)) });
+            }
+        };
+        let login = request.extensions().get::<Caller>().and_then(Caller::login);
+        let Some((&(_, max_bytes), discarding)) = large.zip(discarding) else {
+            return Box::pin(respond(
+                current_login::scope(login, self.inner.call(request)),
+                time,
+                form,
+                open_stream,
+            ));
+        };
+        // The service that was polled is the one that is ready.
+        let unpolled = self.inner.clone();
+        let mut inner = std::mem::replace(&mut self.inner, unpolled);
+        let memory_budget = self.memory_budget.clone();
+        let response = async move {
+            let (head, body) = request.into_parts();
+            let (prefix, body) = peek_prefix(AxumBody::new(body).into_data_stream()).await;
+            let _permit = match memory_budget.wait(&share, &prefix, max_bytes as u32).await {
+                Ok(permit) => permit,
+                Err(refusal) => {
+                    discarding.begin();
+                    discard(body, max_bytes).await;
+                    return Ok(refusal.into_http());
+                }
+            };
+            inner.call(http::Request::from_parts(head, Body::new(AxumBody::from_stream(body)))).await
+        };
+        Box::pin(respond(current_login::scope(login, response), time, form, open_stream))
+    }
+}
+
+/// Waits for the response for as long as the caller allows.
+async fn respond(
+    response: impl Future<Output = Result<HttpResponse, Infallible>>,
+    time: Option<Duration>,
+    form: DetailsFormat,
+    open_stream: OpenStream,
+) -> Result<HttpResponse, Infallible> {
+    let response = match time {
+        None => response.await,
+        Some(time) => {
+            timeout(time, response).await.unwrap_or_else(|_| Ok(Status::from(too_late()).into_http()))
+        }
+    };
+    response.map(|response| form.convert_response(response, Some(open_stream)))
+}
+
+impl<S> RequestChecks<S> {
+    fn admit(
+        &self,
+        mut request: http::Request<Body>,
+        discarding: Option<DiscardFlag>,
+    ) -> Result<(http::Request<Body>, OpenStream, ConnectionShare), Status> {
+        let ConnectionInfo { caller, activity, traffic, share } = request
+            .extensions_mut()
+            .remove::<ConnectionInfo>()
+            .expect("every connection of ours says whom it met");
+        let path = request.uri().path();
+        authorize(&caller, path)?;
+        let streams_max = if matches!(caller.proven, Proven::Unauthenticated { .. }) {
+            UNAUTHENTICATED_STREAMS_MAX
+        } else {
+            usize::MAX
+        };
+        let open_stream = activity.begin(streams_max);
+        let open_stream = open_stream.ok_or_else(|| {
+            not_executed(Reason::Overloaded, "too many streams for an unauthenticated client")
+        })?;
+        let rate = (!SILENT.iter().any(|silent| path.starts_with(silent))).then_some(MinimumRate::LEAST);
+        let of_node = matches!(caller.proven, Proven::Node(_)) || path.starts_with(PEERS);
+        request.extensions_mut().insert(caller);
+        if of_node {
+            request.extensions_mut().insert(traffic);
+            // Transfers between nodes have limits of their own, and clients must not use up their share.
+            return Ok((request, open_stream, share));
+        }
+        let incoming = self.incoming.clone();
+        let held = open_stream.clone();
+        let request = request.map(|body| {
+            let bytes = AxumBody::new(body).into_data_stream();
+            let mut limited = LimitedBody::new(bytes, rate, incoming, held);
+            limited.discarding = discarding;
+            Body::new(AxumBody::from_stream(limited))
+        });
+        Ok((request, open_stream, share))
+    }
+}
+
+fn authorize(caller: &Caller, path: &str) -> Result<(), Status> {
+    match caller.proven {
+        Proven::Revoked => Err(revoked().into()),
+        Proven::Unauthenticated { .. } if path == ADMISSION => Ok(()),
+        Proven::Unauthenticated { .. } if path.starts_with(PEERS) => Err(only_nodes()),
+        Proven::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
+        Proven::Client { .. } | Proven::Local if path.starts_with(PEERS) => Err(only_nodes()),
+        _ if path.starts_with(LIBRARY_SERVICES) => Ok(caller.may_somewhere(Role::Read)?),
+        _ => Ok(()),
+    }
+}
+
+fn only_nodes() -> Status {
+    rejected(Reason::Permission, "this call requires a node certificate of this cluster").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::Outcome;
+    use raft::NodeId;
+    use tokio::time::Instant;
+    use tonic::Code;
+    use trust::Grant;
+
+    use super::*;
+    use crate::listener::StreamActivity;
+
+    /// A service that keeps the requests that reach it.
+    #[derive(Clone, Default)]
+    struct Reached(std::sync::Arc<std::sync::Mutex<Vec<http::Request<Body>>>>);
+
+    impl Service<http::Request<Body>> for Reached {
+        type Response = HttpResponse;
+        type Error = Infallible;
+        type Future = std::future::Ready<Result<HttpResponse, Infallible>>;
+
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+            self.0.lock().unwrap().push(request);
+            std::future::ready(Ok(http::Response::new(Body::empty())))
+        }
+    }
+
+    fn client() -> Proven {
+        Proven::Client { id: 1, grant: Grant { role: Role::Admin, prefix: Vec::new() } }
+    }
+
+    fn unauthenticated() -> Proven {
+        Proven::Unauthenticated { exporter: [0; 32] }
+    }
+
+    /// The error that a caller gets from these checks; `None` if the request reached a service.
+    async fn refusal_code(info: &ConnectionInfo, path: &str, reached: &Reached) -> Option<Code> {
+        let mut request = http::Request::new(Body::empty());
+        *request.uri_mut() = path.parse().unwrap();
+        request.extensions_mut().insert(info.clone());
+        let response = RequestChecksLayer::new(&[]).layer(reached.clone()).call(request).await.unwrap();
+        Status::from_header_map(response.headers()).map(|status| status.code())
+    }
+
+    #[tokio::test]
+    async fn callers_reach_only_their_services() {
+        let reached = Reached::default();
+        let services = [
+            "/rustykv.v1.Kv/Set",
+            "/rustykv.v1.Admin/Status",
+            "/rustykv.v1.Trust/Renew",
+            "/grpc.health.v1.Health/Check",
+        ];
+        let peers = "/rustykv.v1.Raft/Identify";
+        let connection_info = |proven| ConnectionInfo {
+            caller: Caller { remote: None, proven },
+            activity: StreamActivity::default(),
+            traffic: Default::default(),
+            share: ConnectionShare::default(),
+        };
+        for path in services {
+            assert_eq!(
+                refusal_code(&connection_info(unauthenticated()), path, &reached).await,
+                Some(Code::PermissionDenied),
+                "{path}"
+            );
+            for known in [client(), Proven::Open, Proven::Local] {
+                assert_eq!(refusal_code(&connection_info(known), path, &reached).await, None, "{path}");
+            }
+            let refusal = path.contains("Health").then_some(Code::PermissionDenied);
+            assert_eq!(
+                refusal_code(&connection_info(Proven::Node(NodeId(1))), path, &reached).await,
+                refusal,
+                "{path}"
+            );
+        }
+        for path in services.into_iter().chain([peers, ADMISSION]) {
+            assert_eq!(
+                refusal_code(&connection_info(Proven::Revoked), path, &reached).await,
+                Some(Code::Unauthenticated)
+            );
+        }
+        for proven in [unauthenticated(), client(), Proven::Local] {
+            assert!(refusal_code(&connection_info(proven), peers, &reached).await.is_some());
+        }
+        for proven in [Proven::Node(NodeId(1)), Proven::Open] {
+            assert_eq!(refusal_code(&connection_info(proven), peers, &reached).await, None);
+        }
+        assert_eq!(refusal_code(&connection_info(unauthenticated()), ADMISSION, &reached).await, None);
+    }
+
+    /// A service that never responds.
+    #[derive(Clone)]
+    struct Busy;
+
+    impl Service<http::Request<Body>> for Busy {
+        type Response = HttpResponse;
+        type Error = Infallible;
+        type Future = std::future::Pending<Result<HttpResponse, Infallible>>;
+
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn call(&mut self, _: http::Request<Body>) -> Self::Future {
+            std::future::pending()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_request_ends_with_the_time_that_its_caller_gives_it() {
+        let mut request = http::Request::new(Body::empty());
+        *request.uri_mut() = "/rustykv.v1.Kv/Set".parse().unwrap();
+        request.headers_mut().insert("grpc-timeout", "50m".parse().unwrap());
+        request.extensions_mut().insert(ConnectionInfo {
+            caller: Caller { remote: None, proven: Proven::Open },
+            activity: StreamActivity::default(),
+            traffic: Default::default(),
+            share: ConnectionShare::default(),
+        });
+        let response = RequestChecksLayer::new(&[]).layer(Busy).call(request).await.unwrap();
+        let status = Status::from_header_map(response.headers()).unwrap();
+        let detail = proto::details::read(status.details()).unwrap();
+        assert_eq!(
+            (status.code(), detail.outcome(), detail.reason()),
+            (Code::DeadlineExceeded, Outcome::Unknown, Reason::TimedOut)
+        );
+    }
+
+    /// A service whose responses have a body.
+    #[derive(Clone)]
+    struct Streaming;
+
+    impl Service<http::Request<Body>> for Streaming {
+        type Response = HttpResponse;
+        type Error = Infallible;
+        type Future = std::future::Ready<Result<HttpResponse, Infallible>>;
+
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn call(&mut self, _: http::Request<Body>) -> Self::Future {
+            std::future::ready(Ok(http::Response::new(Body::new(AxumBody::from("the first page")))))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stream_is_open_until_its_answer_has_ended_whoever_asked_for_it() {
+        for path in ["/rustykv.v1.Raft/RenewState", "/rustykv.v1.Keys/Watch", "/grpc.health.v1.Health/Watch"]
+        {
+            let activity = StreamActivity::default();
+            let later = Instant::now() + Duration::from_secs(3_600);
+            let is_open = || activity.idle_at(later, Duration::ZERO) == later;
+            let mut request = http::Request::new(Body::empty());
+            *request.uri_mut() = path.parse().unwrap();
+            let caller = Caller { remote: None, proven: Proven::Open };
+            request.extensions_mut().insert(ConnectionInfo {
+                caller,
+                activity: activity.clone(),
+                traffic: Default::default(),
+                share: ConnectionShare::default(),
+            });
+            let response = RequestChecksLayer::new(&[]).layer(Streaming).call(request).await.unwrap();
+            assert!(is_open(), "{path}: the answer is still being read");
+            drop(response);
+            assert!(!is_open(), "{path}");
+        }
+    }
+
+    #[tokio::test]
+    async fn unauthenticated_streams_are_limited() {
+        let reached = Reached::default();
+        let info = ConnectionInfo {
+            caller: Caller { remote: None, proven: unauthenticated() },
+            activity: StreamActivity::default(),
+            traffic: Default::default(),
+            share: ConnectionShare::default(),
+        };
+        for _ in 0..UNAUTHENTICATED_STREAMS_MAX {
+            assert_eq!(refusal_code(&info, ADMISSION, &reached).await, None);
+        }
+        assert_eq!(refusal_code(&info, ADMISSION, &reached).await, Some(Code::ResourceExhausted));
+        reached.0.lock().unwrap().pop();
+        assert_eq!(refusal_code(&info, ADMISSION, &reached).await, None);
+    }
+}

@@ -1,0 +1,388 @@
+//! Many small calls over one stream, as our own client library sends them.
+//!
+//! A stream is one future. The task that sends its responses polls it, and each poll takes requests, hands them
+//! to the engine and turns replies into responses. So no request needs a task, a channel or a timer of its own;
+//! requests that arrived together go to the engine together, and responses that are ready together leave in one
+//! frame.
+//!
+//! Invariants:
+//! - every call is answered once, with its tag; a stream ends only with no call in flight, unless the client has
+//!   disconnected;
+//! - while [`CALLS_MAX`] calls, or [`WRITES_MAX_BYTES`] of writes, are in flight, the stream is not read, and
+//!   flow control holds the client back. A client that does not read its responses reaches this limit sooner or
+//!   later, because an unread response counts as a call in flight;
+//! - a read uses a read index that is requested after the read arrived: one for all reads that arrived together;
+//! - a write without a reply by its deadline has an unknown outcome; a reply that comes later is dropped.
+
+mod reads;
+mod timer;
+
+use std::{
+    cell::OnceCell,
+    collections::{BTreeMap, VecDeque},
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use node::{
+    Error, Node,
+    caller::Caller,
+    engine::{ReplyTo, Request},
+    error::{malformed, session_expired},
+    requests::{
+        READ_RETRY_PAUSE, WRITE_TIMEOUT, count_write, fate_unknown, member, refused, unconfirmed_write,
+    },
+};
+use proto::v1::{
+    CallRequest, CallResponse, DeleteResponse, ErrorDetail, SetResponse, call_request::Call,
+    call_response::Answer,
+};
+use replica::{
+    Command, Reply, WallTime,
+    state::{ObjectOutcome, Outcome, bucket_of},
+};
+use store::batch;
+use tokio::{
+    sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+use tokio_stream::Stream;
+use tonic::{Status, Streaming};
+use trust::Role;
+
+use self::{
+    reads::{PendingRead, PendingReads},
+    timer::StreamTimer,
+};
+use super::convert::{self, WriteTarget};
+
+/// Calls in flight on one stream, including responses that the client has not read.
+const CALLS_MAX: usize = 1_024;
+/// Bytes of keys and values on one stream that await their commit. Reading stops after the write that exceeds the
+/// limit.
+const WRITES_MAX_BYTES: usize = 1 << 20;
+/// How late a deadline may be noticed.
+const SWEEP_PERIOD: Duration = Duration::from_millis(250);
+/// How long a stopping node keeps reading calls already in transit, to respond that they were not executed.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(100);
+
+/// The responses to one client's stream of calls.
+pub struct BatchedCalls {
+    node: Arc<Node>,
+    caller: Caller,
+    /// `None` once the client has sent everything, or something that is not a call.
+    requests: Option<Streaming<CallRequest>>,
+    /// The error for something that was not a call, reported when the stream ends.
+    stream_error: Option<Status>,
+    /// The number of the latest request to the engine.
+    next_number: u64,
+    replies: UnboundedReceiver<(u64, Reply)>,
+    /// Whether the engine has had time to produce more replies since the first one arrived.
+    has_gathered: bool,
+    reply_to: UnboundedSender<(u64, Reply)>,
+    /// In the order of their deadlines.
+    writes: BTreeMap<u64, PendingWrite>,
+    writes_bytes: usize,
+    /// Writes that did not fit into their buckets, while the reason is read from the state.
+    not_fitting: JoinSet<(PendingWrite, Answer)>,
+    reads: PendingReads,
+    answers: VecDeque<CallResponse>,
+    timer: StreamTimer,
+    /// Ready when a stopping node no longer reads calls.
+    shutdown_grace: Pin<Box<dyn Future<Output = ()> + Send>>,
+}
+
+/// A write that waits for its commit.
+struct PendingWrite {
+    tag: u64,
+    kind: WriteKind,
+    /// Empty unless it may be in a bucket, whose trash and rules need it.
+    key: Vec<u8>,
+    /// Of the key and the value.
+    bytes: usize,
+    begun: Instant,
+}
+
+#[derive(Clone, Copy)]
+enum WriteKind {
+    Set,
+    Delete,
+}
+
+/// Calls that arrived together.
+struct CallBatch {
+    now: Instant,
+    /// The timestamp of their writes. Cached, because asking the kernel whether the clock is synchronized takes a
+    /// system call.
+    written: OnceCell<Option<WallTime>>,
+    requests: Vec<Request>,
+    reads: Vec<PendingRead>,
+}
+
+impl BatchedCalls {
+    pub fn new(node: Arc<Node>, caller: Caller, requests: Streaming<CallRequest>) -> BatchedCalls {
+        let (reply_to, replies) = unbounded_channel();
+        let shutdown_grace = {
+            let node = node.clone();
+            Box::pin(async move {
+                node.stopped().await;
+                sleep(SHUTDOWN_GRACE).await;
+            })
+        };
+        BatchedCalls {
+            reads: PendingReads::default(),
+            node,
+            caller,
+            requests: Some(requests),
+            stream_error: None,
+            next_number: 0,
+            replies,
+            has_gathered: false,
+            reply_to,
+            writes: BTreeMap::new(),
+            writes_bytes: 0,
+            not_fitting: JoinSet::new(),
+            answers: VecDeque::new(),
+            timer: StreamTimer::new(),
+            shutdown_grace,
+        }
+    }
+
+    fn in_flight(&self) -> usize {
+        self.writes.len() + self.not_fitting.len() + self.reads.len() + self.answers.len()
+    }
+
+    fn take_requests(&mut self, cx: &mut Context<'_>) {
+        let mut arrivals = CallBatch {
+            now: Instant::now(),
+            written: OnceCell::new(),
+            requests: Vec::new(),
+            reads: Vec::new(),
+        };
+        while self.in_flight() + arrivals.reads.len() < CALLS_MAX && self.writes_bytes < WRITES_MAX_BYTES {
+            let Some(requests) = &mut self.requests else { break };
+            match Pin::new(requests).poll_next(cx) {
+                Poll::Pending => break,
+                Poll::Ready(Some(Ok(request))) => self.take(request, &mut arrivals),
+                Poll::Ready(ended) => {
+                    self.requests = None;
+                    self.stream_error = ended.and_then(Result::err);
+                }
+            }
+        }
+        let CallBatch { requests, reads, .. } = arrivals;
+        self.submit(requests, reads);
+    }
+
+    fn take(&mut self, CallRequest { tag, call }: CallRequest, arrivals: &mut CallBatch) {
+        let taken =
+            member(&self.node).and_then(|_| self.authorize(call.as_ref())).and_then(|()| match call {
+                Some(Call::Set(request)) => {
+                    let bytes = request.key.len() + request.value.len();
+                    let write = PendingWrite {
+                        tag,
+                        kind: WriteKind::Set,
+                        key: in_bucket(&request.key),
+                        bytes,
+                        begun: arrivals.now,
+                    };
+                    let written = *arrivals.written.get_or_init(|| self.node.features().time_of_write());
+                    let mtime_ns = request.mtime_ns;
+                    convert::set(request).map(|(WriteTarget { key, condition, session }, value)| {
+                        let command =
+                            batch::set(&self.node, key, value, condition, session, written, mtime_ns);
+                        let command =
+                            batch::with_origin(&self.node, &self.caller, &write.key, written, command);
+                        self.write(write, command, arrivals)
+                    })
+                }
+                Some(Call::Delete(request)) => {
+                    let bytes = request.key.len();
+                    let write = PendingWrite {
+                        tag,
+                        kind: WriteKind::Delete,
+                        key: in_bucket(&request.key),
+                        bytes,
+                        begun: arrivals.now,
+                    };
+                    let at = *arrivals.written.get_or_init(|| self.node.features().time_of_write());
+                    convert::delete(request).map(|WriteTarget { key, condition, session }| {
+                        let command = batch::delete(key, condition, session);
+                        let command = batch::with_origin(&self.node, &self.caller, &write.key, at, command);
+                        self.write(write, command, arrivals)
+                    })
+                }
+                Some(Call::Get(request)) => convert::key(&request.key).map(|key| {
+                    arrivals.reads.push(PendingRead { tag, key, begun: arrivals.now, refusal: None });
+                }),
+                None => Err(malformed("a call of a kind that this node does not know")),
+            });
+        if let Err(error) = taken {
+            self.answers.push_back(error_response(tag, error));
+        }
+    }
+
+    fn authorize(&self, call: Option<&Call>) -> Result<(), Error> {
+        match call {
+            Some(Call::Set(request)) => {
+                let allowed = self.caller.may(Role::Write, Some(&request.key));
+                allowed.inspect_err(|error| self.record_refusal(&request.key, error.detail()))
+            }
+            Some(Call::Delete(request)) => self.caller.may(Role::Write, Some(&request.key)),
+            Some(Call::Get(request)) => self.caller.may(Role::Read, Some(&request.key)),
+            None => Ok(()),
+        }
+    }
+
+    /// A camera's small pictures come this way.
+    fn record_refusal(&self, key: &[u8], error: &ErrorDetail) {
+        store::record_failed_call(&self.node, &store::Principal::Caller(self.caller.clone()), key, error);
+    }
+
+    fn write(&mut self, write: PendingWrite, command: Command, arrivals: &mut CallBatch) {
+        let (number, reply) = self.number();
+        self.writes_bytes += write.bytes;
+        self.writes.insert(number, write);
+        arrivals.requests.push(Request::Write { command, acks: None, login: self.caller.login(), reply });
+    }
+
+    fn number(&mut self) -> (u64, ReplyTo) {
+        self.next_number += 1;
+        (self.next_number, ReplyTo::Queue(self.next_number, self.reply_to.clone()))
+    }
+
+    /// Hands the engine what arrived together, with a single request for all reads.
+    fn submit(&mut self, mut requests: Vec<Request>, reads: Vec<PendingRead>) {
+        if !reads.is_empty() {
+            let (number, reply) = self.number();
+            self.reads.await_read_index(number, reads);
+            requests.push(Request::Read { reply });
+        }
+        if !requests.is_empty() {
+            let member = self.node.member().expect("only a member takes calls");
+            member.engine.inbox().requests(requests);
+        }
+    }
+
+    fn take_replies(&mut self, cx: &mut Context<'_>) {
+        while let Poll::Ready(Some((number, reply))) = self.replies.poll_recv(cx) {
+            match self.writes.remove(&number) {
+                Some(write) => {
+                    self.writes_bytes -= write.bytes;
+                    if let Reply::Written(Outcome::Object(ObjectOutcome::BucketFull)) = reply {
+                        self.not_fitting.spawn(not_fitting(self.node.clone(), write));
+                    } else {
+                        self.answer_write(&write, write_response(&self.node, write.kind, reply));
+                    }
+                }
+                None => match reply {
+                    Reply::ReadNow => self.reads.confirm(number),
+                    Reply::NotExecuted(failure) => self.reads.refused(number, failure),
+                    // A reply to a write whose deadline has passed.
+                    _ => {}
+                },
+            }
+        }
+        while let Poll::Ready(Some(explained)) = self.not_fitting.poll_join_next(cx) {
+            // A task is cancelled only when the process ends.
+            let Ok((write, answer)) = explained else { continue };
+            self.answer_write(&write, answer);
+        }
+    }
+
+    fn answer_write(&mut self, write: &PendingWrite, answer: Answer) {
+        let error = if let Answer::Error(error) = &answer { Some(error) } else { None };
+        count_write(&self.node, write.begun, error);
+        if let (WriteKind::Set, Some(error)) = (write.kind, error) {
+            self.record_refusal(&write.key, error);
+        }
+        self.answers.push_back(CallResponse { tag: write.tag, answer: Some(answer) });
+    }
+
+    /// Fails calls whose deadline has passed and retries refused reads. The timer is set only while calls are in
+    /// flight.
+    fn poll_timer(&mut self, cx: &mut Context<'_>) {
+        if self.timer.has_fired(cx) {
+            self.expire(Instant::now());
+            let again = self.reads.take_refused();
+            self.submit(Vec::new(), again);
+        }
+        if self.in_flight() > 0 {
+            let pause = if self.reads.has_refused() { READ_RETRY_PAUSE } else { SWEEP_PERIOD };
+            self.timer.fire_within(pause, cx);
+        }
+    }
+
+    fn expire(&mut self, now: Instant) {
+        while let Some(write) =
+            self.writes.first_entry().filter(|write| write.get().begun + WRITE_TIMEOUT <= now)
+        {
+            let write = write.remove();
+            self.writes_bytes -= write.bytes;
+            self.answer_write(&write, Answer::Error(unconfirmed_write().into()));
+        }
+        self.reads.expire(now, &self.node, &mut self.answers);
+    }
+
+    fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
+        self.in_flight() == 0 && (self.requests.is_none() || self.shutdown_grace.as_mut().poll(cx).is_ready())
+    }
+}
+
+impl Stream for BatchedCalls {
+    type Item = Result<CallResponse, Status>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let calls = self.get_mut();
+        if calls.answers.is_empty() {
+            // The engine wakes this task with the first reply. Yield once, so that further replies are sent with it.
+            if !calls.has_gathered && calls.in_flight() > 1 && !calls.replies.is_empty() {
+                calls.has_gathered = true;
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            calls.take_requests(cx);
+            calls.take_replies(cx);
+            calls.reads.poll_lookups(cx, &calls.node, &mut calls.answers);
+            calls.poll_timer(cx);
+        }
+        match calls.answers.pop_front() {
+            Some(answer) => Poll::Ready(Some(Ok(answer))),
+            None if calls.has_ended(cx) => Poll::Ready(calls.stream_error.take().map(Err)),
+            None => {
+                calls.has_gathered = false;
+                Poll::Pending
+            }
+        }
+    }
+}
+
+fn in_bucket(key: &[u8]) -> Vec<u8> {
+    bucket_of(key).map_or_else(Vec::new, |_| key.to_vec())
+}
+
+fn write_response(node: &Node, kind: WriteKind, reply: Reply) -> Answer {
+    match (reply, kind) {
+        (Reply::Written(Outcome::Expired { index }), _) => Answer::Error(session_expired(index).into()),
+        (Reply::Unknown, _) => Answer::Error(fate_unknown().into()),
+        (Reply::Written(outcome), kind) => match (convert::write_result(batch::result(outcome)), kind) {
+            (Ok((result, meta)), WriteKind::Set) => Answer::Set(SetResponse { result, meta }),
+            (Ok((result, meta)), WriteKind::Delete) => Answer::Delete(DeleteResponse { result, meta }),
+            (Err(error), _) => Answer::Error(error.into()),
+        },
+        (Reply::NotExecuted(failure), _) => Answer::Error(refused(node, failure).into()),
+        _ => unreachable!("a write is not answered as anything else"),
+    }
+}
+
+async fn not_fitting(node: Arc<Node>, write: PendingWrite) -> (PendingWrite, Answer) {
+    let error = batch::why_not_fitting(&node, &write.key, (write.bytes - write.key.len()) as u64).await;
+    (write, Answer::Error(convert::failure(error).into()))
+}
+
+fn error_response(tag: u64, error: Error) -> CallResponse {
+    CallResponse { tag, answer: Some(Answer::Error(error.into())) }
+}

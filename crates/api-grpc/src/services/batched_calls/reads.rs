@@ -1,0 +1,154 @@
+//! The reads of one stream, which are confirmed together and looked up together.
+//!
+//! Lookups run on blocking threads. Each lookup takes many keys, and several run at a time, because an SD card
+//! serves several requests in hardly more time than one. Reads that are confirmed while the maximum number of
+//! lookups is running go into the next one together: the busier the stream, the fewer thread switches.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    mem,
+    task::{Context, Poll},
+};
+
+use node::{
+    Node,
+    counters::Counts,
+    error::unreadable,
+    requests::{READ_TIMEOUT, refused, unconfirmed_read},
+};
+use proto::v1::{CallResponse, call_response::Answer};
+use replica::{
+    Failure, Key,
+    state::{self, Record},
+};
+use storage::StateStore;
+use tokio::{task::JoinSet, time::Instant};
+
+use super::error_response;
+use crate::services::convert;
+
+/// Keys of one lookup.
+const LOOKUP_MAX_KEYS: usize = 64;
+/// Bytes of values per lookup. The value that exceeds the limit ends the lookup.
+const LOOKUP_MAX_BYTES: usize = 256 << 10;
+/// Lookups of one stream that run at a time.
+const LOOKUPS_MAX: usize = 4;
+
+pub struct PendingRead {
+    pub tag: u64,
+    pub key: Key,
+    pub begun: Instant,
+    /// Why the engine did not confirm it at the last attempt.
+    pub refusal: Option<Failure>,
+}
+
+#[derive(Default)]
+pub struct PendingReads {
+    /// Reads that wait for their read index, by the number of the request for it.
+    unconfirmed: BTreeMap<u64, Vec<PendingRead>>,
+    /// Reads that wait for the next attempt.
+    refused: Vec<PendingRead>,
+    /// Reads whose read index has been applied here.
+    confirmed: Vec<PendingRead>,
+    lookups: JoinSet<LookupBatch>,
+    /// The number of reads without a response.
+    count: usize,
+}
+
+/// The responses of one lookup, and the reads that it left for the next one.
+struct LookupBatch {
+    answers: Vec<CallResponse>,
+    left: Vec<PendingRead>,
+}
+
+impl PendingReads {
+    pub fn len(&self) -> usize {
+        self.count
+    }
+
+    /// Records that the engine is asked for a read index for these reads.
+    pub fn await_read_index(&mut self, number: u64, reads: Vec<PendingRead>) {
+        self.count += reads.len();
+        self.unconfirmed.insert(number, reads);
+    }
+
+    pub fn confirm(&mut self, number: u64) {
+        self.confirmed.extend(self.unconfirmed.remove(&number).into_iter().flatten());
+    }
+
+    pub fn refused(&mut self, number: u64, failure: Failure) {
+        let reads = self.unconfirmed.remove(&number).into_iter().flatten();
+        self.refused.extend(reads.map(|read| PendingRead { refusal: Some(failure), ..read }));
+    }
+
+    pub fn has_refused(&self) -> bool {
+        !self.refused.is_empty()
+    }
+
+    /// Takes the reads for the next attempt; they are not counted until then.
+    pub fn take_refused(&mut self) -> Vec<PendingRead> {
+        self.count -= self.refused.len();
+        mem::take(&mut self.refused)
+    }
+
+    /// Looks up the confirmed reads and answers them.
+    pub fn poll_lookups(&mut self, cx: &mut Context<'_>, node: &Node, answers: &mut VecDeque<CallResponse>) {
+        loop {
+            while self.lookups.len() < LOOKUPS_MAX && !self.confirmed.is_empty() {
+                let keys = self.confirmed.len().min(LOOKUP_MAX_KEYS);
+                let store = node.state();
+                let counts = node.counts().clone();
+                let reads = self.confirmed.drain(..keys).collect();
+                self.lookups.spawn_blocking(move || look_up(&*store, &counts, reads));
+            }
+            // A lookup fails only if the runtime is shutting down, which ends this stream too.
+            let Poll::Ready(Some(Ok(batch))) = self.lookups.poll_join_next(cx) else { return };
+            self.count -= batch.answers.len();
+            answers.extend(batch.answers);
+            self.confirmed.extend(batch.left);
+        }
+    }
+
+    /// Answers the reads that were not confirmed in time.
+    pub fn expire(&mut self, now: Instant, node: &Node, answers: &mut VecDeque<CallResponse>) {
+        let before = answers.len();
+        for waiting in self.unconfirmed.values_mut().chain([&mut self.refused]) {
+            for read in waiting.extract_if(.., |read| read.begun + READ_TIMEOUT <= now) {
+                let error = read.refusal.map_or_else(unconfirmed_read, |failure| refused(node, failure));
+                answers.push_back(error_response(read.tag, error));
+            }
+        }
+        self.unconfirmed.retain(|_, reads| !reads.is_empty());
+        self.count -= answers.len() - before;
+    }
+}
+
+fn look_up(store: &dyn StateStore, counts: &Counts, reads: Vec<PendingRead>) -> LookupBatch {
+    let mut answers = Vec::with_capacity(reads.len());
+    let mut reads = reads.into_iter();
+    let mut bytes = 0;
+    while bytes < LOOKUP_MAX_BYTES
+        && let Some(read) = reads.next()
+    {
+        let answer = answer(&read, state::get(store, &read.key), counts);
+        if let Some(Answer::Get(found)) = &answer.answer {
+            bytes += found.value.len();
+        }
+        answers.push(answer);
+    }
+    LookupBatch { answers, left: reads.collect() }
+}
+
+fn answer(
+    read: &PendingRead,
+    found: Result<Option<Record>, replica::Error>,
+    counts: &Counts,
+) -> CallResponse {
+    match found {
+        Ok(record) => {
+            counts.reads.add(read.begun.elapsed());
+            CallResponse { tag: read.tag, answer: Some(Answer::Get(convert::get_response(record))) }
+        }
+        Err(error) => error_response(read.tag, unreadable(&error)),
+    }
+}

@@ -1,0 +1,64 @@
+//! The one timer of a stream.
+//!
+//! Invariant: a set timer can be moved earlier, but never later. Otherwise a steady flow of refused reads would
+//! keep it from firing, and no call would ever time out.
+
+use std::{pin::Pin, task::Context, time::Duration};
+
+use tokio::time::{Instant, Sleep, sleep};
+
+pub struct StreamTimer {
+    timer: Pin<Box<Sleep>>,
+    is_set: bool,
+}
+
+impl StreamTimer {
+    pub fn new() -> StreamTimer {
+        StreamTimer { timer: Box::pin(sleep(Duration::ZERO)), is_set: false }
+    }
+
+    /// Wakes the task after this time at the latest.
+    pub fn fire_within(&mut self, time: Duration, cx: &mut Context<'_>) {
+        let latest = Instant::now() + time;
+        if !self.is_set || latest < self.timer.deadline() {
+            self.timer.as_mut().reset(latest);
+            self.is_set = true;
+            if self.timer.as_mut().poll(cx).is_ready() {
+                cx.waker().wake_by_ref();
+            }
+        }
+    }
+
+    /// Returns true once per firing.
+    pub fn has_fired(&mut self, cx: &mut Context<'_>) -> bool {
+        let has_fired = self.is_set && self.timer.as_mut().poll(cx).is_ready();
+        self.is_set &= !has_fired;
+        has_fired
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    const SOON: Duration = Duration::from_millis(200);
+    const TIMEOUT: Duration = Duration::from_secs(10);
+
+    #[tokio::test]
+    async fn it_is_brought_forward_and_rings_once_however_often_it_is_set() {
+        let mut cx = Context::from_waker(Waker::noop());
+        let mut timer = StreamTimer::new();
+        assert!(!timer.has_fired(&mut cx), "it is not set");
+        let begun = Instant::now();
+        timer.fire_within(2 * TIMEOUT, &mut cx);
+        while !timer.has_fired(&mut cx) {
+            assert!(begun.elapsed() < TIMEOUT, "it is put off again and again");
+            timer.fire_within(SOON, &mut cx);
+            sleep(Duration::from_millis(1)).await;
+        }
+        assert!(begun.elapsed() >= SOON);
+        assert!(!timer.has_fired(&mut cx));
+    }
+}

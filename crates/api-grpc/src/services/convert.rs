@@ -1,0 +1,93 @@
+//! Converts between protobuf and the store: requests, results and errors.
+
+use bytes::Bytes;
+use node::{
+    Error,
+    error::{bucket_full, forbidden, malformed, rejected},
+    requests::fate_unknown,
+};
+use proto::v1::{self as wire, Reason};
+use replica::{INLINE_VALUE_MAX_BYTES, Stamp};
+use store::{Condition, Key, Meta, Record, Value, media_probe};
+
+/// Everything in a write except its value.
+pub struct WriteTarget {
+    pub key: Key,
+    pub condition: Condition,
+    pub session: Option<Stamp>,
+}
+
+impl WriteTarget {
+    pub fn parse(
+        key_bytes: &[u8],
+        condition: Option<wire::Condition>,
+        session: Option<wire::Session>,
+    ) -> Result<WriteTarget, Error> {
+        let condition = node::convert::condition(condition).map_err(malformed)?;
+        Ok(WriteTarget { key: key(key_bytes)?, condition, session: node::convert::stamp(session) })
+    }
+}
+
+pub fn set(request: wire::SetRequest) -> Result<(WriteTarget, Vec<u8>), Error> {
+    if request.value.len() > INLINE_VALUE_MAX_BYTES {
+        let message = format!(
+            "a value of {} bytes is too large for Set ({INLINE_VALUE_MAX_BYTES}); use Upload",
+            request.value.len()
+        );
+        return Err(rejected(Reason::ValueSize, message));
+    }
+    Ok((WriteTarget::parse(&request.key, request.condition, request.session)?, request.value.to_vec()))
+}
+
+pub fn delete(request: wire::DeleteRequest) -> Result<WriteTarget, Error> {
+    WriteTarget::parse(&request.key, request.condition, request.session)
+}
+
+pub fn key(bytes: &[u8]) -> Result<Key, Error> {
+    Key::new(bytes).map_err(|size| rejected(Reason::KeySize, size.to_string()))
+}
+
+pub fn get_response(record: Option<Record>) -> wire::GetResponse {
+    let Some(record) = record else { return wire::GetResponse::default() };
+    let meta = Some(node::convert::meta_to_wire(&record.meta()));
+    let mtime_ns = record.about.as_ref().and_then(media_probe::mtime_ns);
+    let value = match record.value {
+        Value::Inline(bytes) => bytes.into(),
+        Value::Blob { .. } | Value::Parts { .. } => Bytes::new(),
+    };
+    wire::GetResponse { meta, value, mtime_ns, ttl_s: None }
+}
+
+/// A false condition and a missing key are results of a write, not errors.
+pub fn write_result(
+    result: store::Result<impl Into<Option<Meta>>>,
+) -> Result<(i32, Option<wire::Meta>), Error> {
+    let (result, meta) = match result {
+        Ok(meta) => (wire::WriteResult::Done, meta.into()),
+        Err(store::Error::ConditionFalse(meta)) => (wire::WriteResult::ConditionFalse, meta),
+        Err(store::Error::NotFound) => (wire::WriteResult::Absent, None),
+        Err(
+            error @ (store::Error::Denied(_)
+            | store::Error::BucketFull
+            | store::Error::TooLarge(_)
+            | store::Error::NeedsUpgrade(_)
+            | store::Error::Node(_)),
+        ) => return Err(failure(error)),
+        // The stamp was used for another kind of write before, so its outcome says nothing about this one.
+        Err(_) => (wire::WriteResult::Unspecified, None),
+    };
+    Ok((result.into(), meta.as_ref().map(node::convert::meta_to_wire)))
+}
+
+/// The error for a failure that has no specific message in this service.
+pub fn failure(error: store::Error) -> Error {
+    match error {
+        store::Error::Denied(message) => forbidden(message),
+        store::Error::BucketFull => bucket_full(),
+        store::Error::KeptBucket => malformed(error),
+        store::Error::TooLarge(error) | store::Error::NeedsUpgrade(error) | store::Error::Node(error) => {
+            error
+        }
+        _ => fate_unknown(),
+    }
+}

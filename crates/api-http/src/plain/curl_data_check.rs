@@ -1,0 +1,75 @@
+//! Pictures that `curl -d` has damaged: from a file it takes out all line ends and zero bytes.
+//!
+//! `curl --data-binary` sends a file as it is and names the same type, so only the bytes show it. JPEG, PNG
+//! and GIF have some of these bytes near their beginning, and a picture without them cannot be read.
+
+use hyper::{HeaderMap, Request, header::CONTENT_TYPE};
+use rules::media::{CURL_TYPE, sniff};
+use s3s::{S3Error, s3_error};
+
+use crate::body::RequestBody;
+
+/// How much of a picture is looked at. The longest name of a first segment of a JPEG ends after 35 bytes, with a
+/// zero.
+const BEGINNING_BYTES: usize = 64;
+const TAKEN_OUT: [u8; 3] = *b"\0\r\n";
+/// The fourth byte of a JPEG that begins with a comment, in which no such byte is needed.
+const COMMENT: u8 = 0xfe;
+
+/// An error if the body is such a picture. Nothing is taken from the body.
+pub async fn refuse(request: &mut Request<RequestBody>) -> Result<(), S3Error> {
+    if !is_from_curl(request.headers()) || !is_damaged(&request.body_mut().peek(BEGINNING_BYTES).await) {
+        return Ok(());
+    }
+    Err(s3_error!(
+        InvalidRequest,
+        "`curl -d` has damaged this picture: it leaves out some bytes of a file. Nothing was stored. Send it \
+         with -T FILE, or with --data-binary @FILE"
+    ))
+}
+
+fn is_from_curl(headers: &HeaderMap) -> bool {
+    headers.get(CONTENT_TYPE).is_some_and(|given| given.as_bytes().eq_ignore_ascii_case(CURL_TYPE.as_bytes()))
+}
+
+fn is_damaged(begins: &[u8]) -> bool {
+    // An intact WebP need not have any of these bytes.
+    sniff(begins).is_some_and(|extension| extension != "webp")
+        && begins.len() == BEGINNING_BYTES
+        && begins[3] != COMMENT
+        && !begins.iter().any(|byte| TAKEN_OUT.contains(byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The beginnings of pictures, each as long as needed.
+    fn pictures() -> Vec<Vec<u8>> {
+        let beginnings: [&[u8]; 5] = [
+            b"\xff\xd8\xff\xe0\x00\x10JFIF\x00\x01\x01",
+            b"\xff\xd8\xff\xe1\x12\x34Exif\x00\x00MM\x00*",
+            b"\xff\xd8\xff\xe1\x12\x34http://ns.adobe.com/xap/1.0/\x00<?xpacket",
+            b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR",
+            b"GIF89a\x40\x01\xf0\x00\xf7\x00\x00",
+        ];
+        beginnings.map(|begins| [begins, &[0x77; 2 * BEGINNING_BYTES]].concat()).to_vec()
+    }
+
+    #[test]
+    fn a_picture_is_damaged_once_curl_has_taken_bytes_out() {
+        for intact in pictures() {
+            let left: Vec<u8> = intact.iter().copied().filter(|byte| !TAKEN_OUT.contains(byte)).collect();
+            assert!(!is_damaged(&intact[..BEGINNING_BYTES]), "{intact:x?}");
+            assert!(is_damaged(&left[..BEGINNING_BYTES]), "{left:x?}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_picture_is_not_judged() {
+        let text = [b't'; BEGINNING_BYTES];
+        let with_comment = [&b"\xff\xd8\xff\xfe\x01\x23"[..], &text].concat();
+        assert!(!is_damaged(&text) && !is_damaged(&with_comment[..BEGINNING_BYTES]));
+        assert!(!is_damaged(b"") && !is_damaged(b"\xff\xd8\xff"));
+    }
+}

@@ -1,0 +1,133 @@
+//! An instance of keepalived, with all its files in one directory. It reads nothing of /etc/keepalived, so the
+//! owner's instance may run beside it.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    process::{ExitStatus, Stdio},
+    time::Duration,
+};
+
+use atomic_file::{FileSync, MODE_DEFAULT, Options, replace_file};
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::{
+    process::{Child, Command},
+    time::timeout,
+};
+
+use super::{
+    plan::{DOWN_FILE, INCOMPLETE_FILE, READ_ONLY_FILE, UNREADY_FILE},
+    report::NodeState,
+};
+
+pub const PROGRAM: &str = "/usr/sbin/keepalived";
+const CONFIGURATION_FILE: &str = "keepalived.conf";
+const PID_FILE: &str = "keepalived.pid";
+/// Of keepalived's child, which speaks VRRP.
+const VRRP_PID_FILE: &str = "vrrp.pid";
+/// keepalived releases the address at once, and exits a second later.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub struct Keepalived {
+    child: Child,
+    dir: PathBuf,
+    configuration: String,
+    state: NodeState,
+}
+
+impl Keepalived {
+    pub fn start(dir: &Path, configuration: &str, state: NodeState) -> io::Result<Keepalived> {
+        replace(dir, CONFIGURATION_FILE, configuration)?;
+        write_state(dir, state)?;
+        // keepalived does not start if a process has the id in an old file.
+        for name in [PID_FILE, VRRP_PID_FILE] {
+            let _ = fs::remove_file(dir.join(name));
+        }
+        let mut command = Command::new(PROGRAM);
+        command.args(["--dont-fork", "--dont-respawn", "--log-console", "--no-syslog"]);
+        // `--vrrp` leaves BFD on, and keepalived 2.3 exits if it cannot create BFD's pid file in /run.
+        command.args(["--vrrp", "--no_bfd"]);
+        for (flag, name) in [("-f", CONFIGURATION_FILE), ("-p", PID_FILE), ("-r", VRRP_PID_FILE)] {
+            command.arg(flag).arg(dir.join(name));
+        }
+        let child = command.env_remove("NOTIFY_SOCKET").stdin(Stdio::null()).spawn()?;
+        Ok(Keepalived { child, dir: dir.to_owned(), configuration: configuration.to_owned(), state })
+    }
+
+    /// Passes on the result of the checks, if it has changed.
+    pub fn set_state(&mut self, state: NodeState) -> io::Result<()> {
+        if state != self.state {
+            write_state(&self.dir, state)?;
+            self.state = state;
+        }
+        Ok(())
+    }
+
+    /// Reloads keepalived if the configuration has changed. It keeps the address. It must have finished starting.
+    pub fn reconfigure(&mut self, configuration: String) -> io::Result<()> {
+        if configuration != self.configuration {
+            replace(&self.dir, CONFIGURATION_FILE, &configuration)?;
+            self.configuration = configuration;
+            self.signal(Signal::HUP);
+        }
+        Ok(())
+    }
+
+    fn signal(&self, signal: Signal) {
+        if let Some(pid) = self.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
+            let _ = kill_process(pid, signal);
+        }
+    }
+
+    pub async fn exited(&mut self) -> io::Result<ExitStatus> {
+        self.child.wait().await
+    }
+
+    /// A number that grows whenever the VRRP process has run, as it does for each advertisement. keepalived
+    /// supports no watchdog.
+    pub fn wakeups(&self) -> Option<u64> {
+        let (_, status) = self.vrrp_process()?;
+        status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok())
+    }
+
+    /// Ends both processes, even frozen ones. Those leave the address behind.
+    pub async fn stop(mut self) {
+        self.signal(Signal::TERM);
+        let _ = timeout(STOP_TIMEOUT, self.child.wait()).await;
+        if let Some((pid, _)) = self.vrrp_process() {
+            let _ = kill_process(pid, Signal::KILL);
+        }
+        let _ = self.child.kill().await;
+    }
+
+    /// Its id, and its status in /proc.
+    fn vrrp_process(&self) -> Option<(Pid, String)> {
+        let id: i32 = fs::read_to_string(self.dir.join(VRRP_PID_FILE)).ok()?.trim().parse().ok()?;
+        let status = fs::read_to_string(format!("/proc/{id}/status")).ok()?;
+        status.starts_with("Name:\tkeepalived").then_some((Pid::from_raw(id)?, status))
+    }
+}
+
+fn write_state(dir: &Path, state: NodeState) -> io::Result<()> {
+    let flag = |is_set| if is_set { "1\n" } else { "0\n" };
+    replace(dir, UNREADY_FILE, flag(!state.serves_reads()))?;
+    replace(dir, READ_ONLY_FILE, flag(!matches!(state, NodeState::Ready | NodeState::Incomplete)))?;
+    replace(dir, INCOMPLETE_FILE, flag(state == NodeState::Incomplete))?;
+    replace(dir, DOWN_FILE, flag(state == NodeState::Down))
+}
+
+/// Writes a file so that no reader sees a part of it.
+pub fn replace(dir: &Path, name: &str, text: &str) -> io::Result<()> {
+    let path = dir.join(name);
+    let temporary = dir.join("new");
+    let options = Options {
+        temporary: &temporary,
+        mode: MODE_DEFAULT,
+        owner: None,
+        sync_file: FileSync::Skip,
+        sync_directory: false,
+    };
+    replace_file(&path, text.as_bytes(), options)
+        .map_err(io::Error::from)
+        .map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())))
+}

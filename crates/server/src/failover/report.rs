@@ -1,0 +1,174 @@
+//! What a node reports to rusty-kv-address.service on its board, over an abstract Unix socket.
+//!
+//! The caller sends one byte, and can change nothing. After [`WATCH`], the node sends its [`NodeState`] as one byte, at
+//! each change and every [`REPORT_PERIOD`]. After [`QUERY_HOLDER`], it sends 1 if another member has the address, else 0.
+
+use std::{
+    io,
+    net::Ipv4Addr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use config::Config;
+use node::{Node, metrics, net, peers::StatusPoller, shared::settings::AddressService};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::UnixStream,
+    sync::watch,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+pub use super::readiness::NodeState;
+use super::{
+    ip,
+    readiness::{HealthReadings, Readiness},
+    socket::{CONNECTIONS_MAX, bind},
+};
+
+pub const WATCH: u8 = b'w';
+pub const QUERY_HOLDER: u8 = b'h';
+pub const REPORT_PERIOD: Duration = Duration::from_millis(500);
+/// For the caller's byte, and for each member's status.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Between two comparisons of this board's settings with those of the others.
+const COMPARE_PAUSE: Duration = Duration::from_secs(5);
+const READ_PAUSE: Duration = Duration::from_secs(1);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+const RELEASE_POLL: Duration = Duration::from_millis(10);
+
+/// An abstract name belongs to a network namespace, as the address does, and needs no directory that both
+/// services may use.
+pub fn socket(config: &Config, shared: Ipv4Addr) -> String {
+    format!("\0rusty-kv/{}/{shared}", config.port)
+}
+
+/// Reports whenever the node has a shared address. Before the node stops, it has the address released.
+pub async fn serve(node: Arc<Node>) {
+    let address = || node.settings().shared().address;
+    let (shared, is_watched) = loop {
+        let shared = address();
+        // The end of its connection shows the service that this node is down.
+        let mut open = JoinSet::new();
+        tokio::select! {
+            () = accept(&node, shared, &mut open) => {}
+            () = node.settings().until(|| address() != shared) => {}
+            () = node.leaving() => break (shared, !open.is_empty()),
+        }
+    };
+    let Some(shared) = shared else { return };
+    let released = async {
+        while is_watched && ip::is_held(shared) {
+            sleep(RELEASE_POLL).await;
+        }
+    };
+    if timeout(RELEASE_TIMEOUT, released).await.is_err() {
+        log::warn!("{shared} was not released in time; see `systemctl status rusty-kv-address`");
+    }
+}
+
+async fn accept(node: &Arc<Node>, shared: Option<Ipv4Addr>, open: &mut JoinSet<io::Result<()>>) {
+    let Some(shared) = shared else { return std::future::pending().await };
+    let listener = bind(&socket(node.config(), shared)).await;
+    loop {
+        tokio::select! {
+            (caller, _) = net::accept(|| listener.accept()) => if open.len() < CONNECTIONS_MAX {
+                open.spawn(serve_connection(node.clone(), shared, caller));
+            },
+            Some(_) = open.join_next() => {}
+        }
+    }
+}
+
+async fn serve_connection(node: Arc<Node>, shared: Ipv4Addr, mut caller: UnixStream) -> io::Result<()> {
+    match timeout(REQUEST_TIMEOUT, caller.read_u8()).await?? {
+        WATCH => {
+            let last_read = watch::Sender::new(None);
+            let is_incomplete = AtomicBool::new(false);
+            tokio::select! {
+                ended = report(&node, caller, last_read.subscribe(), &is_incomplete) => ended,
+                ended = keep_comparing(&node, &is_incomplete) => ended,
+                ended = keep_reading(&node, &last_read) => ended,
+            }
+        }
+        QUERY_HOLDER => caller.write_u8(is_held_by_member(&node, shared).await.into()).await,
+        _ => Ok(()),
+    }
+}
+
+async fn keep_reading(node: &Arc<Node>, last_read: &watch::Sender<Option<Instant>>) -> io::Result<()> {
+    loop {
+        if metrics::ready(node).await.is_ok() {
+            last_read.send_replace(Some(Instant::now()));
+        }
+        sleep(READ_PAUSE).await;
+    }
+}
+
+/// A difference must be seen twice, because the boards do not apply a change in the same instant.
+async fn keep_comparing(node: &Arc<Node>, is_incomplete: &AtomicBool) -> io::Result<()> {
+    let mut poller = StatusPoller::default();
+    let mut differed = false;
+    loop {
+        let differs = node::status::is_incomplete(node, &mut poller).await;
+        // A service of an older version reports no state, and would take this one for "down".
+        let is_understood = node.settings().service() != AddressService::Absent;
+        is_incomplete.store(differs && differed && is_understood, Ordering::Relaxed);
+        differed = differs;
+        sleep(COMPARE_PAUSE).await;
+    }
+}
+
+async fn report(
+    node: &Node,
+    mut caller: UnixStream,
+    mut last_read: watch::Receiver<Option<Instant>>,
+    is_incomplete: &AtomicBool,
+) -> io::Result<()> {
+    let mut readiness = Readiness::default();
+    let mut before = NodeState::Down;
+    loop {
+        let now = Instant::now();
+        let readings = HealthReadings {
+            last_read: *last_read.borrow_and_update(),
+            is_disk_full: node.disk().is_full(),
+            is_disk_hung: rules::health::is_hung(node.disk().waits_ms()),
+            is_incomplete: is_incomplete.load(Ordering::Relaxed),
+            failing: node.uploads().outcomes.streaks(now).collect(),
+        };
+        let (mut state, why) = readiness.evaluate(&readings, now);
+        if node.member().is_none() || node.is_removed() {
+            state = NodeState::Down;
+        }
+        if std::mem::replace(&mut before, state) != state && state == NodeState::ReadOnly {
+            log::warn!(reason = why.as_str(); "this board leaves the shared address to one that can store uploads");
+        }
+        caller.write_u8(state as u8).await?;
+        let _ = timeout(REPORT_PERIOD, last_read.changed()).await;
+    }
+}
+
+/// Asks the members at their own addresses, so a device that has the shared one cannot pass for one of them.
+async fn is_held_by_member(node: &Arc<Node>, shared: Ipv4Addr) -> bool {
+    let Some(member) = node.member() else { return false };
+    let mut requests = JoinSet::new();
+    for id in member.engine.status().membership.members().filter(|id| *id != node.id()) {
+        let node = node.clone();
+        let status = async move { node::peers::status_of(&node, id).await };
+        requests.spawn(timeout(REQUEST_TIMEOUT, status));
+    }
+    while let Some(response) = requests.join_next().await {
+        if let Ok(Ok(Some(status))) = response
+            && status
+                .shared
+                .is_some_and(|theirs| theirs.holds_address && theirs.address == shared.to_string())
+        {
+            return true;
+        }
+    }
+    false
+}

@@ -1,0 +1,287 @@
+//! `rusty-kvd --hold-address DIR`: the process of rusty-kv-address.service.
+//!
+//! - It idles without an address, and begins again whenever the address or the router id changes.
+//! - It waits, for as long as it takes, until an interface is in the address's subnet, the node is up, and no
+//!   device outside the cluster answers for the address. Only then does it start keepalived.
+//! - It begins again when that interface changes, and fails when keepalived ends or freezes.
+//! - Its status says "standing by" only once keepalived's VRRP process has been seen to work.
+//! - It never ends with the address assigned. In case it is killed, the unit runs `RELEASE_FILE`.
+
+use std::{
+    io,
+    net::Ipv4Addr,
+    path::{self, Path, PathBuf},
+    pin::pin,
+    process::ExitCode,
+    time::Duration,
+};
+
+use config::Config;
+use node::{net::subnet, shared::settings::AddressService};
+use sd_notify::NotifyState;
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::watch,
+    time::{MissedTickBehavior, interval, sleep, timeout},
+};
+
+use super::{
+    assignment::{self, Assignment},
+    checks::{self, HealthChecks},
+    ip,
+    keepalived::{self, Keepalived},
+    plan,
+    report::{self, NodeState},
+    socket::NodeSocket,
+};
+
+/// Commands for `ip -batch` that remove the address.
+const RELEASE_FILE: &str = "release";
+const TICK: Duration = Duration::from_secs(1);
+/// Ticks in which keepalived has not run, after which it counts as frozen. It should run twice in each.
+const FROZEN_TICKS: u32 = 4;
+/// Between ARP checks while another device has the address.
+const ARP_PAUSE: Duration = Duration::from_secs(2);
+const IDLE: &str = "idle: no shared address is set";
+const NODE_DOWN: &str = "the node is down, belongs to no cluster, or was not restarted with this address";
+
+struct AddressHolder {
+    shared: Ipv4Addr,
+    router_id: u8,
+    dir: PathBuf,
+    socket: NodeSocket,
+    /// What the node is told.
+    service: watch::Sender<AddressService>,
+    checks: watch::Receiver<HealthChecks>,
+    /// The last line for `systemctl status`.
+    status: String,
+}
+
+/// Runs until SIGTERM or SIGINT.
+pub fn hold(config: &Config, dir: &Path) -> ExitCode {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    match runtime.and_then(|runtime| runtime.block_on(run(config, dir))) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            log::error!("{error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn run(config: &Config, dir: &Path) -> io::Result<()> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut stopped = pin!(async {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    });
+    let dir = path::absolute(dir)?;
+    if !dir.to_str().is_some_and(subnet::is_plain) {
+        return Err(io::Error::other(format!(
+            "{dir:?} may have only letters, digits, '/', '.', '_' and '-'"
+        )));
+    }
+    tokio::spawn(async {
+        loop {
+            let _ = sd_notify::notify(&[NotifyState::Watchdog]);
+            sleep(TICK).await;
+        }
+    });
+    let service = watch::Sender::new(AddressService::Waiting);
+    let mut assignments = assignment::follow(config, service.subscribe());
+    let mut is_stopped = false;
+    while !is_stopped {
+        keepalived::replace(&dir, RELEASE_FILE, "")?;
+        service.send_replace(AddressService::Waiting);
+        let current = *assignments.borrow();
+        let ended = async {
+            tokio::select! {
+                () = &mut stopped => is_stopped = true,
+                Ok(_) = assignments.wait_for(|new| *new != current) => {}
+            }
+        };
+        if let Some(assignment) = current {
+            hold_until(AddressHolder::new(config, assignment, &dir, service.clone()), ended).await?;
+        } else {
+            log::info!("{IDLE}");
+            let _ = sd_notify::notify(&[NotifyState::Status(IDLE)]);
+            ended.await;
+        }
+    }
+    Ok(())
+}
+
+/// Competes for one address, and releases it at the end.
+async fn hold_until(mut unit: AddressHolder, stopped: impl Future<Output = ()>) -> io::Result<()> {
+    let mut stopped = pin!(stopped);
+    let shared = unit.shared;
+    ip::release(shared).await?;
+    // Before the first results of the checks, a running node would be reported as down.
+    let _ = timeout(TICK, unit.checks.wait_for(|checks| checks.state() != NodeState::Down)).await;
+    loop {
+        let interface = tokio::select! {
+            interface = unit.wait_until_usable() => interface?,
+            () = &mut stopped => return Ok(()),
+        };
+        let mut keepalived = unit.start(&interface)?;
+        let supervised = tokio::select! {
+            biased;
+            () = &mut stopped => None,
+            supervised = unit.supervise(&mut keepalived, &interface) => Some(supervised),
+        };
+        keepalived.stop().await;
+        ip::release(shared).await?;
+        let Some(supervised) = supervised else { return Ok(()) };
+        if let Err(error) = supervised {
+            unit.set_status(format!("not taking {shared}: {error}; see `journalctl -u rusty-kv-address`"));
+            return Err(error);
+        }
+    }
+}
+
+impl AddressHolder {
+    fn new(
+        config: &Config,
+        assignment: Assignment,
+        dir: &Path,
+        service: watch::Sender<AddressService>,
+    ) -> AddressHolder {
+        let Assignment { address: shared, router_id } = assignment;
+        let socket = NodeSocket { name: report::socket(config, shared), data_dir: config.data_dir.clone() };
+        let checks = HealthChecks::spawn(socket.clone(), config.network.http.map(|http| http.port()));
+        AddressHolder {
+            shared,
+            router_id,
+            dir: dir.to_owned(),
+            socket,
+            service,
+            checks,
+            status: String::new(),
+        }
+    }
+
+    /// Returns the interface.
+    async fn wait_until_usable(&mut self) -> io::Result<String> {
+        let shared = self.shared;
+        // The address may just be moving, or this node may have yet to find its peers.
+        let mut is_confirmed = false;
+        loop {
+            let (service, level, why, pause) = match subnet::interface(shared, &subnet::assigned()?) {
+                _ if !Path::new(keepalived::PROGRAM).exists() => (
+                    AddressService::NoKeepalived,
+                    log::Level::Error,
+                    "keepalived is missing; run `sudo apt install keepalived`".into(),
+                    TICK,
+                ),
+                Err(unusable) => (AddressService::Waiting, log::Level::Warn, unusable.to_string(), TICK),
+                Ok(_) if self.state() == NodeState::Down => {
+                    (AddressService::Waiting, log::Level::Info, NODE_DOWN.into(), TICK)
+                }
+                Ok(interface) => match self.other_device(&interface).await? {
+                    None => return Ok(interface),
+                    Some(_) if !std::mem::replace(&mut is_confirmed, true) => {
+                        sleep(ARP_PAUSE).await;
+                        continue;
+                    }
+                    Some(mac) => {
+                        let why = format!(
+                            "another device has {shared} ({mac}), and is no member that this board reaches; \
+                             choose a free address with `rusty-kv cluster set`"
+                        );
+                        (AddressService::Taken, log::Level::Error, why, ARP_PAUSE)
+                    }
+                },
+            };
+            self.service.send_replace(service);
+            if self.set_status(format!("not taking {shared}: {why}")) {
+                log::log!(level, "{}", self.status);
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// The MAC address of a device outside the cluster that has the address.
+    async fn other_device(&self, interface: &str) -> io::Result<Option<String>> {
+        let Some(mac) = ip::arp(self.shared, interface).await? else { return Ok(None) };
+        Ok((!checks::is_held_by_member(&self.socket).await).then_some(mac))
+    }
+
+    fn start(&self, interface: &str) -> io::Result<Keepalived> {
+        log::info!(address:% = self.shared, interface; "starting keepalived");
+        keepalived::replace(&self.dir, RELEASE_FILE, &(ip::removal(self.shared, interface) + "\n"))?;
+        Keepalived::start(&self.dir, &self.configuration(interface), self.state())
+    }
+
+    fn configuration(&self, interface: &str) -> String {
+        plan::configuration(self.shared, self.router_id, interface, &self.dir, self.state().serves_reads())
+    }
+
+    /// Returns when `interface` is no longer the right one.
+    async fn supervise(&mut self, keepalived: &mut Keepalived, interface: &str) -> io::Result<()> {
+        let shared = self.shared;
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut wakeups = None;
+        let mut idle_ticks = 0;
+        let mut has_worked = false;
+        loop {
+            keepalived.set_state(self.state())?;
+            tokio::select! {
+                status = keepalived.exited() => {
+                    return Err(io::Error::other(format!("keepalived has ended ({})", status?)));
+                }
+                Ok(()) = self.checks.changed() => continue,
+                _ = ticks.tick() => {}
+            }
+            let assigned = subnet::assigned()?;
+            if !subnet::interface(shared, &assigned).is_ok_and(|chosen| chosen == interface) {
+                return Ok(());
+            }
+            let is_held = assigned.iter().any(|own| own.is_shared(shared));
+            let state = self.state();
+            // While the node is down, keepalived has nothing to do.
+            let before = wakeups;
+            let is_due = is_held || state != NodeState::Down;
+            wakeups = keepalived.wakeups();
+            idle_ticks = if is_due && wakeups.is_some() && wakeups == before { idle_ticks + 1 } else { 0 };
+            has_worked |= before.is_some() && wakeups > before;
+            if idle_ticks >= FROZEN_TICKS {
+                return Err(io::Error::other("keepalived is frozen"));
+            }
+            if is_held {
+                keepalived.reconfigure(self.configuration(interface))?;
+            }
+            let is_ready = is_held || has_worked && state != NodeState::Down;
+            self.service.send_replace(if is_ready { AddressService::Ready } else { AddressService::Waiting });
+            self.set_status(match state {
+                _ if is_held => format!("holding {shared} on {interface}"),
+                NodeState::Down => format!("not taking {shared}: {NODE_DOWN}"),
+                _ if !has_worked => format!("not taking {shared}: keepalived is starting"),
+                NodeState::ReadOnly => {
+                    format!("standing by for {shared} on {interface}; this board cannot store uploads")
+                }
+                NodeState::Incomplete => {
+                    format!("standing by for {shared} on {interface}; some cameras would fail here")
+                }
+                _ => format!("standing by for {shared} on {interface}"),
+            });
+        }
+    }
+
+    fn state(&self) -> NodeState {
+        self.checks.borrow().state()
+    }
+
+    /// Returns whether the status is new.
+    fn set_status(&mut self, status: String) -> bool {
+        let is_new = status != self.status;
+        if is_new {
+            let _ = sd_notify::notify(&[NotifyState::Status(&status)]);
+            self.status = status;
+        }
+        is_new
+    }
+}

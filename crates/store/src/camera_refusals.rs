@@ -1,0 +1,86 @@
+//! Finds the camera whose upload a listener has refused, and counts the refusal for it. Unlike in `upload_outcomes`, the
+//! client's own mistakes count too, because nobody reads a camera's errors.
+
+use std::{sync::Arc, time::Instant};
+
+use node::{
+    Node,
+    caller::{Caller, Proven},
+};
+use proto::v1::{ErrorDetail, Reason};
+use replica::state::{self, CAMERA_BUCKET};
+use tokio::task::spawn_blocking;
+
+use crate::principal::{Access, Principal};
+
+/// Records that an authenticated upload to `target` was refused. It never waits. `target` is empty if it is unknown.
+pub fn record_refusal(node: &Arc<Node>, principal: &Principal, target: &[u8], cause: &str) {
+    // A lost quorum has its own alert.
+    let Some(name) = sender(principal, target).filter(|_| node.is_led()) else { return };
+    let Some(permit) = node.uploads().refusals.begin_lookup() else { return };
+    let node = node.clone();
+    let name = name.to_owned();
+    let cause = cause.to_owned();
+    spawn_blocking(move || {
+        // A state that cannot be read has its own alert too.
+        if let Ok(Some(last_picture_ms)) = last_picture_ms(&node, &name) {
+            node.uploads().refusals.note(name, last_picture_ms, &cause, Instant::now());
+        }
+        drop(permit);
+    });
+}
+
+/// Like [`record_refusal`], for a gRPC client. It is no refusal if the client is told to ask another node,
+/// or to begin again.
+pub fn record_failed_call(node: &Arc<Node>, principal: &Principal, target: &[u8], error: &ErrorDetail) {
+    if !matches!(error.reason(), Reason::NotLeader | Reason::Stopping | Reason::SessionExpired) {
+        record_refusal(node, principal, target, &error.message);
+    }
+}
+
+/// `None` if there is no such camera.
+fn last_picture_ms(node: &Node, name: &str) -> Result<Option<u64>, replica::Error> {
+    let state = node.state();
+    let Some(camera) = state::camera(&*state, name)? else { return Ok(None) };
+    let watch = state::camera_watch(&*state, &camera)?;
+    Ok(Some(watch.last_writes.iter().map(|written| written.ms).max().unwrap_or(0)))
+}
+
+/// The camera to whose folder the principal is restricted, or else the one into whose folder it may send this file.
+fn sender<'a>(principal: &'a Principal, target: &'a [u8]) -> Option<&'a str> {
+    let prefix: &[u8] = match principal {
+        Principal::Key(key) => &key.prefix,
+        Principal::Caller(Caller { proven: Proven::Client { grant, .. }, .. }) => &grant.prefix,
+        Principal::Caller(_) => &[],
+    };
+    camera_name(prefix).or_else(|| camera_name(target).filter(|_| principal.may(Access::Add, target)))
+}
+
+fn camera_name(key: &[u8]) -> Option<&str> {
+    let path = key.strip_prefix(CAMERA_BUCKET.as_bytes())?.strip_prefix(b"/")?;
+    let end = path.iter().position(|byte| *byte == b'/')?;
+    str::from_utf8(&path[..end]).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::state::AccessRole;
+
+    use super::*;
+    use crate::fixture::access_key;
+
+    #[test]
+    fn nobody_is_taken_for_a_camera_outside_their_prefix() {
+        for (prefix, target, camera) in [
+            ("cams/front/", "", Some("front")),
+            ("cams/front/", "cams/yard/1.jpg", Some("front")),
+            ("cams/", "cams/yard/1.jpg", Some("yard")),
+            ("cams/", "cams/1.jpg", None),
+            ("", "album/yard/1.jpg", None),
+            ("album/", "cams/yard/1.jpg", None),
+        ] {
+            let principal = Principal::Key(access_key(AccessRole::Add, prefix));
+            assert_eq!(sender(&principal, target.as_bytes()), camera, "{prefix} {target}");
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! All albums, each with a cover. A camera is an album, too.
+
+use node::media::album_of;
+use replica::state;
+use serde::Serialize;
+
+use super::{FileType, Folder, GalleryFile, Timeline, WrongClock, newest, parent, wrong_clock};
+use crate::{
+    error::Result,
+    keys::{common_prefix, prefix_end},
+    view::View,
+};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Album {
+    /// With the slash at its end.
+    pub folder: String,
+    /// Or one shortly before, if the newest cannot be shown. In an album without pictures, the last video.
+    pub newest: GalleryFile,
+    /// With a wrong clock, `newest` has the time of the last arrival.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wrong_clock: Option<WrongClock>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct AlbumPage {
+    pub albums: Vec<Album>,
+    /// Where the list goes on; `None` at the end.
+    pub next: Option<Vec<u8>>,
+}
+
+/// Whether files from before an upgrade may still be missing from the albums.
+pub fn is_indexing(view: View<'_>) -> Result<bool> {
+    Ok(!state::has_albums(view.state)?)
+}
+
+/// The albums among the keys that begin with `readable`, from the folder `from` on.
+pub fn albums(view: View<'_>, readable: &[u8], from: &[u8], max_items: usize) -> Result<AlbumPage> {
+    let mut folders = state::albums(view.state, readable, from, max_items + 1)?;
+    let next = folders.drain(max_items.min(folders.len())..).next();
+    let mut albums = Vec::new();
+    // An access key may open only a part of an album.
+    let outer = album_of(str::from_utf8(readable).unwrap_or_default());
+    if outer.len() < readable.len()
+        && from <= readable
+        && folders.first().is_none_or(|first| first != readable)
+    {
+        let newest = newest::by_reading(view, &Folder { name: parent(readable), readable }, &is_media)?;
+        albums.extend(newest.map(|newest| Album { folder: outer.to_owned(), newest, wrong_clock: None }));
+    }
+    for folder in folders.into_iter().filter_map(|folder| String::from_utf8(folder).ok()) {
+        let Some(mut newest) = cover(view, &folder)? else { continue };
+        let wrong_clock = wrong_clock(view, &folder)?;
+        newest.time = wrong_clock.map_or(newest.time, |clock| clock.written);
+        albums.push(Album { folder, newest, wrong_clock });
+    }
+    Ok(AlbumPage { albums, next })
+}
+
+/// The first folders directly below this one that are albums or contain some, and whether there are more.
+pub fn subalbums(view: View<'_>, folder: &Folder<'_>, max_items: usize) -> Result<(Vec<String>, bool)> {
+    let mut found = Vec::new();
+    let mut from = [folder.name, &[0]].concat();
+    while let Some(album) = state::albums(view.state, folder.readable, &from, 1)?.pop() {
+        if found.len() == max_items {
+            return Ok((found, true));
+        }
+        let below = common_prefix(&album, folder.name, b"/").unwrap_or(&album);
+        found.push(String::from_utf8_lossy(below).into_owned());
+        from = prefix_end(below);
+    }
+    Ok((found, false))
+}
+
+/// For a camera, what `latest` returns, if that is in this album. Its order knows no times before 2001.
+fn cover(view: View<'_>, name: &str) -> Result<Option<GalleryFile>> {
+    let folder = Folder::open(view, name.as_bytes())?;
+    let latest = newest::cover(view, &folder)?;
+    match (latest, Timeline::open(view, name, 0)?) {
+        (latest, Some(timeline)) if !name.starts_with("cams/") => {
+            newest::unless_truncated(view, &folder, timeline.cover()?, |_| Ok(latest))
+        }
+        (Some(file), timeline) if timeline.is_none() || file.album() == name => Ok(Some(file)),
+        (_, Some(timeline)) => timeline.cover(),
+        (_, None) => newest::by_reading(view, &folder, &is_media),
+    }
+}
+
+fn is_media(file: &GalleryFile) -> bool {
+    file.kind != FileType::Other
+}

@@ -1,0 +1,146 @@
+//! Days and times of day, as calendars and names have them.
+
+use std::{
+    fmt::{Display, Formatter, Result},
+    ops::RangeInclusive,
+};
+
+use replica::state::FileTime;
+use serde::{Serialize, Serializer};
+use time::{OffsetDateTime, PrimitiveDateTime, macros::format_description};
+
+/// Browsers read only years of four digits in the usual format.
+const YEARS: RangeInclusive<i32> = 1_000..=9_999;
+
+/// One instant in the viewer's local time and in UTC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ZonedTime {
+    pub local: PrimitiveDateTime,
+    pub in_utc: PrimitiveDateTime,
+}
+
+/// When a file was taken or written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DisplayTime {
+    pub datetime: PrimitiveDateTime,
+    pub ms: u16,
+    /// Otherwise it is taken as the viewer's local time.
+    pub is_utc: bool,
+}
+
+/// The date and the time of day in UTC; `None` for a year that does not have four digits.
+pub(super) fn of_unix(seconds: i64) -> Option<PrimitiveDateTime> {
+    without_offset(OffsetDateTime::from_unix_timestamp(seconds).ok()?)
+}
+
+fn without_offset(time: OffsetDateTime) -> Option<PrimitiveDateTime> {
+    YEARS.contains(&time.year()).then(|| PrimitiveDateTime::new(time.date(), time.time()))
+}
+
+/// `2026-12-20T09:38:12`, which browsers take for a time by their own clock if nothing follows.
+pub(super) fn text(time: PrimitiveDateTime) -> String {
+    let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
+    time.format(format).expect("it has a date and a time")
+}
+
+impl ZonedTime {
+    /// Reads `2026-12-20T00:00:00+01:00` (RFC 3339).
+    pub fn read(text: &str) -> Option<ZonedTime> {
+        let format = format_description!(
+            "[year]-[month]-[day]T[hour]:[minute]:[second][offset_hour sign:mandatory]:[offset_minute]"
+        );
+        let time = OffsetDateTime::parse(text, format).ok()?;
+        Some(ZonedTime { local: without_offset(time)?, in_utc: of_unix(time.unix_timestamp())? })
+    }
+
+    /// How far local time is ahead of UTC.
+    pub fn utc_offset_s(&self) -> i64 {
+        (self.local - self.in_utc).whole_seconds()
+    }
+}
+
+impl DisplayTime {
+    pub(super) fn of(time: FileTime) -> Option<DisplayTime> {
+        let known = DisplayTime::of_unix_ms(time.ms()).filter(|_| time != FileTime::Unknown)?;
+        Some(DisplayTime { is_utc: time.is_utc(), ..known })
+    }
+
+    /// `ms`: since 1970.
+    pub fn of_unix_ms(ms: i64) -> Option<DisplayTime> {
+        let datetime = of_unix(ms.div_euclid(1_000))?;
+        Some(DisplayTime { datetime, ms: ms.rem_euclid(1_000) as u16, is_utc: true })
+    }
+
+    /// Milliseconds since 1970 in the local time with this offset.
+    pub fn local_ms(&self, utc_offset_s: i64) -> i64 {
+        let utc_offset_s = if self.is_utc { utc_offset_s } else { 0 };
+        (self.datetime.as_utc().unix_timestamp() + utc_offset_s) * 1_000 + i64::from(self.ms)
+    }
+}
+
+/// As browsers read it: with a `Z` if it is in UTC.
+impl Display for DisplayTime {
+    fn fmt(&self, to: &mut Formatter<'_>) -> Result {
+        to.write_str(&text(self.datetime))?;
+        to.write_str(if self.is_utc { "Z" } else { "" })
+    }
+}
+
+impl Serialize for DisplayTime {
+    fn serialize<S: Serializer>(&self, to: S) -> std::result::Result<S::Ok, S::Error> {
+        to.collect_str(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use time::macros::datetime;
+
+    use super::*;
+
+    #[test]
+    fn years_have_four_digits() {
+        let first = datetime!(1000-01-01 00:00:00);
+        let last = datetime!(9999-12-31 23:59:59);
+        for (time, outward_s) in [(first, -1), (last, 1)] {
+            let seconds = time.as_utc().unix_timestamp();
+            assert_eq!(of_unix(seconds), Some(time));
+            assert_eq!(of_unix(seconds + outward_s), None);
+        }
+    }
+
+    #[test]
+    fn a_time_is_written_as_browsers_read_it() {
+        assert_eq!(text(of_unix(1_797_759_492).unwrap()), "2026-12-20T09:38:12");
+        assert_eq!(text(of_unix(951_782_400).unwrap()), "2000-02-29T00:00:00");
+        assert_eq!(of_unix(i64::MAX / 2), None);
+    }
+
+    #[test]
+    fn times_in_utc_and_on_the_wall_are_compared_by_the_viewers_clock() {
+        let utc = DisplayTime::of_unix_ms(1_797_759_492_345).unwrap();
+        let wall = DisplayTime { is_utc: false, ..utc };
+        assert_eq!((&*utc.to_string(), &*wall.to_string()), ("2026-12-20T09:38:12Z", "2026-12-20T09:38:12"));
+        assert_eq!(utc.local_ms(3_600) - wall.local_ms(3_600), 3_600_000);
+    }
+
+    #[test]
+    fn zoned_time_is_parsed() {
+        let seen = |given| ZonedTime::read(given).map(|seen| (text(seen.local), text(seen.in_utc)));
+        let expected = ("2026-12-20T00:00:00".to_owned(), "2026-12-19T23:00:00".to_owned());
+        assert_eq!(seen("2026-12-20T00:00:00+01:00"), Some(expected));
+        assert_eq!(seen("2026-12-31T20:30:00-03:30").unwrap().1, "2027-01-01T00:00:00");
+        assert_eq!(ZonedTime::read("2026-12-31T20:30:00-03:30").unwrap().utc_offset_s(), -12_600);
+        for wrong in [
+            "",
+            "2026-12-20",
+            "2026-12-20T00:00:00Z",
+            "2026-13-20T00:00:00+01:00",
+            "2026-12-20T00:00:00 01:00",
+            "2026-12-20T0a:00:00+01:00",
+            "ä026-12-20T00:00:00+01:0",
+        ] {
+            assert_eq!(seen(wrong), None, "{wrong}");
+        }
+    }
+}

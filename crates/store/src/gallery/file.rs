@@ -1,0 +1,87 @@
+//! What is shown of a file.
+
+use node::media;
+use replica::{
+    Metadata,
+    state::{self, Head, Media},
+};
+use serde::Serialize;
+
+use super::DisplayTime;
+use crate::{error::Result, keys::OBJECT_KEY_MAX_BYTES, view::View};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct GalleryFile {
+    pub key: String,
+    pub size: u64,
+    pub revision: u64,
+    /// When it was taken or written, if that is known.
+    pub time: Option<DisplayTime>,
+    /// The name includes the time of day.
+    pub is_dated: bool,
+    pub kind: FileType,
+    /// See [`GalleryFile::album`].
+    #[serde(skip)]
+    album_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FileType {
+    Picture,
+    Video,
+    Other,
+}
+
+impl GalleryFile {
+    /// `None` if no request could name the key.
+    pub fn of(view: View<'_>, key: &[u8], head: &Head) -> Result<Option<GalleryFile>> {
+        let has_name = |key: &&str| {
+            key.split_once('/').is_some_and(|(_, name)| (1..=OBJECT_KEY_MAX_BYTES).contains(&name.len()))
+        };
+        let Some(name) = str::from_utf8(key).ok().filter(has_name) else { return Ok(None) };
+        let size = head.meta.size;
+        let revision = head.meta.modified;
+        let unknown = Metadata::default();
+        let about = head.about.as_ref().unwrap_or(&unknown);
+        let media = match state::media(view.state, key)? {
+            // Only the bytes tell whether a file without an extension is a picture.
+            None if !state::has_albums(view.state)?
+                && !name.rsplit('/').take(1).any(|name| name.contains('.')) =>
+            {
+                media::of_stored(view.state, view.blobs, key, head)
+            }
+            None => media::decide(key, about, &media::unread),
+            decided => decided,
+        };
+        Ok(Some(match media {
+            Some(media) => GalleryFile::of_media(name.to_owned(), size, revision, &media),
+            None => {
+                let (time, is_dated) = media::time_of(name, about, None, &media::unread);
+                let time = DisplayTime::of(time);
+                let album_bytes = media::album_of(name).len();
+                GalleryFile {
+                    key: name.to_owned(),
+                    size,
+                    revision,
+                    time,
+                    is_dated,
+                    kind: FileType::Other,
+                    album_bytes,
+                }
+            }
+        }))
+    }
+
+    pub(super) fn of_media(key: String, size: u64, revision: u64, media: &Media) -> GalleryFile {
+        let kind = if media.is_video { FileType::Video } else { FileType::Picture };
+        let time = DisplayTime::of(media.time);
+        let album_bytes = media.album_bytes.into();
+        GalleryFile { key, size, revision, time, is_dated: media.is_dated, kind, album_bytes }
+    }
+
+    /// The folder of its camera or album.
+    pub fn album(&self) -> &str {
+        self.key.get(..self.album_bytes).unwrap_or_default()
+    }
+}

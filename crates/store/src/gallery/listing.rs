@@ -1,0 +1,143 @@
+//! One page of a folder, from its beginning or from its end.
+//!
+//! A folder below is one entry, and what is in it is jumped over. Keys that no request could name are left
+//! out.
+
+use serde::Serialize;
+
+use super::{Folder, GalleryFile};
+use crate::{error::Result, folders::FolderIter, view::View};
+
+/// The most that is read at a time.
+const SCAN_ITEMS: usize = 64;
+/// Keys that one page leaves out at most. A page may end here with fewer entries than asked for, even without
+/// any.
+const PASSED_MAX: usize = 1_000;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
+pub enum ListingEntry {
+    Folder { folder: String },
+    File(GalleryFile),
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ListingPage {
+    pub entries: Vec<ListingEntry>,
+    /// The limit at which the next page begins; `None` after the last one.
+    pub next: Option<Vec<u8>>,
+}
+
+/// The first entries from the key `from` on and before `end`.
+pub fn forwards(
+    view: View<'_>,
+    folder: &Folder<'_>,
+    from: &[u8],
+    end: &[u8],
+    max_items: usize,
+) -> Result<ListingPage> {
+    page(view, folder.list(view)?.starting_at(from).before(end), max_items)
+}
+
+/// The last entries before `end` and from the key `from` on, the last one first.
+pub fn backwards(
+    view: View<'_>,
+    folder: &Folder<'_>,
+    from: &[u8],
+    end: &[u8],
+    max_items: usize,
+) -> Result<ListingPage> {
+    page(view, folder.list(view)?.starting_at(from).before(end).reversed(), max_items)
+}
+
+fn page(view: View<'_>, dir: FolderIter<'_>, max_items: usize) -> Result<ListingPage> {
+    let mut dir = dir.scanning(SCAN_ITEMS.min(max_items + 1));
+    let mut entries = Vec::new();
+    let mut passed = 0;
+    loop {
+        let position = dir.position().to_vec();
+        let Some(entry) = dir.next().transpose()? else { return Ok(ListingPage { entries, next: None }) };
+        if entries.len() == max_items || passed == PASSED_MAX {
+            return Ok(ListingPage { entries, next: Some(position) });
+        }
+        let entry = match entry.folder() {
+            Some(folder) => {
+                String::from_utf8(folder.to_vec()).ok().map(|folder| ListingEntry::Folder { folder })
+            }
+            None => GalleryFile::of(view, &entry.key, &entry.head)?.map(ListingEntry::File),
+        };
+        passed += usize::from(entry.is_none());
+        entries.extend(entry);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::Fixture;
+
+    fn names(entries: &[ListingEntry]) -> Vec<String> {
+        let name = |entry: &ListingEntry| match entry {
+            ListingEntry::Folder { folder } => folder.clone(),
+            ListingEntry::File(file) => file.key.clone(),
+        };
+        entries.iter().map(name).collect()
+    }
+
+    /// All entries, read page by page in both directions.
+    fn listed(keys: &[&str], max_items: usize) -> (Vec<String>, Vec<String>) {
+        let store = Fixture::named(keys.iter().copied());
+        let view = store.view();
+        let folder = Folder { name: b"cams/", readable: b"cams/" };
+        let mut up = Vec::new();
+        let mut from = Some(b"cams/".to_vec());
+        while let Some(next) = from {
+            let page = forwards(view, &folder, &next, b"cams0", max_items).unwrap();
+            assert!(page.entries.len() <= max_items);
+            up.extend(names(&page.entries));
+            from = page.next;
+        }
+        let mut down = Vec::new();
+        let mut end = Some(b"cams0".to_vec());
+        while let Some(next) = end {
+            let page = backwards(view, &folder, b"cams/", &next, max_items).unwrap();
+            down.extend(names(&page.entries));
+            end = page.next;
+        }
+        down.reverse();
+        (up, down)
+    }
+
+    #[test]
+    fn both_directions_show_the_same_and_each_folder_once() {
+        let keys = [
+            "cam/1.jpg",
+            "cams/1.jpg",
+            "cams/10.jpg",
+            "cams/11.jpg",
+            "cams/2-1.jpg",
+            "cams/2/1.jpg",
+            "cams/2/2.jpg",
+            "cams/20.jpg",
+            "cams/20/a/b.jpg",
+            "cams/\u{202e}gpj.exe",
+            "cams0/1.jpg",
+        ];
+        let expected = [
+            "cams/1.jpg",
+            "cams/10.jpg",
+            "cams/11.jpg",
+            "cams/2-1.jpg",
+            "cams/2/",
+            "cams/20.jpg",
+            "cams/20/",
+            "cams/\u{202e}gpj.exe",
+        ];
+        for max_items in 1..12 {
+            let (up, down) = listed(&keys, max_items);
+            assert_eq!(up, expected, "{max_items}");
+            assert_eq!(down, expected, "{max_items}");
+        }
+        assert_eq!(listed(&[], 5), (vec![], vec![]));
+    }
+}

@@ -1,0 +1,83 @@
+//! How much a camera has stored, and when it last did. The cost does not grow with the number of its files.
+
+use replica::{WallTime, state};
+
+use super::{FileType, Folder, GalleryFile, index, newest};
+use crate::{error::Result, keys::successor, view::View};
+
+/// Keys that are read where the index cannot answer.
+const KEYS_MAX: usize = 5_000;
+const READ_ITEMS: usize = 250;
+const SCAN_BYTES: usize = 256 << 10;
+const DAY_MS: u64 = 86_400_000;
+
+/// The pictures and videos in a folder and in all folders below it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FolderSummary {
+    /// What `latest` returns.
+    pub newest: Option<GalleryFile>,
+    pub files: u64,
+    pub bytes: u64,
+    /// Pictures of the last 24 hours.
+    pub pictures_per_day: u64,
+    pub last_write: Option<WallTime>,
+    /// If not, the folder was too large, and the counts and the last write are lower bounds.
+    pub is_complete: bool,
+}
+
+pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<FolderSummary> {
+    let folder = Folder::open(view, folder)?;
+    let mut summary = FolderSummary { newest: newest(view, &folder)?, ..FolderSummary::default() };
+    if !index::covers(view, &folder)? {
+        return by_reading(view, &folder, now, summary);
+    }
+    let (cameras, is_complete) = index::cameras_in(view, folder.name)?;
+    for (camera, totals) in &cameras {
+        summary.add(totals.files, totals.bytes, totals.last_write);
+        if totals.last_write.ms.saturating_add(DAY_MS) >= now.ms {
+            summary.pictures_per_day += state::pictures_in_last_day(view.state, camera, now.ms)?;
+        }
+    }
+    Ok(FolderSummary { is_complete, ..summary })
+}
+
+fn by_reading(
+    view: View<'_>,
+    folder: &Folder<'_>,
+    now: WallTime,
+    mut summary: FolderSummary,
+) -> Result<FolderSummary> {
+    let written = |head: &state::Head| head.about.as_ref().map(|about| about.written).unwrap_or_default();
+    // The keys that are read may all be old ones.
+    if let Some(newest) = &summary.newest
+        && let Some(head) = state::head(view.state, newest.key.as_bytes())?
+    {
+        summary.add(0, 0, written(&head));
+    }
+    let mut from = Vec::new();
+    let mut read = 0;
+    while read <= KEYS_MAX {
+        let page = view.list(folder.readable, &from, READ_ITEMS, SCAN_BYTES)?;
+        let Some((last, _)) = page.last() else { return Ok(FolderSummary { is_complete: true, ..summary }) };
+        from = successor(last);
+        read = read + page.len();
+        for (key, head) in &page {
+            let kind = GalleryFile::of(view, key, head)?.map_or(FileType::Other, |file| file.kind);
+            if kind != FileType::Other && head.meta.size > 0 {
+                summary.add(1, head.meta.size, written(head));
+                let is_recent = written(head).ms.saturating_add(DAY_MS) > now.ms;
+                summary.pictures_per_day += u64::from(kind == FileType::Picture && is_recent);
+            }
+        }
+    }
+    Ok(summary)
+}
+
+impl FolderSummary {
+    fn add(&mut self, files: u64, bytes: u64, written: WallTime) {
+        self.files = self.files + files;
+        self.bytes = self.bytes.saturating_add(bytes);
+        // Values from before feature level 1 have no time.
+        self.last_write = self.last_write.max(Some(written).filter(|written| written.ms > 0));
+    }
+}

@@ -1,0 +1,230 @@
+//! Every picture is reached from the start page exactly once, on its day and in the order of time.
+
+use std::collections::BTreeMap;
+
+use fastrand::Rng;
+use node::{media, picture_index::album_step};
+use replica::{
+    Condition, Key, LEVEL, Metadata, Operation, Value, WallTime,
+    state::{self, AccessRole, BucketChange},
+};
+
+use super::{Folder, GalleryFile, ListingEntry, Timeline, ZonedTime, albums, datetime, subalbums};
+use crate::fixture::{Fixture, photograph};
+
+/// 2026-12-20T09:38:12Z
+const NOW_S: i64 = 1_797_759_492;
+const DAY_S: i64 = 86_400;
+/// Folders, and the albums that they belong to.
+const FOLDERS: [(&str, &str); 9] = [
+    ("cams/", "cams/"),
+    ("cams/yard/", "cams/yard/"),
+    ("cams/yard/4K01/snap/", "cams/yard/"),
+    ("cams/yard-2/", "cams/yard-2/"),
+    ("photos/", "photos/"),
+    ("photos/2025/", "photos/2025/"),
+    ("photos/2025/Rome/", "photos/2025/Rome/"),
+    ("photos/2026 Wedding/", "photos/2026 Wedding/"),
+    ("photos/\u{e4}\0/", "photos/\u{e4}\0/"),
+];
+
+/// A file's album and its time: seconds, and whether these are in UTC.
+type Model = BTreeMap<String, (&'static str, Option<(i64, bool)>)>;
+
+fn key(name: &str) -> Key {
+    Key::new(name).unwrap()
+}
+
+/// Adds a file to the model if it is a picture or a video.
+fn write(random: &mut Rng, number: u64, days: u64, model: &mut Model) -> Operation {
+    let (folder, album) = FOLDERS[random.usize(..9).min(random.usize(..12))];
+    // Whole minutes, so that many files have the same time.
+    let at = (NOW_S - random.u64(..days * DAY_S as u64) as i64) / 60 * 60;
+    let clock = datetime::of_unix(at).unwrap();
+    let (y, month, d) = clock.to_calendar_date();
+    let m = u8::from(month);
+    let (h, minute, _) = clock.as_hms();
+    let mut about = Metadata::written(WallTime { ms: NOW_S as u64 * 1_000, is_certain: true });
+    let mut bytes = b"GIF89a".to_vec();
+    let (name, time) = match random.u64(..10) {
+        0 => (format!("{y}-{m:02}-{d:02}T{h:02}-{minute:02}-00Z-{number}.jpg"), Some((at, true))),
+        1 => (format!("IMG_{y}{m:02}{d:02}_{h:02}{minute:02}00_{number}.mp4"), Some((at, false))),
+        2 => (format!("{y}/{m:02}/{d:02}/{h:02}{minute:02}00_{number}"), Some((at, false))),
+        3 => (format!("{y}-{m:02}-{d:02}/001/jpg/{h:02}/{minute:02}/00[{number}].jpg"), Some((at, false))),
+        4 => {
+            bytes = photograph(&format!("{y}:{m:02}:{d:02} {h:02}:{minute:02}:00"), 100);
+            (format!("DSC{number}.JPG"), Some((at, false)))
+        }
+        5 => {
+            about = media::with_mtime(about, Some(at * 1_000_000_000));
+            (format!("scan {number}.heif"), Some((at, true)))
+        }
+        6 => {
+            about.written.ms = at as u64 * 1_000;
+            (format!("{number}.jpg"), Some((at, true)))
+        }
+        7 => {
+            about.written = WallTime { ms: 5_000, is_certain: false };
+            (format!("unset{number}.png"), None)
+        }
+        8 => (format!("._{number}.jpg"), None),
+        _ => (format!("{number}.txt"), None),
+    };
+    if !name.starts_with("._") && !name.ends_with(".txt") {
+        model.insert(format!("{folder}{name}"), (album, time));
+    }
+    let key = key(&format!("{folder}{name}"));
+    let value = Value::Inline(bytes);
+    Operation::Store { key, value, condition: Condition::Always, about, in_bucket: true }
+}
+
+/// Deletes a file, or moves it to a name without a time.
+fn change(random: &mut Rng, number: u64, fixture: &Fixture, model: &mut Model) -> Option<Operation> {
+    let from = random.choice(model.keys())?.clone();
+    let (_, time) = model.remove(&from)?;
+    let (folder, album) = FOLDERS[random.usize(..9)];
+    let to = format!("{folder}moved{number}.jpg");
+    let head = fixture.view().head(&key(&from)).unwrap();
+    if !state::is_same_bucket(from.as_bytes(), to.as_bytes()) {
+        return Some(Operation::Delete { key: key(&from), condition: Condition::Always });
+    }
+    let old = head.about.unwrap();
+    let Value::Inline(bytes) = fixture.view().get(&key(&from)).unwrap().value else { unreachable!() };
+    let about = media::keep_time((&from, &old), &to, old.clone(), &media::reader(&bytes));
+    model.insert(to.clone(), (album, time));
+    let revision = head.meta.modified;
+    let condition = Condition::Absent;
+    Some(Operation::Move { from: key(&from), revision, key: key(&to), condition, about })
+}
+
+/// What the page does, for a viewer whose clock was `then_s` ahead of UTC, and is `now_s` ahead now.
+fn browse(fixture: &Fixture, now_s: i64, then_s: i64, max_items: usize) -> Vec<(String, i64, String)> {
+    let view = fixture.view();
+    let mut folders = Vec::new();
+    let mut found = Vec::new();
+    let mut from = Some(Vec::new());
+    while let Some(next) = from {
+        let page = albums(view, b"", &next, 2).unwrap();
+        assert!(page.albums.iter().all(|album| album.newest.album() == album.folder));
+        folders.extend(page.albums.into_iter().map(|album| album.folder));
+        from = page.next;
+    }
+    for folder in &folders {
+        let open = |offset_s| Timeline::open(view, folder, offset_s).unwrap().unwrap();
+        let day_of =
+            |file: &GalleryFile| file.time.map_or(0, |time| time.local_ms(then_s).div_euclid(DAY_S * 1_000));
+        let mut days = Vec::new();
+        let mut before = None;
+        loop {
+            let (page, next) = open(now_s).days(before.as_deref(), max_items.min(30)).unwrap();
+            for day in page {
+                let mut new: Vec<i64> =
+                    [&day.first, &day.last].into_iter().chain(&day.others).map(day_of).collect();
+                new.sort_by_key(|day| -day);
+                new.dedup();
+                new.retain(|day| !days.contains(day));
+                days.extend(new);
+            }
+            before = next;
+            if before.is_none() {
+                break;
+            }
+        }
+        let mut later: Option<GalleryFile> = None;
+        for day in days {
+            let [since, until] = [day, day + 1].map(|day| {
+                let [local, in_utc] =
+                    [0, then_s].map(|offset| datetime::of_unix(day * DAY_S - offset).unwrap());
+                ZonedTime { local, in_utc }
+            });
+            let timeline = open(then_s);
+            let mut before = None;
+            assert_eq!(timeline.around([&since, &until]).unwrap()[1], later);
+            loop {
+                let page = timeline.page(Some([&since, &until]), before.as_deref(), max_items).unwrap();
+                assert!(!page.entries.is_empty(), "a listed day has no pictures");
+                for entry in page.entries {
+                    let ListingEntry::File(file) = entry else { panic!("{entry:?}") };
+                    if found.len() % 50 == 0 {
+                        assert_eq!(timeline.beside(&file).unwrap()[1], later);
+                    }
+                    found.push((folder.clone(), day, file.key.clone()));
+                    later = Some(file);
+                }
+                before = page.next;
+                if before.is_none() {
+                    break;
+                }
+            }
+        }
+    }
+    found
+}
+
+fn expected(model: &Model, offset_s: i64) -> Vec<(String, i64, String)> {
+    let local_s =
+        |time: Option<(i64, bool)>| time.map_or(0, |(at, is_utc)| at + i64::from(is_utc) * offset_s);
+    let mut files: Vec<_> = model.iter().map(|(key, (album, time))| (*album, local_s(*time), key)).collect();
+    files.sort_by(|a, b| a.0.cmp(b.0).then((b.1, b.2).cmp(&(a.1, a.2))));
+    files.into_iter().map(|(album, at, key)| (album.to_owned(), at.div_euclid(DAY_S), key.clone())).collect()
+}
+
+fn with_buckets(level: u32) -> Fixture {
+    let photos = BucketChange::Make { name: "photos".into(), at: WallTime::default() };
+    Fixture::applying([Operation::Level(level), Operation::Bucket(photos)])
+}
+
+#[test]
+fn every_picture_is_on_its_day_exactly_once() {
+    let sizes =
+        [1, 2, 3, 5, 9, 30, 31, 60, 100, 101, 300, 1_000].repeat(3).into_iter().chain([5_001, 20_000]);
+    for (seed, size) in (0..).zip(sizes) {
+        let mut random = Rng::with_seed(seed);
+        let mut model = Model::new();
+        // Some of the files are from before an upgrade.
+        let old = random.u64(..2) * random.u64(..=size);
+        let days = [1, 3, 400][random.usize(..3)];
+        let fixture = with_buckets(7);
+        fixture.apply((0..old).map(|number| write(&mut random, number, days, &mut model)));
+        fixture.apply([Operation::Level(LEVEL)]);
+        fixture.apply((old..size).map(|number| write(&mut random, number, days, &mut model)));
+        for number in size.. {
+            let state = fixture.view().state;
+            let from = state::album_build(state).unwrap();
+            let is_short = random.bool();
+            // Files change between the leader's look at them and its entry.
+            let step = from.as_ref().map(|from| album_step(state, None, from, || is_short).unwrap());
+            let change = change(&mut random, number, &fixture, &mut model);
+            fixture.apply(change.into_iter().chain(step.map(Operation::IndexAlbums)));
+            fixture.apply([write(&mut random, number, days, &mut model)]);
+            if from.is_none() && number >= size + size.min(100) / 2 {
+                break;
+            }
+        }
+        let now_s = random.i64(-48..=56) * 900;
+        let then_s = now_s + random.i64(-1..=1) * 3_600;
+        let max_items = if size > 1_000 { 500 } else { [1, 7, 60][random.usize(..3)] };
+        assert!(browse(&fixture, now_s, then_s, max_items) == expected(&model, then_s), "seed {seed}");
+    }
+}
+
+#[test]
+fn access_key_sees_only_its_part() {
+    let mut random = Rng::with_seed(1);
+    let mut model = Model::new();
+    let mut fixture = with_buckets(LEVEL);
+    fixture.apply((0..400).map(|number| write(&mut random, number, 3, &mut model)));
+    let folder = Folder::open(fixture.view(), b"photos/").unwrap();
+    let first = vec!["photos/2025/".to_owned(), "photos/2026 Wedding/".to_owned()];
+    assert_eq!(subalbums(fixture.view(), &folder, 2).unwrap(), (first, true));
+    assert!(!subalbums(fixture.view(), &folder, 3).unwrap().1);
+    for (prefix, album) in [("cams/yard/4K01/snap/", "cams/yard/"), ("photos/2025/DSC", "photos/2025/")] {
+        fixture = fixture.with_access_key(AccessRole::Read, prefix);
+        let found = albums(fixture.view(), prefix.as_bytes(), b"", 50).unwrap().albums;
+        assert!(
+            matches!(&found[..], [one] if one.folder == album && one.newest.key.starts_with(prefix)),
+            "{found:?}"
+        );
+        assert!(Timeline::open(fixture.view(), album, 0).unwrap().is_none());
+    }
+}

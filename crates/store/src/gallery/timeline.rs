@@ -1,0 +1,197 @@
+//! The pictures and videos of an album in the order of time, for a viewer in some time zone.
+//!
+//! The index has one list by local time and one by UTC. This merges them. A position is a sort key in the viewer's local
+//! time, so it stays valid while files come and go.
+
+use replica::state::{self, SortKey};
+use serde::Serialize;
+
+use super::{FileType, GalleryFile, ListingEntry, ListingPage, ZonedTime, newest};
+use crate::{error::Result, keys::successor, view::View};
+
+const DAY_MS: i64 = 86_400_000;
+/// How many files are examined for a cover.
+const COVERS_MAX: usize = 8;
+/// Beyond every time, with room for a time zone.
+const FOREVER_MS: i64 = i64::MAX / 2;
+
+pub struct Timeline<'a> {
+    view: View<'a>,
+    album: &'a str,
+    utc_offset_s: i64,
+}
+
+/// The files of one day by the viewer's present offset from UTC.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct DaySummary {
+    pub first: GalleryFile,
+    /// The first picture after noon, when there is most to see.
+    pub noon: GalleryFile,
+    pub last: GalleryFile,
+    /// The offset may have been another one then. With these, the ends of both lists are known, and so all days.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<GalleryFile>,
+}
+
+/// Where a scan begins and ends, on the list by local time and on that by UTC.
+#[derive(Clone)]
+struct ScanRange([[SortKey; 2]; 2]);
+
+impl<'a> Timeline<'a> {
+    /// `None` if the index cannot answer: it is incomplete, this is no album, or the principal may read only a part.
+    pub fn open(view: View<'a>, album: &'a str, utc_offset_s: i64) -> Result<Option<Timeline<'a>>> {
+        let is_listed = view.readable(album.as_bytes())? == album.as_bytes()
+            && state::has_albums(view.state)?
+            && state::album_size(view.state, album.as_bytes())? > 0;
+        Ok(is_listed.then_some(Timeline { view, album, utc_offset_s }))
+    }
+
+    /// How many files it has.
+    pub fn size(&self) -> Result<u64> {
+        Ok(state::album_size(self.view.state, self.album.as_bytes())?)
+    }
+
+    /// The last files of a span of time, or of all, that come before a position.
+    pub fn page(
+        &self,
+        span: Option<[&ZonedTime; 2]>,
+        before: Option<&[u8]>,
+        max_items: usize,
+    ) -> Result<ListingPage> {
+        let range = span.map_or_else(|| self.between(-FOREVER_MS, FOREVER_MS), ScanRange::of);
+        let mut files = self.scan(&self.before(range, before.and_then(decode)), true, max_items + 1)?;
+        let next = (files.len() > max_items).then(|| encode(&files[max_items - 1].0));
+        files.truncate(max_items);
+        Ok(ListingPage {
+            entries: files.into_iter().map(|(_, file)| ListingEntry::File(file)).collect(),
+            next,
+        })
+    }
+
+    /// The last file before a span of time, and the first one after it.
+    pub fn around(&self, span: [&ZonedTime; 2]) -> Result<[Option<GalleryFile>; 2]> {
+        let ScanRange(lists) = ScanRange::of(span);
+        let earlier = ScanRange(lists.clone().map(|[from, _]| [(-FOREVER_MS, Vec::new()), from]));
+        let later = ScanRange(lists.map(|[_, end]| [end, (FOREVER_MS, Vec::new())]));
+        Ok([self.first(&earlier, true)?, self.first(&later, false)?])
+    }
+
+    /// The files before and after this one, which need not be among them.
+    pub fn beside(&self, file: &GalleryFile) -> Result<[Option<GalleryFile>; 2]> {
+        let ms = file.time.map_or(0, |time| time.local_ms(self.utc_offset_s));
+        let name = file.key.as_bytes().get(self.album.len()..).unwrap_or_default();
+        let earlier = self.range((-FOREVER_MS, Vec::new()), (ms, name.to_vec()));
+        let later = self.range((ms, successor(name)), (FOREVER_MS, Vec::new()));
+        Ok([self.first(&earlier, true)?, self.first(&later, false)?])
+    }
+
+    /// The last days before a position, the last one first, and the position at which the next ones end.
+    pub fn days(
+        &self,
+        before: Option<&[u8]>,
+        max_items: usize,
+    ) -> Result<(Vec<DaySummary>, Option<Vec<u8>>)> {
+        let mut days = Vec::new();
+        let mut end_ms = before.and_then(decode).map_or(FOREVER_MS, |(ms, _)| ms);
+        loop {
+            let mut lasts = self.scan(&self.between(-FOREVER_MS, end_ms), true, 1)?.into_iter();
+            let Some(((last_ms, _), last)) = lasts.next() else { return Ok((days, None)) };
+            if days.len() == max_items {
+                return Ok((days, Some(encode(&(end_ms, Vec::new())))));
+            }
+            let midnight = last_ms.div_euclid(DAY_MS) * DAY_MS;
+            let mut firsts = self.scan(&self.between(midnight, end_ms), false, 1)?.into_iter();
+            let first = firsts.next().map_or_else(|| last.clone(), |(_, file)| file);
+            let others =
+                lasts.chain(firsts).filter(|((ms, _), _)| *ms >= midnight).map(|(_, file)| file).collect();
+            let noon_ms = (midnight + DAY_MS / 2).min(end_ms);
+            let noon = match self.picture(&self.between(noon_ms, end_ms), false)? {
+                None => self.picture(&self.between(midnight, noon_ms), true)?,
+                found => found,
+            };
+            days.push(DaySummary { first, noon: noon.unwrap_or_else(|| last.clone()), last, others });
+            end_ms = midnight;
+        }
+    }
+
+    /// Of the last files, one that has a thumbnail, or else the last one.
+    pub(super) fn cover(&self) -> Result<Option<GalleryFile>> {
+        let files = self.scan(&self.between(-FOREVER_MS, FOREVER_MS), true, COVERS_MAX)?;
+        for (_, file) in files.iter().filter(|(_, file)| file.kind == FileType::Picture) {
+            let key = file.key.as_bytes();
+            if state::head(self.view.state, key)?
+                .is_some_and(|head| newest::has_thumbnail(self.view, key, &head))
+            {
+                return Ok(Some(file.clone()));
+            }
+        }
+        Ok(files.into_iter().next().map(|(_, file)| file))
+    }
+
+    fn picture(&self, range: &ScanRange, is_reversed: bool) -> Result<Option<GalleryFile>> {
+        let mut files = self.scan(range, is_reversed, COVERS_MAX)?.into_iter().map(|(_, file)| file);
+        Ok(files.find(|file| file.kind == FileType::Picture))
+    }
+
+    fn first(&self, range: &ScanRange, is_reversed: bool) -> Result<Option<GalleryFile>> {
+        Ok(self.scan(range, is_reversed, 1)?.into_iter().next().map(|(_, file)| file))
+    }
+
+    /// Up to `max_items` files of each list, merged. So the first `max_items` of the result are complete.
+    fn scan(
+        &self,
+        ScanRange(lists): &ScanRange,
+        is_reversed: bool,
+        max_items: usize,
+    ) -> Result<Vec<(SortKey, GalleryFile)>> {
+        let mut files = Vec::new();
+        for (is_utc, [from, end]) in [false, true].into_iter().zip(lists) {
+            let list = (self.album.as_bytes(), is_utc);
+            for item in state::timeline(self.view.state, list, [from, end], is_reversed, max_items)? {
+                let (ms, name) = item.sort_key;
+                let key = format!("{}{}", self.album, String::from_utf8_lossy(&name));
+                let local_ms = ms + if is_utc { self.utc_offset_s * 1_000 } else { 0 };
+                files.push((
+                    (local_ms, name),
+                    GalleryFile::of_media(key, item.size, item.revision, &item.media),
+                ));
+            }
+        }
+        files.sort_by(|(a, _), (b, _)| if is_reversed { b.cmp(a) } else { a.cmp(b) });
+        Ok(files)
+    }
+
+    fn between(&self, from_ms: i64, end_ms: i64) -> ScanRange {
+        self.range((from_ms, Vec::new()), (end_ms, Vec::new()))
+    }
+
+    fn range(&self, from: SortKey, end: SortKey) -> ScanRange {
+        let in_utc = [&from, &end].map(|(ms, name)| (ms - self.utc_offset_s * 1_000, name.clone()));
+        ScanRange([[from, end], in_utc])
+    }
+
+    fn before(&self, ScanRange(mut lists): ScanRange, sort_key: Option<SortKey>) -> ScanRange {
+        if let Some(sort_key) = sort_key {
+            for ([_, end], [_, limit]) in lists.iter_mut().zip(self.range(sort_key.clone(), sort_key).0) {
+                *end = limit.min(end.clone());
+            }
+        }
+        ScanRange(lists)
+    }
+}
+
+impl ScanRange {
+    fn of(span: [&ZonedTime; 2]) -> ScanRange {
+        let lists = [span.map(|at| at.local), span.map(|at| at.in_utc)];
+        ScanRange(lists.map(|ends| ends.map(|at| (at.as_utc().unix_timestamp() * 1_000, Vec::new()))))
+    }
+}
+
+fn encode((ms, name): &SortKey) -> Vec<u8> {
+    [&ms.to_be_bytes()[..], name].concat()
+}
+
+fn decode(position: &[u8]) -> Option<SortKey> {
+    let (ms, name) = position.split_first_chunk()?;
+    Some((i64::from_be_bytes(*ms).clamp(-FOREVER_MS, FOREVER_MS), name.to_vec()))
+}

@@ -1,0 +1,159 @@
+//! Records how the uploads at this node end. Only authenticated ones count, and none that fail by the client's mistake or
+//! by a bucket's rules.
+//!
+//! A person learns from the error that a file does not fit, and a camera does not. So each lack of space counts for
+//! a camera, and otherwise only a disk that is full for everybody.
+
+use std::{
+    pin::pin,
+    time::{Duration, Instant},
+};
+
+use node::{
+    Node,
+    error::Kind,
+    uploads::outcomes::{Failure, Step, StepEnd},
+};
+use proto::v1::Reason;
+use replica::{Key, state::AccessRole};
+use tokio::time::timeout;
+
+use crate::{
+    access_keys::Keyring,
+    error::{Error, Result},
+    handle::{Handle, Store},
+};
+
+/// A read barrier that takes longer is worth a second lookup of the access key.
+const BARRIER_USUAL: Duration = Duration::from_millis(200);
+
+/// Where a step happens.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StepLocation {
+    ThisNode,
+    Leader,
+}
+
+/// What is known about an upload when it begins.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct UploadAttempt {
+    is_camera: bool,
+    was_disk_full: bool,
+}
+
+impl UploadAttempt {
+    pub fn of(handle: &Handle, key: &Key) -> UploadAttempt {
+        UploadAttempt { is_camera: handle.is_camera(key), was_disk_full: handle.node().disk().is_full() }
+    }
+
+    /// Runs a step of the upload, which has `bytes` so far.
+    pub async fn observe<T>(
+        self,
+        node: &Node,
+        bytes: u64,
+        location: StepLocation,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let step = node.uploads().outcomes.begin(bytes, Instant::now());
+        let mut guard = StepGuard { node, step, end: StepEnd::Dropped };
+        let result = work.await;
+        let failure = result.as_ref().err().and_then(|error| self.failure(error, location));
+        guard.end = failure.map_or(StepEnd::Neutral, StepEnd::Failed);
+        result
+    }
+
+    fn failure(self, error: &Error, location: StepLocation) -> Option<Failure> {
+        let Error::Node(error) = error else { return None };
+        let is_fault = matches!(error.kind(), Kind::NotExecuted | Kind::Unknown);
+        let (counts, is_local) = match (error.reason(), location) {
+            // The client is told to ask another node, or to begin again.
+            (Reason::NotLeader | Reason::Stopping | Reason::SessionExpired, _) => return None,
+            _ if error.is_space_reserved() => (self.is_camera, false),
+            (Reason::NoRoom, StepLocation::ThisNode) => (self.is_camera || self.was_disk_full, true),
+            (Reason::NoRoom, StepLocation::Leader) => (true, false),
+            _ => (true, true),
+        };
+        (is_fault && counts).then(|| Failure { cause: error.message().to_owned(), is_local })
+    }
+}
+
+pub(crate) fn record_stored(node: &Node, bytes: u64) {
+    node.uploads().outcomes.note_stored(bytes, Instant::now());
+}
+
+struct StepGuard<'a> {
+    node: &'a Node,
+    step: Step,
+    end: StepEnd,
+}
+
+impl Drop for StepGuard<'_> {
+    fn drop(&mut self) {
+        let end = std::mem::replace(&mut self.end, StepEnd::Neutral);
+        // A lost quorum has its own alert, and its own rule for the shared address.
+        let end = if self.node.is_led() { end } else { StepEnd::Neutral };
+        self.node.uploads().outcomes.end(self.step, end, Instant::now());
+    }
+}
+
+impl Store {
+    /// As [`Store::keyring`], for a client that has come to upload. If the read barrier fails, the access keys that
+    /// this node last saw decide whether an upload has failed.
+    pub async fn keyring_for_upload(&self, id: &str, secret: &str) -> Result<Keyring> {
+        let mut keyring = pin!(self.keyring());
+        let early = match timeout(BARRIER_USUAL, &mut keyring).await {
+            Ok(Ok(keyring)) => return Ok(keyring),
+            early => early.ok(),
+        };
+        let rest = async {
+            match early {
+                Some(failed) => failed,
+                None => keyring.await,
+            }
+        };
+        match self.local_keyring().verify_without_delay(id, secret).await {
+            Ok(Some(key)) if key.role != AccessRole::Read => {
+                UploadAttempt::default().observe(&self.node, 0, StepLocation::ThisNode, rest).await
+            }
+            _ => rest.await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node::error::{bucket_full, not_executed, rejected, space_reserved, stopping, unknown};
+
+    use super::*;
+
+    const PERSON: UploadAttempt = UploadAttempt { is_camera: false, was_disk_full: false };
+    const CAMERA: UploadAttempt = UploadAttempt { is_camera: true, ..PERSON };
+
+    /// `None` if it does not count.
+    fn is_local(attempt: UploadAttempt, error: node::Error, location: StepLocation) -> Option<bool> {
+        attempt.failure(&error.into(), location).map(|found| found.is_local)
+    }
+
+    #[test]
+    fn only_faults_of_the_boards_count() {
+        assert_eq!(is_local(PERSON, unknown(Reason::TimedOut, ""), StepLocation::Leader), Some(true));
+        for error in [bucket_full(), stopping(), rejected(Reason::HashMismatch, "")] {
+            assert_eq!(is_local(CAMERA, error, StepLocation::ThisNode), None);
+        }
+        assert!(CAMERA.failure(&Error::Denied(String::new()), StepLocation::Leader).is_none());
+    }
+
+    #[test]
+    fn file_that_does_not_fit_counts_only_for_a_camera() {
+        let no_space = || not_executed(Reason::NoRoom, "");
+        assert_eq!(is_local(PERSON, no_space(), StepLocation::ThisNode), None);
+        assert_eq!(is_local(CAMERA, no_space(), StepLocation::ThisNode), Some(true));
+        assert_eq!(
+            is_local(UploadAttempt { was_disk_full: true, ..PERSON }, no_space(), StepLocation::ThisNode),
+            Some(true)
+        );
+        assert_eq!(is_local(PERSON, no_space(), StepLocation::Leader), Some(false));
+        assert_eq!(is_local(PERSON, space_reserved(), StepLocation::Leader), None);
+        assert_eq!(is_local(CAMERA, space_reserved(), StepLocation::ThisNode), Some(false));
+    }
+}
