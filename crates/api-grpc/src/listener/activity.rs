@@ -17,6 +17,8 @@ pub struct StreamActivity(Arc<Mutex<Streams>>);
 #[derive(Debug)]
 struct Streams {
     open: usize,
+    /// The latest stream began while another one was open.
+    is_multiplexed: bool,
     /// When the last stream ended, or the connection opened.
     quiet_since: Instant,
 }
@@ -30,7 +32,11 @@ struct StreamGuard(StreamActivity);
 
 impl Default for StreamActivity {
     fn default() -> StreamActivity {
-        StreamActivity(Arc::new(Mutex::new(Streams { open: 0, quiet_since: Instant::now() })))
+        StreamActivity(Arc::new(Mutex::new(Streams {
+            open: 0,
+            is_multiplexed: false,
+            quiet_since: Instant::now(),
+        })))
     }
 }
 
@@ -41,8 +47,14 @@ impl StreamActivity {
         if streams.open >= max {
             return None;
         }
+        streams.is_multiplexed = streams.open > 0;
         streams.open += 1;
         Some(OpenStream(Arc::new(StreamGuard(self.clone()))))
+    }
+
+    /// Whether the caller sends requests without waiting for earlier responses.
+    pub fn is_multiplexed(&self) -> bool {
+        self.0.lock().unwrap().is_multiplexed
     }
 
     /// When the connection will have been idle for `timeout`, if no stream opens or ends until then.

@@ -102,10 +102,11 @@ impl Connection {
             .then(|| after(timeouts.life));
         let idle = (!matches!(caller.proven, Proven::Node(_))).then(|| (after(timeouts.idle), timeouts.idle));
         let preface = Some((PREFACE_BYTES, after(timeouts.preface)));
+        let activity = StreamActivity::default();
         Connection {
-            wire: Box::new(WriteBuffer::new(wire)),
+            wire: Box::new(WriteBuffer::new(wire, activity.clone())),
             caller,
-            activity: StreamActivity::default(),
+            activity,
             traffic: Traffic::default(),
             life,
             idle,

@@ -3,6 +3,8 @@
 //! h2 flushes after every response, and tokio runs a connection as soon as one response is ready. So a flush that follows
 //! new bytes only yields to the tasks that are ready, which may add their responses. h2 flushes whenever its task runs, and
 //! the first flush without new bytes sends them all. A full buffer and a shutdown send them too.
+//!
+//! A connection with one stream at a time has nothing to gather, and never yields.
 
 use std::{
     io, mem,
@@ -12,18 +14,21 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
 
+use super::StreamActivity;
+
 /// One TLS record. Larger writes are not copied.
 const BUFFER_BYTES: usize = 16 << 10;
 
 pub struct WriteBuffer<T> {
     inner: BufWriter<T>,
+    activity: StreamActivity,
     /// Since the last flush.
     has_new_bytes: bool,
 }
 
 impl<T: AsyncWrite> WriteBuffer<T> {
-    pub fn new(inner: T) -> WriteBuffer<T> {
-        WriteBuffer { inner: BufWriter::with_capacity(BUFFER_BYTES, inner), has_new_bytes: false }
+    pub fn new(inner: T, activity: StreamActivity) -> WriteBuffer<T> {
+        WriteBuffer { inner: BufWriter::with_capacity(BUFFER_BYTES, inner), activity, has_new_bytes: false }
     }
 }
 
@@ -56,7 +61,10 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for WriteBuffer<T> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if mem::take(&mut self.has_new_bytes) && !self.inner.buffer().is_empty() {
+        if mem::take(&mut self.has_new_bytes)
+            && !self.inner.buffer().is_empty()
+            && self.activity.is_multiplexed()
+        {
             cx.waker().wake_by_ref();
             return Poll::Ready(Ok(()));
         }
@@ -75,9 +83,19 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn a_lone_response_leaves_at_once() {
+        let mut buffer = WriteBuffer::new(Vec::new(), StreamActivity::default());
+        let _stream = buffer.activity.begin(2);
+        buffer.write_all(b"done").await.unwrap();
+        buffer.flush().await.unwrap();
+        assert_eq!(buffer.inner.get_ref(), b"done");
+    }
+
+    #[tokio::test]
     async fn bytes_leave_in_order_when_no_more_follow_or_the_buffer_is_full() {
         let mut random = fastrand::Rng::with_seed(1);
-        let mut buffer = WriteBuffer::new(Vec::new());
+        let mut buffer = WriteBuffer::new(Vec::new(), StreamActivity::default());
+        let _streams = [buffer.activity.begin(2), buffer.activity.begin(2)];
         let mut written = Vec::new();
         let mut most_held = 0;
         for response in 0..=u8::MAX {
