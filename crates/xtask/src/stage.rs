@@ -64,7 +64,7 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "stories",
-        about: "all light end-to-end tests, side by side, with a short round of power cuts; contained in the \
+        about: "half of the end-to-end tests, side by side, with a short round of power cuts; contained in the \
                 stages that follow",
         packages: packages::STORIES,
         tests: &[],
