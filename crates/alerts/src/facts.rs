@@ -53,7 +53,7 @@ pub struct DataFacts {
     /// What buckets with `delete-oldest` hold.
     pub evictable_bytes: u64,
     /// The buckets whose trashes have lost files for space.
-    pub purged: Vec<(String, replica::state::Purged)>,
+    pub purged: Vec<(String, replica::state::PurgedFiles)>,
     pub last_backup_ms: Option<u64>,
     pub protected_backups: Vec<replica::state::ProtectedBackup>,
     pub backup_findings: Vec<replica::state::BackupFindings>,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use raft::{Index, NodeId};
 use replica::{
     Error,
-    state::{self, Camera, CameraWatch, Incident, MirrorStatus, Purged, WhenFull},
+    state::{self, Camera, CameraWatch, Incident, MirrorStatus, PurgedFiles, WhenFull},
 };
 use rules::health::Condition;
 use storage::StateStore;
@@ -23,7 +23,7 @@ pub struct StateFacts {
     pub buckets: Vec<StoredBucket>,
     pub evictable_bytes: u64,
     /// The buckets whose trashes have lost files for space.
-    pub purged: Vec<(String, Purged)>,
+    pub purged: Vec<(String, PurgedFiles)>,
     pub last_backup_ms: Option<u64>,
     pub protected_backups: Vec<state::ProtectedBackup>,
     pub backup_findings: Vec<state::BackupFindings>,
@@ -87,7 +87,7 @@ impl StateFacts {
             state_facts.evictable_bytes = state_facts.evictable_bytes.saturating_add(usage.bytes);
             let Some(keep_s) = bucket.rules.keep_s.filter(|_| !bucket.is_being_listed) else { continue };
             let after = oldest.get(&bucket.name).map_or(0, |revision| revision.saturating_sub(1));
-            if let Some(first) = state::aged(state, &bucket.name, after, 1)?.first() {
+            if let Some(first) = state::age_entries(state, &bucket.name, after, 1)?.first() {
                 state_facts.buckets.push(StoredBucket {
                     name: bucket.name,
                     keep_s,

@@ -5,7 +5,7 @@
 //! from the log, and which clients to answer). It calls no disk itself, so its clock never waits for one.
 //!
 //! - [`Command`], [`Key`]: what clients ask for, in the form that the log keeps;
-//! - [`Spec`], [`levels`]: when and by whom each command may be proposed, and how it is applied;
+//! - [`CommandProperties`], [`levels`]: when and by whom each command may be proposed, and how it is applied;
 //! - [`state`]: the layout of the state, applying entries to it, reading it;
 //! - [`TrustChange`], [`Trust`]: which nodes and clients the cluster admits, kept in the same state;
 //! - [`Metadata`]: what is known of a value besides its bytes;
@@ -29,15 +29,15 @@ pub mod state;
 pub use error::{Error, Malformed};
 pub use formation::{Formation, Plan, Sighting, Step};
 pub use key::{KEY_MAX_BYTES, Key, KeySize};
-pub use log_retention::Keep;
+pub use log_retention::LogLimits;
 pub use member::{
-    ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Limits, Replica, Reply, Suspect, Ticket,
+    ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Limits, Replica, Reply, SuspectReason, Ticket,
 };
 pub use object::{Etag, HEADERS_MAX_BYTES, Metadata, WallTime};
 pub use state::{
     AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome,
     command::{Command, Condition, INLINE_VALUE_MAX_BYTES, Operation, Stamp, Value},
-    command_properties::{Batching, NewData, Proposer, Spec},
+    command_properties::{Batching, CommandProperties, NewData, Proposer},
     origin::{Actor, Origin},
 };
 

@@ -11,7 +11,7 @@ use raft::Index;
 
 /// Limits on the applied entries that the log keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Keep {
+pub struct LogLimits {
     pub bytes: u64,
     pub entries: u64,
 }
@@ -23,16 +23,16 @@ const SAMPLES_MAX: usize = 64;
 /// How many of these positions lie in the part of the log that was found at start.
 const SAMPLES_AT_START: u64 = 16;
 
-impl Default for Keep {
-    fn default() -> Keep {
-        Keep { bytes: 256 << 20, entries: 1 << 20 }
+impl Default for LogLimits {
+    fn default() -> LogLimits {
+        LogLimits { bytes: 256 << 20, entries: 1 << 20 }
     }
 }
 
 /// Tracks what is applied and decides where to cut the log.
 #[derive(Clone, Debug)]
 pub struct LogRetention {
-    keep: Keep,
+    keep: LogLimits,
     /// Bytes applied in this run of the process, plus the size of the log at its start.
     bytes: u64,
     applied: Index,
@@ -42,7 +42,7 @@ pub struct LogRetention {
 }
 
 impl LogRetention {
-    pub fn new(keep: Keep, mark: Index, applied: Index) -> LogRetention {
+    pub fn new(keep: LogLimits, mark: Index, applied: Index) -> LogRetention {
         LogRetention { keep, bytes: 0, applied, mark, samples: VecDeque::from([(applied, 0)]) }
     }
 
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn the_log_keeps_its_bound_and_at_most_a_step_more() {
-        let mut retention = LogRetention::new(Keep { bytes: 8_000, entries: u64::MAX }, 0, 0);
+        let mut retention = LogRetention::new(LogLimits { bytes: 8_000, entries: u64::MAX }, 0, 0);
         let mut mark = 0;
         for index in 1..=1_000 {
             retention.applied(index, 100);
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn small_entries_are_bounded_by_their_number() {
-        let mut retention = LogRetention::new(Keep { bytes: u64::MAX, entries: 80 }, 0, 0);
+        let mut retention = LogRetention::new(LogLimits { bytes: u64::MAX, entries: 80 }, 0, 0);
         for index in 1..=100 {
             retention.applied(index, 0);
         }
@@ -129,7 +129,8 @@ mod tests {
     fn a_log_is_bounded_though_no_run_reaches_the_bound() {
         let (mut mark, mut applied) = (0, 0);
         for _ in 0..100 {
-            let mut retention = LogRetention::new(Keep { bytes: 8_000, entries: u64::MAX }, mark, applied);
+            let mut retention =
+                LogRetention::new(LogLimits { bytes: 8_000, entries: u64::MAX }, mark, applied);
             retention.set_initial_bytes((applied - mark) * 100);
             for _ in 0..20 {
                 applied += 1;
@@ -146,7 +147,7 @@ mod tests {
 
     #[test]
     fn what_was_there_at_the_start_goes_first() {
-        let mut retention = LogRetention::new(Keep { bytes: 1_000, entries: u64::MAX }, 5, 500);
+        let mut retention = LogRetention::new(LogLimits { bytes: 1_000, entries: u64::MAX }, 5, 500);
         assert_eq!(retention.target(), None);
         retention.applied(501, 1_000);
         assert_eq!(retention.target(), Some(500));

@@ -43,7 +43,7 @@ fn every_command_has_a_fixed_spec_and_fixed_bytes() {
     let line = |kind: &Kind| {
         let samples = samples_of(*kind);
         let specs: Vec<_> = samples.iter().map(|command| command.operation.spec()).collect();
-        let replica::Spec { level, proposer, batching, .. } = specs[0];
+        let replica::CommandProperties { level, proposer, batching, .. } = specs[0];
         assert!(level <= LEVEL, "{kind:?}");
         assert!(
             specs
@@ -51,7 +51,7 @@ fn every_command_has_a_fixed_spec_and_fixed_bytes() {
                 .all(|spec| (spec.level, spec.proposer, spec.batching) == (level, proposer, batching)),
             "{kind:?}"
         );
-        let space = if specs.iter().any(replica::Spec::needs_space) { "space" } else { "-" };
+        let space = if specs.iter().any(replica::CommandProperties::needs_space) { "space" } else { "-" };
         let blob = if specs.iter().any(|spec| spec.needs_blob().is_some()) { "blob" } else { "-" };
         let bytes: Vec<_> = samples.iter().map(Command::encode).collect();
         let (digest, shortest) =

@@ -8,7 +8,7 @@ use node::{
 };
 use replica::{
     Condition, Etag, Key, Metadata, Operation, Value,
-    state::{self, BlobRef, Chosen, Meta, ObjectOutcome, Outcome, Part, Upload as Multipart, UploadChange},
+    state::{self, BlobRef, Meta, ObjectOutcome, Outcome, Part, PartSet, Upload as Multipart, UploadChange},
 };
 
 use crate::{
@@ -104,7 +104,7 @@ impl Handle {
         condition: Condition,
     ) -> Result<Meta> {
         self.check_put(&upload.key, condition)?;
-        let mut chosen = Chosen::default();
+        let mut chosen = PartSet::default();
         parts.iter().for_each(|part| chosen.add(part.number));
         let size = parts.iter().map(|part| part.size).sum();
         let at = now();

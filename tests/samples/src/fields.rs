@@ -4,9 +4,9 @@
 use replica::{
     AuthorityRecord, Condition, Etag, Key, Metadata, TokenGrant, TokenRecord, Value, WallTime,
     state::{
-        self, AccessKey, AccessRole, Announced, BucketChange, BucketRules, Camera, Check, Chosen, CorsRule,
-        DeliveryFailure, Incident, Lock, Login, Notification, Progress, PurgeCause, ReceiverFormat,
-        ReceiverSettings, Record, Rotation, Transaction, TransactionWrite, TrashList, UploadChange, WhenFull,
+        self, AccessKey, AccessRole, BucketChange, BucketRules, Camera, Check, CorsRule, DeliveryFailure,
+        Incident, Lock, Login, Notification, PartSet, Progress, PurgeCause, ReceiverFormat, ReceiverSettings,
+        Record, Rotation, SentAlert, Transaction, TransactionWrite, TrashList, UploadChange, WhenFull,
     },
 };
 use storage::StateStore;
@@ -70,7 +70,7 @@ impl Fields<'_> {
             album_bytes: self.below(9) as u16,
             time: time[self.below(3) as usize],
             is_dated: self.one_in(2),
-            taken: [state::Taken::Unknown, state::Taken::Local(ms)][self.below(2) as usize],
+            taken: [state::CaptureTime::Unknown, state::CaptureTime::Local(ms)][self.below(2) as usize],
         };
         (!self.one_in(4)).then_some(media)
     }
@@ -180,7 +180,7 @@ impl Fields<'_> {
 
     /// The revisions of some of the bucket's oldest values.
     pub fn oldest(&mut self, bucket: &str) -> Vec<u64> {
-        let aged = state::aged(self.state, bucket, 0, 1 + self.draw.below(3)).unwrap_or_default();
+        let aged = state::age_entries(self.state, bucket, 0, 1 + self.draw.below(3)).unwrap_or_default();
         let mut revisions: Vec<u64> = aged.iter().map(|aged| aged.revision).collect();
         revisions.dedup();
         if revisions.is_empty() { vec![1 + self.below(300)] } else { revisions }
@@ -263,7 +263,7 @@ impl Fields<'_> {
 
     pub fn completion(&mut self) -> UploadChange {
         let (upload, changed) = self.upload();
-        let mut chosen = Chosen::default();
+        let mut chosen = PartSet::default();
         (1..5).filter(|_| !self.one_in(4)).for_each(|number| chosen.add(number));
         let (etag, at, condition) = (self.etag(), self.time(), self.condition(changed));
         UploadChange::Complete { upload, changed, chosen, hash: [0xee; 32], size: 2_000, etag, at, condition }
@@ -347,7 +347,7 @@ impl Fields<'_> {
     }
 
     pub fn progress(&mut self) -> Progress {
-        let announced = Announced {
+        let announced = SentAlert {
             alert: self.text(),
             subject: self.text(),
             since_ms: self.number(),

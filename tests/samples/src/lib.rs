@@ -217,9 +217,9 @@ kinds! { |f|
     RestoreLogins: Login(LoginChange::Restore(_)) => {
         Login(LoginChange::Restore(vec![f.login(), state::Login { revoked: Some(f.time()), ..f.login() }]))
     },
-    LoginUsed: Used { used: state::Used::Login(_), .. } => Used { used: state::Used::Login(f.login()), at: f.time() },
-    KeyUsed: Used { used: state::Used::AccessKey(_), .. } => {
-        Used { used: state::Used::AccessKey(f.key_id()), at: f.time() }
+    LoginUsed: Used { used: state::UsedCredential::Login(_), .. } => Used { used: state::UsedCredential::Login(f.login()), at: f.time() },
+    KeyUsed: Used { used: state::UsedCredential::AccessKey(_), .. } => {
+        Used { used: state::UsedCredential::AccessKey(f.key_id()), at: f.time() }
     },
 
     SetSettings: Settings(SettingsChange::Set(_)) => {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use replica::state::Purged;
+use replica::state::PurgedFiles;
 use rules::health::{
     Condition,
     thresholds::{BACKUP_OLD_S, CAMERA_GRACE_MAX_S, PURGE_QUIET_S, RETENTION_QUIET_S},
@@ -143,7 +143,7 @@ fn retention_short(bucket: &BucketFacts, is_open: bool) -> AlertCheck {
 }
 
 /// A loss that is dated in the future counts as recent. An admin can end that alert by setting the trash.
-fn trash_purged(facts: &ClusterFacts, name: &str, purged: Purged) -> AlertCheck {
+fn trash_purged(facts: &ClusterFacts, name: &str, purged: PurgedFiles) -> AlertCheck {
     let is_recent =
         facts.now().is_none_or(|now| now.ms.saturating_sub(purged.last.ms) < PURGE_QUIET_S * 1_000);
     AlertCheck::when(is_recent, || {

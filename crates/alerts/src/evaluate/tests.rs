@@ -156,7 +156,7 @@ fn purged_trash_is_reported_for_a_day() {
     for (ago_s, expected) in [(DAY_S - 1, &["trash-purged photos"][..]), (DAY_S, &[])] {
         let mut facts = healthy();
         facts.stored().purged =
-            vec![("photos".into(), replica::state::Purged { last: ago(ago_s), files: 2 })];
+            vec![("photos".into(), replica::state::PurgedFiles { last: ago(ago_s), files: 2 })];
         assert_eq!(facts.alerts(), expected);
     }
 }
@@ -576,7 +576,8 @@ fn backup_dated_in_the_future_counts_as_old() {
 #[test]
 fn losses_dated_in_the_future_are_reported() {
     let mut facts = healthy();
-    facts.stored().purged = vec![("photos".into(), replica::state::Purged { last: NEXT_YEAR, files: 2 })];
+    facts.stored().purged =
+        vec![("photos".into(), replica::state::PurgedFiles { last: NEXT_YEAR, files: 2 })];
     assert_eq!(facts.alerts(), ["trash-purged photos"]);
 
     let mut facts = healthy();

@@ -60,7 +60,7 @@ impl Connectivity {
 
 #[cfg(test)]
 mod tests {
-    use replica::state::Announced;
+    use replica::state::SentAlert;
 
     use super::*;
     use crate::notify::plan::enqueue;
@@ -73,7 +73,7 @@ mod tests {
             for (alert, is_firing) in
                 [(quorum, false), (quorum, true), ("disk-slow", true), (quorum, false), (quorum, true)]
             {
-                let about = Announced { alert: alert.into(), subject: "home".into(), since_ms: 0, hold_s: 0 };
+                let about = SentAlert { alert: alert.into(), subject: "home".into(), since_ms: 0, hold_s: 0 };
                 enqueue(&mut progress, &about, is_firing, String::new());
             }
             let_others_pass(&mut progress);

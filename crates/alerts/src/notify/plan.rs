@@ -11,7 +11,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use replica::state::{Announced, Notification, Progress};
+use replica::state::{Notification, Progress, SentAlert};
 
 use super::message::resolved_text;
 
@@ -83,7 +83,7 @@ impl NotificationPlanner {
         let hold = |episode: &Episode| episode.hold.max((after / 2).clamp(HOLD_MIN, HOLD_MAX)).min(window);
 
         for announced in progress.announced.clone() {
-            let Announced { alert, subject, .. } = &announced;
+            let SentAlert { alert, subject, .. } = &announced;
             let Some(episode) = self.episodes.get_mut(&(alert.clone(), subject.clone())) else { continue };
             let is_over = !episode.is_on && now.at - episode.at >= hold(episode);
             let ended_ms = now.wall_ms.saturating_sub((now.at - episode.at).as_millis() as u64);
@@ -105,7 +105,7 @@ impl NotificationPlanner {
                 let since_ms = episode.since_ms;
                 let hold_s = hold(episode).as_secs();
                 let announced =
-                    Announced { alert: alert.clone(), subject: subject.clone(), since_ms, hold_s };
+                    SentAlert { alert: alert.clone(), subject: subject.clone(), since_ms, hold_s };
                 if enqueue(progress, &announced, true, message.clone()) {
                     progress.announced.push(announced);
                 }
@@ -130,7 +130,7 @@ impl NotificationPlanner {
             }
             episode.is_on = is_on;
         }
-        for Announced { alert, subject, since_ms, hold_s } in &progress.announced {
+        for SentAlert { alert, subject, since_ms, hold_s } in &progress.announced {
             let key = (alert.clone(), subject.clone());
             let is_on = holds(&key);
             let hold = Duration::from_secs(*hold_s);
@@ -164,7 +164,7 @@ pub fn is_announced(progress: &Progress, alert: &str, subject: &str) -> bool {
 }
 
 /// Returns false if the outbox stays full.
-pub fn enqueue(progress: &mut Progress, announced: &Announced, is_firing: bool, message: String) -> bool {
+pub fn enqueue(progress: &mut Progress, announced: &SentAlert, is_firing: bool, message: String) -> bool {
     if progress.outbox.len() >= OUTBOX_MAX && !drop_oldest_pair(progress) {
         return false;
     }

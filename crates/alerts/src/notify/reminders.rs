@@ -8,7 +8,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use replica::state::{Announced, Progress};
+use replica::state::{Progress, SentAlert};
 
 use super::{
     message::reminder_text,
@@ -39,7 +39,7 @@ impl Reminders {
         if now.uptime < boot_grace(after) {
             return;
         }
-        let critical: Vec<Announced> =
+        let critical: Vec<SentAlert> =
             progress.announced.iter().filter(|known| is_critical(known)).cloned().collect();
         for announced in &critical {
             let key = (announced.alert.clone(), announced.subject.clone());
@@ -63,7 +63,7 @@ impl Reminders {
 }
 
 impl Reminder {
-    fn first(announced: &Announced, progress: &Progress, now: &Observation) -> Reminder {
+    fn first(announced: &SentAlert, progress: &Progress, now: &Observation) -> Reminder {
         let age_ms = now.wall_ms.saturating_sub(announced.since_ms);
         let today_ms = age_ms % PERIOD_MS;
         let last_success = progress.last_success.filter(|last| !is_in_future(last.ms, now.wall_ms));
@@ -79,6 +79,6 @@ impl Reminder {
     }
 }
 
-fn is_critical(announced: &Announced) -> bool {
+fn is_critical(announced: &SentAlert) -> bool {
     Condition::from_name(&announced.alert).is_some_and(|condition| condition.severity() == Severity::Critical)
 }

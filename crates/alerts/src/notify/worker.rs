@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use node::{Error, Node, clock, peers::StatusPoller};
 use raft::{NodeId, Term};
-use replica::state::{Announced, DeliveryFailure, Progress, Receiver, ReceiverFormat};
+use replica::state::{DeliveryFailure, Progress, Receiver, ReceiverFormat, SentAlert};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -277,7 +277,7 @@ async fn resolve_for_absent_board(
         is_for_people: is_for_people(settings),
     });
     let Some(board) = &unresolved.due else { return Ok(()) };
-    let announced = Announced {
+    let announced = SentAlert {
         alert: Condition::NoQuorum.name().into(),
         subject: progress_store.node.config().cluster_name.to_string(),
         since_ms: board.since_ms.unwrap_or(round.wall_ms),

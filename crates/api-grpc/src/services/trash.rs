@@ -7,7 +7,7 @@ use node::{
     stream::Reply,
 };
 use proto::v1::{self as wire, Reason, trash_server};
-use replica::state::{Purged, TRASHES_MAX};
+use replica::state::{PurgedFiles, TRASHES_MAX};
 use rules::{TRASH_PURGED_MAX, TRASH_RESTORED_MAX};
 use store::{RestoreOutcome, TrashedFile};
 use tonic::{Request, Response};
@@ -107,7 +107,7 @@ fn at_most(ids: &[u64], max: usize) -> Result<&[u64], Error> {
     }
 }
 
-fn purged_to_wire(purged: Purged) -> wire::PurgedFiles {
+fn purged_to_wire(purged: PurgedFiles) -> wire::PurgedFiles {
     wire::PurgedFiles { files: purged.files, last: Some(time_to_wire(purged.last)) }
 }
 

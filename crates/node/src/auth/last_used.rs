@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use replica::{
     Command, Operation, WallTime, levels,
-    state::{self, Credential, ObjectOutcome, Outcome, Used},
+    state::{self, Credential, ObjectOutcome, Outcome, UsedCredential},
 };
 use storage::StateStore;
 use tokio::time::{Instant, sleep, timeout};
@@ -52,10 +52,10 @@ async fn record_connected(node: &Node) {
     let ids = node.revocations.connected();
     let logins = read_state(node, move |state| ids.into_iter().map(|id| state::login(state, id)).collect());
     let logins: Vec<Option<state::Login>> = logins.await.unwrap_or_default();
-    logins.into_iter().flatten().for_each(|login| node.uses.record(Used::Login(login)));
+    logins.into_iter().flatten().for_each(|login| node.uses.record(UsedCredential::Login(login)));
 }
 
-async fn report(node: &Arc<Node>, used: &Used) -> Result<(), Error> {
+async fn report(node: &Arc<Node>, used: &UsedCredential) -> Result<(), Error> {
     // Any other date is worth asking the leader, whose clock may be better.
     let at = WallTime { is_certain: true, ..clock::now() };
     let credential = used.credential();
@@ -71,7 +71,7 @@ async fn report(node: &Arc<Node>, used: &Used) -> Result<(), Error> {
 
 /// Writes a use if it is the first of the day. This node must be the leader. Repeating it has no effect, so it needs
 /// no session.
-pub(crate) async fn append(node: &Arc<Node>, used: Used) -> Result<Outcome, Error> {
+pub(crate) async fn append(node: &Arc<Node>, used: UsedCredential) -> Result<Outcome, Error> {
     let _guard = node.uses.appending.lock().await;
     read_barrier(node).await?;
     let state = node.state.get();

@@ -12,7 +12,9 @@ use std::{net::IpAddr, sync::Arc};
 use proto::v1::{self as wire, Reason};
 use replica::{
     Operation, WallTime, levels,
-    state::{self, LOGIN_NAME_MAX_BYTES, LOGINS_MAX, Login, LoginChange, ObjectOutcome, Outcome, Used},
+    state::{
+        self, LOGIN_NAME_MAX_BYTES, LOGINS_MAX, Login, LoginChange, ObjectOutcome, Outcome, UsedCredential,
+    },
 };
 use trust::{CLIENT_LIFE_S, Grant, RECORDED_CLIENT_LIFE_S, Role, UnixSecs};
 
@@ -72,7 +74,7 @@ pub fn note_login(node: &Node, id: u64, grant: &Grant, leaf: &[u8], from: IpAddr
     // Earlier versions gave local logins any id.
     if id > LOCAL_ID_MAX && expires.saturating_sub(issued) > LOCAL_LIFE_S {
         let created = WallTime { ms: issued.saturating_mul(1_000), is_certain: false };
-        node.uses.record(Used::Login(Login { created, ..unnamed(node, id, grant, Some(from)) }));
+        node.uses.record(UsedCredential::Login(Login { created, ..unnamed(node, id, grant, Some(from)) }));
     }
 }
 

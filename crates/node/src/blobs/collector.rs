@@ -18,7 +18,7 @@ use std::{
 use raft::Index;
 use replica::{
     Input,
-    blobs::{Candidates, Hash},
+    blobs::{GarbageCandidates, Hash},
     state,
 };
 use storage::{BlobHash, Released, StateStore};
@@ -141,8 +141,9 @@ impl Collector {
 
     fn collect(&mut self) {
         let inventory = self.node.blobs.inventory.clone();
-        let is_long =
-            |list: &Candidates| list.blobs.len() > UNSAVED_COLLECTION_MAX_BLOBS || !list.folders.is_empty();
+        let is_long = |list: &GarbageCandidates| {
+            list.blobs.len() > UNSAVED_COLLECTION_MAX_BLOBS || !list.folders.is_empty()
+        };
         if is_long(inventory.garbage().candidates()) {
             self.save();
         }
@@ -204,7 +205,7 @@ struct Sweep<'a> {
     state: Arc<dyn StateStore>,
     collect_index: Index,
     /// What has not been decided yet.
-    remaining: Candidates,
+    remaining: GarbageCandidates,
     /// Blobs that are unreferenced, and promised, held, needed by a backup, or cannot be removed.
     kept: BTreeSet<Hash>,
     removed: u64,

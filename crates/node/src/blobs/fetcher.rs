@@ -189,7 +189,7 @@ impl Fetcher {
 
     /// Finds out which of the blobs that new entries refer to are missing, and schedules their fetches.
     async fn check_new_references(&mut self) {
-        let referenced = self.inventory.missing().take_named();
+        let referenced = self.inventory.missing().take_unchecked_blobs();
         if referenced.is_empty() {
             return;
         }

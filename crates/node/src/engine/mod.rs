@@ -102,7 +102,7 @@ pub struct Engine {
 }
 
 /// Called when this node has become suspect. Makes sure that it never takes part again under its id.
-pub type MarkSuspect = Box<dyn Fn(&replica::Suspect) + Send>;
+pub type MarkSuspect = Box<dyn Fn(&replica::SuspectReason) + Send>;
 
 /// What an engine uses besides its stores.
 pub struct EngineContext {

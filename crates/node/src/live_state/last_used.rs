@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Mutex};
 
-use replica::state::{Credential, Used};
+use replica::state::{Credential, UsedCredential};
 use tokio::sync::Notify;
 
 /// Beyond this, a use is not recorded; a later one will be.
@@ -10,7 +10,7 @@ const PENDING_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
 pub struct PendingUses {
-    pending: Mutex<BTreeMap<Credential, Used>>,
+    pending: Mutex<BTreeMap<Credential, UsedCredential>>,
     pub(crate) wake: Notify,
     /// Held while the leader decides on a use and writes it.
     pub(crate) appending: tokio::sync::Mutex<()>,
@@ -19,10 +19,10 @@ pub struct PendingUses {
 impl PendingUses {
     /// Records that this access key has authenticated a request. Never waits.
     pub fn note_key(&self, id: &str) {
-        self.record(Used::AccessKey(id.into()));
+        self.record(UsedCredential::AccessKey(id.into()));
     }
 
-    pub(crate) fn record(&self, used: Used) {
+    pub(crate) fn record(&self, used: UsedCredential) {
         let mut pending = self.pending.lock().unwrap();
         if pending.len() < PENDING_MAX {
             pending.insert(used.credential(), used);
@@ -30,7 +30,7 @@ impl PendingUses {
         }
     }
 
-    pub(crate) fn take(&self) -> Vec<Used> {
+    pub(crate) fn take(&self) -> Vec<UsedCredential> {
         std::mem::take(&mut *self.pending.lock().unwrap()).into_values().collect()
     }
 }

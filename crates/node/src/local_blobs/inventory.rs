@@ -12,7 +12,7 @@ use std::{
 
 use raft::Index;
 use replica::{
-    blobs::{Candidates, Folder, Garbage, Missing},
+    blobs::{Folder, GarbageBlobs, GarbageCandidates, MissingBlobs},
     state::{self, Applied, BlobRef, Position},
 };
 use storage::{BlobHash, Blobs, Released, StateStore};
@@ -27,8 +27,8 @@ pub const GARBAGE_MAX: usize = 65_536;
 
 #[derive(Default)]
 pub struct Inventory {
-    missing: Mutex<Missing>,
-    garbage: Mutex<Garbage>,
+    missing: Mutex<MissingBlobs>,
+    garbage: Mutex<GarbageBlobs>,
     pub uncollected: UncollectedBytes,
     pub dirty_shards: DirtyShards,
     /// The newest applied `collect` entry.
@@ -56,11 +56,11 @@ impl Inventory {
         // And a joint phase gives up copies, which the record of a clean stop must not justify.
         let is_joint = position.membership.as_ref().is_some_and(|(_, membership)| membership.is_joint());
         let complete = if released.is_some() && !is_joint { complete } else { BTreeSet::new() };
-        *self.missing() = Missing::new(MISSING_MAX, applied, &complete);
+        *self.missing() = MissingBlobs::new(MISSING_MAX, applied, &complete);
         let Released { mut blobs, folders } = released.unwrap_or_default();
         blobs.retain(|hash| !matches!(state::refers_to(state, hash), Ok(true)));
-        let mut garbage = Garbage::new(GARBAGE_MAX, applied);
-        garbage.add_all(Candidates { blobs, folders });
+        let mut garbage = GarbageBlobs::new(GARBAGE_MAX, applied);
+        garbage.add_all(GarbageCandidates { blobs, folders });
         *self.garbage() = garbage;
         Ok(())
     }
@@ -73,7 +73,7 @@ impl Inventory {
 
     /// Saves both lists for the next process, after [`close`](Inventory::close). Blocks on the disk.
     pub fn save(&self, files: &Blobs, state: &dyn StateStore) -> Result<(), replica::Error> {
-        let Candidates { blobs, folders } = self.garbage().to_save();
+        let GarbageCandidates { blobs, folders } = self.garbage().to_save();
         // First, because the other file lets the next process skip the check that would find this garbage.
         files.save_released(&Released { blobs, folders })?;
         let (applied, mut folders) = {
@@ -91,11 +91,11 @@ impl Inventory {
         Ok(())
     }
 
-    pub fn missing(&self) -> MutexGuard<'_, Missing> {
+    pub fn missing(&self) -> MutexGuard<'_, MissingBlobs> {
         self.missing.lock().unwrap()
     }
 
-    pub fn garbage(&self) -> MutexGuard<'_, Garbage> {
+    pub fn garbage(&self) -> MutexGuard<'_, GarbageBlobs> {
         self.garbage.lock().unwrap()
     }
 
@@ -146,7 +146,7 @@ impl Inventory {
 
     /// Called for a referenced blob that a reader did not find.
     pub fn absent(&self, blob: BlobRef) {
-        self.missing().look_for(blob);
+        self.missing().queue_check(blob);
         self.wakes_fetcher.notify_one();
     }
 

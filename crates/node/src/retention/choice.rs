@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use raft::Index;
 use replica::{
     Error,
-    state::{self, Aged, Bucket, BucketChange, BucketRules, PurgeCause},
+    state::{self, AgeEntry, Bucket, BucketChange, BucketRules, PurgeCause},
 };
 use storage::StateStore;
 
@@ -102,7 +102,7 @@ impl Chooser {
             return Ok(None);
         }
         let page = cursor.read_oldest(state, &bucket.name, DELETED_MAX)?;
-        let is_too_old = |value: &Aged| {
+        let is_too_old = |value: &AgeEntry| {
             let age_s = clock.now().saturating_sub(clock.written_by(value.at));
             keep_s.is_some_and(|keep_s| u64::try_from(age_s).is_ok_and(|age_s| age_s >= keep_s))
         };
@@ -172,8 +172,8 @@ impl ListCursor {
         state: &dyn StateStore,
         bucket: &str,
         page_size: usize,
-    ) -> Result<Vec<Aged>, Error> {
-        let page = state::aged(state, bucket, self.deleted_through, page_size)?;
+    ) -> Result<Vec<AgeEntry>, Error> {
+        let page = state::age_entries(state, bucket, self.deleted_through, page_size)?;
         if let Some(first) = page.first() {
             self.deleted_through = first.revision - 1;
         }
@@ -182,7 +182,7 @@ impl ListCursor {
 }
 
 /// The revision of the bucket's newest value if the first page of its list has it, and otherwise a later one.
-fn newest_revision(bucket: &Bucket, page: &[Aged]) -> Index {
+fn newest_revision(bucket: &Bucket, page: &[AgeEntry]) -> Index {
     let is_whole_list = bucket.usage.is_none_or(|usage| usage.values <= page.len() as u64);
     page.last()
         .filter(|_| is_whole_list && !is_planted(Bug::NewestEvicted))

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::Index;
 use replica::{
     Error,
-    state::{self, Aged, Bucket, BucketChange, Content, Holder, PurgeCause, TrashEntry},
+    state::{self, AgeEntry, Bucket, BucketChange, Content, Holder, PurgeCause, TrashEntry},
 };
 use storage::StateStore;
 
@@ -112,7 +112,7 @@ impl<'a> Deletion<'a> {
 
     /// Adds a file. If it is the last live copy and is evicted for space, the entries that share its bytes
     /// are deleted with it.
-    pub fn add_file(&mut self, bucket: &Bucket, file: &Aged) -> Result<(), Error> {
+    pub fn add_file(&mut self, bucket: &Bucket, file: &AgeEntry) -> Result<(), Error> {
         self.keys.insert(file.key.clone());
         self.revisions.entry(bucket.name.clone()).or_default().insert(file.revision);
         let contents = BTreeSet::from_iter(state::contents_of_key(self.state, &file.key)?);

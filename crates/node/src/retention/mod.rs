@@ -1,7 +1,7 @@
 //! Retention: what buckets with rules keep, and for how long.
 //!
 //! The leader decides which values to delete and names them in an entry; the state applies that without a clock
-//! (`replica::state::Aged`). So every member deletes the same values, and a crash at any point loses at most the
+//! (`replica::state::AgeEntry`). So every member deletes the same values, and a crash at any point loses at most the
 //! decision.
 //!
 //! - `task`: the loop that enforces the rules, using the modules below;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 use raft::Index;
 use replica::{
     Error, levels,
-    state::{self, Aged, Bucket, PurgeCause, Trash, TrashEntry, TrashList, TrashPosition},
+    state::{self, AgeEntry, Bucket, PurgeCause, Trash, TrashEntry, TrashList, TrashPosition},
 };
 use storage::StateStore;
 
@@ -51,7 +51,7 @@ enum Step {
 /// The files that are evicted next, the oldest first.
 #[derive(Default)]
 pub struct OldestFiles<'a> {
-    pub files: VecDeque<(&'a Bucket, Aged)>,
+    pub files: VecDeque<(&'a Bucket, AgeEntry)>,
     /// Files that arrived after this revision have not been read.
     pub end: Option<Index>,
 }

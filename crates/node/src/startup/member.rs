@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use raft::Config;
-use replica::{Keep, Limits, Replica, state};
+use replica::{Limits, LogLimits, Replica, state};
 use storage::{Anchor, DataDir, LogImage, LogStore, Started, StateHome};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
@@ -91,7 +91,7 @@ impl MemberParts {
             "found on the disk"
         );
         let mut replica = Replica::open(core_config(node), limits(node), image, position)?;
-        replica.log_began_with(self.log.size_bytes());
+        replica.set_initial_log_bytes(self.log.size_bytes());
         let stores = Stores {
             log: self.log,
             home: self.home,
@@ -210,7 +210,8 @@ fn limits(node: &Node) -> Limits {
     let storage = &node.config.storage;
     let space = *node.disk.space.borrow();
     let log_max_bytes = (space.free_bytes + space.used_bytes) / LOG_DISK_DIVISOR;
-    let keep = Keep { bytes: storage.log_keep_bytes.min(log_max_bytes), entries: storage.log_keep_entries };
+    let keep =
+        LogLimits { bytes: storage.log_keep_bytes.min(log_max_bytes), entries: storage.log_keep_entries };
     Limits { keep, collect_ticks: ticks(node.config.limits.collect.max(COLLECT_MIN)) }
 }
 

@@ -3,25 +3,25 @@
 use proto::v1::{ChangeType, DeleteCause, KeyChange};
 use replica::{
     Value,
-    state::{Change, Record, What, Why},
+    state::{Change, ChangeKind, DeleteReason, Record},
 };
 
 pub fn changed(change: Change) -> KeyChange {
-    let Change { revision, key, what } = change;
+    let Change { revision, key, kind } = change;
     let message = KeyChange { key, revision, ..KeyChange::default() };
-    match what {
-        What::Written { meta, inline, at, .. } => KeyChange {
+    match kind {
+        ChangeKind::Written { meta, inline, at, .. } => KeyChange {
             r#type: ChangeType::Put.into(),
             meta: Some(crate::convert::meta_to_wire(&meta)),
             value: inline.unwrap_or_default(),
             written: at.map(crate::convert::time_to_wire),
             ..message
         },
-        What::Deleted(why) => {
+        ChangeKind::Deleted(why) => {
             let cause = match why {
-                Why::Asked => DeleteCause::Request,
-                Why::Expired => DeleteCause::Expired,
-                Why::Rule => DeleteCause::Retention,
+                DeleteReason::Asked => DeleteCause::Request,
+                DeleteReason::Expired => DeleteCause::Expired,
+                DeleteReason::Rule => DeleteCause::Retention,
             };
             KeyChange { r#type: ChangeType::Delete.into(), cause: cause.into(), ..message }
         }

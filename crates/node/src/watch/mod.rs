@@ -308,7 +308,7 @@ pub use self::ChangeHistory as Changes; // Former name.
 
 #[cfg(test)]
 mod tests {
-    use replica::state::{Change, What, Why};
+    use replica::state::{Change, ChangeKind, DeleteReason};
     use tokio::time::timeout;
 
     use super::*;
@@ -316,7 +316,7 @@ mod tests {
     const SMALL: RingLimits = RingLimits { changes: 8, bytes: 1 << 20 };
 
     fn deleted(key: &str, revision: Index) -> Change {
-        Change { revision, key: key.to_owned().into(), what: What::Deleted(Why::Asked) }
+        Change { revision, key: key.to_owned().into(), kind: ChangeKind::Deleted(DeleteReason::Asked) }
     }
 
     fn of_keys(keys: Vec<Change>) -> state::Changes {

@@ -15,25 +15,25 @@ use crate::state::Applied;
 
 /// The blobs that a collection checks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Candidates {
+pub struct GarbageCandidates {
     pub blobs: BTreeSet<Hash>,
     /// Any blob in these folders may be garbage.
     pub folders: BTreeSet<Folder>,
 }
 
 #[derive(Debug, Default)]
-pub struct Garbage {
+pub struct GarbageBlobs {
     /// The limit on the candidates, and that on the arrivals.
     blobs_max: usize,
-    candidates: Candidates,
-    /// Blobs that were stored since the last [`take_overdue`](Garbage::take_overdue), and in the period before.
+    candidates: GarbageCandidates,
+    /// Blobs that were stored since the last [`take_overdue`](GarbageBlobs::take_overdue), and in the period before.
     arrivals: [BTreeSet<Hash>; 2],
     is_collecting: bool,
     applied: Index,
     swept: Index,
 }
 
-impl Candidates {
+impl GarbageCandidates {
     pub fn is_empty(&self) -> bool {
         self.blobs.is_empty() && self.folders.is_empty()
     }
@@ -43,10 +43,10 @@ impl Candidates {
     }
 }
 
-impl Garbage {
+impl GarbageBlobs {
     /// For a state that is applied up to `applied`.
-    pub fn new(blobs_max: usize, applied: Index) -> Garbage {
-        Garbage { blobs_max, applied, ..Garbage::default() }
+    pub fn new(blobs_max: usize, applied: Index) -> GarbageBlobs {
+        GarbageBlobs { blobs_max, applied, ..GarbageBlobs::default() }
     }
 
     pub fn applied(&mut self, applied: &Applied) {
@@ -65,7 +65,7 @@ impl Garbage {
     /// A snapshot has replaced the state, and nobody knows which blobs the skipped entries released.
     pub fn replaced(&mut self, applied: Index) {
         if !is_planted(Bug::SnapshotHidesGarbage) {
-            self.candidates = Candidates { blobs: BTreeSet::new(), folders: all_folders() };
+            self.candidates = GarbageCandidates { blobs: BTreeSet::new(), folders: all_folders() };
         }
         self.applied = applied;
     }
@@ -82,7 +82,7 @@ impl Garbage {
         }
     }
 
-    pub fn add_all(&mut self, candidates: Candidates) {
+    pub fn add_all(&mut self, candidates: GarbageCandidates) {
         self.candidates.folders.extend(candidates.folders);
         candidates.blobs.into_iter().for_each(|hash| self.add(hash));
     }
@@ -105,7 +105,7 @@ impl Garbage {
     }
 
     /// The blobs that arrived before the previous call, and that no entry has referred to since. The caller
-    /// [`add`](Garbage::add)s those that the state does not refer to.
+    /// [`add`](GarbageBlobs::add)s those that the state does not refer to.
     pub fn take_overdue(&mut self) -> BTreeSet<Hash> {
         self.arrivals.swap(0, 1);
         mem::take(&mut self.arrivals[0])
@@ -116,17 +116,17 @@ impl Garbage {
         !self.candidates.is_empty()
     }
 
-    pub fn candidates(&self) -> &Candidates {
+    pub fn candidates(&self) -> &GarbageCandidates {
         &self.candidates
     }
 
-    pub fn begin_collection(&mut self) -> Candidates {
+    pub fn begin_collection(&mut self) -> GarbageCandidates {
         self.is_collecting = true;
         mem::take(&mut self.candidates)
     }
 
     /// `kept`: what is still on the disk and may be unreferenced. `swept`: the `collect` entry, if its space is free.
-    pub fn end_collection(&mut self, kept: Candidates, swept: Option<Index>) {
+    pub fn end_collection(&mut self, kept: GarbageCandidates, swept: Option<Index>) {
         if !is_planted(Bug::KeptGarbageForgotten) {
             self.add_all(kept);
         }
@@ -140,7 +140,7 @@ impl Garbage {
     }
 
     /// The candidates and the arrivals, for the next process.
-    pub fn to_save(&self) -> Candidates {
+    pub fn to_save(&self) -> GarbageCandidates {
         let mut all = self.candidates.clone();
         all.blobs.extend(self.arrivals.iter().flatten());
         all
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn space_counts_as_free_only_after_its_collection() {
-        let mut garbage = Garbage::new(8, 3);
+        let mut garbage = GarbageBlobs::new(8, 3);
         garbage.applied(&applied(4, &[1], &[]));
         assert_eq!((garbage.exists(), garbage.swept()), (false, 4));
         garbage.applied(&applied(6, &[2], &[2]));
@@ -171,13 +171,13 @@ mod tests {
         assert_eq!(garbage.begin_collection().blobs, [[2; 32]].into());
         assert_eq!(garbage.swept(), 4);
         garbage.applied(&applied(7, &[], &[1]));
-        garbage.end_collection(Candidates::default(), Some(6));
+        garbage.end_collection(GarbageCandidates::default(), Some(6));
         assert_eq!((garbage.exists(), garbage.swept()), (true, 6));
     }
 
     #[test]
     fn an_upload_that_gets_its_key_in_time_is_never_garbage() {
-        let mut garbage = Garbage::new(8, 0);
+        let mut garbage = GarbageBlobs::new(8, 0);
         garbage.arrived([1; 32]);
         garbage.arrived([2; 32]);
         assert!(garbage.take_overdue().is_empty() && !garbage.exists());
@@ -188,9 +188,9 @@ mod tests {
 
     #[test]
     fn what_does_not_fit_is_remembered_by_its_folder() {
-        let mut garbage = Garbage::new(2, 0);
+        let mut garbage = GarbageBlobs::new(2, 0);
         garbage.applied(&applied(1, &[], &[1, 2, 3, 1]));
-        let expected = Candidates { blobs: [[1; 32], [2; 32]].into(), folders: [3].into() };
+        let expected = GarbageCandidates { blobs: [[1; 32], [2; 32]].into(), folders: [3].into() };
         assert_eq!(garbage.begin_collection(), expected);
     }
 }

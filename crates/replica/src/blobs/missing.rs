@@ -19,7 +19,7 @@ use super::{Folder, all_folders};
 use crate::state::{Applied, BlobRef};
 
 #[derive(Debug, Default)]
-pub struct Missing {
+pub struct MissingBlobs {
     /// The limit on `to_check`, and that on `lacking`.
     blobs_max: usize,
     /// Referenced blobs that have not been looked for on the disk yet.
@@ -61,15 +61,15 @@ enum FetchState {
     Repeat,
 }
 
-impl Missing {
+impl MissingBlobs {
     /// For a state that is applied up to `applied`. The folders in `complete` are known to lack none of its blobs.
-    pub fn new(blobs_max: usize, applied: Index, complete: &BTreeSet<Folder>) -> Missing {
+    pub fn new(blobs_max: usize, applied: Index, complete: &BTreeSet<Folder>) -> MissingBlobs {
         let unchecked = &all_folders::<BTreeSet<Folder>>() - complete;
-        Missing { blobs_max, unchecked, applied, ..Missing::default() }
+        MissingBlobs { blobs_max, unchecked, applied, ..MissingBlobs::default() }
     }
 
     pub fn applied(&mut self, applied: &Applied) {
-        applied.blobs.iter().for_each(|blob| self.look_for(*blob));
+        applied.blobs.iter().for_each(|blob| self.queue_check(*blob));
         if applied.begins_joint {
             self.unchecked = all_folders();
         }
@@ -84,7 +84,7 @@ impl Missing {
         self.applied = applied;
     }
 
-    pub fn look_for(&mut self, blob: BlobRef) {
+    pub fn queue_check(&mut self, blob: BlobRef) {
         if self.to_check.len() < self.blobs_max {
             self.to_check.insert(blob);
         } else {
@@ -101,13 +101,13 @@ impl Missing {
         self.complete_through = 0;
     }
 
-    /// The caller reports those that are not on the disk with [`lacks`](Missing::lacks).
-    pub fn take_named(&mut self) -> BTreeSet<BlobRef> {
+    /// The caller reports those that are not on the disk with [`lacks`](MissingBlobs::lacks).
+    pub fn take_unchecked_blobs(&mut self) -> BTreeSet<BlobRef> {
         mem::take(&mut self.to_check)
     }
 
     /// The next folder to compare with the references. The caller reports its missing blobs with
-    /// [`lacks`](Missing::lacks), or a failure with [`check_again`](Missing::check_again).
+    /// [`lacks`](MissingBlobs::lacks), or a failure with [`check_again`](MissingBlobs::check_again).
     pub fn take_folder(&mut self) -> Option<Folder> {
         let folder = self.next_folder()?;
         self.unchecked.remove(&folder);
@@ -141,7 +141,7 @@ impl Missing {
     }
 
     /// The next blob that is due, if the caller `accepts` it. First attempts come before retries. The caller reports
-    /// the result with [`end_fetch`](Missing::end_fetch).
+    /// the result with [`end_fetch`](MissingBlobs::end_fetch).
     pub fn begin_fetch(&mut self, now: u64, accepts: impl FnOnce(&BlobRef) -> bool) -> Option<BlobRef> {
         let later = self.lacking.range((self.last_begun.map_or(Unbounded, Excluded), Unbounded));
         let mut all = later.chain(&self.lacking).take(self.lacking.len());
@@ -221,14 +221,14 @@ mod tests {
 
     #[test]
     fn size_includes_the_blobs_beyond_the_list() {
-        let mut missing = Missing::new(2, 7, &BTreeSet::new());
+        let mut missing = MissingBlobs::new(2, 7, &BTreeSet::new());
         (0..5).for_each(|byte| missing.lacks(BlobRef { size: 100, ..blob(byte) }, 0));
         assert_eq!((missing.count(), missing.bytes()), (5, 500));
     }
 
     #[test]
     fn complete_only_as_far_as_checked() {
-        let mut missing = Missing::new(8, 7, &(1..=Folder::MAX).collect());
+        let mut missing = MissingBlobs::new(8, 7, &(1..=Folder::MAX).collect());
         assert_eq!(missing.complete_through(), 0);
         assert_eq!((missing.take_folder(), missing.take_folder()), (Some(0), None));
         assert_eq!(missing.complete_through(), 7);
@@ -236,7 +236,7 @@ mod tests {
         let through = raft::LogId::new(raft::Term(1), 9);
         missing.applied(&Applied { through, blobs: vec![blob(1)], ..Applied::default() });
         assert_eq!(missing.complete_through(), 7);
-        assert_eq!(missing.take_named(), [blob(1)].into());
+        assert_eq!(missing.take_unchecked_blobs(), [blob(1)].into());
         missing.lacks(blob(1), 20);
         assert!(!missing.complete_folders().contains(&1));
         assert_eq!(missing.begin_fetch(19, |_| true), None);
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn a_joint_phase_trusts_no_earlier_check() {
-        let mut missing = Missing::new(8, 7, &all_folders());
+        let mut missing = MissingBlobs::new(8, 7, &all_folders());
         assert_eq!(missing.complete_through(), 7);
         let through = raft::LogId::new(raft::Term(1), 8);
         missing.applied(&Applied { through, begins_joint: true, ..Applied::default() });
@@ -260,7 +260,7 @@ mod tests {
 
     #[test]
     fn a_blob_found_missing_during_its_fetch_is_looked_for_again() {
-        let mut missing = Missing::new(8, 1, &all_folders());
+        let mut missing = MissingBlobs::new(8, 1, &all_folders());
         missing.lacks(blob(1), 0);
         missing.begin_fetch(0, |_| true).unwrap();
         missing.lacks(blob(1), 0);
@@ -270,7 +270,7 @@ mod tests {
 
     #[test]
     fn what_does_not_fit_is_counted_and_found_again() {
-        let mut missing = Missing::new(1, 1, &all_folders());
+        let mut missing = MissingBlobs::new(1, 1, &all_folders());
         missing.lacks(blob(1), 0);
         missing.lacks(blob(2), 0);
         assert_eq!((missing.count(), missing.take_folder()), (2, None));
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn blobs_that_nobody_has_do_not_starve_the_others() {
         for limit in [4, 100] {
-            let mut missing = Missing::new(limit, 1, &all_folders());
+            let mut missing = MissingBlobs::new(limit, 1, &all_folders());
             let mut absent: BTreeSet<u8> = (0..40).collect();
             absent.iter().for_each(|byte| missing.lacks(blob(*byte), 0));
             for now in 0..200 {

@@ -8,8 +8,8 @@
 mod garbage;
 mod missing;
 
-pub use garbage::{Candidates, Garbage};
-pub use missing::Missing;
+pub use garbage::{GarbageBlobs, GarbageCandidates};
+pub use missing::MissingBlobs;
 
 /// The first byte of a blob's hash.
 pub type Folder = u8;

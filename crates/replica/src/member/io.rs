@@ -17,7 +17,7 @@ pub type Ticket = u64;
 
 /// Why this node must never send a message under its id again.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Suspect {
+pub enum SuspectReason {
     #[error("the disk has lost entries up to {durable}, which an earlier run of this node had acknowledged")]
     Forgot { durable: Index },
     #[error("at entry {index} the state of this node differs from what a majority of the voters has")]
@@ -119,7 +119,7 @@ pub struct Effects {
     /// as long as the snapshot is needed.
     pub fetch: Option<Fetch>,
     /// Stop for good: this node no longer counts under its id, and nothing more is sent.
-    pub suspect: Option<Suspect>,
+    pub suspect: Option<SuspectReason>,
     /// Stop, and keep the data.
     pub contradiction: Option<Contradiction>,
     /// The members' states differ and no majority agrees.

@@ -25,11 +25,13 @@ use raft::{
 };
 use storage::LogImage;
 
-pub use self::io::{ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Reply, Suspect, Ticket};
+pub use self::io::{
+    ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Reply, SuspectReason, Ticket,
+};
 use crate::{
     Command, Error, Operation,
     hashes::{HashComparison, StateHashes},
-    log_retention::{Keep, LogRetention},
+    log_retention::{LogLimits, LogRetention},
     state::{Applied, Outcome, Position},
 };
 
@@ -42,7 +44,7 @@ const COMPARE_TICKS: u64 = 10;
 /// Limits of one member.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    pub keep: Keep,
+    pub keep: LogLimits,
     /// Minimum number of ticks between two `collect` entries; a tenth of it while new data is refused
     /// for lack of disk space. [`Input::CollectSoon`] is an exception.
     pub collect_ticks: u64,
@@ -53,7 +55,7 @@ const COLLECT_TICKS: u64 = 60_000;
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { keep: Keep::default(), collect_ticks: COLLECT_TICKS }
+        Limits { keep: LogLimits::default(), collect_ticks: COLLECT_TICKS }
     }
 }
 
@@ -97,7 +99,7 @@ pub struct Replica {
     collect_proposed: LogId,
     collect_due: u64,
     ticks: u64,
-    suspect: Option<Suspect>,
+    suspect: Option<SuspectReason>,
     alarm: Option<String>,
     alarmed_at: Option<Index>,
     collected: Option<Index>,
@@ -184,7 +186,7 @@ impl Replica {
 
     /// Sets the size of the log on the disk when this member was opened, because the log's size limit
     /// includes it.
-    pub fn log_began_with(&mut self, bytes: u64) {
+    pub fn set_initial_log_bytes(&mut self, bytes: u64) {
         self.retention.set_initial_bytes(bytes);
     }
 
@@ -248,10 +250,10 @@ impl Replica {
             installing.seq = Some(*seq);
         }
         if let Some(agreed) = output.agreed.filter(|agreed| self.hashes.contradicts(*agreed)) {
-            self.suspect = Some(Suspect::StateDiffers { index: agreed.index });
+            self.suspect = Some(SuspectReason::StateDiffers { index: agreed.index });
         }
         if let Some(durable) = output.forgot {
-            self.suspect = Some(Suspect::Forgot { durable });
+            self.suspect = Some(SuspectReason::Forgot { durable });
         }
         if self.suspect.is_some() {
             output.send.clear();
@@ -466,7 +468,7 @@ impl Replica {
         }
         match self.hashes.compare(self.node.membership()) {
             Some(HashComparison::Agreed(agreed)) if self.hashes.contradicts(agreed) => {
-                self.suspect = Some(Suspect::StateDiffers { index: agreed.index });
+                self.suspect = Some(SuspectReason::StateDiffers { index: agreed.index });
             }
             Some(HashComparison::Agreed(agreed)) => self.node.set_agreed(agreed),
             Some(HashComparison::Discord(index)) if self.alarmed_at != Some(index) => {

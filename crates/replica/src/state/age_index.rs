@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    ApplyBatch, BucketRules, BucketUsage, Head, KEYS, Meta, ObjectOutcome, RecordHeader, Why,
+    ApplyBatch, BucketRules, BucketUsage, DeleteReason, Head, KEYS, Meta, ObjectOutcome, RecordHeader,
     buckets::{self, StoredRules},
     decode, encode, end_of_prefix, features,
     layout::AGES,
@@ -35,7 +35,7 @@ pub(super) const RETIRE_WRITES_MAX: usize = 50_000;
 
 /// A value that is in the index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Aged {
+pub struct AgeEntry {
     /// Log index of the write. The key of a value that was moved since has a later revision.
     pub revision: Index,
     pub key: Vec<u8>,
@@ -52,18 +52,18 @@ pub(super) struct AgeIndex {
 
 /// Values of a bucket that were written after the revision `after`, the oldest first. There are a few more than
 /// `max_items` if the last ones were written together.
-pub fn aged(
+pub fn age_entries(
     store: &dyn StateStore,
     bucket: &str,
     after: Index,
     max_items: usize,
-) -> Result<Vec<Aged>, Error> {
+) -> Result<Vec<AgeEntry>, Error> {
     let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
     let end = end_of_prefix(&[&usage_key(bucket.as_bytes())[..], b"/"].concat());
     let start = age_entry_key(bucket.as_bytes(), first, 0);
     let mut found = scan(store, Scan { start, end, max_items, max_bytes: usize::MAX })?;
     if found.len() == max_items
-        && let Some((last, Aged { revision, .. })) = found.last()
+        && let Some((last, AgeEntry { revision, .. })) = found.last()
     {
         // The next page begins with another revision.
         let rest = Scan {
@@ -77,7 +77,7 @@ pub fn aged(
     Ok(found.into_iter().map(|(_, entry)| entry).collect())
 }
 
-fn scan(store: &dyn StateStore, pages: Scan) -> Result<Vec<(Vec<u8>, Aged)>, Error> {
+fn scan(store: &dyn StateStore, pages: Scan) -> Result<Vec<(Vec<u8>, AgeEntry)>, Error> {
     let found = store.scan(&pages)?;
     found.into_iter().map(|(key, record)| Ok((key, decode(&record, "age of a value")?))).collect()
 }
@@ -156,10 +156,10 @@ impl ApplyBatch<'_> {
         let at =
             inherited.and_then(|inherited| inherited.at).unwrap_or(i64::try_from(now).unwrap_or(i64::MAX));
         let (revision, ordinal) = inherited.map_or((meta.modified, ordinal), |inherited| inherited.arrival);
-        self.add_age_entry(Aged { revision, key: key.to_vec(), size: meta.size, at }, ordinal)
+        self.add_age_entry(AgeEntry { revision, key: key.to_vec(), size: meta.size, at }, ordinal)
     }
 
-    /// The [`Aged::at`] that a value has in the index, or will get there. `None` if its bucket has no rules.
+    /// The [`AgeEntry::at`] that a value has in the index, or will get there. `None` if its bucket has no rules.
     pub(super) fn age_of(
         &mut self,
         key: &[u8],
@@ -173,7 +173,7 @@ impl ApplyBatch<'_> {
         let bucket = buckets::bucket_of(key).expect("it has a list");
         let (revision, ordinal) = self.arrival(key, header.meta, header.ordinal)?;
         let entry = self.record_beside(key, &age_entry_key(bucket, revision, ordinal))?;
-        Ok(Some(decode::<Aged>(&entry.ok_or(Malformed("age of a value"))?, "age of a value")?.at))
+        Ok(Some(decode::<AgeEntry>(&entry.ok_or(Malformed("age of a value"))?, "age of a value")?.at))
     }
 
     /// Removes a value that is replaced or deleted.
@@ -212,7 +212,7 @@ impl ApplyBatch<'_> {
             if meta.modified <= stored_rules.since {
                 let at = stored_rules.expiry_time_of(about.map(|about| about.written));
                 let (revision, ordinal) = self.arrival(key, meta, ordinal)?;
-                self.add_age_entry(Aged { revision, key: key.to_vec(), size: meta.size, at }, ordinal)?;
+                self.add_age_entry(AgeEntry { revision, key: key.to_vec(), size: meta.size, at }, ordinal)?;
             }
         }
         stored_rules.indexed_through = page.last().map(|(key, _)| key[1..].to_vec());
@@ -247,7 +247,7 @@ impl ApplyBatch<'_> {
                     age_index.usage.retired_bytes =
                         age_index.usage.retired_bytes.saturating_add(header.meta.size);
                 }
-                self.remove(index, &entry.key, header, Why::Rule)?;
+                self.remove(index, &entry.key, header, DeleteReason::Rule)?;
                 retired.push((entry.key, header.meta.modified));
             }
         }
@@ -256,7 +256,7 @@ impl ApplyBatch<'_> {
     }
 
     /// The values of a bucket with this revision: one, or those that a transaction wrote together.
-    fn written_at(&self, name: &str, revision: Index) -> Result<Vec<Aged>, Error> {
+    fn written_at(&self, name: &str, revision: Index) -> Result<Vec<AgeEntry>, Error> {
         let start = age_entry_key(name.as_bytes(), revision, 0);
         if let Some(one) = self.store.peek(&start, |record| decode(record, "age of a value"))? {
             return Ok(vec![one?]);
@@ -266,7 +266,7 @@ impl ApplyBatch<'_> {
         Ok(found.into_iter().map(|(_, entry)| entry).collect())
     }
 
-    fn add_age_entry(&mut self, entry: Aged, ordinal: u16) -> Result<(), Error> {
+    fn add_age_entry(&mut self, entry: AgeEntry, ordinal: u16) -> Result<(), Error> {
         let Some(age_index) = self.age_index_of(&entry.key)? else { return Ok(()) };
         age_index.usage.grow(entry.size)?;
         let usage = encode(&age_index.usage);

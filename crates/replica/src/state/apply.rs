@@ -28,7 +28,7 @@ const WRITES_MAX: usize = 1 << 18;
 pub const SESSIONS_MAX: usize = 10_000;
 /// Smaller values are stored in the records of their keys, unless they may be shared (`sharing`).
 /// RocksDB keeps larger ones out of its tables.
-pub const APART_MIN_BYTES: usize = 4 << 10;
+pub const SEPARATE_MIN_BYTES: usize = 4 << 10;
 
 /// Settings that must be the same on all members, because they affect the result of applying an entry.
 /// Simulations use smaller numbers.
@@ -36,12 +36,12 @@ pub const APART_MIN_BYTES: usize = 4 << 10;
 pub struct Rules {
     pub hash_period: Index,
     pub sessions_max: usize,
-    pub apart_min_bytes: usize,
+    pub separate_min_bytes: usize,
 }
 
 impl Default for Rules {
     fn default() -> Rules {
-        Rules { hash_period: HASH_PERIOD, sessions_max: SESSIONS_MAX, apart_min_bytes: APART_MIN_BYTES }
+        Rules { hash_period: HASH_PERIOD, sessions_max: SESSIONS_MAX, separate_min_bytes: SEPARATE_MIN_BYTES }
     }
 }
 

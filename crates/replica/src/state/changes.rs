@@ -22,11 +22,11 @@ pub struct Change {
     /// Index of the entry.
     pub revision: Index,
     pub key: Bytes,
-    pub what: What,
+    pub kind: ChangeKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum ChangeKind {
     Written {
         meta: Meta,
         /// The value itself, unless it is a blob.
@@ -36,12 +36,12 @@ pub enum What {
         /// When it was written, if that is known.
         at: Option<WallTime>,
     },
-    Deleted(Why),
+    Deleted(DeleteReason),
 }
 
 /// Why a key was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
+pub enum DeleteReason {
     /// Somebody deleted it.
     Asked,
     /// Its time to live was over.
@@ -50,11 +50,11 @@ pub enum Why {
     Rule,
 }
 
-impl What {
-    pub(super) fn written<B: AsRef<[u8]>>(record: &Record<B>, share: impl Fn(&[u8]) -> Bytes) -> What {
+impl ChangeKind {
+    pub(super) fn written<B: AsRef<[u8]>>(record: &Record<B>, share: impl Fn(&[u8]) -> Bytes) -> ChangeKind {
         let inline =
             if let Value::Inline(bytes) = &record.value { Some(share(bytes.as_ref())) } else { None };
         let at = record.about.as_ref().map(|about| about.written);
-        What::Written { meta: record.meta(), inline, expires: record.expires, at }
+        ChangeKind::Written { meta: record.meta(), inline, expires: record.expires, at }
     }
 }

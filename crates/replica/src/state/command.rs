@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use super::{
     AccessChange, AlbumStep, BackupFindings, BackupNote, BucketChange, CameraChange, IncidentChange,
     LockChange, LoginChange, MirrorChange, NotifyChange, ProtectionReport, SettingsChange, Transaction,
-    TrustChange, UploadChange, Used,
+    TrustChange, UploadChange, UsedCredential,
 };
 use crate::{Key, Malformed, Metadata, NewData, Origin, WallTime};
 
@@ -118,7 +118,7 @@ pub enum Operation<B = Vec<u8>> {
     Notify(NotifyChange),
     Login(LoginChange),
     Used {
-        used: Used,
+        used: UsedCredential,
         at: WallTime,
     },
     /// As `Copy` within one bucket, and deletes `from`. The value keeps its age and its order of arrival.

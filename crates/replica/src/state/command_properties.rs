@@ -5,7 +5,7 @@
 use super::{
     AccessChange, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange, MirrorChange,
     NotifyChange, PurgeCause, ReceiverFormat, SettingsChange, TokenGrant, Transaction, TrustChange,
-    UploadChange, Used,
+    UploadChange, UsedCredential,
 };
 use crate::{Command, Key, Operation, Value, levels};
 use Batching::{Alone, Shared};
@@ -13,7 +13,7 @@ use Proposer::{AnyNode, Leader};
 
 /// What the rest of the system needs to know about a command without executing it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spec<'a> {
+pub struct CommandProperties<'a> {
     /// The leader appends the command only while this feature level is active.
     pub level: u32,
     pub proposer: Proposer,
@@ -62,15 +62,15 @@ pub enum NewData<'a> {
 
 impl<B: AsRef<[u8]>> Command<B> {
     /// That of its operation, at a level that also allows its origin.
-    pub fn spec(&self) -> Spec<'_> {
+    pub fn spec(&self) -> CommandProperties<'_> {
         let spec = self.operation.spec();
         let origin_level = if self.origin.is_some() { levels::TRASH } else { levels::BASE };
-        Spec { level: spec.level.max(origin_level), ..spec }
+        CommandProperties { level: spec.level.max(origin_level), ..spec }
     }
 }
 
 impl<B: AsRef<[u8]>> Operation<B> {
-    pub fn spec(&self) -> Spec<'_> {
+    pub fn spec(&self) -> CommandProperties<'_> {
         match self {
             Self::Put { key, value, expires: None, .. } => {
                 spec(levels::BASE, Leader, Shared).storing(key, value)
@@ -185,23 +185,23 @@ impl<B: AsRef<[u8]>> Operation<B> {
             Self::Settings(SettingsChange::Set(_) | SettingsChange::Remember { .. }) => {
                 spec(levels::SETTINGS, AnyNode, Alone)
             }
-            Self::Used { used: Used::Login(_) | Used::AccessKey(_), .. } => {
+            Self::Used { used: UsedCredential::Login(_) | UsedCredential::AccessKey(_), .. } => {
                 spec(levels::USES, AnyNode, Alone)
             }
         }
     }
 }
 
-fn spec<'a>(level: u32, proposer: Proposer, batching: Batching) -> Spec<'a> {
-    Spec { level, proposer, batching, new_data: NewData::None }
+fn spec<'a>(level: u32, proposer: Proposer, batching: Batching) -> CommandProperties<'a> {
+    CommandProperties { level, proposer, batching, new_data: NewData::None }
 }
 
-impl<'a> Spec<'a> {
-    fn adding(self, new_data: NewData<'a>) -> Spec<'a> {
-        Spec { new_data, ..self }
+impl<'a> CommandProperties<'a> {
+    fn adding(self, new_data: NewData<'a>) -> CommandProperties<'a> {
+        CommandProperties { new_data, ..self }
     }
 
-    fn storing<B: AsRef<[u8]>>(self, key: &'a Key<B>, value: &'a Value<B>) -> Spec<'a> {
+    fn storing<B: AsRef<[u8]>>(self, key: &'a Key<B>, value: &'a Value<B>) -> CommandProperties<'a> {
         self.adding(NewData::Value { key: key.as_bytes(), value: value.map(B::as_ref) })
     }
 

@@ -10,7 +10,7 @@ use raft::{
 };
 use storage::{Scan, StateStore, Write};
 
-use super::{ApplyBatch, Outcome, Why, features, layout::EXPIRIES};
+use super::{ApplyBatch, DeleteReason, Outcome, features, layout::EXPIRIES};
 use crate::{Error, Malformed, levels};
 
 /// Keys that one entry deletes. The others follow with the next one.
@@ -37,7 +37,7 @@ impl ApplyBatch<'_> {
             let (at, key) = split_expiry_key(&entry)?;
             let header = self.header(key)?.filter(|header| header.expires == Some(at));
             let Some(header) = header else { return Err(Malformed("end of a key").into()) };
-            self.remove(index, key, header, Why::Expired)?;
+            self.remove(index, key, header, DeleteReason::Expired)?;
         }
         Ok(Outcome::Housekeeping)
     }

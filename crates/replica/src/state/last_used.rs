@@ -1,6 +1,6 @@
 //! When each login and access key was last used (level 7). A record exists only while its credential does.
 //!
-//! The leader decides how often a use is written; see `node::last_used`.
+//! The leader decides how often a use is written; see `node::auth::last_used`.
 
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
@@ -20,17 +20,17 @@ pub enum Credential {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Used {
+pub enum UsedCredential {
     /// With the record that it gets if it has none, as a login of an earlier version.
     Login(Login),
     AccessKey(String),
 }
 
-impl Used {
+impl UsedCredential {
     pub fn credential(&self) -> Credential {
         match self {
-            Used::Login(login) => Credential::Login(login.id),
-            Used::AccessKey(id) => Credential::AccessKey(id.clone()),
+            UsedCredential::Login(login) => Credential::Login(login.id),
+            UsedCredential::AccessKey(id) => Credential::AccessKey(id.clone()),
         }
     }
 }
@@ -40,14 +40,16 @@ pub fn last_use(store: &dyn StateStore, credential: &Credential) -> Result<Optio
 }
 
 impl ApplyBatch<'_> {
-    pub(super) fn record_use(&mut self, used: Used, at: WallTime) -> Result<ObjectOutcome, Error> {
+    pub(super) fn record_use(&mut self, used: UsedCredential, at: WallTime) -> Result<ObjectOutcome, Error> {
         let credential = used.credential();
         let exists = match used {
-            Used::AccessKey(id) => access_key(self.store, &id)?.is_some(),
-            Used::Login(used) if is_listed(self.store, used.id)? => {
+            UsedCredential::AccessKey(id) => access_key(self.store, &id)?.is_some(),
+            UsedCredential::Login(used) if is_listed(self.store, used.id)? => {
                 login(self.store, used.id)?.is_some_and(|login| login.revoked.is_none())
             }
-            Used::Login(used) => self.change_logins(LoginChange::Issue(used))? == ObjectOutcome::Changed,
+            UsedCredential::Login(used) => {
+                self.change_logins(LoginChange::Issue(used))? == ObjectOutcome::Changed
+            }
         };
         if !exists {
             return Ok(ObjectOutcome::Unchanged);

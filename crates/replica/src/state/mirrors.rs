@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore};
 
 use super::{
-    Aged, ApplyBatch, Head, ObjectOutcome, TRANSACTION_KEYS_MAX,
+    AgeEntry, ApplyBatch, Head, ObjectOutcome, TRANSACTION_KEYS_MAX,
     age_index::age_entry_key,
     bucket_of, decode,
     formats::{FirstFormat, Successor},
@@ -183,7 +183,7 @@ fn waiting_since(store: &dyn StateStore, mirror: &Mirror) -> Result<Option<WallT
     let Some((_, first)) = store.scan(&ages)?.pop() else {
         return Ok((!store.scan(&moves)?.is_empty()).then_some(mirror.caught_up));
     };
-    let first = head(store, &decode::<Aged>(&first, "age of a value")?.key)?;
+    let first = head(store, &decode::<AgeEntry>(&first, "age of a value")?.key)?;
     let written = first.and_then(|head| head.about).map(|about| about.written);
     Ok(Some(written.filter(|written| written.ms > mirror.caught_up.ms).unwrap_or(mirror.caught_up)))
 }
@@ -210,7 +210,7 @@ pub fn written_files(
                 false => Some(record),
             };
             if let Some(age_entry) = age_entry {
-                found.push((revision, decode::<Aged>(&age_entry, "age of a value")?.key));
+                found.push((revision, decode::<AgeEntry>(&age_entry, "age of a value")?.key));
             }
             // The rest of this revision is on the next page.
             if number == PAGE_ITEMS {

@@ -64,9 +64,10 @@ pub use access::{
     ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, NewSecret, REVOKED_KEYS_MAX, Rotation, access_key,
     access_keys, http_authority, last_rotation, upload_secret,
 };
-pub use age_index::{Aged, aged};
+pub use age_index::{AgeEntry, age_entries};
 pub use apply::{
-    APART_MIN_BYTES, Applied, Applier, HASH_PERIOD, Position, Rules, SESSIONS_MAX, apply, apply_by, position,
+    Applied, Applier, HASH_PERIOD, Position, Rules, SEPARATE_MIN_BYTES, SESSIONS_MAX, apply, apply_by,
+    position,
 };
 pub use arrivals::{CameraWatch, camera_watch};
 pub use backups::{
@@ -78,7 +79,7 @@ pub use buckets::{
     bucket_of, buckets, has_bucket, rules_of,
 };
 pub use cameras::{CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, CAMERAS_MAX, Camera, CameraChange, camera, cameras};
-pub use changes::{Change, Changes, What, Why};
+pub use changes::{Change, ChangeKind, Changes, DeleteReason};
 pub use content_holders::{
     Content, Holder, Shard, contents_of_entry, contents_of_key, holders, visit_holders,
 };
@@ -89,7 +90,7 @@ pub use expiry::next_expiry;
 pub use features::{cluster_time, expiry_time, level};
 use formats::{decode, encode};
 pub use incidents::{INCIDENTS_MAX, Incident, IncidentChange, incidents};
-pub use last_used::{Credential, Used, last_use};
+pub use last_used::{Credential, UsedCredential, last_use};
 use layout::{KEYS, PART_REFERENCES};
 pub use locks::{
     FENCE_FLOOR_MAX, LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome,
@@ -106,13 +107,13 @@ pub use mirrors::{
 pub use moves::{MOVED_ORDINAL, is_same_bucket};
 pub use outcome::{ObjectOutcome, Outcome};
 pub use pictures::{
-    AlbumStep, CameraTotals, EXIF_TIME, FileTime, Listed, Media, Picture, PictureList, SortKey, Taken,
-    TimelineItem, album_build, album_size, albums, camera_of, camera_totals, has_albums, has_picture_index,
-    is_indexed, media, pictures, pictures_in_last_day, pictures_per_hour, timeline,
+    AlbumStep, CameraTotals, CaptureTime, EXIF_TIME, FileTime, IndexEntry, Media, Picture, PictureList,
+    SortKey, TimelineItem, album_build, album_size, albums, camera_of, camera_totals, has_albums,
+    has_picture_index, is_indexed, media, pictures, pictures_in_last_day, pictures_per_hour, timeline,
 };
 pub use receivers::{
-    Announced, DeliveryFailure, Notification, NotifyChange, Progress, RECEIVER_URL_MAX_BYTES, RECEIVERS_MAX,
-    Receiver, ReceiverFormat, ReceiverSettings, receiver, receivers,
+    DeliveryFailure, Notification, NotifyChange, Progress, RECEIVER_URL_MAX_BYTES, RECEIVERS_MAX, Receiver,
+    ReceiverFormat, ReceiverSettings, SentAlert, receiver, receivers,
 };
 use record::RecordHeader;
 pub use record::{
@@ -128,16 +129,16 @@ pub use transactions::{
     Check, InvalidTransaction, TRANSACTION_KEYS_MAX, TRANSACTION_MAX_BYTES, Transaction, TransactionWrite,
 };
 pub use trash::{
-    Departure, PurgeCause, Purged, TRASHES_MAX, Trash, TrashEntry, TrashList, TrashPosition, Whereabouts,
-    is_short_lived, live_copy, newest_trash_ids, next_trash_entry, oldest_trash_ids, trash, trash_entries,
-    trash_entry, trashed_record, trashed_revision, trashes, whereabouts,
+    Departure, PurgeCause, PurgedFiles, TRASHES_MAX, Trash, TrashEntry, TrashList, TrashPosition,
+    Whereabouts, is_short_lived, live_copy, newest_trash_ids, next_trash_entry, oldest_trash_ids, trash,
+    trash_entries, trash_entry, trashed_record, trashed_revision, trashes, whereabouts,
 };
 use trust::TrustRecords;
 pub use trust::{
     AUTHORITIES_MAX, AUTHORITY_MAX_BYTES, AuthorityRecord, TOKENS_MAX, TokenGrant, TokenId, TokenRecord,
     Trust, TrustChange, TrustOutcome, token, tokens, trust,
 };
-pub use uploads::{Chosen, PARTS_MAX, Part, UPLOADS_MAX, Upload, UploadChange, parts, upload, uploads};
+pub use uploads::{PARTS_MAX, Part, PartSet, UPLOADS_MAX, Upload, UploadChange, parts, upload, uploads};
 use values::NewValue;
 
 use crate::Origin;

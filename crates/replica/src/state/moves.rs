@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use storage::Write;
 
 use super::{
-    ApplyBatch, Meta, NewValue, ObjectOutcome, Outcome, RecordHeader, Why, buckets, decode, encode, get,
-    layout::MOVES,
+    ApplyBatch, DeleteReason, Meta, NewValue, ObjectOutcome, Outcome, RecordHeader, buckets, decode, encode,
+    get, layout::MOVES,
 };
 use crate::{Condition, Error, Key, Malformed, Metadata, WallTime};
 
@@ -26,7 +26,7 @@ pub(super) type Arrival = (Index, u16);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct InheritedAge {
     pub arrival: Arrival,
-    /// See [`Aged::at`](super::Aged::at). `None` if the bucket has no rules.
+    /// See [`AgeEntry::at`](super::AgeEntry::at). `None` if the bucket has no rules.
     pub at: Option<i64>,
     /// See [`Picture::arrival_ms`](super::Picture::arrival_ms). `None` if the index did not have the value.
     pub arrival_ms: Option<u64>,
@@ -66,7 +66,7 @@ impl<'a> ApplyBatch<'a> {
         let written = source.about.map(|about| about.written);
         let inherited = self.age_to_inherit(from, header, written)?;
         let value = self.with_own_parts(source.value, index, key)?;
-        self.remove_to(index, from, header, Why::Asked, Some(key))?;
+        self.remove_to(index, from, header, DeleteReason::Asked, Some(key))?;
         let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(about)) };
         let new = self.inherit_age(key, inherited, new)?;
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))

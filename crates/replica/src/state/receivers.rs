@@ -76,7 +76,7 @@ pub enum ReceiverFormat {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// The alerts whose last notification, delivered or not, says that they are firing.
-    pub announced: Vec<Announced>,
+    pub announced: Vec<SentAlert>,
     /// Not delivered yet, the oldest first.
     pub outbox: Vec<Notification>,
     /// How many notifications have entered the outbox, and how many have left it undelivered.
@@ -88,7 +88,7 @@ pub struct Progress {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Announced {
+pub struct SentAlert {
     pub alert: String,
     pub subject: String,
     pub since_ms: u64,

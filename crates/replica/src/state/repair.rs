@@ -23,7 +23,7 @@ const PAGE_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueRecord {
     /// The value alone. It can be replaced and deleted without being read.
-    Apart,
+    Separate,
     /// A key's record, with the value if that was written before feature level 4. Every write of the key reads it.
     WithKey,
 }
@@ -40,7 +40,7 @@ impl ValueRecord {
     /// `None` for all other records of the state, which are not repaired one by one.
     pub fn of(record_key: &[u8]) -> Option<ValueRecord> {
         match *record_key.first()? {
-            VALUES => Some(ValueRecord::Apart),
+            VALUES => Some(ValueRecord::Separate),
             KEYS => Some(ValueRecord::WithKey),
             _ => None,
         }
@@ -56,7 +56,7 @@ pub fn copy_for_peer(
 ) -> Result<Option<Vec<u8>>, Error> {
     match ValueRecord::of(record_key) {
         // Its key is its revision, and it never changes.
-        Some(ValueRecord::Apart) => Ok(store.get_local(record_key)?),
+        Some(ValueRecord::Separate) => Ok(store.get_local(record_key)?),
         // It has not changed from its revision until now, so the peer's position must lie in between.
         Some(ValueRecord::WithKey) if store.applied()?.index >= applied => {
             let Some(record) = store.get_local(record_key)? else { return Ok(None) };

@@ -92,7 +92,7 @@ impl Sharers {
 impl<'a> ApplyBatch<'a> {
     /// Whether a value of this size is large enough to be shared at the active level.
     pub(super) fn is_worth_sharing(&mut self, size: usize) -> Result<bool, Error> {
-        let min_bytes = SHARED_MIN_BYTES.min(self.rules.apart_min_bytes);
+        let min_bytes = SHARED_MIN_BYTES.min(self.rules.separate_min_bytes);
         Ok(size >= min_bytes && self.level()? >= levels::SHARED_VALUES)
     }
 

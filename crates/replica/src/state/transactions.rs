@@ -8,7 +8,9 @@ use raft::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{ApplyBatch, HeadValue, NewValue, ObjectOutcome, Outcome, Why, buckets::bucket_of, head};
+use super::{
+    ApplyBatch, DeleteReason, HeadValue, NewValue, ObjectOutcome, Outcome, buckets::bucket_of, head,
+};
 use crate::{Error, INLINE_VALUE_MAX_BYTES, Key, Metadata, Value};
 
 /// Conditions and writes of one transaction, each.
@@ -187,7 +189,7 @@ impl ApplyBatch<'_> {
                 }
                 TransactionWrite::Delete => {
                     if let Some(header) = old {
-                        self.remove(index, key.as_bytes(), header, Why::Asked)?;
+                        self.remove(index, key.as_bytes(), header, DeleteReason::Asked)?;
                     }
                 }
             }

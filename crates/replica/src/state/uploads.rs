@@ -52,7 +52,7 @@ pub enum UploadChange {
         upload: u64,
         /// What [`Upload::changed`] must still be.
         changed: Index,
-        chosen: Chosen,
+        chosen: PartSet,
         /// Hash of all chosen parts together, and their size.
         hash: [u8; 32],
         size: u64,
@@ -70,9 +70,9 @@ pub enum UploadChange {
 
 /// A set of part numbers, one bit for each.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Chosen(Vec<u8>);
+pub struct PartSet(Vec<u8>);
 
-impl Chosen {
+impl PartSet {
     pub fn add(&mut self, number: u16) {
         let at = usize::from(number / 8);
         if self.0.len() <= at {

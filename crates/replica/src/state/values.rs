@@ -9,7 +9,8 @@ use raft::{
 use storage::Write;
 
 use super::{
-    ApplyBatch, BlobRef, Change, ObjectOutcome, Outcome, Record, What, Why, buckets, expiry_time, get,
+    ApplyBatch, BlobRef, Change, ChangeKind, DeleteReason, ObjectOutcome, Outcome, Record, buckets,
+    expiry_time, get,
     layout::{KEYS, REFERENCES},
     moves,
     pictures::IndexCandidate,
@@ -98,7 +99,7 @@ impl<'a> ApplyBatch<'a> {
             return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
         let Some(header) = old else { return Ok(Outcome::Absent) };
-        self.remove(index, key, header, Why::Asked)?;
+        self.remove(index, key, header, DeleteReason::Asked)?;
         self.keys.insert(key, None);
         Ok(Outcome::Done(None))
     }
@@ -109,7 +110,7 @@ impl<'a> ApplyBatch<'a> {
         index: Index,
         key: &[u8],
         header: RecordHeader,
-        reason: Why,
+        reason: DeleteReason,
     ) -> Result<(), Error> {
         self.remove_to(index, key, header, reason, None)
     }
@@ -120,13 +121,13 @@ impl<'a> ApplyBatch<'a> {
         index: Index,
         key: &[u8],
         header: RecordHeader,
-        reason: Why,
+        reason: DeleteReason,
         moved_to: Option<&[u8]>,
     ) -> Result<(), Error> {
         self.release(index, key, header, reason, moved_to)?;
         self.writes.push(Write::Delete(record_key(key)));
         let key = self.slice_or_copy(key, key.len());
-        self.changes.keys.push(Change { revision: index, key, what: What::Deleted(reason) });
+        self.changes.keys.push(Change { revision: index, key, kind: ChangeKind::Deleted(reason) });
         Ok(())
     }
 
@@ -171,7 +172,7 @@ impl<'a> ApplyBatch<'a> {
     ) -> Result<RecordHeader, Error> {
         let NewValue { index, value, expires, about, ordinal, inherited, shared, is_restored } = new;
         if let Some(header) = old {
-            self.release(index, key, header, Why::Asked, None)?;
+            self.release(index, key, header, DeleteReason::Asked, None)?;
         }
         if let Value::Blob { hash, size } = value {
             self.writes.push(Write::Put(reference_key(&hash, key), size.to_be_bytes().to_vec()));
@@ -198,8 +199,8 @@ impl<'a> ApplyBatch<'a> {
             arrival_ms: inherited.and_then(|inherited| inherited.arrival_ms),
         })?;
         let kept_bytes = key.len() + bytes.map_or(0, <[u8]>::len);
-        let what = What::written(&record, |value| self.slice_or_copy(value, kept_bytes));
-        self.changes.keys.push(Change { revision: index, key: self.slice_or_copy(key, kept_bytes), what });
+        let kind = ChangeKind::written(&record, |value| self.slice_or_copy(value, kept_bytes));
+        self.changes.keys.push(Change { revision: index, key: self.slice_or_copy(key, kept_bytes), kind });
         Ok(header)
     }
 
@@ -226,7 +227,7 @@ impl<'a> ApplyBatch<'a> {
 
     /// A bucket with rules or a trash also stores smaller values separately, so that no delete or move writes them again.
     fn is_stored_separately(&mut self, key: &[u8], size: usize) -> Result<bool, Error> {
-        if size >= self.rules.apart_min_bytes {
+        if size >= self.rules.separate_min_bytes {
             return Ok(self.level()? >= levels::SEPARATE_VALUES);
         }
         Ok(self.is_worth_sharing(size)? && (self.age_index_of(key)?.is_some() || self.has_trash(key)?))
@@ -251,7 +252,7 @@ impl<'a> ApplyBatch<'a> {
         index: Index,
         key: &[u8],
         header: RecordHeader,
-        reason: Why,
+        reason: DeleteReason,
         moved_to: Option<&[u8]>,
     ) -> Result<(), Error> {
         let is_trashed = self.offer_to_trash(index, key, header, reason, moved_to)?;

@@ -2,7 +2,7 @@
 
 use replica::{
     Condition, Metadata, Operation, Value, WallTime,
-    state::{self, Aged, BucketChange, BucketRules, BucketUsage, ObjectOutcome, Outcome, WhenFull},
+    state::{self, AgeEntry, BucketChange, BucketRules, BucketUsage, ObjectOutcome, Outcome, WhenFull},
 };
 use storage::MemState;
 
@@ -29,8 +29,8 @@ fn retire(db: &MemState, revisions: &[u64]) -> ObjectOutcome {
     change(db, BucketChange::Retire { name: "cams".into(), revisions: revisions.to_vec() })
 }
 
-fn aged(db: &MemState) -> Vec<Aged> {
-    state::aged(db, "cams", 0, usize::MAX).unwrap()
+fn aged(db: &MemState) -> Vec<AgeEntry> {
+    state::age_entries(db, "cams", 0, usize::MAX).unwrap()
 }
 
 fn usage(db: &MemState) -> BucketUsage {

@@ -2,7 +2,7 @@
 
 use replica::{
     Condition, Operation,
-    state::{self, Change, Outcome, TransactionWrite, What, Why},
+    state::{self, Change, ChangeKind, DeleteReason, Outcome, TransactionWrite},
 };
 use storage::{MemState, StateStore};
 
@@ -23,7 +23,7 @@ fn clock(at: u64) -> Operation {
 }
 
 fn ended(revision: u64, name: &str) -> Change {
-    Change { revision, key: name.to_owned().into(), what: What::Deleted(Why::Expired) }
+    Change { revision, key: name.to_owned().into(), kind: ChangeKind::Deleted(DeleteReason::Expired) }
 }
 
 fn expires(db: &MemState, name: &str) -> Option<u64> {

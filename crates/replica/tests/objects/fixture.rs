@@ -6,9 +6,9 @@ use raft::{Entry, LogId, Payload, Term};
 use replica::{
     Command, Condition, Etag, Key, Metadata, Operation, Stamp, Value, WallTime,
     state::{
-        self, Applied, BlobRef, BucketChange, Change, Check, Chosen, Content, HeadValue, Holder,
-        MOVED_ORDINAL, Meta, ObjectOutcome, Outcome, PurgeCause, Record, Transaction, TransactionWrite,
-        TrashEntry, TrashList, UploadChange,
+        self, Applied, BlobRef, BucketChange, Change, Check, Content, HeadValue, Holder, MOVED_ORDINAL, Meta,
+        ObjectOutcome, Outcome, PartSet, PurgeCause, Record, Transaction, TransactionWrite, TrashEntry,
+        TrashList, UploadChange,
     },
 };
 use storage::{MemState, Pair, Scan, StateStore};
@@ -159,7 +159,7 @@ pub fn abort(upload: u64) -> Operation {
 
 /// Completes an upload as it was at `changed`.
 pub fn complete_at(upload: u64, changed: u64, numbers: &[u16], condition: Condition) -> Operation {
-    let mut chosen = Chosen::default();
+    let mut chosen = PartSet::default();
     numbers.iter().for_each(|number| chosen.add(*number));
     let BlobRef { hash, size } = WHOLE;
     let etag = Etag::Parts { md5: [7; 16], count: numbers.len() as u16 };
@@ -354,7 +354,7 @@ fn audit_ages(store: &MemState) {
         postcard::from_bytes(&store.get(&key).unwrap().unwrap()[1..]).unwrap()
     };
     for bucket in state::buckets(store).unwrap() {
-        let listed: Vec<_> = state::aged(store, &bucket.name, 0, usize::MAX).unwrap();
+        let listed: Vec<_> = state::age_entries(store, &bucket.name, 0, usize::MAX).unwrap();
         let mut expected = Vec::new();
         if bucket.usage.is_some() {
             let prefix = format!("{}/", bucket.name);

@@ -5,7 +5,7 @@ use replica::{
     state::{
         self, AccessChange, AccessKey, AccessRole, Credential, LOGINS_MAX, Login, LoginChange,
         ObjectOutcome::{self, Changed, SourceChanged, TooMany, Unchanged},
-        Outcome, Used,
+        Outcome, UsedCredential,
     },
 };
 use storage::MemState;
@@ -71,7 +71,7 @@ fn nothing_takes_a_revocation_back() {
     let revoke = LoginChange::Revoke { login: known, at: AT, with_token: true };
     assert_eq!(apply_as(&store, None, Operation::Login(revoke)).revoked_logins, [1]);
     assert_eq!(change(&store, LoginChange::Issue(login(1))), Unchanged, "a renewal");
-    assert_eq!(outcome(&store, Operation::Used { used: Used::Login(login(1)), at: AT }), Unchanged);
+    assert_eq!(outcome(&store, Operation::Used { used: UsedCredential::Login(login(1)), at: AT }), Unchanged);
     change(&store, LoginChange::Restore(vec![login(1)]));
     assert!(is_revoked(&store, 1));
     assert_eq!(change(&store, by_token(2)), SourceChanged, "an admission that had begun");
@@ -104,7 +104,7 @@ fn full_table_drops_only_logins_that_cannot_be_valid() {
         let all = (1..=LOGINS_MAX as u64).map(|id| Login { revoked: Some(AT), ..login(id) });
         assert_eq!(change(&store, LoginChange::Restore(all.collect())), Changed);
         let new = || LoginChange::Issue(Login { token: Some(TOKEN), valid_until: 9 * YEAR_S, ..login(0) });
-        let older = Used::Login(login(u64::MAX));
+        let older = UsedCredential::Login(login(u64::MAX));
         assert_eq!(outcome(&store, Operation::Used { used: older, at: AT }), Changed, "the reserve");
         for step in changes {
             run(&store, Operation::Trust(TrustChange::AddToken(token.clone())));
@@ -121,7 +121,7 @@ fn full_table_drops_only_logins_that_cannot_be_valid() {
 #[test]
 fn last_use_ends_with_its_access_key() {
     let store = closed();
-    let used = || outcome(&store, Operation::Used { used: Used::AccessKey("RK1".into()), at: AT });
+    let used = || outcome(&store, Operation::Used { used: UsedCredential::AccessKey("RK1".into()), at: AT });
     let last = || state::last_use(&store, &Credential::AccessKey("RK1".into())).unwrap();
     assert_eq!((used(), last()), (Unchanged, None));
     let key = AccessKey {

@@ -81,11 +81,11 @@ fn moves_change_no_age_and_no_order() {
             names.push((name.clone(), name));
         }
         both.iter().for_each(|db| while list_older(db) {});
-        let mut expected = state::aged(still, "cams", 0, usize::MAX).unwrap();
+        let mut expected = state::age_entries(still, "cams", 0, usize::MAX).unwrap();
         for aged in &mut expected {
             aged.key = names.iter().find(|(_, first)| first.as_bytes() == aged.key).unwrap().0.clone().into();
         }
-        assert_eq!(state::aged(moving, "cams", 0, usize::MAX).unwrap(), expected, "seed {seed}");
+        assert_eq!(state::age_entries(moving, "cams", 0, usize::MAX).unwrap(), expected, "seed {seed}");
 
         let mut revisions: Vec<u64> = expected.iter().map(|aged| aged.revision).collect();
         revisions.dedup();

@@ -44,7 +44,7 @@ fn command(state: &MemState, draw: &mut Draw) -> Command {
         }
         (20, _) => Operation::Bucket(BucketChange::ListOlder { name: bucket }),
         (21, _) => {
-            let aged = state::aged(state, &bucket, 0, 2).unwrap();
+            let aged = state::age_entries(state, &bucket, 0, 2).unwrap();
             let revisions = aged.iter().map(|aged| aged.revision).collect();
             Operation::Bucket(BucketChange::Retire { name: bucket, revisions })
         }

@@ -2,7 +2,7 @@
 
 use replica::{
     LEVEL, Operation, Value,
-    state::{self, APART_MIN_BYTES, HeadValue, Outcome},
+    state::{self, HeadValue, Outcome, SEPARATE_MIN_BYTES},
 };
 use storage::MemState;
 
@@ -70,7 +70,7 @@ fn a_large_value_goes_with_its_key() {
     run(&db, copy(&db, "cams/a", "cams/c"));
     assert_eq!(long_records(&db), [b'v'; 2], "the copy shares its value");
     audit(&db);
-    run(&db, store("cams/a", Value::Inline(vec![3; APART_MIN_BYTES - 1])));
+    run(&db, store("cams/a", Value::Inline(vec![3; SEPARATE_MIN_BYTES - 1])));
     assert_eq!(run(&db, delete("cams/b")), Outcome::Done(None));
     assert_eq!(long_records(&db), [b'v']);
     assert_eq!(state::get(&db, &key("cams/c")).unwrap().unwrap().value, large(2));

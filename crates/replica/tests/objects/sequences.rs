@@ -8,8 +8,8 @@ use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
     Command, LEVEL, Operation, Stamp, levels,
     state::{
-        self, Applied, Change, Content, Holder, LockOutcome, ObjectOutcome, Outcome, PurgeCause, Rules,
-        Shard, UPLOADS_MAX, What,
+        self, Applied, Change, ChangeKind, Content, Holder, LockOutcome, ObjectOutcome, Outcome, PurgeCause,
+        Rules, Shard, UPLOADS_MAX,
     },
 };
 use samples::{Draw, Kind};
@@ -22,7 +22,7 @@ const ENTRIES: usize = 800;
 /// The entry that brings the state to the newest feature level. The one before begins halfway there.
 const RAISES: usize = 200;
 /// Small limits, so that sessions are forgotten and some values are stored separately.
-const RULES: Rules = Rules { hash_period: 8, sessions_max: 5, apart_min_bytes: 5 };
+const RULES: Rules = Rules { hash_period: 8, sessions_max: 5, separate_min_bytes: 5 };
 /// Half of all commands are of these kinds, so that values, uploads, buckets and trashes exist for the others.
 const FREQUENT: [Kind; 19] = [
     Kind::Put,
@@ -104,8 +104,8 @@ impl Effects {
         assert!(once.is_sorted_by(|one, next| one < next), "an entry changes each key once at most");
         let mut known = BTreeMap::new();
         for change in &self.changes {
-            match &change.what {
-                What::Deleted(_) => assert!(known.remove(&change.key).is_some(), "{change:?}"),
+            match &change.kind {
+                ChangeKind::Deleted(_) => assert!(known.remove(&change.key).is_some(), "{change:?}"),
                 written => drop(known.insert(change.key.clone(), written.clone())),
             }
         }
@@ -114,7 +114,7 @@ impl Effects {
             let (meta, at) = (record.meta(), record.about.map(|about| about.written));
             let inline =
                 if let replica::Value::Inline(value) = record.value { Some(value.into()) } else { None };
-            (key.into(), What::Written { meta, inline, expires: record.expires, at })
+            (key.into(), ChangeKind::Written { meta, inline, expires: record.expires, at })
         });
         assert_eq!(known, expected.collect());
     }
@@ -209,7 +209,7 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
                 _ => {}
             }
         }
-        let ends = |change: &&Change| change.what == What::Deleted(state::Why::Expired);
+        let ends = |change: &&Change| change.kind == ChangeKind::Deleted(state::DeleteReason::Expired);
         seen[13] += effects.changes.iter().filter(ends).count();
         for longest in [ENTRIES, 3, 30] {
             let (store, mut found) = (MemState::new(), Effects::default());

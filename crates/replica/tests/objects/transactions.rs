@@ -3,8 +3,8 @@
 use replica::{
     Command, INLINE_VALUE_MAX_BYTES, Key, Metadata, Operation, Stamp, WallTime,
     state::{
-        self, BucketChange, BucketRules, Change, Check, InvalidTransaction, ObjectOutcome, Outcome,
-        TRANSACTION_KEYS_MAX, Transaction, TransactionWrite, What, WhenFull, Why,
+        self, BucketChange, BucketRules, Change, ChangeKind, Check, DeleteReason, InvalidTransaction,
+        ObjectOutcome, Outcome, TRANSACTION_KEYS_MAX, Transaction, TransactionWrite, WhenFull,
     },
 };
 use storage::{MemState, Pair, StateStore};
@@ -71,14 +71,18 @@ fn all_that_it_writes_has_its_revision_and_changes_once() {
     let written = |name: &str, created, text: &str| Change {
         revision: 5,
         key: name.to_owned().into(),
-        what: What::Written {
+        kind: ChangeKind::Written {
             meta: state::Meta { created, modified: 5, size: text.len() as u64, blob: None },
             inline: Some(text.to_owned().into()),
             expires: None,
             at: Some(about(8).written),
         },
     };
-    let deleted = Change { revision: 5, key: b"docs/a".to_vec().into(), what: What::Deleted(Why::Asked) };
+    let deleted = Change {
+        revision: 5,
+        key: b"docs/a".to_vec().into(),
+        kind: ChangeKind::Deleted(DeleteReason::Asked),
+    };
     assert_eq!(applied.changes.keys, [written("docs/b", 3, "new"), deleted, written("cams/c", 5, "3")]);
     audit(&db);
 
@@ -149,7 +153,7 @@ fn later_rules_cover_values_of_a_transaction() {
         {}
         audit(&db);
         let page = |after, most| -> Vec<String> {
-            let aged = state::aged(&db, "cams", after, most).unwrap();
+            let aged = state::age_entries(&db, "cams", after, most).unwrap();
             aged.into_iter().map(|aged| String::from_utf8(aged.key).unwrap()).collect()
         };
         assert_eq!(page(0, 2), ["cams/old", "cams/c", "cams/a"], "a page ends with a whole transaction");
@@ -162,7 +166,7 @@ fn later_rules_cover_values_of_a_transaction() {
         let expected = ["cams/c", "cams/a"].map(|name| Change {
             revision: at,
             key: name.into(),
-            what: What::Deleted(Why::Rule),
+            kind: ChangeKind::Deleted(DeleteReason::Rule),
         });
         assert_eq!(gone, expected);
         audit(&db);

@@ -3,8 +3,8 @@
 use replica::{
     Actor, Command, Condition, LEVEL, Operation, Origin, Value, WallTime,
     state::{
-        self, APART_MIN_BYTES, BucketChange, BucketRules, ObjectOutcome, Outcome, Owner, PurgeCause, Purged,
-        Record, TRASHES_MAX, TransactionWrite, TrashEntry, WhenFull,
+        self, BucketChange, BucketRules, ObjectOutcome, Outcome, Owner, PurgeCause, PurgedFiles, Record,
+        SEPARATE_MIN_BYTES, TRASHES_MAX, TransactionWrite, TrashEntry, WhenFull,
     },
 };
 use storage::MemState;
@@ -38,7 +38,7 @@ const VALUES: [fn(&MemState); 4] = [
 ];
 
 fn large() -> Value {
-    Value::Inline(vec![7; APART_MIN_BYTES])
+    Value::Inline(vec![7; SEPARATE_MIN_BYTES])
 }
 
 /// `cams` has a trash, and `docs` has none.
@@ -71,7 +71,7 @@ fn set_rules(db: &MemState, origin: Origin, rules: BucketRules) {
 }
 
 fn retire_oldest(db: &MemState) {
-    let revisions = vec![state::aged(db, "cams", 0, 1).unwrap()[0].revision];
+    let revisions = vec![state::age_entries(db, "cams", 0, 1).unwrap()[0].revision];
     assert_eq!(
         run_by(db, WRITER, Operation::Bucket(BucketChange::Retire { name: "cams".into(), revisions })),
         CHANGED
@@ -258,7 +258,7 @@ fn a_restore_keeps_bytes_headers_times_and_age() {
                 value => (value, Vec::new(), about),
             }
         };
-        let ages = || state::aged(&db, "cams", 0, usize::MAX).unwrap();
+        let ages = || state::age_entries(&db, "cams", 0, usize::MAX).unwrap();
         let before = (contents("cams/a"), ages());
         run_all(&db, [delete("cams/a"), Operation::Clock { at: 6 }]);
         let entry = trashed(&db).remove(0);
@@ -297,7 +297,7 @@ fn two_versions_with_one_blob_each_keep_it() {
         assert_eq!(run_by(&db, WRITER, Operation::Bucket(change)), CHANGED);
         assert_eq!(
             state::trash(&db, "cams").unwrap().unwrap().purged,
-            Some(Purged { last: WRITER.at, files })
+            Some(PurgedFiles { last: WRITER.at, files })
         );
     }
     assert!(!state::refers_to(&db, &hash).unwrap());

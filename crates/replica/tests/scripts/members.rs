@@ -2,7 +2,7 @@
 //! more.
 
 use raft::{Append, Change, DiskSpace, Intent, Membership, Message, NodeId, Report, StateHash};
-use replica::{Failure, Input, Limits, Reply, Suspect, state};
+use replica::{Failure, Input, Limits, Reply, SuspectReason, state};
 
 use super::stage::{Stage, id, noops, put};
 
@@ -113,7 +113,7 @@ fn diverged_leader_is_suspect_and_goes_silent() {
     stage.reports_hash(2, other);
     stage.reports_hash(3, other);
     ticks(&mut stage, 20);
-    assert_eq!(stage.suspect, Some(Suspect::StateDiffers { index: own.index }));
+    assert_eq!(stage.suspect, Some(SuspectReason::StateDiffers { index: own.index }));
     stage.sent.clear();
     for _ in 0..20 {
         stage.give(Input::Tick);
@@ -165,7 +165,7 @@ fn diverged_follower_is_suspect_and_stops_acking() {
     assert_eq!(stage.suspect, None, "what it has not applied says nothing");
     stage.sent.clear();
     stage.hear(2, 1, agreed(2, !own));
-    assert_eq!(stage.suspect, Some(Suspect::StateDiffers { index: 2 }));
+    assert_eq!(stage.suspect, Some(SuspectReason::StateDiffers { index: 2 }));
     stage.hear(3, 9, Message::RequestVote { last: id(8, 99) });
     assert!(stage.sent.is_empty(), "nor does it vote: {:?}", stage.sent);
 }
@@ -176,7 +176,7 @@ fn member_notified_of_lost_entries_is_suspect() {
     stage.hear(2, 1, noops(id(0, 0), &[1], 0));
     stage.sent.clear();
     stage.hear(2, 1, Message::Forgot { durable: 40 });
-    assert_eq!(stage.suspect, Some(Suspect::Forgot { durable: 40 }));
+    assert_eq!(stage.suspect, Some(SuspectReason::Forgot { durable: 40 }));
     stage.hear(2, 1, noops(id(1, 1), &[1], 0));
     assert!(stage.sent.is_empty());
 }

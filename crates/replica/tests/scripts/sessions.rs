@@ -11,7 +11,7 @@ use storage::{MemState, StateStore, Write};
 
 use super::stage::{put, stamped};
 
-const RULES: Rules = Rules { hash_period: 1_024, sessions_max: 10, apart_min_bytes: 4_096 };
+const RULES: Rules = Rules { hash_period: 1_024, sessions_max: 10, separate_min_bytes: 4_096 };
 
 fn entries(from: Index, commands: &[Command]) -> Vec<Entry> {
     (from..)
@@ -243,7 +243,7 @@ fn one_who_applies_reads_the_tally_once() {
 /// The level decides where a value of this size is stored, and so it affects the hash.
 #[test]
 fn the_applier_reads_the_level_again_only_after_it_was_raised() {
-    let large = || put("a", &"x".repeat(RULES.apart_min_bytes));
+    let large = || put("a", &"x".repeat(RULES.separate_min_bytes));
     let operations = [large(), Operation::Level(replica::levels::SEPARATE_VALUES), large(), large()];
     let log = entries(1, &operations.map(|operation| Command { session: None, operation, origin: None }));
     let reference = MemState::new();

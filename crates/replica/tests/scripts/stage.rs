@@ -8,8 +8,8 @@ use raft::{
     Payload, Report, Seq, StateHash, Term,
 };
 use replica::{
-    ApplyJob, Command, Condition, Effects, Input, Keep, Key, Limits, Operation, Replica, Reply, Stamp,
-    Suspect, Ticket, Value,
+    ApplyJob, Command, Condition, Effects, Input, Key, Limits, LogLimits, Operation, Replica, Reply, Stamp,
+    SuspectReason, Ticket, Value,
     state::{self, Position, Rules},
 };
 use storage::{Formation, LogImage, MemState, Started, StateStore};
@@ -33,7 +33,7 @@ pub struct Stage {
     pub flush_through: Option<Index>,
     pub checkpoints: u64,
     pub fetch: Option<Fetch>,
-    pub suspect: Option<Suspect>,
+    pub suspect: Option<SuspectReason>,
     pub alarms: u64,
     pub collected: Vec<Index>,
     /// What a peer reports about itself. A peer without an entry is healthy and lacks no blob.
@@ -94,7 +94,7 @@ impl Stage {
 
     /// Limits under which the log keeps this many applied entries.
     pub fn keeping(entries: u64) -> Limits {
-        Limits { keep: Keep { bytes: u64::MAX, entries }, ..Limits::default() }
+        Limits { keep: LogLimits { bytes: u64::MAX, entries }, ..Limits::default() }
     }
 
     pub fn lead(&mut self) {

@@ -5,7 +5,7 @@
 //! no backlog is that old.
 
 use node::caller::{Caller, Proven};
-use replica::state::{self, CAMERA_BUCKET, Listed, Picture, PictureList, Taken, camera_of};
+use replica::state::{self, CAMERA_BUCKET, CaptureTime, IndexEntry, Picture, PictureList, camera_of};
 use serde::Serialize;
 use storage::StateStore;
 
@@ -45,8 +45,9 @@ pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
         return Ok(None);
     }
     let camera = camera_of(file.key.as_bytes());
-    let list = if picture.taken == Taken::Unknown { PictureList::Undated } else { PictureList::Arrivals };
-    let keeps_pace = |earlier: &Listed, later: &Listed| stays_behind(view, earlier, later);
+    let list =
+        if picture.taken == CaptureTime::Unknown { PictureList::Undated } else { PictureList::Arrivals };
+    let keeps_pace = |earlier: &IndexEntry, later: &IndexEntry| stays_behind(view, earlier, later);
     let is_wrong = search.in_camera(camera)?.is_set_back
         || is_no_backlog(&picture, listed_ms) && search.last_at_pace(camera, list, 0, &keeps_pace)?.is_some();
     let written = DisplayTime::of_unix_ms(picture.written.ms.cast_signed());
@@ -61,12 +62,13 @@ pub fn wrong_clock_in_state(state: &dyn StateStore, folder: &str) -> Result<Opti
 
 fn is_no_backlog(picture: &Picture, listed_ms: i64) -> bool {
     // A board or `capture` has named it, and only its EXIF time is from the camera.
-    let has_later_name = matches!(picture.taken, Taken::Utc(ms) if gap_ms(listed_ms, ms) > BEHIND_MAX_MS);
+    let has_later_name =
+        matches!(picture.taken, CaptureTime::Utc(ms) if gap_ms(listed_ms, ms) > BEHIND_MAX_MS);
     has_later_name || picture.written.is_certain && gap_ms(listed_ms, picture.written.ms) > BACKLOG_MAX_MS
 }
 
 /// Whether two pictures are listed equally far in the past.
-fn stays_behind(view: View<'_>, earlier: &Listed, later: &Listed) -> Result<bool> {
+fn stays_behind(view: View<'_>, earlier: &IndexEntry, later: &IndexEntry) -> Result<bool> {
     let Some(from) = state::media(view.state, &earlier.key)? else { return Ok(false) };
     let Some(to) = state::media(view.state, &later.key)? else { return Ok(false) };
     let advance_ms = to.time.ms().saturating_sub(from.time.ms()).try_into().unwrap_or(0);

@@ -6,7 +6,7 @@
 
 use std::cmp::Reverse;
 
-use replica::state::{self, CameraTotals, Listed, Picture, PictureList, Taken, camera_of};
+use replica::state::{self, CameraTotals, CaptureTime, IndexEntry, Picture, PictureList, camera_of};
 
 use super::{DisplayTime, FileType, Folder, GalleryFile};
 use crate::{error::Result, view::View};
@@ -61,7 +61,7 @@ impl NewestPicture {
     /// A time in its name that did not count is not shown either.
     pub fn file(self) -> Option<GalleryFile> {
         let (picture, mut file) = self.newest?;
-        if picture.taken == Taken::Unknown && file.is_dated {
+        if picture.taken == CaptureTime::Unknown && file.is_dated {
             file.time = i64::try_from(picture.written.ms).ok().and_then(DisplayTime::of_unix_ms);
             file.is_dated = false;
         }
@@ -99,12 +99,13 @@ impl PictureSearch<'_> {
             found.gave_up |= last.gave_up;
             found.keep_later(last.newest, Picture::taken_by_ms);
         }
-        let keeps_pace = |earlier: &Listed, later: &Listed| Ok(keeps_pace(&earlier.picture, &later.picture));
+        let keeps_pace =
+            |earlier: &IndexEntry, later: &IndexEntry| Ok(keeps_pace(&earlier.picture, &later.picture));
         if let Some((newest, _)) = &found.newest
             && let Some((later, file)) =
                 self.last_at_pace(camera, PictureList::Arrivals, newest.arrival_ms, &keeps_pace)?
         {
-            found.newest = Some((Picture { taken: Taken::Unknown, ..later }, file));
+            found.newest = Some((Picture { taken: CaptureTime::Unknown, ..later }, file));
             found.is_set_back = true;
         }
         Ok(found)
@@ -133,7 +134,7 @@ impl PictureSearch<'_> {
         camera: &[u8],
         list: PictureList,
         since_ms: u64,
-        keeps_pace: &dyn Fn(&Listed, &Listed) -> Result<bool>,
+        keeps_pace: &dyn Fn(&IndexEntry, &IndexEntry) -> Result<bool>,
     ) -> Result<Option<(Picture, GalleryFile)>> {
         let mut before = None;
         for _ in 0..ARRIVALS_MAX {
@@ -158,12 +159,17 @@ impl PictureSearch<'_> {
         Ok(None)
     }
 
-    fn last_before(&self, camera: &[u8], list: PictureList, before: Option<&[u8]>) -> Result<Option<Listed>> {
+    fn last_before(
+        &self,
+        camera: &[u8],
+        list: PictureList,
+        before: Option<&[u8]>,
+    ) -> Result<Option<IndexEntry>> {
         Ok(state::pictures(self.view.state, camera, list, before, 1)?.pop())
     }
 
     /// `None` also if it has just been deleted, or turns out to be no picture.
-    fn file(&self, listed: &Listed) -> Result<Option<GalleryFile>> {
+    fn file(&self, listed: &IndexEntry) -> Result<Option<GalleryFile>> {
         let Some(head) = state::head(self.view.state, &listed.key)? else { return Ok(None) };
         let file = GalleryFile::of(self.view, &listed.key, &head)?;
         Ok(file.filter(|file| file.kind == FileType::Picture && (self.is_wanted)(&listed.key, &head)))
@@ -171,8 +177,8 @@ impl PictureSearch<'_> {
 }
 
 fn keeps_pace(earlier: &Picture, later: &Picture) -> bool {
-    let ((Taken::Local(from_ms), Taken::Local(to_ms)) | (Taken::Utc(from_ms), Taken::Utc(to_ms))) =
-        (earlier.taken, later.taken)
+    let ((CaptureTime::Local(from_ms), CaptureTime::Local(to_ms))
+    | (CaptureTime::Utc(from_ms), CaptureTime::Utc(to_ms))) = (earlier.taken, later.taken)
     else {
         return false;
     };

@@ -4,8 +4,8 @@ use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
     Command, Condition, Etag, Key, Metadata, Operation, Stamp, Value, WallTime,
     state::{
-        AccessChange, AccessKey, AccessRole, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock,
-        LockChange, Transaction, TransactionWrite, UploadChange,
+        AccessChange, AccessKey, AccessRole, BackupNote, BucketChange, BucketRules, Check, Lock, LockChange,
+        PartSet, Transaction, TransactionWrite, UploadChange,
     },
 };
 use samples::{Draw, Kind};
@@ -52,7 +52,7 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
     let about = Metadata { written: at, etag: Etag::Md5([5; 16]), headers };
     let part =
         |number, hash| UploadChange::Part { upload: 4, number, hash: [hash; 32], size: 7, md5: [1; 16], at };
-    let mut chosen = Chosen::default();
+    let mut chosen = PartSet::default();
     [1, 2].into_iter().for_each(|number| chosen.add(number));
     let completed = UploadChange::Complete {
         upload: 4,

@@ -4,7 +4,7 @@ use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
     Command, Condition, Etag, Key, LEVEL, Metadata, Operation, Origin, Stamp, Value, WallTime,
     state::{
-        self, AccessChange, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock, LockChange,
+        self, AccessChange, BackupNote, BucketChange, BucketRules, Check, Lock, LockChange, PartSet,
         PurgeCause, Rules, Transaction, TransactionWrite, TrashList, UploadChange, WhenFull,
     },
 };
@@ -21,7 +21,7 @@ const LEVEL_1: u8 = 208;
 /// From this number on, it means an operation of level 2 or later.
 const LEVEL_3: u8 = 244;
 /// Small limits, so that a few entries have the effects that otherwise need thousands.
-const RULES: Rules = Rules { hash_period: 4, sessions_max: 3, apart_min_bytes: 1 };
+const RULES: Rules = Rules { hash_period: 4, sessions_max: 3, separate_min_bytes: 1 };
 
 /// Reading either returns the contents or reports that they are malformed. Applying the same entries to two
 /// equal states has the same result.
@@ -107,7 +107,7 @@ fn read(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
         state::last_backup(state),
     );
     for bucket in state::buckets(state).unwrap_or_default() {
-        let _ = state::aged(state, &bucket.name, 0, PAGE_ITEMS);
+        let _ = state::age_entries(state, &bucket.name, 0, PAGE_ITEMS);
     }
     for trash in state::trashes(state).unwrap_or_default() {
         for list in [TrashList::All, TrashList::ByAge, TrashList::Later] {
@@ -210,7 +210,7 @@ fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
         7 => Operation::Upload(UploadChange::Begin { key, about }),
         8 => Operation::Upload(UploadChange::Abort { upload: script.near(index) }),
         9 => {
-            let mut chosen = Chosen::default();
+            let mut chosen = PartSet::default();
             (0..script.below(4)).for_each(|number| chosen.add(number as u16));
             let (upload, changed) = (script.near(index), script.near(index));
             let (hash, size, etag) = ([9; 32], 7, Etag::OfValue);

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use raft::{Index, LogId, Membership, NodeId};
-use replica::{blobs::Candidates, state::BlobRef};
+use replica::{blobs::GarbageCandidates, state::BlobRef};
 
 use super::{Property, Verdict, joined};
 
@@ -65,7 +65,7 @@ impl BlobsAreHeld {
         id: NodeId,
         references: &[BlobRef],
         files: &BTreeSet<Hash>,
-        known: &Candidates,
+        known: &GarbageCandidates,
     ) -> Verdict {
         let is_referenced = |hash: &Hash| references.binary_search_by_key(hash, |blob| blob.hash).is_ok();
         let forgotten = files.iter().find(|hash| !is_referenced(hash) && !known.contains(hash));

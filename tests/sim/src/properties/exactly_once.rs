@@ -12,8 +12,8 @@ use super::{
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Value,
     state::{
-        BucketChange, Change, Check, MOVED_ORDINAL, Meta, ObjectOutcome, Outcome, Record, Transaction,
-        TransactionWrite, UploadChange, What, Why,
+        BucketChange, Change, ChangeKind, Check, DeleteReason, MOVED_ORDINAL, Meta, ObjectOutcome, Outcome,
+        Record, Transaction, TransactionWrite, UploadChange,
     },
 };
 
@@ -27,7 +27,7 @@ pub struct ExactlyOnce {
     /// For each key: the index of every change, in ascending order, and the record from then on.
     history: BTreeMap<Vec<u8>, Vec<(u64, Option<Record>)>>,
     /// Entries that deleted keys other than those that a call names as its own.
-    reasons: BTreeMap<u64, Why>,
+    reasons: BTreeMap<u64, DeleteReason>,
     /// For each entry that moved or restored a value: the entry that first wrote it, and its ordinal there.
     arrivals: BTreeMap<u64, (u64, u16)>,
     /// For each entry that restored a value from the trash: the time in its origin.
@@ -150,8 +150,8 @@ impl ExactlyOnce {
     pub fn changes_at(&self, index: u64) -> impl Iterator<Item = Change> {
         self.history.iter().filter_map(move |(key, changes)| {
             let at = changes.binary_search_by_key(&index, |(at, _)| *at).ok()?;
-            let what = match &changes[at].1 {
-                Some(record) => What::Written {
+            let kind = match &changes[at].1 {
+                Some(record) => ChangeKind::Written {
                     meta: meta(record),
                     inline: if let Value::Inline(value) = &record.value {
                         Some(value.clone().into())
@@ -161,9 +161,9 @@ impl ExactlyOnce {
                     expires: record.expires,
                     at: record.about.as_ref().map(|about| about.written),
                 },
-                None => What::Deleted(self.reasons.get(&index).copied().unwrap_or(Why::Asked)),
+                None => ChangeKind::Deleted(self.reasons.get(&index).copied().unwrap_or(DeleteReason::Asked)),
             };
-            Some(Change { revision: index, key: key.clone().into(), what })
+            Some(Change { revision: index, key: key.clone().into(), kind })
         })
     }
 
@@ -174,7 +174,7 @@ impl ExactlyOnce {
             .then(|| self.changes_at(index))
             .into_iter()
             .flatten()
-            .filter(|change| matches!(change.what, What::Deleted(_)))
+            .filter(|change| matches!(change.kind, ChangeKind::Deleted(_)))
     }
 
     /// The revision by which the rules of the bucket know a value.
@@ -289,7 +289,7 @@ impl ExactlyOnce {
                 let is_over = |record: &Record| record.expires.is_some_and(|end| end <= self.expiry_time);
                 let gone = self.now.iter().filter(|(_, record)| is_over(record));
                 let gone = gone.map(|(key, _)| key.clone()).collect();
-                self.end(index, gone, Why::Expired);
+                self.end(index, gone, DeleteReason::Expired);
                 return Outcome::Housekeeping;
             }
             Operation::Transact(transaction) => return self.transact(index, transaction),
@@ -353,7 +353,7 @@ impl ExactlyOnce {
         let arrival = match operation {
             Operation::Move { from, .. } => {
                 let arrival = self.exact_arrival(&self.now[from.as_bytes()]);
-                self.end(index, vec![from.as_bytes().to_vec()], Why::Asked);
+                self.end(index, vec![from.as_bytes().to_vec()], DeleteReason::Asked);
                 self.trash.record_move(index);
                 Some(arrival)
             }
@@ -409,7 +409,7 @@ impl ExactlyOnce {
     }
 
     /// Deletes keys, and remembers why.
-    fn end(&mut self, index: u64, gone: Vec<Vec<u8>>, why: Why) {
+    fn end(&mut self, index: u64, gone: Vec<Vec<u8>>, why: DeleteReason) {
         if !gone.is_empty() {
             self.reasons.insert(index, why);
         }
@@ -423,7 +423,7 @@ impl ExactlyOnce {
             None => self.now.remove(&key),
         };
         if let Some(old) = old {
-            let why = self.reasons.get(&index).copied().unwrap_or(Why::Asked);
+            let why = self.reasons.get(&index).copied().unwrap_or(DeleteReason::Asked);
             let origin = self.origin.clone();
             let arrival = self.exact_arrival(&old);
             let entry = TrashedValue {
@@ -457,7 +457,7 @@ impl ExactlyOnce {
         let mut gone: Vec<Vec<u8>> = self.now.iter().filter(goes).map(|(key, _)| key.clone()).collect();
         gone.sort_by_key(|key| self.exact_arrival(&self.now[key]));
         let outcome = if gone.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
-        self.end(index, gone, Why::Rule);
+        self.end(index, gone, DeleteReason::Rule);
         outcome
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use raft::NodeId;
 use replica::{
     Origin,
-    state::{BucketRules, ObjectOutcome, PurgeCause, Record, TrashEntry, WhenFull, Why},
+    state::{BucketRules, DeleteReason, ObjectOutcome, PurgeCause, Record, TrashEntry, WhenFull},
 };
 
 use super::{Property, Verdict};
@@ -107,7 +107,7 @@ impl Trash {
     }
 
     /// Returns whether the trash takes this value.
-    pub(super) fn offer(&mut self, index: u64, entry: TrashedValue, why: Why) -> bool {
+    pub(super) fn offer(&mut self, index: u64, entry: TrashedValue, why: DeleteReason) -> bool {
         let rules = self.rules;
         let is_too_old = self.is_older(&entry, self.rules.keep_s);
         let Some(settings) = &mut self.settings else { return false };
@@ -115,11 +115,11 @@ impl Trash {
         let evicts = rules.when_full == WhenFull::DeleteOldest;
         let are_admins = (rules.keep_s.is_none() || rules.keep_s == admin.keep_s)
             && (!evicts || size_rule(rules) == size_rule(admin));
-        if why == Why::Rule && (are_admins || settings.keep_s == 0) && (evicts || is_too_old) {
+        if why == DeleteReason::Rule && (are_admins || settings.keep_s == 0) && (evicts || is_too_old) {
             settings.evicted = settings.evicted.max(entry.arrival.0);
             return false;
         }
-        let takes = why != Why::Expired && settings.keep_s > 0;
+        let takes = why != DeleteReason::Expired && settings.keep_s > 0;
         if takes {
             let first = index * IDS_PER_INDEX;
             let id = first + self.entries.range(first..).count() as u64;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use replica::{
     Key, Metadata, Value,
-    state::{Chosen, ObjectOutcome, PARTS_MAX, UploadChange},
+    state::{ObjectOutcome, PARTS_MAX, PartSet, UploadChange},
 };
 
 use super::blobs_are_held::Hash;
@@ -89,7 +89,7 @@ impl Uploads {
     }
 
     /// The upload ends, and its list keeps only these parts.
-    pub(super) fn complete(&mut self, upload: u64, index: u64, chosen: &Chosen) {
+    pub(super) fn complete(&mut self, upload: u64, index: u64, chosen: &PartSet) {
         self.open.remove(&upload);
         let mut parts = self.list_at(upload, index).cloned().unwrap_or_default();
         parts.retain(|number, _| chosen.has(*number));

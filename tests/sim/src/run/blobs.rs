@@ -9,7 +9,7 @@ use raft::{
 };
 use replica::{
     Input,
-    blobs::{Candidates, Garbage, Missing},
+    blobs::{GarbageBlobs, GarbageCandidates, MissingBlobs},
     state::{self, BlobRef, Position},
 };
 use storage::MemState;
@@ -32,8 +32,8 @@ const LIMITS_BLOBS: [usize; 3] = [2, 8, 1_000];
 /// What a process knows about its blobs.
 #[derive(Debug)]
 pub struct Inventory {
-    pub missing: Missing,
-    pub garbage: Garbage,
+    pub missing: MissingBlobs,
+    pub garbage: GarbageBlobs,
     /// For each blob, the collect entry at which this member last confirmed that it has the blob.
     pub promised: BTreeMap<Hash, Index>,
     /// The applied index at the first read since the start. Only collections after it are carried out.
@@ -50,10 +50,10 @@ impl Inventory {
         let limit = LIMITS_BLOBS[seed as usize % LIMITS_BLOBS.len()];
         let applied = position.applied.index;
         let complete = card.complete.take().filter(|(hash, _)| *hash == position.hash);
-        let mut garbage = Garbage::new(limit, applied);
+        let mut garbage = GarbageBlobs::new(limit, applied);
         garbage.add_all(card.released.clone());
         Inventory {
-            missing: Missing::new(limit, applied, &complete.unwrap_or_default().1),
+            missing: MissingBlobs::new(limit, applied, &complete.unwrap_or_default().1),
             garbage,
             promised: BTreeMap::new(),
             collects_from: None,
@@ -74,7 +74,9 @@ impl World {
         let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
         let blobs = &mut member.blobs;
         let files = &one.card.blobs;
-        for blob in blobs.missing.take_named().into_iter().filter(|blob| !files.contains(&blob.hash)) {
+        for blob in
+            blobs.missing.take_unchecked_blobs().into_iter().filter(|blob| !files.contains(&blob.hash))
+        {
             blobs.missing.lacks(blob, 0);
         }
         let has_work = !blobs.missing.is_settled() || blobs.missing.next_folder().is_some();
@@ -228,7 +230,10 @@ fn unlink(member: &mut Member, card: &mut Card) {
         card.unlinked.insert(hash);
         card.unlinked_in = member.generation;
     }
-    member.blobs.garbage.end_collection(Candidates { blobs: kept, folders: BTreeSet::new() }, Some(at));
+    member
+        .blobs
+        .garbage
+        .end_collection(GarbageCandidates { blobs: kept, folders: BTreeSet::new() }, Some(at));
 }
 
 fn references(state: &MemState) -> Vec<BlobRef> {

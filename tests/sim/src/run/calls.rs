@@ -178,7 +178,7 @@ impl World {
     /// may be old.
     fn retention_call(&mut self, key: usize) -> (usize, CallKind) {
         let reader = self.any_member().and_then(|board| self.boards[board].member());
-        let aged = reader.map(|member| state::aged(&member.state, BUCKET, 0, KEYS.len()));
+        let aged = reader.map(|member| state::age_entries(&member.state, BUCKET, 0, KEYS.len()));
         let aged = aged.and_then(Result::ok).unwrap_or_default();
         let rng = &mut self.client_rng;
         match rng.index(6) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{HardState, Index, LogId, NodeId};
 use replica::{
-    blobs::{Candidates, Folder},
+    blobs::{Folder, GarbageCandidates},
     state::{self, Position},
 };
 use storage::{AnchorRecord, Formation, LogImage, MemState, Pair, Scan, StateStore, Write};
@@ -29,7 +29,7 @@ pub struct Card {
     /// From a clean stop: the hash of the state, and the folders that lacked none of its blobs.
     pub complete: Option<([u8; 32], BTreeSet<Folder>)>,
     /// The garbage at the last clean stop.
-    pub released: Candidates,
+    pub released: GarbageCandidates,
     /// The index of a damaged entry. Neither it nor later entries can be read back.
     pub rotten: Option<Index>,
     /// The highest applied index at which no blob was missing.
@@ -63,7 +63,7 @@ impl Card {
             unlinked: BTreeSet::new(),
             unlinked_in: 0,
             complete: None,
-            released: Candidates::default(),
+            released: GarbageCandidates::default(),
             rotten: None,
             complete_through: 0,
             found: None,

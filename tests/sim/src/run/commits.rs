@@ -3,7 +3,7 @@
 use raft::{Index, LogId, Membership, NodeId};
 use replica::{
     Value,
-    state::{What, Why},
+    state::{ChangeKind, DeleteReason},
 };
 
 use super::{
@@ -158,7 +158,7 @@ impl World {
         self.ledger
             .push(entry, CommittedEntry { id: at, digest: digest(entry), by: seen.term, holders, outcome });
         for change in self.model.ended_at(at.index) {
-            self.answers.ended += u64::from(change.what == What::Deleted(Why::Expired));
+            self.answers.ended += u64::from(change.kind == ChangeKind::Deleted(DeleteReason::Expired));
             self.linearizability.ended(number_of(&change.key) as u64, &mut self.clock);
         }
         Ok(())

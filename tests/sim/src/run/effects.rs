@@ -177,7 +177,7 @@ impl World {
     }
 
     /// Whichever member detects it, only a disk that has lost data may be suspect.
-    pub(super) fn check_suspect(&mut self, board: usize, why: &replica::Suspect) -> Verdict {
+    pub(super) fn check_suspect(&mut self, board: usize, why: &replica::SuspectReason) -> Verdict {
         let one = &self.boards[board];
         let forgot = one.card.before.is_some();
         self.count_check(Property::HonestDisks);

@@ -116,8 +116,8 @@ fn ages_are_right(
     let read = |error: replica::Error| Property::StateMachineSafety.broken(error.to_string());
     for bucket in state::buckets(store).map_err(read)? {
         let Some(usage) = bucket.usage else { continue };
-        let aged = state::aged(store, &bucket.name, 0, usize::MAX).map_err(read)?;
-        let is_there = |value: &state::Aged| {
+        let aged = state::age_entries(store, &bucket.name, 0, usize::MAX).map_err(read)?;
+        let is_there = |value: &state::AgeEntry| {
             listed.iter().any(|(key, meta)| {
                 (key, model.arrival(meta.modified), meta.size) == (&value.key, value.revision, value.size)
             })

@@ -7,7 +7,7 @@
 use raft::planted::{Bug, is_planted};
 use replica::{
     BlobAcks,
-    state::{self, Chosen},
+    state::{self, PartSet},
 };
 
 use super::{board::Process, card::Hash, plan::TICK, world::World};
@@ -29,7 +29,7 @@ pub struct CollectedAcks {
 #[derive(Clone, Debug)]
 pub struct JoinedParts {
     pub changed: u64,
-    pub chosen: Chosen,
+    pub chosen: PartSet,
     pub hash: Hash,
     pub count: u16,
 }
@@ -138,7 +138,7 @@ impl World {
         if parts.len() > 1 && self.client_rng.chance(300) {
             parts.remove(self.client_rng.index(parts.len()));
         }
-        let mut chosen = Chosen::default();
+        let mut chosen = PartSet::default();
         parts.iter().for_each(|part| chosen.add(part.number));
         let hash = joined(parts.iter().map(|part| &part.hash));
         (!parts.is_empty()).then_some(JoinedParts {

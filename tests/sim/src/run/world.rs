@@ -116,7 +116,7 @@ impl World {
         let rules = Rules {
             hash_period: client_rng.between(4, 40),
             sessions_max: client_rng.between(4, 40) as usize,
-            apart_min_bytes: 24,
+            separate_min_bytes: 24,
         };
         let keep_entries = if plan.has(Fault::Compact) { client_rng.between(8, 160) } else { 1 << 20 };
         let mut limits = Limits { collect_ticks: client_rng.between(20, 200), ..Limits::default() };

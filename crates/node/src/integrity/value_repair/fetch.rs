@@ -41,7 +41,7 @@ impl Fallback for PeerFallback {
         self.runtime.spawn(async move { sender.send(timeout(FETCH_TIMEOUT, copy).await.ok().flatten()) });
         match (fetched.recv_timeout(FETCH_TIMEOUT).ok().flatten(), kind) {
             (Some(record), _) => Fetched::Copy(record),
-            (None, ValueRecord::Apart) => Fetched::NoCopy,
+            (None, ValueRecord::Separate) => Fetched::NoCopy,
             (None, ValueRecord::WithKey) => Fetched::StateDamaged,
         }
     }

@@ -124,7 +124,7 @@ fn repair_pass(node: &Node) -> Result<(), replica::Error> {
         // The apply thread is held up only for a value that a peer is known to have.
         if state.get(&record_key).is_ok() && member.engine.repair(record_key.clone()) {
             repaired.push(record_key);
-        } else if ValueRecord::of(&record_key) == Some(ValueRecord::Apart) {
+        } else if ValueRecord::of(&record_key) == Some(ValueRecord::Separate) {
             lost.insert(record_key);
         }
     }

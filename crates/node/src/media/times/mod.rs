@@ -3,7 +3,7 @@
 
 use replica::{
     Metadata, WallTime,
-    state::{EXIF_TIME, FileTime, Taken, camera_of},
+    state::{CaptureTime, EXIF_TIME, FileTime, camera_of},
 };
 use rules::{
     board::CLOCK_SET_FROM_MS,
@@ -141,7 +141,7 @@ fn with_time_of_day(time: NameTime) -> Option<FileTime> {
 
 /// For the order of `latest`: the time in the name, the EXIF time, or the day in the name. It believes an uncertain clock
 /// of a board unless that was never set: if it lags, pictures merely count in the order of their writes.
-pub(super) fn taken(key: &str, about: &Metadata) -> Taken {
+pub(super) fn taken(key: &str, about: &Metadata) -> CaptureTime {
     let exif = about.header(EXIF_TIME).and_then(|text| NameTime::find(text, NAME_YEARS));
     let is_possible = |time: &NameTime| {
         let earliest_ms = name_ms(*time) - if matches!(time, NameTime::Utc(_)) { 0 } else { AHEAD_MAX_MS };
@@ -149,10 +149,10 @@ pub(super) fn taken(key: &str, about: &Metadata) -> Taken {
     };
     let found = in_name(&key[camera_of(key.as_bytes()).len()..]).chain(exif).filter(is_possible);
     match found.min_by_key(is_day) {
-        Some(NameTime::Day(ms)) => Taken::Day(ms.cast_unsigned()),
-        Some(NameTime::Local(ms)) => Taken::Local(ms.cast_unsigned()),
-        Some(NameTime::Utc(ms)) => Taken::Utc(ms.cast_unsigned()),
-        None => Taken::Unknown,
+        Some(NameTime::Day(ms)) => CaptureTime::Day(ms.cast_unsigned()),
+        Some(NameTime::Local(ms)) => CaptureTime::Local(ms.cast_unsigned()),
+        Some(NameTime::Utc(ms)) => CaptureTime::Utc(ms.cast_unsigned()),
+        None => CaptureTime::Unknown,
     }
 }
 

@@ -77,7 +77,7 @@ fn four_digits_are_a_time_only_after_the_date_in_the_own_name_and_ten_never() {
     }
     assert!((0..2_400).map(|count| time(&format!("2026-12-20_{count:04}.jpg"), &about).ms()).is_sorted());
     let latest_order = taken("cams/a/2026-12-20_1930.jpg", &about);
-    assert_eq!(latest_order, Taken::Day(MIDNIGHT as u64), "a counter goes on after 2359");
+    assert_eq!(latest_order, CaptureTime::Day(MIDNIGHT as u64), "a counter goes on after 2359");
 }
 
 #[test]

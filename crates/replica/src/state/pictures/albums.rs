@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    BuildProgress, IndexCandidate, IndexedFile, MediaKind, Taken, build, camera_key, camera_of, kind, minus,
+    BuildProgress, CaptureTime, IndexCandidate, IndexedFile, MediaKind, build, camera_key, camera_of, kind,
+    minus,
 };
 use crate::{
     Error, Key, Malformed,
@@ -28,7 +29,7 @@ pub struct Media {
     /// Its name has the time of day.
     pub is_dated: bool,
     /// `latest` has its own order, which prefers the name.
-    pub taken: Taken,
+    pub taken: CaptureTime,
 }
 
 /// In milliseconds since 1970.
@@ -83,12 +84,12 @@ impl Media {
     pub(super) fn by_frozen_rules(file: &IndexCandidate<'_>) -> Option<Media> {
         let kind = MediaKind::of(file)?;
         let camera = camera_of(file.key);
-        let taken = Taken::of(&file.key[camera.len()..], file.about);
+        let taken = CaptureTime::of(&file.key[camera.len()..], file.about);
         let time = match (taken, file.about) {
-            (Taken::Day(ms) | Taken::Local(ms), _) => FileTime::Local(ms.cast_signed()),
-            (Taken::Utc(ms), _) => FileTime::Utc(ms.cast_signed()),
-            (Taken::Unknown, Some(about)) => FileTime::Utc(about.written.ms.cast_signed()),
-            (Taken::Unknown, None) => FileTime::Unknown,
+            (CaptureTime::Day(ms) | CaptureTime::Local(ms), _) => FileTime::Local(ms.cast_signed()),
+            (CaptureTime::Utc(ms), _) => FileTime::Utc(ms.cast_signed()),
+            (CaptureTime::Unknown, Some(about)) => FileTime::Utc(about.written.ms.cast_signed()),
+            (CaptureTime::Unknown, None) => FileTime::Unknown,
         };
         Some(Media {
             is_video: kind == MediaKind::Video,

@@ -24,7 +24,7 @@ pub use self::albums::{
 };
 use self::kind::MediaKind;
 pub(super) use self::kind::has_picture_signature;
-pub use self::names::{EXIF_TIME, Taken, camera_of};
+pub use self::names::{CaptureTime, EXIF_TIME, camera_of};
 use super::{
     ApplyBatch, HeadValue, MOVED_ORDINAL, Outcome, RecordHeader, decode, encode, end_of_prefix, features,
     heads,
@@ -43,7 +43,7 @@ pub(super) type PendingIndexWrites = HashMap<Vec<u8>, Option<Vec<u8>>>;
 /// When a picture was taken and written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Picture {
-    pub taken: Taken,
+    pub taken: CaptureTime,
     pub written: WallTime,
     /// The time of the write on a clock of its camera's own, which never goes back when the boards' clocks do.
     pub arrival_ms: u64,
@@ -76,7 +76,7 @@ pub struct CameraTotals {
 
 /// A picture on a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
+pub struct IndexEntry {
     pub key: Vec<u8>,
     pub picture: Picture,
     /// Where [`pictures`] continues after it.
@@ -119,13 +119,13 @@ pub fn pictures(
     list: PictureList,
     before: Option<&[u8]>,
     max_items: usize,
-) -> Result<Vec<Listed>, Error> {
+) -> Result<Vec<IndexEntry>, Error> {
     let start = camera_key(INDEX_LISTS, camera, &[list as u8]);
     let skipped = start.len();
     let end = before.map_or_else(|| end_of_prefix(&start), |before| Some([&start[..], before].concat()));
     let listed = |(key, record): (Vec<u8>, Vec<u8>)| {
         let (picture, name): (Picture, Vec<u8>) = decode(&record, "picture in the index")?;
-        Ok(Listed { key: [camera, &name].concat(), picture, position: key[skipped..].to_vec() })
+        Ok(IndexEntry { key: [camera, &name].concat(), picture, position: key[skipped..].to_vec() })
     };
     store
         .scan_reverse(&Scan { start, end, max_items, max_bytes: usize::MAX })?
@@ -191,9 +191,9 @@ impl Picture {
             )
         };
         let (list, ms) = match self.taken {
-            Taken::Unknown => return vec![key(PictureList::Undated, self.arrival_ms)],
-            Taken::Day(ms) | Taken::Local(ms) => (PictureList::Local, ms),
-            Taken::Utc(ms) => (PictureList::Utc, ms),
+            CaptureTime::Unknown => return vec![key(PictureList::Undated, self.arrival_ms)],
+            CaptureTime::Day(ms) | CaptureTime::Local(ms) => (PictureList::Local, ms),
+            CaptureTime::Utc(ms) => (PictureList::Utc, ms),
         };
         vec![key(list, ms), key(PictureList::Arrivals, self.arrival_ms)]
     }

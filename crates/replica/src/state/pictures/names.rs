@@ -28,7 +28,7 @@ const IN_TIME: &[u8] = b"-_.:/";
 
 /// When a picture says that it was taken, in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Taken {
+pub enum CaptureTime {
     /// It does not say, or its time is implausible.
     Unknown,
     /// On the day that begins then, in an unknown time zone.
@@ -38,25 +38,25 @@ pub enum Taken {
     Utc(u64),
 }
 
-impl Taken {
+impl CaptureTime {
     /// The first plausible one of: the time in the name, the EXIF time, the day in the name. `name` is the part
     /// of the key after its camera.
-    pub(super) fn of(name: &[u8], about: Option<&Metadata>) -> Taken {
+    pub(super) fn of(name: &[u8], about: Option<&Metadata>) -> CaptureTime {
         let file_name = name.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
         let exif = about.and_then(|about| about.header(EXIF_TIME)).unwrap_or_default();
         let written = about.map(|about| about.written).unwrap_or_default();
         let found = [file_name, name, exif.as_bytes()].into_iter().filter_map(first_date);
         let plausible = found.filter(|taken| !taken.is_after(written));
-        plausible.min_by_key(|taken| matches!(taken, Taken::Day(_))).unwrap_or(Taken::Unknown)
+        plausible.min_by_key(|taken| matches!(taken, CaptureTime::Day(_))).unwrap_or(CaptureTime::Unknown)
     }
 
     /// How long before its write the picture was taken at least.
     pub(super) fn min_delay_ms(self, written: WallTime) -> u64 {
         let latest_ms = match self {
-            Taken::Unknown => return 0,
-            Taken::Day(ms) => ms.saturating_add(DAY_MS + BEHIND_MAX_MS),
-            Taken::Local(ms) => ms.saturating_add(BEHIND_MAX_MS),
-            Taken::Utc(ms) => ms,
+            CaptureTime::Unknown => return 0,
+            CaptureTime::Day(ms) => ms.saturating_add(DAY_MS + BEHIND_MAX_MS),
+            CaptureTime::Local(ms) => ms.saturating_add(BEHIND_MAX_MS),
+            CaptureTime::Utc(ms) => ms,
         };
         written.ms.saturating_sub(latest_ms)
     }
@@ -65,9 +65,9 @@ impl Taken {
     /// if it lags, pictures merely count in the order of their writes.
     fn is_after(self, written: WallTime) -> bool {
         let earliest_ms = match self {
-            Taken::Unknown => 0,
-            Taken::Day(ms) | Taken::Local(ms) => ms - AHEAD_MAX_MS,
-            Taken::Utc(ms) => ms,
+            CaptureTime::Unknown => 0,
+            CaptureTime::Day(ms) | CaptureTime::Local(ms) => ms - AHEAD_MAX_MS,
+            CaptureTime::Utc(ms) => ms,
         };
         written.ms >= FIRST_LIKELY_MS && earliest_ms > written.ms.saturating_add(SKEW_MAX_MS)
     }
@@ -103,7 +103,7 @@ fn is_date_folder(folder: &[u8]) -> bool {
     is_year && is_within(12) && is_within(31) && rest.0.is_empty()
 }
 
-fn first_date(name: &[u8]) -> Option<Taken> {
+fn first_date(name: &[u8]) -> Option<CaptureTime> {
     let begins_number = |at: &usize| *at == 0 || !name[at - 1].is_ascii_digit();
     (0..name.len()).filter(begins_number).find_map(|at| NameParser(&name[at..]).taken())
 }
@@ -113,7 +113,7 @@ fn first_date(name: &[u8]) -> Option<Taken> {
 struct NameParser<'a>(&'a [u8]);
 
 impl NameParser<'_> {
-    fn taken(mut self) -> Option<Taken> {
+    fn taken(mut self) -> Option<CaptureTime> {
         let year = self.number(4).filter(|year| PLAUSIBLE_YEARS.contains(year))?;
         let separator = self.separator(IN_DATE);
         let month = self.number(2).filter(|month| (1..=12).contains(month))?;
@@ -121,10 +121,12 @@ impl NameParser<'_> {
         let day = self.number(2).filter(|day| (1..=31).contains(day))?;
         let midnight_ms = days_since_1970(year, month, day) * DAY_MS;
         match self.time_of_day().or_else(|| self.dahua_time()) {
-            Some((ms, true)) => Some(Taken::Utc(midnight_ms + ms)),
-            Some((ms, false)) => Some(Taken::Local(midnight_ms + ms)),
+            Some((ms, true)) => Some(CaptureTime::Utc(midnight_ms + ms)),
+            Some((ms, false)) => Some(CaptureTime::Local(midnight_ms + ms)),
             // A number that goes on is no date.
-            None => (!self.0.first().is_some_and(u8::is_ascii_digit)).then_some(Taken::Day(midnight_ms)),
+            None => {
+                (!self.0.first().is_some_and(u8::is_ascii_digit)).then_some(CaptureTime::Day(midnight_ms))
+            }
         }
     }
 
@@ -181,15 +183,15 @@ mod tests {
     const NOW_MS: u64 = 1_797_759_492_000;
     const MIDNIGHT_MS: u64 = NOW_MS / DAY_MS * DAY_MS;
 
-    fn taken_at(name: &str, ms: u64, exif: Option<&str>) -> Taken {
+    fn taken_at(name: &str, ms: u64, exif: Option<&str>) -> CaptureTime {
         let headers = exif.iter().map(|time| (EXIF_TIME.to_owned(), (*time).to_owned())).collect();
-        Taken::of(
+        CaptureTime::of(
             name.as_bytes(),
             Some(&Metadata { headers, ..Metadata::written(WallTime { ms, is_certain: false }) }),
         )
     }
 
-    fn taken(name: &str) -> Taken {
+    fn taken(name: &str) -> CaptureTime {
         taken_at(name, NOW_MS, None)
     }
 
@@ -207,19 +209,19 @@ mod tests {
             "2026-12-20/001/jpg/09/38/12[M][0@0][0].jpg",
             "2026-12-20/pic_001/09.38.12[R][0@0][0].jpg",
         ] {
-            assert_eq!(taken(name), Taken::Local(NOW_MS), "{name}");
+            assert_eq!(taken(name), CaptureTime::Local(NOW_MS), "{name}");
         }
-        assert_eq!(taken("192.168.1.64_01_20261220093812345_MOTION.jpg"), Taken::Local(NOW_MS + 345));
-        assert_eq!(taken("2026-12-20T09-38-12.345Z.jpg"), Taken::Utc(NOW_MS + 345));
-        assert_eq!(taken("2024-02-29T00-00-00Z.jpg"), Taken::Utc(1_709_164_800_000));
-        assert_eq!(taken("2024-03-01T00-00-00Z.jpg"), Taken::Utc(1_709_251_200_000));
+        assert_eq!(taken("192.168.1.64_01_20261220093812345_MOTION.jpg"), CaptureTime::Local(NOW_MS + 345));
+        assert_eq!(taken("2026-12-20T09-38-12.345Z.jpg"), CaptureTime::Utc(NOW_MS + 345));
+        assert_eq!(taken("2024-02-29T00-00-00Z.jpg"), CaptureTime::Utc(1_709_164_800_000));
+        assert_eq!(taken("2024-03-01T00-00-00Z.jpg"), CaptureTime::Utc(1_709_251_200_000));
         for name in ["IMG-20261220-WA0003.jpg", "2026/12/20/7.jpg", "2026-12-20/[1].jpg"] {
-            assert_eq!(taken(name), Taken::Day(MIDNIGHT_MS), "{name}");
+            assert_eq!(taken(name), CaptureTime::Day(MIDNIGHT_MS), "{name}");
         }
         for name in
             ["", "IMG_0001.jpg", "1797759492.jpg", "2026-13-01.jpg", "12026-12-20.jpg", "202612201.jpg"]
         {
-            assert_eq!(taken(name), Taken::Unknown, "{name}");
+            assert_eq!(taken(name), CaptureTime::Unknown, "{name}");
         }
     }
 
@@ -228,12 +230,12 @@ mod tests {
         for name in
             ["19700101_000007", "20000101_000007", "20361220_093812", "20261221_000000", "20261220T094000Z"]
         {
-            assert_eq!(taken(name), Taken::Unknown, "{name}");
+            assert_eq!(taken(name), CaptureTime::Unknown, "{name}");
         }
-        assert_eq!(taken("20261220_233812"), Taken::Local(NOW_MS + AHEAD_MAX_MS));
+        assert_eq!(taken("20261220_233812"), CaptureTime::Local(NOW_MS + AHEAD_MAX_MS));
         assert_eq!(
             taken_at("20261220_093812", 60_000, None),
-            Taken::Local(NOW_MS),
+            CaptureTime::Local(NOW_MS),
             "the board's clock is unset"
         );
     }
@@ -241,14 +243,14 @@ mod tests {
     #[test]
     fn exif_counts_if_the_name_has_no_time() {
         let taken = |name| taken_at(name, NOW_MS, Some("2026-12-20T09:38:12"));
-        assert_eq!([taken("1.jpg"), taken("2026-12-20/1.jpg")], [Taken::Local(NOW_MS); 2]);
-        assert_eq!(taken("20261220_000000.jpg"), Taken::Local(MIDNIGHT_MS));
+        assert_eq!([taken("1.jpg"), taken("2026-12-20/1.jpg")], [CaptureTime::Local(NOW_MS); 2]);
+        assert_eq!(taken("20261220_000000.jpg"), CaptureTime::Local(MIDNIGHT_MS));
     }
 
     #[test]
     fn counters_after_a_date_stay_in_order() {
         let ms = |count| match taken(&format!("2026-12-19/{count:06}.jpg")) {
-            Taken::Local(ms) => ms,
+            CaptureTime::Local(ms) => ms,
             other => panic!("{other:?}"),
         };
         assert!((0..20_000).map(ms).is_sorted());

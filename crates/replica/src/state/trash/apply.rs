@@ -15,7 +15,8 @@ use super::{
 use crate::{
     Condition, Error, Malformed,
     state::{
-        ApplyBatch, Head, NewValue, ObjectOutcome, Outcome, WhenFull, Why, bucket, bucket_of, has_bucket,
+        ApplyBatch, DeleteReason, Head, NewValue, ObjectOutcome, Outcome, WhenFull, bucket, bucket_of,
+        has_bucket,
         layout::TRASH_REFERENCES,
         record::{RecordHeader, record_key},
         rules_of,
@@ -41,18 +42,18 @@ impl ApplyBatch<'_> {
         index: Index,
         key: &[u8],
         header: RecordHeader,
-        reason: Why,
+        reason: DeleteReason,
         moved_to: Option<&[u8]>,
     ) -> Result<bool, Error> {
         let Some(name) = name_of(key).filter(|_| !self.trash.is_bypassed) else { return Ok(false) };
         let Some(mut trash) = self.trash_of(name)? else { return Ok(false) };
-        if reason == Why::Rule && self.is_retired_by_admin(&trash, key, header)? {
+        if reason == DeleteReason::Rule && self.is_retired_by_admin(&trash, key, header)? {
             trash.evicted_through =
                 trash.evicted_through.max(self.arrival(key, header.meta, header.ordinal)?.0);
             self.save_trash(trash)?;
             return Ok(false);
         }
-        if reason == Why::Expired || trash.keep_s == 0 {
+        if reason == DeleteReason::Expired || trash.keep_s == 0 {
             return Ok(false);
         }
         let record = self.record_beside(key, &record_key(key))?.ok_or(Malformed("record"))?;

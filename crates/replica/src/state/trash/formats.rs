@@ -3,7 +3,7 @@
 use raft::Index;
 use serde::{Deserialize, Serialize};
 
-use super::{Departure, Purged, Trash};
+use super::{Departure, PurgedFiles, Trash};
 use crate::{
     Actor, WallTime, levels,
     state::{
@@ -23,7 +23,7 @@ pub(in crate::state) struct TrashV1 {
     files: u64,
     bytes: u64,
     restores: u64,
-    purged: Option<Purged>,
+    purged: Option<PurgedFiles>,
 }
 
 impl Successor for Trash {

@@ -57,17 +57,17 @@ pub struct Trash {
     /// Counts the restores, each of which may put a value before the oldest one of the bucket.
     pub restores: u64,
     /// Until an admin empties or sets the trash.
-    pub purged: Option<Purged>,
+    pub purged: Option<PurgedFiles>,
     /// The same for the files that an admin's `delete-oldest` has evicted from it, which raises no alert. The count
     /// starts again after a pause of `keep_s`.
-    pub evicted: Option<Purged>,
+    pub evicted: Option<PurgedFiles>,
     /// The rules that its bucket had when it was last deleted.
     pub last_rules: Option<BucketRules>,
 }
 
 /// Files that were purged before their time, because the disks were nearly full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Purged {
+pub struct PurgedFiles {
     pub last: WallTime,
     pub files: u64,
 }

@@ -6,7 +6,7 @@ use raft::planted::{Bug, is_planted};
 use storage::{StateStore, Write};
 
 use super::{
-    PurgeCause, Purged, Trash, TrashEntry, TrashList, entries::entries_of, entry_after, trash_entry,
+    PurgeCause, PurgedFiles, Trash, TrashEntry, TrashList, entries::entries_of, entry_after, trash_entry,
 };
 use crate::{
     Error, WallTime, levels,
@@ -122,6 +122,6 @@ impl Trash {
             &mut self.purged
         };
         let files = loss.map_or(0, |before| before.files).saturating_add(files);
-        *loss = Some(Purged { last: now, files });
+        *loss = Some(PurgedFiles { last: now, files });
     }
 }

@@ -79,6 +79,6 @@ fn evicted_entries_are_counted_without_an_alert() {
         run_all(&db, [store("cams/a", blob(1)), delete("cams/a")]);
         run_by(&db, Origin { at: last, ..WRITER }, purge(&db, "cams", PurgeCause::Space));
         let trash = state::trash(&db, "cams").unwrap().unwrap();
-        assert_eq!((trash.purged, trash.evicted), (None, Some(Purged { last, files })));
+        assert_eq!((trash.purged, trash.evicted), (None, Some(PurgedFiles { last, files })));
     }
 }
