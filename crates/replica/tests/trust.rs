@@ -11,7 +11,7 @@ use replica::{
     Value,
     state::{self, AUTHORITIES_MAX, AUTHORITY_MAX_BYTES, Outcome, Rules, TOKENS_MAX},
 };
-use storage::{MemHome, MemState, Pair, Scan, StateHome, StateStore, Write};
+use storage::{MemGenerations, MemState, Pair, Scan, StateGenerations, StateStore, Write};
 
 /// The time at which the clusters in these tests are founded.
 const START: u64 = 1_000;
@@ -465,7 +465,7 @@ fn sessions_that_are_forgotten_take_nothing_of_it_along() {
 
 #[test]
 fn snapshot_carries_the_trust_records() {
-    let home = MemHome::new();
+    let home = MemGenerations::new();
     let old = home.open(0).unwrap();
     let lived = lived_in();
     old.write(

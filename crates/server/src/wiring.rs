@@ -6,18 +6,18 @@ use alerts::Monitor;
 use api_grpc::listener;
 use config::Config;
 use node::startup::{Prepared, Running};
-use storage::{SpaceMonitor, StateHome};
-use storage_rocks::{RocksHome, RocksTuning};
+use storage::{SpaceMonitor, StateGenerations};
+use storage_rocks::{RocksGenerations, RocksTuning};
 use tokio::net::TcpListener;
 
 /// The states in the configured data directory, in RocksDB.
-pub fn rocks_home(config: &Config) -> Arc<dyn StateHome> {
+pub fn rocks_generations(config: &Config) -> Arc<dyn StateGenerations> {
     let storage = &config.storage;
     // Below the low mark a node still applies what its leader sends, so compactions can count on the floor alone.
     let space = SpaceMonitor::new(&config.data_dir, storage.low_mark_bytes).read();
     let spare_bytes = space.map_or(0, |space| space.floor_bytes);
     let tuning = RocksTuning::new(storage.write_buffer_bytes, storage.block_cache_bytes, spare_bytes);
-    Arc::new(RocksHome::new(&config.data_dir, tuning))
+    Arc::new(RocksGenerations::new(&config.data_dir, tuning))
 }
 
 /// Starts the node with gRPC on `listeners` and its local socket, and with HTTP and FTP where they are configured.

@@ -7,7 +7,7 @@ use std::{
 
 use raft::LogId;
 use rocksdb::{ReadOptions, Snapshot};
-use storage::{Error, Fallback, Fetched, engine};
+use storage::{Error, Fallback, FallbackResult, engine};
 
 use crate::{APPLIED_KEY, KEY_MAX_BYTES, engine_error};
 
@@ -30,9 +30,9 @@ impl SnapshotView<'_> {
         };
         let Some(fallback) = self.fallback.get() else { return Err(error) };
         match fallback.fetch(&key[1..], self.applied()?.index) {
-            Fetched::Copy(value) => Ok(Some(value)),
-            Fetched::NoCopy => Err(of_value(&key[1..], error)),
-            Fetched::StateDamaged => Err(error),
+            FallbackResult::Copy(value) => Ok(Some(value)),
+            FallbackResult::NoCopy => Err(of_value(&key[1..], error)),
+            FallbackResult::StateDamaged => Err(error),
         }
     }
 
@@ -121,10 +121,10 @@ mod tests {
     };
 
     use raft::{Index, Term};
-    use storage::{Pair, Scan, StateHome as _, StateStore, Write, testing::Scratch};
+    use storage::{Pair, Scan, StateGenerations as _, StateStore, Write, testing::Scratch};
 
     use super::*;
-    use crate::{RocksHome, RocksTuning, tests::noise};
+    use crate::{RocksGenerations, RocksTuning, tests::noise};
 
     const VALUE_BYTES: usize = 5_000;
     const APPLIED: Index = 7;
@@ -149,17 +149,17 @@ mod tests {
     struct Peer(AtomicBool);
 
     impl Fallback for Peer {
-        fn fetch(&self, key: &[u8], applied: Index) -> Fetched {
+        fn fetch(&self, key: &[u8], applied: Index) -> FallbackResult {
             assert_eq!(applied, APPLIED);
             let (_, value) = pairs().into_iter().find(|(known, _)| known == key).unwrap();
-            if self.0.load(Ordering::Relaxed) { Fetched::Copy(value) } else { Fetched::NoCopy }
+            if self.0.load(Ordering::Relaxed) { FallbackResult::Copy(value) } else { FallbackResult::NoCopy }
         }
     }
 
     /// A state in whose file of values one bit is changed. `at` finds the byte.
-    fn damaged(scratch: &Path, at: impl Fn(&[u8]) -> usize) -> RocksHome {
+    fn damaged(scratch: &Path, at: impl Fn(&[u8]) -> usize) -> RocksGenerations {
         // The path must not decide the kind of damage.
-        let generations = RocksHome::new(&scratch.join("blob"), RocksTuning::default());
+        let generations = RocksGenerations::new(&scratch.join("blob"), RocksTuning::default());
         let state = generations.open(0).unwrap();
         let puts = pairs().into_iter().map(|(key, value)| Write::Put(key, value));
         state.write(&puts.collect::<Vec<_>>(), LogId::new(Term(1), APPLIED)).unwrap();

@@ -26,7 +26,7 @@ use std::{
 
 use raft::LogId;
 use storage::{
-    Error, Fallback, FrozenSize, Pair, Rest, Scan, SpaceReport, StateHome, StateStore, Write,
+    Error, Fallback, FrozenSize, JoinKeyFn, Pair, Scan, SpaceReport, StateGenerations, StateStore, Write,
     engine::{self, STATE_PREFIX, is_state, missing_generation, state_path},
 };
 
@@ -37,9 +37,9 @@ const CHECKPOINT_INFIX: &str = ".checkpoint.";
 const DAMAGED: &str = "DAMAGED";
 const DISCARDED: &str = "DISCARDED";
 
-/// See [`StateHome`]. All clones share the open generations.
+/// See [`StateGenerations`]. All clones share the open generations.
 #[derive(Clone)]
-pub struct RocksHome(Arc<StateDirectory>);
+pub struct RocksGenerations(Arc<StateDirectory>);
 
 struct StateDirectory {
     path: PathBuf,
@@ -71,10 +71,10 @@ struct Checkpoint {
     state: Option<RocksState>,
 }
 
-impl RocksHome {
+impl RocksGenerations {
     /// The states in `dir`, a node's data directory. Creates nothing yet.
-    pub fn new(dir: &Path, tuning: RocksTuning) -> RocksHome {
-        RocksHome(Arc::new(StateDirectory {
+    pub fn new(dir: &Path, tuning: RocksTuning) -> RocksGenerations {
+        RocksGenerations(Arc::new(StateDirectory {
             path: dir.into(),
             tuning,
             open: Mutex::default(),
@@ -161,7 +161,7 @@ impl StateDirectory {
     }
 }
 
-impl StateHome for RocksHome {
+impl StateGenerations for RocksGenerations {
     fn open(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error> {
         Ok(self.open_state(generation)?)
     }
@@ -296,7 +296,7 @@ impl StateStore for OpenGeneration {
         self.directory.record_damage(self.generation, self.state().with_value(key, visit))
     }
 
-    fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
+    fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         self.directory.record_damage(self.generation, self.state().scan_joined(scan, rest))
     }
 
@@ -423,7 +423,7 @@ impl StateStore for Checkpoint {
         self.directory.record_damage(self.generation, self.state().with_value(key, visit))
     }
 
-    fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
+    fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         self.directory.record_damage(self.generation, self.state().scan_joined(scan, rest))
     }
 

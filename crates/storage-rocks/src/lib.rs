@@ -42,7 +42,7 @@ use storage::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use generations::RocksHome;
+pub use generations::RocksGenerations;
 pub use state::RocksState;
 
 /// The key of the applied position; see `state` for the others.

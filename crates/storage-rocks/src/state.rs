@@ -21,7 +21,7 @@ use rocksdb::{
     ReadOptions, ReadTier, WriteBatch, WriteOptions,
     properties::{CUR_SIZE_ALL_MEM_TABLES, TOTAL_SST_FILES_SIZE},
 };
-use storage::{Error, Pair, Rest, Scan, SpaceMonitor, SpaceReport, StateStore, Write, engine};
+use storage::{Error, JoinKeyFn, Pair, Scan, SpaceMonitor, SpaceReport, StateStore, Write, engine};
 
 use crate::{
     APPLIED_KEY, DATA_PREFIX, Database, DatabaseSizes, KeyHash, RocksTuning,
@@ -121,7 +121,7 @@ impl RocksState {
         SnapshotView { snapshot: db.snapshot(), path: db.path(), fallback: &self.fallback }
     }
 
-    fn scan_in(&self, direction: Direction, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
+    fn scan_in(&self, direction: Direction, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         let sequence = self.database.db.latest_sequence_number();
         let (view, tombstone_ranges) = self.tombstone_ranges.with_snapshot(|| self.view());
         let end = scan.end.as_ref().map_or(DATA_END.to_vec(), |end| data_key(end));
@@ -268,7 +268,7 @@ impl StateStore for RocksState {
         Ok(read.map_err(|error| of_value(key, error))?.map(|value| value.to_vec()))
     }
 
-    fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
+    fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         self.scan_in(Direction::Forward, scan, rest)
     }
 

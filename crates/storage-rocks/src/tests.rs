@@ -16,12 +16,12 @@ use std::{
 };
 
 use storage::{
-    Error, Scan, SpaceReport, SpaceState, StateHome as _, StateStore, Write,
+    Error, Scan, SpaceReport, SpaceState, StateGenerations as _, StateStore, Write,
     contract::{GenerationsDisk, StateDisk},
     testing::{Killable, Scratch, copy_as_killed},
 };
 
-use crate::{RocksHome, RocksState, RocksTuning, is_unreadable};
+use crate::{RocksGenerations, RocksState, RocksTuning, is_unreadable};
 
 mod generations_contract {
     storage::generations_contract!(super::RocksGenerationsDisk);
@@ -61,21 +61,21 @@ impl StateDisk for RocksStateDisk {
 }
 
 /// Generations in a directory.
-struct RocksGenerationsDisk(Killable<RocksHome>);
+struct RocksGenerationsDisk(Killable<RocksGenerations>);
 
 impl GenerationsDisk for RocksGenerationsDisk {
-    type Generations = RocksHome;
+    type Generations = RocksGenerations;
 
     fn create() -> Self {
-        let open = |dir: &Path| RocksHome::new(dir, tuning());
+        let open = |dir: &Path| RocksGenerations::new(dir, tuning());
         let create = |dir: &Path| {
             fs::create_dir(dir).unwrap();
-            RocksHome::new(dir, tuning())
+            RocksGenerations::new(dir, tuning())
         };
         RocksGenerationsDisk(Killable::new(create, open))
     }
 
-    fn generations(&self) -> &RocksHome {
+    fn generations(&self) -> &RocksGenerations {
         &self.0.engine
     }
 
@@ -96,7 +96,7 @@ fn names(dir: &Path) -> Vec<String> {
 #[test]
 fn dropped_checkpoint_removes_its_directory() {
     let scratch = Scratch::create();
-    let generations = RocksHome::new(&scratch, tuning());
+    let generations = RocksGenerations::new(&scratch, tuning());
     let state = generations.open(0).unwrap();
     state.write(&[], raft::LogId::new(raft::Term(1), 1)).unwrap();
     let (one, other) = (generations.checkpoint(0).unwrap(), generations.checkpoint(0).unwrap());
@@ -115,7 +115,7 @@ fn leftovers_are_removed_at_start() {
         fs::write(scratch.join(leftover).join("CURRENT"), "rot").unwrap();
     }
     fs::create_dir(scratch.join("blobs")).unwrap();
-    let generations = RocksHome::new(&scratch, tuning());
+    let generations = RocksGenerations::new(&scratch, tuning());
     drop(generations.open(0).unwrap());
     assert_eq!(
         generations.checkpoint(0).unwrap().applied().unwrap(),
@@ -129,7 +129,7 @@ fn leftovers_are_removed_at_start() {
 #[test]
 fn emptied_generation_is_not_recreated() {
     let scratch = Scratch::create();
-    let generations = RocksHome::new(&scratch, tuning());
+    let generations = RocksGenerations::new(&scratch, tuning());
     generations.stage(1).unwrap().flush().unwrap();
     for item in fs::read_dir(scratch.join("state.1")).unwrap() {
         fs::remove_file(item.unwrap().path()).unwrap();
@@ -143,7 +143,7 @@ fn emptied_generation_is_not_recreated() {
 fn discarded_generation_takes_no_space_and_stays_damaged() {
     for generation in [0, 1] {
         let scratch = Scratch::create();
-        let generations = RocksHome::new(&scratch, tuning());
+        let generations = RocksGenerations::new(&scratch, tuning());
         let state = generations.stage(generation).unwrap();
         state.write(&[Write::Put(key(1), noise(1, PICTURE_BYTES))], raft::LogId::ZERO).unwrap();
         state.flush().unwrap();
@@ -152,7 +152,7 @@ fn discarded_generation_takes_no_space_and_stays_damaged() {
         generations.discard(generation).unwrap();
         assert_eq!(generations.size_bytes(generation), 0);
 
-        let restarted = RocksHome::new(&scratch, tuning());
+        let restarted = RocksGenerations::new(&scratch, tuning());
         restarted.keep_only(generation).unwrap();
         assert!(matches!(restarted.open(generation).map(drop), Err(Error::DamagedTables { .. })));
     }
@@ -161,7 +161,7 @@ fn discarded_generation_takes_no_space_and_stays_damaged() {
 #[test]
 fn generation_reopens_while_closing() {
     let scratch = Scratch::create();
-    let generations = RocksHome::new(&scratch, tuning());
+    let generations = RocksGenerations::new(&scratch, tuning());
     for index in 1..=20 {
         let state = generations.open(0).unwrap();
         state.write(&[], raft::LogId::new(raft::Term(1), index)).unwrap();
@@ -232,7 +232,7 @@ fn reads_and_compactions_mark_damage() {
     ];
     for (who, meet) in meets {
         let scratch = Scratch::create();
-        let generations = RocksHome::new(&scratch, RocksTuning::default());
+        let generations = RocksGenerations::new(&scratch, RocksTuning::default());
         let state = generations.open(0).unwrap();
         let puts = (0..VALUES).map(|number| Write::Put(vec![number as u8], noise(number, 4_000)));
         state.write(&puts.collect::<Vec<_>>(), raft::LogId::new(raft::Term(1), 1)).unwrap();
@@ -262,7 +262,7 @@ fn reads_and_compactions_mark_damage() {
 #[test]
 fn corrupt_table_stops_compactions_at_the_next_start() {
     let scratch = Scratch::create();
-    let generations = RocksHome::new(&scratch, tuning());
+    let generations = RocksGenerations::new(&scratch, tuning());
     let state = generations.open(0).unwrap();
     let applied = raft::LogId::new(raft::Term(1), 1);
     state

@@ -46,10 +46,10 @@ use std::sync::atomic::AtomicBool;
 
 pub use checksum_cache::SMALL_BLOB_MAX_BYTES;
 pub use checksums::{BLOB_BLOCK_BYTES, BlobHasher, BlockChecksums};
-pub use collection::Hold;
+pub use collection::BlobHold;
 use collection::RetainReasons;
 pub use hash::{BlobHash, NotAHash};
-pub use inventory::Released;
+pub use inventory::ReleasedBlobs;
 pub use reader::BlobReader;
 pub use writer::{BlobWriter, SYNC_STEP_BYTES, StagedBlob};
 

@@ -11,7 +11,7 @@ pub(crate) mod log;
 mod mem;
 pub mod state;
 
-use crate::{StateHome, StateStore};
+use crate::{StateGenerations, StateStore};
 
 /// Generates one `#[test]` for each function of a suite.
 #[doc(hidden)]
@@ -33,7 +33,7 @@ pub trait StateDisk: Sized {
 
 /// Storage whose generations of a state survive the death of their process.
 pub trait GenerationsDisk: Sized {
-    type Generations: StateHome;
+    type Generations: StateGenerations;
     fn create() -> Self;
     fn generations(&self) -> &Self::Generations;
     fn crash(&mut self);

@@ -53,7 +53,7 @@ use std::{
 use raft::{HardState, LogId, NodeId};
 
 use crate::{
-    Anchor, AnchorRecord, Error, Formation, SegmentLog, StateHome, durable,
+    Anchor, AnchorRecord, Error, Formation, SegmentLog, StateGenerations, durable,
     generations::{is_state, state_path},
 };
 use set_aside::{CUT_SHORT, unfinished_aside};
@@ -67,7 +67,7 @@ pub struct DataDir {
 }
 
 /// The result of [`DataDir::open`].
-pub struct Opened {
+pub struct OpenedDataDir {
     pub dir: DataDir,
     pub log: SegmentLog,
     pub anchor: Anchor,
@@ -92,7 +92,7 @@ impl DataDir {
     ///
     /// After an error for which [`is_amnesia`](Error::is_amnesia) is true, the node can go on only through
     /// [`set_aside`](DataDir::set_aside).
-    pub fn open(path: &Path, node_if_new: NodeId, cluster_name_if_new: &str) -> Result<Opened, Error> {
+    pub fn open(path: &Path, node_if_new: NodeId, cluster_name_if_new: &str) -> Result<OpenedDataDir, Error> {
         let lock = lock(path)?;
         refuse_suspect(path)?;
         let created = is_blank(path)?;
@@ -113,7 +113,7 @@ impl DataDir {
         };
         check_together(path, &formation, anchor.read())?;
         let dir = DataDir { path: path.into(), generation: log.generation(), _lock: lock };
-        Ok(Opened { dir, log, anchor, formation, created })
+        Ok(OpenedDataDir { dir, log, anchor, formation, created })
     }
 
     /// Whether [`DataDir::open`] would make a new node here.
@@ -124,7 +124,11 @@ impl DataDir {
     /// Gives the node a new id and withdraws its promise. Refused once other nodes may rely on this one: when
     /// its log holds an entry, when its state has applied one, or when its anchor says that either was once
     /// the case. `generations` holds the states in `path`.
-    pub fn forget_formation(path: &Path, new_node: NodeId, generations: &dyn StateHome) -> Result<(), Error> {
+    pub fn forget_formation(
+        path: &Path,
+        new_node: NodeId,
+        generations: &dyn StateGenerations,
+    ) -> Result<(), Error> {
         // A mistyped or missing --data-dir must neither look like success nor create a directory.
         let uninhabited = || Error::Uninhabited { path: path.into() };
         if !path.exists() {
@@ -318,12 +322,12 @@ mod tests {
     use raft::{Batch, Entry, Membership, Payload, Term};
 
     use super::*;
-    use crate::{LogStore as _, MemHome, Started, Write, testing::Scratch};
+    use crate::{LogStore as _, MemGenerations, Started, Write, testing::Scratch};
 
     pub(super) const ME: NodeId = NodeId(11);
     pub(super) const OTHER: NodeId = NodeId(12);
 
-    pub(super) fn open(path: &Path, node_if_new: NodeId) -> Result<Opened, Error> {
+    pub(super) fn open(path: &Path, node_if_new: NodeId) -> Result<OpenedDataDir, Error> {
         DataDir::open(path, node_if_new, "home")
     }
 
@@ -340,7 +344,7 @@ mod tests {
         Formation { node: ME, cluster_name: "home".into(), promised: Some(vec![ME, OTHER]), started: None }
     }
 
-    pub(super) fn assert_foreign(result: Result<Opened, Error>, hint: &str) {
+    pub(super) fn assert_foreign(result: Result<OpenedDataDir, Error>, hint: &str) {
         match result.map(|_| ()) {
             Err(Error::Foreign { detail, .. }) => {
                 assert!(detail.contains(hint), "{detail:?} does not say {hint:?}")
@@ -448,7 +452,7 @@ mod tests {
         opened.log.save_formation(&promise()).unwrap();
         opened.log.persist(&[Batch { hard: one_entry().hard, ..Batch::default() }]).unwrap();
         drop(opened);
-        DataDir::forget_formation(&scratch, OTHER, &MemHome::new()).unwrap();
+        DataDir::forget_formation(&scratch, OTHER, &MemGenerations::new()).unwrap();
         let opened = open(&scratch, ME).unwrap();
         assert_eq!(opened.formation, Formation { node: OTHER, promised: None, ..promise() });
         assert_eq!(*opened.anchor.read(), AnchorRecord::blank(OTHER));
@@ -463,14 +467,14 @@ mod tests {
         drop(opened);
         fs::remove_file(scratch.join(ANCHOR)).unwrap();
         assert_foreign(open(&scratch, ME), "--forget-formation");
-        DataDir::forget_formation(&scratch, OTHER, &MemHome::new()).unwrap();
+        DataDir::forget_formation(&scratch, OTHER, &MemGenerations::new()).unwrap();
         assert_eq!(open(&scratch, ME).unwrap().formation.node, OTHER);
     }
 
     #[test]
     fn forget_formation_needs_a_node() {
         let scratch = Scratch::create();
-        let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &MemHome::new());
+        let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &MemGenerations::new());
         assert!(matches!(forget(&scratch), Err(Error::Uninhabited { .. })));
         let mistyped = scratch.join("mistyped");
         assert!(matches!(forget(&mistyped), Err(Error::Uninhabited { .. })));
@@ -479,13 +483,13 @@ mod tests {
 
     #[test]
     fn a_member_never_forgets() {
-        let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &MemHome::new());
+        let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &MemGenerations::new());
         let with_entry = Scratch::create();
         open(&with_entry, ME).unwrap().log.persist(&[one_entry()]).unwrap();
         assert!(matches!(forget(&with_entry), Err(Error::HoldsData { .. })));
         let applied = Scratch::create();
         drop(open(&applied, ME).unwrap());
-        let generations = MemHome::new();
+        let generations = MemGenerations::new();
         let state = generations.open(0).unwrap();
         state.write(&[Write::Put(b"k".to_vec(), b"v".to_vec())], LogId::new(Term(1), 1)).unwrap();
         assert!(matches!(

@@ -8,12 +8,12 @@ use raft::Index;
 /// Supplies copies of damaged values. It is called on the thread that reads, which waits for it.
 pub trait Fallback: Send + Sync + 'static {
     /// The value that `key` has in a state that has applied the log up to `applied`.
-    fn fetch(&self, key: &[u8], applied: Index) -> Fetched;
+    fn fetch(&self, key: &[u8], applied: Index) -> FallbackResult;
 }
 
 /// The result of [`Fallback::fetch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fetched {
+pub enum FallbackResult {
     Copy(Vec<u8>),
     /// There is no copy now. This read fails, and the rest of the state stays in use.
     NoCopy,

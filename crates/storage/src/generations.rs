@@ -5,10 +5,10 @@
 //!
 //! | step | done by |
 //! |---|---|
-//! | [`stage`](StateHome::stage) makes an empty state of the next generation, which is filled and flushed | the code that fetches the snapshot |
+//! | [`stage`](StateGenerations::stage) makes an empty state of the next generation, which is filled and flushed | the code that fetches the snapshot |
 //! | a batch in the log names the generation (`Install`) | the log |
-//! | [`open`](StateHome::open) opens it, [`remove`](StateHome::remove) deletes the old one | the member |
-//! | [`keep_only`](StateHome::keep_only) deletes every state that the log does not name | the next start |
+//! | [`open`](StateGenerations::open) opens it, [`remove`](StateGenerations::remove) deletes the old one | the member |
+//! | [`keep_only`](StateGenerations::keep_only) deletes every state that the log does not name | the next start |
 
 use std::{
     ffi::OsStr,
@@ -23,10 +23,10 @@ use crate::{Error, Fallback, StateStore};
 /// Invariants that every engine keeps:
 /// - a generation is open only once: opening it again returns the same state;
 /// - generation 0 is created if it is missing, because every node begins with it. A later generation is
-///   created only by [`stage`](StateHome::stage): if it is missing, the disk has lost it, and that is an
+///   created only by [`stage`](StateGenerations::stage): if it is missing, the disk has lost it, and that is an
 ///   error;
 /// - a checkpoint never changes, whatever is written to the state it was made from.
-pub trait StateHome: Send + Sync + 'static {
+pub trait StateGenerations: Send + Sync + 'static {
     fn open(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error>;
 
     /// A frozen copy of the current state, deleted when its last reader drops it. Writing to it is a bug and

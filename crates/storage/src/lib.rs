@@ -7,12 +7,12 @@
 //! - [`StateStore`] (`state.<g>/`): everything that applying an entry writes. Batches are atomic, but durable
 //!   only after [`StateStore::flush`] or when the engine flushes by itself. A crash falls back to an earlier
 //!   batch, never to half of one.
-//! - [`StateHome`]: the generations of a state: the active one, a staged one that will replace it, and
+//! - [`StateGenerations`]: the generations of a state: the active one, a staged one that will replace it, and
 //!   frozen copies for readers.
 //! - [`Blobs`]: content-addressed files for large values.
 //! - [`CacheFile`]: a cache of fixed size that is never synced.
 //! - [`Anchor`]: a small file beside the log that records how far the log once reached.
-//! - [`suspicion`]: uses the anchor to prove that a disk has lost synced data.
+//! - [`detect_loss`]: uses the anchor to prove that a disk has lost synced data.
 //! - [`SpaceMonitor`] and [`Reserve`]: how much free space is left, the marks below which writes are refused, and
 //!   space set aside for a full disk.
 //! - [`DataDir`]: one node's directory, which holds all of the above. It is created atomically, locked while
@@ -56,28 +56,28 @@ mod write_poison;
 pub use anchor::Anchor;
 pub use anchor_record::AnchorRecord;
 pub use blobs::{
-    BLOB_BLOCK_BYTES, BlobHash, BlobHasher, BlobReader, BlobWriter, Blobs, BlockChecksums, Hold, NotAHash,
-    Released, SMALL_BLOB_MAX_BYTES, SYNC_STEP_BYTES, StagedBlob,
+    BLOB_BLOCK_BYTES, BlobHash, BlobHasher, BlobHold, BlobReader, BlobWriter, Blobs, BlockChecksums,
+    NotAHash, ReleasedBlobs, SMALL_BLOB_MAX_BYTES, SYNC_STEP_BYTES, StagedBlob,
 };
 pub use cache_file::{CacheFile, CacheKey};
 pub use codec::{MembershipRecord, entry_crc};
-pub use data_dir::{DataDir, Opened};
+pub use data_dir::{DataDir, OpenedDataDir};
 pub use error::Error;
-pub use fallback::{Fallback, Fetched};
-pub use generations::StateHome;
+pub use fallback::{Fallback, FallbackResult};
+pub use generations::StateGenerations;
 pub use log_store::{Formation, LogImage, LogStore, Started};
-pub use loss_detection::{Suspicion, suspicion};
+pub use loss_detection::{DataLoss, detect_loss};
 #[cfg(any(test, feature = "testing"))]
 pub use mem::{MemLog, MemState};
 #[cfg(any(test, feature = "testing"))]
-pub use mem_generations::MemHome;
+pub use mem_generations::MemGenerations;
 pub use reserve::Reserve;
 pub use segment_log::SegmentLog;
 pub use space::{FLOOR_DIVISOR, FrozenSize, SpaceMonitor, SpaceReport, SpaceState};
-pub use state_store::{Pair, Rest, Scan, StateStore, Write};
+pub use state_store::{JoinKeyFn, Pair, Scan, StateStore, Write};
 pub use tmpfs::is_in_memory;
 
-/// Building blocks for implementing [`StateStore`] and [`StateHome`] on a disk.
+/// Building blocks for implementing [`StateStore`] and [`StateGenerations`] on a disk.
 pub mod engine {
     pub use crate::{
         codec::{decode_applied, encode_applied},

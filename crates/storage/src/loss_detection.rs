@@ -2,11 +2,11 @@
 //!
 //! No database notices that its disk lost synced data at the end of the log: it opens without that data, at
 //! an earlier term or without a vote. So each start compares the log with the anchor, which is written
-//! separately, and with the state. Each [`Suspicion`] proves that something is missing. A node with one has
+//! separately, and with the state. Each [`DataLoss`] proves that something is missing. A node with one has
 //! lost data that other nodes may rely on, and must never speak under its id again.
 //!
 //! Invariants:
-//! - a disk that keeps its synced data never causes a suspicion: the anchor is written after the log and
+//! - a disk that keeps its synced data never shows a loss: the anchor is written after the log and
 //!   records only committed entries, and the state is applied only as far as the log is durable;
 //! - the loss of entries after the anchor's position goes undetected here. A leader to which the node has
 //!   acknowledged them can still notice it.
@@ -22,7 +22,7 @@ use crate::{AnchorRecord, LogImage};
 
 /// What the disk has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Suspicion {
+pub enum DataLoss {
     /// The log, including its mark, ends before the position that it once reached.
     LogTooShort { reached: LogId, last: LogId },
     /// The log now holds a different entry where a committed one was.
@@ -41,25 +41,25 @@ pub enum Suspicion {
 }
 
 /// The loss that `anchor` and the state prove, if any.
-pub fn suspicion(anchor: &AnchorRecord, image: &LogImage, applied: LogId) -> Option<Suspicion> {
+pub fn detect_loss(anchor: &AnchorRecord, image: &LogImage, applied: LogId) -> Option<DataLoss> {
     let LogImage { hard, mark, last, .. } = image;
     let known = anchor.hard;
     let reached = anchor.reached;
     let forgotten_vote = || known.vote.filter(|vote| known.term == hard.term && hard.vote != Some(*vote));
     if reached.index > last.index {
-        Some(Suspicion::LogTooShort { reached, last: *last })
+        Some(DataLoss::LogTooShort { reached, last: *last })
     } else if let Some(found) = contradiction(image, reached) {
-        Some(Suspicion::OtherEntry { reached, found })
+        Some(DataLoss::OtherEntry { reached, found })
     } else if hard.term < known.term {
-        Some(Suspicion::TermTooOld { known: known.term, found: hard.term })
+        Some(DataLoss::TermTooOld { known: known.term, found: hard.term })
     } else if let Some(vote) = forgotten_vote() {
-        Some(Suspicion::VoteForgotten { term: known.term, known: vote, found: hard.vote })
+        Some(DataLoss::VoteForgotten { term: known.term, known: vote, found: hard.vote })
     } else if applied.index > last.index {
-        Some(Suspicion::AppliedBeyondLog { applied, last: *last })
+        Some(DataLoss::AppliedBeyondLog { applied, last: *last })
     } else if applied.index < mark.index {
-        Some(Suspicion::StateTooOld { applied, mark: *mark })
+        Some(DataLoss::StateTooOld { applied, mark: *mark })
     } else {
-        contradiction(image, applied).map(|found| Suspicion::AppliedOtherEntry { applied, found })
+        contradiction(image, applied).map(|found| DataLoss::AppliedOtherEntry { applied, found })
     }
 }
 
@@ -73,31 +73,31 @@ fn contradiction(image: &LogImage, id: LogId) -> Option<LogId> {
     image.terms().at(id.index).filter(|found| *found != id)
 }
 
-impl fmt::Display for Suspicion {
+impl fmt::Display for DataLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Suspicion::LogTooShort { reached, last } => {
+            DataLoss::LogTooShort { reached, last } => {
                 write!(f, "the log once held the committed entry {reached} and now ends at {last}")
             }
-            Suspicion::OtherEntry { reached, found } => {
+            DataLoss::OtherEntry { reached, found } => {
                 write!(f, "the log once held the committed entry {reached} and now holds {found} there")
             }
-            Suspicion::TermTooOld { known, found } => {
+            DataLoss::TermTooOld { known, found } => {
                 write!(f, "the node was in term {} and now knows only of term {}", known.0, found.0)
             }
-            Suspicion::VoteForgotten { term, known, found: None } => {
+            DataLoss::VoteForgotten { term, known, found: None } => {
                 write!(f, "the node voted for {known} in term {} and no longer knows of it", term.0)
             }
-            Suspicion::VoteForgotten { term, known, found: Some(found) } => {
+            DataLoss::VoteForgotten { term, known, found: Some(found) } => {
                 write!(f, "the node voted for {known} in term {}, and now for {found}", term.0)
             }
-            Suspicion::AppliedBeyondLog { applied, last } => {
+            DataLoss::AppliedBeyondLog { applied, last } => {
                 write!(f, "entry {applied} was applied, and the log now ends at {last}")
             }
-            Suspicion::AppliedOtherEntry { applied, found } => {
+            DataLoss::AppliedOtherEntry { applied, found } => {
                 write!(f, "entry {applied} was applied, and the log now holds {found} there")
             }
-            Suspicion::StateTooOld { applied, mark } => {
+            DataLoss::StateTooOld { applied, mark } => {
                 write!(f, "the log was cut up to {mark}, and the state now ends at {applied}")
             }
         }
@@ -143,7 +143,7 @@ mod tests {
         AnchorRecord { hard: HardState { term: Term(term), vote: vote.map(NodeId) }, ..anchor(id(30, 4)) }
     }
 
-    fn assert_says(suspicion: Option<Suspicion>, expected: Suspicion, text: &str) {
+    fn assert_says(suspicion: Option<DataLoss>, expected: DataLoss, text: &str) {
         assert_eq!(suspicion, Some(expected));
         assert_eq!(expected.to_string(), text);
     }
@@ -156,13 +156,13 @@ mod tests {
             .flat_map(|reached| [id(10, 2), id(15, 2), id(30, 4)].map(|applied| (*reached, applied)))
         {
             assert_eq!(
-                suspicion(&anchor(reached), &image(), applied),
+                detect_loss(&anchor(reached), &image(), applied),
                 None,
                 "anchor at {reached}, applied {applied}"
             );
         }
         for older in [with_hard(5, None), with_hard(4, Some(9)), with_hard(0, None)] {
-            assert_eq!(suspicion(&older, &image(), id(30, 4)), None, "{older:?}");
+            assert_eq!(detect_loss(&older, &image(), id(30, 4)), None, "{older:?}");
         }
         let blank = LogImage {
             hard: HardState::default(),
@@ -171,7 +171,7 @@ mod tests {
             terms: vec![],
             ..image()
         };
-        assert_eq!(suspicion(&AnchorRecord::blank(NodeId(1)), &blank, LogId::ZERO), None);
+        assert_eq!(detect_loss(&AnchorRecord::blank(NodeId(1)), &blank, LogId::ZERO), None);
     }
 
     #[test]
@@ -179,7 +179,7 @@ mod tests {
         let installed =
             LogImage { last: id(50, 5), mark: id(50, 5), terms: vec![], generation: 1, ..image() };
         for reached in [id(30, 4), id(50, 5)] {
-            assert_eq!(suspicion(&anchor(reached), &installed, id(50, 5)), None);
+            assert_eq!(detect_loss(&anchor(reached), &installed, id(50, 5)), None);
         }
     }
 
@@ -188,15 +188,15 @@ mod tests {
         let (reached, last) = (id(31, 4), id(30, 4));
         let text = "the log once held the committed entry 31@4 and now ends at 30@4";
         assert_says(
-            suspicion(&anchor(reached), &image(), id(10, 2)),
-            Suspicion::LogTooShort { reached, last },
+            detect_loss(&anchor(reached), &image(), id(10, 2)),
+            DataLoss::LogTooShort { reached, last },
             text,
         );
         let empty = LogImage { last: id(10, 2), terms: vec![], ..image() };
-        let suspect = suspicion(&anchor(id(11, 2)), &empty, id(10, 2));
+        let suspect = detect_loss(&anchor(id(11, 2)), &empty, id(10, 2));
         assert_eq!(
             suspect,
-            Some(Suspicion::LogTooShort { reached: id(11, 2), last: id(10, 2) }),
+            Some(DataLoss::LogTooShort { reached: id(11, 2), last: id(10, 2) }),
             "the mark does not reach it either"
         );
     }
@@ -206,35 +206,35 @@ mod tests {
         let found = id(20, 2);
         let text = "the log once held the committed entry 20@3 and now holds 20@2 there";
         assert_says(
-            suspicion(&anchor(id(20, 3)), &image(), id(10, 2)),
-            Suspicion::OtherEntry { reached: id(20, 3), found },
+            detect_loss(&anchor(id(20, 3)), &image(), id(10, 2)),
+            DataLoss::OtherEntry { reached: id(20, 3), found },
             text,
         );
         for (reached, found) in
             [(id(30, 5), id(30, 4)), (id(30, 2), id(30, 4)), (id(10, 1), id(10, 2)), (id(9, 3), id(10, 2))]
         {
             assert_eq!(
-                suspicion(&anchor(reached), &image(), id(10, 2)),
-                Some(Suspicion::OtherEntry { reached, found })
+                detect_loss(&anchor(reached), &image(), id(10, 2)),
+                Some(DataLoss::OtherEntry { reached, found })
             );
         }
     }
 
     #[test]
     fn a_term_gone_back_is_suspect() {
-        let expected = Suspicion::TermTooOld { known: Term(6), found: Term(5) };
+        let expected = DataLoss::TermTooOld { known: Term(6), found: Term(5) };
         let text = "the node was in term 6 and now knows only of term 5";
-        assert_says(suspicion(&with_hard(6, None), &image(), id(30, 4)), expected, text);
+        assert_says(detect_loss(&with_hard(6, None), &image(), id(30, 4)), expected, text);
     }
 
     #[test]
     fn a_vote_that_is_gone_or_another_is_suspect() {
-        let other = Suspicion::VoteForgotten { term: Term(5), known: NodeId(8), found: Some(NodeId(7)) };
-        assert_eq!(suspicion(&with_hard(5, Some(8)), &image(), id(30, 4)), Some(other));
+        let other = DataLoss::VoteForgotten { term: Term(5), known: NodeId(8), found: Some(NodeId(7)) };
+        assert_eq!(detect_loss(&with_hard(5, Some(8)), &image(), id(30, 4)), Some(other));
         assert!(other.to_string().contains("in term 5, and now for"), "{other}");
         let silent = LogImage { hard: HardState { term: Term(5), vote: None }, ..image() };
-        let gone = Suspicion::VoteForgotten { term: Term(5), known: NodeId(8), found: None };
-        assert_eq!(suspicion(&with_hard(5, Some(8)), &silent, id(30, 4)), Some(gone));
+        let gone = DataLoss::VoteForgotten { term: Term(5), known: NodeId(8), found: None };
+        assert_eq!(detect_loss(&with_hard(5, Some(8)), &silent, id(30, 4)), Some(gone));
         assert!(gone.to_string().contains("no longer knows of it"), "{gone}");
     }
 
@@ -243,15 +243,15 @@ mod tests {
         let (applied, last) = (id(31, 4), id(30, 4));
         let text = "entry 31@4 was applied, and the log now ends at 30@4";
         assert_says(
-            suspicion(&anchor(id(30, 4)), &image(), applied),
-            Suspicion::AppliedBeyondLog { applied, last },
+            detect_loss(&anchor(id(30, 4)), &image(), applied),
+            DataLoss::AppliedBeyondLog { applied, last },
             text,
         );
         let (applied, found) = (id(25, 3), id(25, 4));
         let text = "entry 25@3 was applied, and the log now holds 25@4 there";
         assert_says(
-            suspicion(&anchor(id(30, 4)), &image(), applied),
-            Suspicion::AppliedOtherEntry { applied, found },
+            detect_loss(&anchor(id(30, 4)), &image(), applied),
+            DataLoss::AppliedOtherEntry { applied, found },
             text,
         );
     }
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn a_state_that_lacks_what_the_log_was_cut_by_is_suspect() {
         let text = "the log was cut up to 10@2, and the state now ends at 9@2";
-        let expected = Suspicion::StateTooOld { applied: id(9, 2), mark: id(10, 2) };
-        assert_says(suspicion(&anchor(id(30, 4)), &image(), id(9, 2)), expected, text);
+        let expected = DataLoss::StateTooOld { applied: id(9, 2), mark: id(10, 2) };
+        assert_says(detect_loss(&anchor(id(30, 4)), &image(), id(9, 2)), expected, text);
     }
 }

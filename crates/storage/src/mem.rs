@@ -14,7 +14,7 @@ use std::{
 use raft::{Batch, Entry, HardState, Index, Install, LogId, Terms};
 
 use crate::{
-    Error, Formation, LogImage, LogStore, Pair, Rest, Scan, StateStore, Write,
+    Error, Formation, JoinKeyFn, LogImage, LogStore, Pair, Scan, StateStore, Write,
     codec::{self, LogMeta},
     log_image::ImageReader,
     write_poison::WritePoison,
@@ -237,7 +237,7 @@ impl StateStore for MemState {
         Ok(())
     }
 
-    fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
+    fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         let disk = self.disk();
         scan.collect(in_range(&disk.pairs, scan).map(|(key, value)| {
             let more = rest(value).and_then(|key| disk.pairs.get(&key));

@@ -6,11 +6,11 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
 
-use crate::{Error, MemState, StateHome, StateStore, generations};
+use crate::{Error, MemState, StateGenerations, StateStore, generations};
 
-/// States that fall back to their last flush at [`MemHome::crash`]. Clones share one disk.
+/// States that fall back to their last flush at [`MemGenerations::crash`]. Clones share one disk.
 #[derive(Clone, Debug, Default)]
-pub struct MemHome(Arc<Mutex<BTreeMap<u64, Generation>>>);
+pub struct MemGenerations(Arc<Mutex<BTreeMap<u64, Generation>>>);
 
 #[derive(Debug)]
 struct Generation {
@@ -38,10 +38,10 @@ impl Generation {
     }
 }
 
-impl MemHome {
+impl MemGenerations {
     /// Holds no state yet.
-    pub fn new() -> MemHome {
-        MemHome::default()
+    pub fn new() -> MemGenerations {
+        MemGenerations::default()
     }
 
     /// Simulates a power cut: each state falls back to its last flush, and a staged one that was never
@@ -65,7 +65,7 @@ impl MemHome {
     }
 }
 
-impl StateHome for MemHome {
+impl StateGenerations for MemGenerations {
     fn open(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error> {
         let mut generations = self.generations();
         if generation == 0 {

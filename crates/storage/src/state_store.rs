@@ -42,7 +42,7 @@ pub trait StateStore: Send + Sync + 'static {
 
     /// Like [`scan`](StateStore::scan). If `rest` finds in a value the key of another one, that value is appended to
     /// it, from the same view.
-    fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error>;
+    fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error>;
 
     /// Like [`scan`](StateStore::scan), in descending order: from the last key before `end` down to `start`.
     fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error>;
@@ -67,7 +67,7 @@ pub trait StateStore: Send + Sync + 'static {
         self.applied_durable()
     }
 
-    /// A frozen copy of this state, as [`StateHome::checkpoint`](crate::StateHome::checkpoint) makes it. Only a
+    /// A frozen copy of this state, as [`StateGenerations::checkpoint`](crate::StateGenerations::checkpoint) makes it. Only a
     /// state that was opened as a generation can be copied.
     fn freeze(&self) -> Result<Arc<dyn StateStore>, Error> {
         panic!("a state without a home is copied");
@@ -138,7 +138,7 @@ impl dyn StateStore + '_ {
 }
 
 /// Finds in a value the key of the one that continues it.
-pub type Rest<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + 'a;
+pub type JoinKeyFn<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + 'a;
 
 /// A key and its value.
 pub type Pair = (Vec<u8>, Vec<u8>);

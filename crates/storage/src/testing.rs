@@ -10,7 +10,7 @@ use std::{
 use raft::LogId;
 use tempfile::TempDir;
 
-use crate::{Error, MemState, Pair, Rest, Scan, StateStore, Write};
+use crate::{Error, JoinKeyFn, MemState, Pair, Scan, StateStore, Write};
 
 /// A [`TempDir`] that dereferences to its path.
 pub struct Scratch(TempDir);
@@ -77,20 +77,20 @@ pub fn copy_as_killed(from: &Path, to: &Path) {
 }
 
 /// A state that counts its lookups, its scans and the records written to it.
-pub struct Counted {
+pub struct CountingState {
     pub state: MemState,
     pub reads: AtomicUsize,
     pub scans: AtomicUsize,
     pub writes: AtomicUsize,
 }
 
-impl Counted {
-    pub fn new(state: MemState) -> Counted {
-        Counted { state, reads: 0.into(), scans: 0.into(), writes: 0.into() }
+impl CountingState {
+    pub fn new(state: MemState) -> CountingState {
+        CountingState { state, reads: 0.into(), scans: 0.into(), writes: 0.into() }
     }
 }
 
-impl StateStore for Counted {
+impl StateStore for CountingState {
     fn applied(&self) -> Result<LogId, Error> {
         self.state.applied()
     }
@@ -104,7 +104,7 @@ impl StateStore for Counted {
         self.state.with_value(key, visit)
     }
 
-    fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
+    fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         self.scans.fetch_add(1, Relaxed);
         self.state.scan_joined(scan, rest)
     }

@@ -21,7 +21,7 @@ use replica::{
     blobs::{GarbageCandidates, Hash},
     state,
 };
-use storage::{BlobHash, Released, StateStore};
+use storage::{BlobHash, ReleasedBlobs, StateStore};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, sleep_until},
@@ -190,7 +190,7 @@ impl Collector {
         let candidates = blobs.inventory.garbage().candidates().clone();
         self.has_file = !candidates.is_empty();
         if let Err(error) =
-            blobs.files.save_released(&Released { blobs: candidates.blobs, folders: candidates.folders })
+            blobs.files.save_released(&ReleasedBlobs { blobs: candidates.blobs, folders: candidates.folders })
         {
             log::warn!(error:%; "the list of deleted blobs cannot be saved");
             self.node.fatal.report_blob_error(&error);

@@ -225,7 +225,7 @@ async fn has_space_for(node: &Arc<Node>, blob: BlobRef) -> bool {
 /// Whether a blob that could not be read, or did not match its hash, is intact after all.
 async fn reverify(node: &Arc<Node>, blob: BlobRef) -> Result<Result<bool, storage::Error>, JoinError> {
     let blobs = node.blobs.files.clone();
-    spawn_blocking(move || blobs.reconsider(&BlobHash(blob.hash))).await
+    spawn_blocking(move || blobs.recheck_damaged(&BlobHash(blob.hash))).await
 }
 
 /// Returns `None` if no peer has the blob, but the copy on this disk is intact after all.

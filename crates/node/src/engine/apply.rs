@@ -19,7 +19,7 @@ use replica::{
     ApplyJob, Input,
     state::{self, Applier, Rules},
 };
-use storage::{Error, LogStore, StateHome, StateStore};
+use storage::{Error, LogStore, StateGenerations, StateStore};
 use tokio::sync::{oneshot, watch};
 
 use super::{EngineStatus, Inbox, ReplyTo, Request, Worker};
@@ -50,7 +50,7 @@ pub enum Job {
 /// What the thread works on.
 pub struct ApplyThread {
     pub log: Arc<dyn LogStore>,
-    pub home: Arc<dyn StateHome>,
+    pub generations: Arc<dyn StateGenerations>,
     pub state: ActiveState,
     /// The applier of the active state.
     pub applier: Applier,
@@ -167,7 +167,7 @@ impl ApplyThread {
     }
 
     fn switch(&mut self, generation: u64) -> Result<Input, replica::Error> {
-        let new = self.home.open(generation)?;
+        let new = self.generations.open(generation)?;
         let position = state::position(&*new)?;
         self.revocations.load(&*new)?;
         self.settings.load(&*new);
@@ -175,7 +175,7 @@ impl ApplyThread {
         let old = self.state.replace(new);
         self.changes.begin(position.applied.index);
         let before = std::mem::replace(&mut self.generation, generation);
-        remove_when_unused(old, before, self.home.clone());
+        remove_when_unused(old, before, self.generations.clone());
         self.blobs.replaced(position.applied.index);
         self.unblock();
         log::info!(generation, applied:% = position.applied; "a snapshot is installed");
@@ -185,13 +185,13 @@ impl ApplyThread {
 
 /// Removes a replaced state once its last reader is done. If the process stops earlier, the next start
 /// removes it.
-fn remove_when_unused(old: Arc<dyn StateStore>, generation: u64, home: Arc<dyn StateHome>) {
+fn remove_when_unused(old: Arc<dyn StateStore>, generation: u64, generations: Arc<dyn StateGenerations>) {
     let work = move || {
         while Arc::strong_count(&old) > 1 {
             thread::sleep(OLD_READERS_PERIOD);
         }
         drop(old);
-        if let Err(error) = home.remove(generation) {
+        if let Err(error) = generations.remove(generation) {
             log::warn!(generation, error:%; "a replaced state could not be removed");
         }
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft::Index;
 use replica::Input;
-use storage::{StateHome, StateStore};
+use storage::{StateGenerations, StateStore};
 
 use super::{Inbox, OfferedSnapshot, Worker};
 use crate::{fatal::FatalErrors, live_state::active_state::ActiveState};
@@ -20,7 +20,7 @@ pub enum Job {
 }
 
 pub fn start(
-    home: Arc<dyn StateHome>,
+    generations: Arc<dyn StateGenerations>,
     state: ActiveState,
     offered: Arc<OfferedSnapshot>,
     inbox: Arc<Inbox>,
@@ -30,9 +30,10 @@ pub fn start(
         for job in jobs {
             let done = match job {
                 Job::Flush(index) => state.get().flush_up_to(index).map(Input::Flushed),
-                Job::Checkpoint { generation } => {
-                    home.checkpoint(generation).and_then(|copy| offered.put(copy)).map(Input::Checkpointed)
-                }
+                Job::Checkpoint { generation } => generations
+                    .checkpoint(generation)
+                    .and_then(|copy| offered.put(copy))
+                    .map(Input::Checkpointed),
                 Job::Remove(copy) => {
                     drop(copy);
                     continue;

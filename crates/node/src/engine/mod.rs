@@ -41,7 +41,7 @@ use replica::{
     Input, Replica, Reply,
     state::{Applier, Rules},
 };
-use storage::{Anchor, LogStore, StateHome};
+use storage::{Anchor, LogStore, StateGenerations};
 use tokio::{
     sync::{oneshot, watch},
     time::timeout,
@@ -78,7 +78,7 @@ const TICK: Duration = Duration::from_millis(TICK_MS);
 /// The stores that an engine works on.
 pub struct Stores {
     pub log: Arc<dyn LogStore>,
-    pub home: Arc<dyn StateHome>,
+    pub generations: Arc<dyn StateGenerations>,
     pub state: ActiveState,
     pub generation: u64,
     pub anchor: Anchor,
@@ -129,7 +129,7 @@ impl Engine {
     pub fn start(replica: Replica, stores: Stores, context: EngineContext) -> Engine {
         let inbox = Arc::new(Inbox::new(context.requests_max));
         let (publish, status) = watch::channel(Arc::new(EngineStatus::of(&replica)));
-        let Stores { log, home, state, generation, anchor } = stores;
+        let Stores { log, generations, state, generation, anchor } = stores;
         let weak_log = Arc::downgrade(&log);
         let anchored = anchor.read().reached.index;
         let fatal = context.fatal;
@@ -138,7 +138,7 @@ impl Engine {
         let alarm = Arc::new(Mutex::new(String::new()));
         let apply = apply::ApplyThread {
             log: log.clone(),
-            home: home.clone(),
+            generations: generations.clone(),
             state: state.clone(),
             applier: Applier::new(Rules::default(), state.get()),
             generation,
@@ -166,7 +166,13 @@ impl Engine {
             ),
             apply: apply::start(apply, fatal.clone()),
             log_reads: log_reads::start(log, inbox.clone(), fatal.clone()),
-            maintenance: maintenance::start(home, state, offered.clone(), inbox.clone(), fatal.clone()),
+            maintenance: maintenance::start(
+                generations,
+                state,
+                offered.clone(),
+                inbox.clone(),
+                fatal.clone(),
+            ),
         };
         let repairs = Mutex::new(Some(jobs.apply.jobs.clone()));
         let main_loop = EngineLoop {

@@ -14,8 +14,8 @@ use std::{
 use raft::{Batch, Config, Entry, Index, LogId, Membership, Message, NodeId};
 use replica::{Command, Condition, Key, Limits, Operation, Replica, Reply, Value, state::Position};
 use storage::{
-    Anchor, AnchorRecord, Error, Formation, LogImage, LogStore, MemHome, MemLog, MemState, Rest, Scan,
-    Started, StateStore, Write,
+    Anchor, AnchorRecord, Error, Formation, JoinKeyFn, LogImage, LogStore, MemGenerations, MemLog, MemState,
+    Scan, Started, StateStore, Write,
 };
 
 use super::*;
@@ -98,7 +98,7 @@ impl StateStore for Stalling<MemState> {
         self.wait().with_value(key, look)
     }
 
-    fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<(Vec<u8>, Vec<u8>)>, Error> {
+    fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<(Vec<u8>, Vec<u8>)>, Error> {
         self.wait().scan_joined(scan, rest)
     }
 
@@ -196,7 +196,13 @@ fn engine(
     let state = ActiveState::new(Arc::new(state));
     let engine = Engine::start(
         replica,
-        Stores { log: Arc::new(log), home: Arc::new(MemHome::new()), state, generation: 0, anchor },
+        Stores {
+            log: Arc::new(log),
+            generations: Arc::new(MemGenerations::new()),
+            state,
+            generation: 0,
+            anchor,
+        },
         EngineContext {
             outbound,
             blobs: Arc::default(),

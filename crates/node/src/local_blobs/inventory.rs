@@ -15,7 +15,7 @@ use replica::{
     blobs::{Folder, GarbageBlobs, GarbageCandidates, MissingBlobs},
     state::{self, Applied, BlobRef, Position},
 };
-use storage::{BlobHash, Blobs, Released, StateStore};
+use storage::{BlobHash, Blobs, ReleasedBlobs, StateStore};
 use tokio::sync::{Notify, watch};
 
 use super::{dirty_shards::DirtyShards, uncollected::UncollectedBytes};
@@ -57,7 +57,7 @@ impl Inventory {
         let is_joint = position.membership.as_ref().is_some_and(|(_, membership)| membership.is_joint());
         let complete = if released.is_some() && !is_joint { complete } else { BTreeSet::new() };
         *self.missing() = MissingBlobs::new(MISSING_MAX, applied, &complete);
-        let Released { mut blobs, folders } = released.unwrap_or_default();
+        let ReleasedBlobs { mut blobs, folders } = released.unwrap_or_default();
         blobs.retain(|hash| !matches!(state::refers_to(state, hash), Ok(true)));
         let mut garbage = GarbageBlobs::new(GARBAGE_MAX, applied);
         garbage.add_all(GarbageCandidates { blobs, folders });
@@ -75,7 +75,7 @@ impl Inventory {
     pub fn save(&self, files: &Blobs, state: &dyn StateStore) -> Result<(), replica::Error> {
         let GarbageCandidates { blobs, folders } = self.garbage().to_save();
         // First, because the other file lets the next process skip the check that would find this garbage.
-        files.save_released(&Released { blobs, folders })?;
+        files.save_released(&ReleasedBlobs { blobs, folders })?;
         let (applied, mut folders) = {
             let missing = self.missing();
             (missing.applied_through(), missing.complete_folders())

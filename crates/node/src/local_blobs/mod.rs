@@ -104,7 +104,7 @@ impl LocalBlobs {
     /// Records that this disk's copy of a blob is damaged. The fetcher then fetches another copy. Blocks on
     /// the disk.
     pub fn found_damaged(&self, hash: BlobHash, error: &storage::Error) {
-        let is_new = self.files.doubt(&hash).unwrap_or_else(|error| {
+        let is_new = self.files.mark_damaged(&hash).unwrap_or_else(|error| {
             log::warn!(error:%; "the next start will not know that a blob is damaged");
             true
         });

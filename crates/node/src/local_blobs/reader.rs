@@ -79,7 +79,7 @@ impl VerifyingReader {
         if file.size() != blob.size {
             return Err(damaged(file.hash, format!("it has {} bytes instead of {}", file.size(), blob.size)));
         }
-        file.reader.leave_cache(0, 0);
+        file.reader.evict_from_page_cache(0, 0);
         Ok(Some(VerifyingReader { leaves_cache: true, ..VerifyingReader::whole(file, None) }))
     }
 
@@ -105,7 +105,7 @@ impl VerifyingReader {
         let offset = self.unread.start - skipped;
         let block = self.file.read_block(offset)?;
         if self.leaves_cache {
-            self.file.reader.leave_cache(offset, block.len() as u64);
+            self.file.reader.evict_from_page_cache(offset, block.len() as u64);
         }
         if self.checksums.as_ref().is_some_and(|checksums| !checksums.matches(offset, &block)) {
             return Err(damaged(self.file.hash, format!("the block at byte {offset} has a wrong checksum")));

@@ -15,7 +15,7 @@ use replica::{
     BlobAcks, Etag, Failure, Value,
     state::{BlobRef, SHARED_MIN_BYTES},
 };
-use storage::{BlobHash, Hold};
+use storage::{BlobHash, BlobHold};
 use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 
 use super::threshold::BLOB_THRESHOLD_BYTES;
@@ -71,7 +71,7 @@ pub struct ConfirmedBlob {
     pub size: u64,
     /// `None` if a leader change has invalidated them.
     pub acks: Option<BlobAcks>,
-    _hold: Hold,
+    _hold: BlobHold,
 }
 
 impl ConfirmedBlob {

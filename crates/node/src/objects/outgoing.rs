@@ -8,7 +8,7 @@ use replica::{
     Value,
     state::{self, BlobRef, PARTS_MAX},
 };
-use storage::{BlobHash, Hold};
+use storage::{BlobHash, BlobHold};
 use tokio::sync::mpsc;
 
 use crate::{
@@ -29,7 +29,7 @@ struct BlobRange {
     blob: BlobRef,
     range: Range<u64>,
     /// Keeps a collection from removing the blob before it is read.
-    _hold: Hold,
+    _hold: BlobHold,
 }
 
 /// Bytes `offset..offset + length` of a value. They must lie within it.

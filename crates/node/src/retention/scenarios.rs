@@ -7,7 +7,7 @@ use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Value, WallTime,
     state::{self, BucketChange, BucketRules, WhenFull},
 };
-use storage::{MemState, StateStore, testing::Counted};
+use storage::{MemState, StateStore, testing::CountingState};
 use tokio::time::Instant;
 
 use super::{account::Account, choice::Chooser, deletion::Choice, space::Quota, view::StateView};
@@ -25,7 +25,7 @@ const PASS_PERIOD_S: u64 = 5;
 
 /// A cluster and its leader.
 struct Scenario {
-    state: Counted,
+    state: CountingState,
     start: Instant,
     /// Seconds since the start, as a perfect clock counts them.
     now_s: u64,
@@ -40,7 +40,7 @@ struct Scenario {
 impl Scenario {
     fn begin() -> Scenario {
         let start = Instant::now();
-        let state = Counted::new(MemState::new());
+        let state = CountingState::new(MemState::new());
         let clock = ExpiryClock::new(start);
         let chooser = Chooser::default();
         Scenario {

@@ -9,7 +9,7 @@ use std::{
 use proto::v1 as wire;
 use raft::Snapshot;
 use replica::Input;
-use storage::{SpaceState, StateHome};
+use storage::{SpaceState, StateGenerations};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
@@ -37,7 +37,7 @@ const FULL_PAUSE_MAX: Duration = Duration::from_secs(86_400);
 pub struct SnapshotFetcher {
     pub node: Arc<Node>,
     pub cluster_id: [u8; 16],
-    pub home: Arc<dyn StateHome>,
+    pub generations: Arc<dyn StateGenerations>,
     pub inbox: Arc<Inbox>,
 }
 
@@ -103,8 +103,9 @@ impl SnapshotFetcher {
                     sleep(RETRY_PAUSE).await;
                 }
                 Err(TransferError::Rejected(ReceiveError::NoSpace(shortage))) => {
-                    let home = self.home.clone();
-                    let old_state_bytes = on_disk(move || Ok(home.size_bytes(wanted.generation - 1))).await?;
+                    let generations = self.generations.clone();
+                    let old_state_bytes =
+                        on_disk(move || Ok(generations.size_bytes(wanted.generation - 1))).await?;
                     let fits_in_place = old_state_bytes >= shortage.missing_bytes;
                     // Once `state_repair` is asked to replace the old state, only space for both helps here.
                     let needed_bytes = shortage.needed_bytes(if fits_in_place { 0 } else { old_state_bytes });
@@ -132,8 +133,8 @@ impl SnapshotFetcher {
     }
 
     async fn begin(&self, wanted: SnapshotRequest) -> Result<PartialSnapshot, replica::Error> {
-        let home = self.home.clone();
-        let state = on_disk(move || Ok(home.stage(wanted.generation)?)).await?;
+        let generations = self.generations.clone();
+        let state = on_disk(move || Ok(generations.stage(wanted.generation)?)).await?;
         log::info!(from:% = wanted.fetch.from, mark:% = wanted.fetch.mark; "fetching a snapshot");
         let free_bytes = self.node.disk.space.borrow().free_bytes;
         Ok(PartialSnapshot { wanted, receiver: SnapshotReceiver::new(state, &self.node.config), free_bytes })
@@ -148,11 +149,11 @@ impl SnapshotFetcher {
 
     /// Removes a partly fetched snapshot, to free its space.
     async fn discard(&self, partial: PartialSnapshot) -> Result<(), replica::Error> {
-        let home = self.home.clone();
+        let generations = self.generations.clone();
         on_disk(move || {
             let generation = partial.wanted.generation;
             drop(partial);
-            Ok(home.remove(generation)?)
+            Ok(generations.remove(generation)?)
         })
         .await
     }

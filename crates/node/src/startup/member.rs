@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use raft::Config;
 use replica::{Limits, LogLimits, Replica, state};
-use storage::{Anchor, DataDir, LogImage, LogStore, Started, StateHome};
+use storage::{Anchor, DataDir, LogImage, LogStore, Started, StateGenerations};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
 use super::periodic;
@@ -40,7 +40,7 @@ pub(super) struct MemberParts {
     pub log: Arc<dyn LogStore>,
     /// The contents of the log at startup; empty if this node did not belong to a cluster yet.
     pub image: LogImage,
-    pub home: Arc<dyn StateHome>,
+    pub generations: Arc<dyn StateGenerations>,
     pub anchor: Anchor,
     pub fatal: FatalErrors,
     pub services: ServiceState,
@@ -94,7 +94,7 @@ impl MemberParts {
         replica.set_initial_log_bytes(self.log.size_bytes());
         let stores = Stores {
             log: self.log,
-            home: self.home,
+            generations: self.generations,
             state: node.state.clone(),
             generation,
             anchor: self.anchor,
@@ -111,8 +111,8 @@ fn run(
     fatal: FatalErrors,
     services: ServiceState,
 ) {
-    let home = stores.home.clone();
-    home.set_fallback(Arc::new(PeerFallback::new(&node)));
+    let generations = stores.generations.clone();
+    generations.set_fallback(Arc::new(PeerFallback::new(&node)));
     let (outbound, new_peers) = OutboundQueues::new();
     let (request_sender, requests) = SnapshotRequests::channel();
     let context = EngineContext {
@@ -136,7 +136,7 @@ fn run(
     node.join(Member { cluster_id, engine });
     log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex::encode(cluster_id).as_str(); "member of a cluster");
     tokio::spawn(link(node.clone(), cluster_id, new_peers));
-    tokio::spawn(SnapshotFetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
+    tokio::spawn(SnapshotFetcher { node: node.clone(), cluster_id, generations, inbox }.run(requests));
     tokio::spawn(free_old_data_when_short(node.clone(), cluster_id));
     tokio::spawn(guard_transfers(node.clone()));
     tokio::spawn(watch_for_clones(node.clone()));

@@ -17,7 +17,7 @@ mod stores;
 pub use member::ServiceState;
 pub use prepared::PreparedNode;
 pub use running::RunningNode;
-pub use stores::{HomeFactory, Stores, random};
+pub use stores::{GenerationsFactory, Stores, random};
 
 pub use self::PreparedNode as Prepared; // Former name.
 

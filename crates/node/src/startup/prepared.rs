@@ -12,7 +12,7 @@ use super::{
     member::{MemberParts, ServiceState},
     periodic,
     running::RunningNode,
-    stores::{self, HomeFactory, OpenError, Stores, random, with_advice},
+    stores::{self, GenerationsFactory, OpenError, Stores, random, with_advice},
 };
 #[cfg(feature = "planted")]
 use crate::planted::Planted;
@@ -43,12 +43,12 @@ pub struct PreparedNode {
 impl PreparedNode {
     /// Opens everything on the disk. A damaged state is first fetched from the leader, which may take arbitrarily
     /// long. Cancelling is as safe as a power cut.
-    pub async fn open(config: Config, home: HomeFactory) -> Result<PreparedNode, String> {
+    pub async fn open(config: Config, generations: GenerationsFactory) -> Result<PreparedNode, String> {
         let mut accept_damage = false;
         loop {
             let opening = config.clone();
             let opened = spawn_blocking(move || {
-                let stores = stores::open(&opening, home, accept_damage)?;
+                let stores = stores::open(&opening, generations, accept_damage)?;
                 Ok(PreparedNode::new(opening, stores)?)
             });
             match systemd::with_extended_timeout(Phase::Opening, opened)
@@ -67,7 +67,7 @@ impl PreparedNode {
     /// Builds a node on stores that are known to be intact. Blocks while it reads the data directory.
     pub fn new(config: Config, mut stores: Stores) -> Result<PreparedNode, String> {
         check_cluster_name(&config, &mut stores)?;
-        let Stores { dir, anchor, log, image, home, state } = stores;
+        let Stores { dir, anchor, log, image, generations, state } = stores;
         let id = image.formation.node;
         let blobs = open_blobs(&dir)?;
         let space = SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes);
@@ -106,7 +106,7 @@ impl PreparedNode {
             tls,
         };
         let services = ServiceState { locks: Arc::default(), backup_snapshots: Arc::default() };
-        let member = MemberParts { log, image, home, anchor, fatal, services };
+        let member = MemberParts { log, image, generations, anchor, fatal, services };
         let node = Arc::new(Node::new(parts));
         report_data_in_memory(&node);
         // A damaged state must not keep the node from starting: it still votes, and a snapshot will replace it.
@@ -200,7 +200,7 @@ fn verify_all(blobs: &Blobs) -> Result<(), storage::Error> {
         let is_intact = matches!(blobs.open_blob(&hash), Ok(Some(reader)) if reader.verify(&hash).is_ok());
         if !is_intact {
             log::warn!(blob:% = hash; "a blob is damaged");
-            blobs.doubt(&hash)?;
+            blobs.mark_damaged(&hash)?;
         }
     }
     Ok(())

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use config::{Config, InMemory};
 use raft::NodeId;
 use storage::{
-    Anchor, DataDir, LogImage, LogStore, Opened, Reserve, SpaceMonitor, SpaceState, StateHome, StateStore,
-    Suspicion, suspicion,
+    Anchor, DataDir, DataLoss, LogImage, LogStore, OpenedDataDir, Reserve, SpaceMonitor, SpaceState,
+    StateGenerations, StateStore, detect_loss,
 };
 
 use crate::{events, integrity::state_repair::DamagedMember};
@@ -20,7 +20,7 @@ const DAMAGE_ADVICE: &str = "If files were moved or copied, bring back the whole
                              otherwise move the data directory away and start again: the board then is a new node";
 
 /// Chooses the storage engine for the states in the configured data directory, which is locked when this is called.
-pub type HomeFactory = fn(&Config) -> Arc<dyn StateHome>;
+pub type GenerationsFactory = fn(&Config) -> Arc<dyn StateGenerations>;
 
 /// The open stores of one node.
 pub struct Stores {
@@ -29,8 +29,8 @@ pub struct Stores {
     pub log: Arc<dyn LogStore>,
     /// What `log` holds.
     pub image: LogImage,
-    pub home: Arc<dyn StateHome>,
-    /// The generation of `home` that the log names.
+    pub generations: Arc<dyn StateGenerations>,
+    /// The generation of `generations` that the log names.
     pub state: Arc<dyn StateStore>,
 }
 
@@ -50,19 +50,23 @@ impl From<String> for OpenError {
 /// What startup finds in a data directory.
 enum DataDirState {
     Intact(Box<Stores>),
-    Suspect(NodeId, Suspicion),
+    Suspect(NodeId, DataLoss),
     Damaged(Box<DamagedMember>),
 }
 
 /// Opens the data directory. If the disk has lost data that it once held, the node is suspect: it must never
 /// take part again under its id, so its files are set aside and the board becomes a new node.
-pub(super) fn open(config: &Config, home: HomeFactory, accept_damage: bool) -> Result<Stores, OpenError> {
+pub(super) fn open(
+    config: &Config,
+    generations: GenerationsFactory,
+    accept_damage: bool,
+) -> Result<Stores, OpenError> {
     if DataDir::is_new(&config.data_dir) {
         check_place_for_new_node(config)?;
     }
     let mut set_aside = 0;
     loop {
-        let (suspect, reason) = match try_open(config, home, NodeId(random()?), accept_damage) {
+        let (suspect, reason) = match try_open(config, generations, NodeId(random()?), accept_damage) {
             Ok(DataDirState::Intact(stores)) => return Ok(*stores),
             Ok(DataDirState::Damaged(damaged)) => return Err(OpenError::Damaged(damaged)),
             Ok(DataDirState::Suspect(node, suspicion)) => (Some(node), suspicion.to_string()),
@@ -102,20 +106,20 @@ fn check_place_for_new_node(config: &Config) -> Result<(), String> {
 
 fn try_open(
     config: &Config,
-    home: HomeFactory,
+    generations: GenerationsFactory,
     node_if_new: NodeId,
     accept_damage: bool,
 ) -> Result<DataDirState, storage::Error> {
-    let Opened { dir, log, anchor, formation, created } =
+    let OpenedDataDir { dir, log, anchor, formation, created } =
         DataDir::open(&config.data_dir, node_if_new, config.cluster_name.as_str())?;
     // A database writes while it opens. On a disk that something else has filled, it has only the reserve.
     if SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes).read()?.state == SpaceState::Floor {
         Reserve::new(&dir.reserve_path())?.release()?;
     }
-    let home = home(config);
-    home.keep_only(dir.generation())?;
+    let generations = generations(config);
+    generations.keep_only(dir.generation())?;
     let image = log.load(TAIL_BYTES)?;
-    let state = home.open(dir.generation()).and_then(|state| Ok((state.applied()?, state)));
+    let state = generations.open(dir.generation()).and_then(|state| Ok((state.applied()?, state)));
     let damage = match &state {
         Err(storage::Error::DamagedTables { detail, .. }) => Some((detail.clone(), false)),
         Ok((_, state)) if !accept_damage => state.damage().map(|detail| (detail, true)),
@@ -124,7 +128,7 @@ fn try_open(
     if let Some((detail, opens)) = damage
         && formation.started.is_some()
         // Check only the log, as if the state matched it.
-        && suspicion(anchor.read(), &image, image.mark).is_none()
+        && detect_loss(anchor.read(), &image, image.mark).is_none()
     {
         drop(state);
         let reached = anchor.read().reached;
@@ -133,19 +137,19 @@ fn try_open(
             log,
             image,
             reached,
-            home,
+            generations,
             detail,
             opens,
         })));
     }
     let (applied, state) = state?;
-    if let Some(suspicion) = suspicion(anchor.read(), &image, applied) {
+    if let Some(suspicion) = detect_loss(anchor.read(), &image, applied) {
         return Ok(DataDirState::Suspect(formation.node, suspicion));
     }
     if created {
         log::info!(node:% = formation.node, data_dir:% = config.data_dir.display(); "made a new data directory");
     }
-    Ok(DataDirState::Intact(Box::new(Stores { dir, anchor, log: Arc::new(log), image, home, state })))
+    Ok(DataDirState::Intact(Box::new(Stores { dir, anchor, log: Arc::new(log), image, generations, state })))
 }
 
 pub(super) fn with_advice(error: storage::Error) -> String {
@@ -166,7 +170,7 @@ pub fn random() -> Result<u64, String> {
 mod tests {
     use std::{fs, path::PathBuf};
 
-    use storage::MemHome;
+    use storage::MemGenerations;
 
     use super::*;
 
@@ -182,7 +186,7 @@ mod tests {
         let reserve = dir.path().join("reserve");
         let mut is_kept = |low_mark_bytes| {
             config.storage.low_mark_bytes = Some(low_mark_bytes);
-            let found = try_open(&config, |_| Arc::new(MemHome::new()), NodeId(1), false);
+            let found = try_open(&config, |_| Arc::new(MemGenerations::new()), NodeId(1), false);
             assert!(matches!(found, Ok(DataDirState::Intact(_))));
             reserve.exists()
         };

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use replica::{Command, Condition, LEVEL, Metadata, Operation, Origin, state};
-use storage::testing::Counted;
+use storage::testing::CountingState;
 
 use super::fixture::{entries, fixture, inline, key, run};
 
@@ -15,7 +15,7 @@ fn plain_write_costs_one_read_and_one_write() {
     let decided = Origin { media: Some(Vec::new()), ..Origin::default() };
     for (prefix, origin) in [("counter", None), ("sensors/garden/", None), ("sensors/garden/", Some(decided))]
     {
-        let db = Counted::new(fixture());
+        let db = CountingState::new(fixture());
         run(&db.state, Operation::Level(LEVEL));
         let command = |number| {
             let (key, value, about) =

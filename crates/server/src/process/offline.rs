@@ -7,12 +7,12 @@ use node::startup::random;
 use raft::NodeId;
 use storage::DataDir;
 
-use crate::wiring::rocks_home;
+use crate::wiring::rocks_generations;
 
 /// Gives a node that holds no log entry a new id, so that it may form a cluster again.
 pub fn forget_formation(config: &Config) -> ExitCode {
     exit_code(|| {
-        DataDir::forget_formation(&config.data_dir, NodeId(random()?), &*rocks_home(config))?;
+        DataDir::forget_formation(&config.data_dir, NodeId(random()?), &*rocks_generations(config))?;
         log::info!(
             data_dir:% = config.data_dir.display();
             "formation forgotten; the node has a new id and may form a cluster again"
@@ -25,7 +25,7 @@ pub fn forget_formation(config: &Config) -> ExitCode {
 pub fn recover(config: &Config, cluster_name: &str) -> ExitCode {
     exit_code(|| {
         let id = (u128::from(random()?) << 64 | u128::from(random()?)).to_be_bytes();
-        let last = DataDir::recover(&config.data_dir, cluster_name, id, &*rocks_home(config))?;
+        let last = DataDir::recover(&config.data_dir, cluster_name, id, &*rocks_generations(config))?;
         log::info!(
             data_dir:% = config.data_dir.display(), last:% = last;
             "recovered: this node is a new cluster of one, with everything up to this entry. Start it, then \

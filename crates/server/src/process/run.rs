@@ -102,7 +102,7 @@ async fn serve(config: Config, request: Request) -> Result<(), String> {
 /// Opens the data directory and binds the port.
 async fn open(config: Config) -> Result<(Prepared, Vec<tokio::net::TcpListener>), String> {
     let port = config.port;
-    let prepared = Prepared::open(config, wiring::rocks_home).await?;
+    let prepared = Prepared::open(config, wiring::rocks_generations).await?;
     let node = prepared.node();
     logging::set_node(node.id());
     if node.tls().current().is_none() && node.listen() == Listen::Any {

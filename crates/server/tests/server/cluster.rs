@@ -19,7 +19,9 @@ use node::{
     startup::{Prepared, Running, Stores},
 };
 use raft::NodeId;
-use storage::{DataDir, LogStore as _, MemHome, MemLog, Opened, StateHome as _, testing::Scratch};
+use storage::{
+    DataDir, LogStore as _, MemGenerations, MemLog, OpenedDataDir, StateGenerations as _, testing::Scratch,
+};
 use store::{Condition, Error, Handle, Key, Metadata, Store};
 use tokio::runtime::Runtime;
 use tokio_stream::StreamExt as _;
@@ -46,11 +48,11 @@ pub struct StoppedNode {
 impl StoppedNode {
     /// As after a power cut before the first flush: only a quorum lets the node rebuild its state from its log.
     pub fn without_state(self) -> StoppedNode {
-        StoppedNode { disk: (self.disk.0, Arc::new(MemHome::new())), ..self }
+        StoppedNode { disk: (self.disk.0, Arc::new(MemGenerations::new())), ..self }
     }
 }
 
-type Disk = (Arc<MemLog>, Arc<MemHome>);
+type Disk = (Arc<MemLog>, Arc<MemGenerations>);
 
 struct TestNode {
     store: Store,
@@ -154,15 +156,16 @@ impl Cluster {
 
 impl TestNode {
     fn start(config: Config, id: NodeId, listener: TcpListener, disk: Option<Disk>) -> TestNode {
-        let Opened { dir, anchor, formation, .. } = open_data_dir(&config, id);
-        let disk = disk.unwrap_or_else(|| (Arc::new(MemLog::create(&formation)), Arc::new(MemHome::new())));
-        let (log, home) = disk.clone();
+        let OpenedDataDir { dir, anchor, formation, .. } = open_data_dir(&config, id);
+        let disk =
+            disk.unwrap_or_else(|| (Arc::new(MemLog::create(&formation)), Arc::new(MemGenerations::new())));
+        let (log, generations) = disk.clone();
         let image = log.load(0).unwrap();
-        let state = home.open(0).unwrap();
+        let state = generations.open(0).unwrap();
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let context = runtime.enter();
-        let prepared = Prepared::new(config, Stores { dir, anchor, log, image, home, state }).unwrap();
+        let prepared = Prepared::new(config, Stores { dir, anchor, log, image, generations, state }).unwrap();
         let store = Store::new(prepared.node().clone());
         listener.set_nonblocking(true).unwrap();
         let listener = tokio::net::TcpListener::from_std(listener).unwrap();
@@ -183,7 +186,7 @@ impl Drop for TestNode {
 
 /// The log is in memory, so a used directory has an anchor that its empty `raft/` contradicts. Both are created
 /// again, and all other files are kept.
-fn open_data_dir(config: &Config, id: NodeId) -> Opened {
+fn open_data_dir(config: &Config, id: NodeId) -> OpenedDataDir {
     let path = &config.data_dir;
     let used = config.data_dir.with_extension("used");
     let is_used = fs::rename(path, &used).is_ok();

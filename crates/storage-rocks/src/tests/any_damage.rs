@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use storage::{Fallback, Fetched};
+use storage::{Fallback, FallbackResult};
 
 use super::*;
 
@@ -12,8 +12,8 @@ const VALUE_BYTES: usize = 5_000;
 struct Peer;
 
 impl Fallback for Peer {
-    fn fetch(&self, wanted: &[u8], _applied: raft::Index) -> Fetched {
-        Fetched::Copy(value((0..VALUES).find(|number| key(*number) == wanted).unwrap()))
+    fn fetch(&self, wanted: &[u8], _applied: raft::Index) -> FallbackResult {
+        FallbackResult::Copy(value((0..VALUES).find(|number| key(*number) == wanted).unwrap()))
     }
 }
 
@@ -23,7 +23,7 @@ fn value(number: u64) -> Vec<u8> {
 
 fn intact() -> Scratch {
     let scratch = Scratch::create();
-    let state = RocksHome::new(&scratch, tuning()).stage(1).unwrap();
+    let state = RocksGenerations::new(&scratch, tuning()).stage(1).unwrap();
     let puts = (0..VALUES).map(|number| Write::Put(key(number), value(number)));
     state.write(&puts.collect::<Vec<_>>(), raft::LogId::new(raft::Term(1), 1)).unwrap();
     state.flush().unwrap();
@@ -40,7 +40,7 @@ fn read_with(intact: &Path, name: &str, damage: impl Fn(&Path)) -> Result<usize,
         fs::copy(intact.join("state.1").join(&name), dir.join(&name)).unwrap();
     }
     damage(&dir.join(name));
-    let generations = RocksHome::new(&scratch, tuning());
+    let generations = RocksGenerations::new(&scratch, tuning());
     generations.set_fallback(Arc::new(Peer));
     let state = generations.open(1)?;
     // Damage at the end of the manifest looks like a crash before the flush, which the log makes up for.

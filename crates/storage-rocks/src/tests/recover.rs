@@ -4,26 +4,26 @@ use std::{fs, path::Path, sync::Arc};
 
 use raft::{Batch, Entry, HardState, LogId, Membership, NodeId, Payload, Term};
 use storage::{
-    AnchorRecord, DataDir, Error, Formation, LogStore as _, Opened, Started, StateHome as _, Write,
-    testing::Scratch,
+    AnchorRecord, DataDir, Error, Formation, LogStore as _, OpenedDataDir, Started, StateGenerations as _,
+    Write, testing::Scratch,
 };
 
-use crate::{RocksHome, RocksTuning};
+use crate::{RocksGenerations, RocksTuning};
 
 const ME: NodeId = NodeId(11);
 const OTHER: NodeId = NodeId(12);
 const ANCHOR: &str = "anchor";
 
-fn open(path: &Path, node_if_new: NodeId) -> Result<Opened, Error> {
+fn open(path: &Path, node_if_new: NodeId) -> Result<OpenedDataDir, Error> {
     DataDir::open(path, node_if_new, "home")
 }
 
-fn assert_foreign(result: Result<Opened, Error>, hint: &str) {
+fn assert_foreign(result: Result<OpenedDataDir, Error>, hint: &str) {
     let error = result.map(drop).unwrap_err();
     assert!(matches!(&error, Error::Foreign { detail, .. } if detail.contains(hint)), "{error}");
 }
 
-fn member(path: &Path) -> Opened {
+fn member(path: &Path) -> OpenedDataDir {
     let opened = open(path, ME).unwrap();
     let started = Started { cluster_id: [1; 16], membership: Membership::of_voters([ME, OTHER, NodeId(13)]) };
     opened
@@ -64,18 +64,18 @@ fn survivor_forms_a_new_cluster() {
 }
 
 fn recover(path: &Path, name: &str, id: u8) -> Result<LogId, Error> {
-    DataDir::recover(path, name, [id; 16], &RocksHome::new(path, RocksTuning::default()))
+    DataDir::recover(path, name, [id; 16], &RocksGenerations::new(path, RocksTuning::default()))
 }
 
-/// The suspicion that a start would find.
-fn suspicion_of(path: &Path) -> Option<storage::Suspicion> {
+/// The loss that a start would find.
+fn suspicion_of(path: &Path) -> Option<storage::DataLoss> {
     let opened = open(path, OTHER).unwrap();
-    let applied = RocksHome::new(path, RocksTuning::default())
+    let applied = RocksGenerations::new(path, RocksTuning::default())
         .open(opened.dir.generation())
         .unwrap()
         .applied()
         .unwrap();
-    storage::suspicion(opened.anchor.read(), &opened.log.load(0).unwrap(), applied)
+    storage::detect_loss(opened.anchor.read(), &opened.log.load(0).unwrap(), applied)
 }
 
 #[test]
@@ -113,7 +113,8 @@ fn state_ahead_of_log_becomes_the_mark() {
     let scratch = Scratch::create();
     let mut opened = member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
-    let state = RocksHome::new(&scratch, RocksTuning::default()).open(opened.dir.generation()).unwrap();
+    let state =
+        RocksGenerations::new(&scratch, RocksTuning::default()).open(opened.dir.generation()).unwrap();
     let applied = LogId::new(Term(3), 90);
     state.write(&[Write::Put(b"key".to_vec(), b"value".to_vec())], applied).unwrap();
     state.flush().unwrap();
@@ -132,7 +133,7 @@ fn outdated_state_continues_at_the_mark() {
     let mark = LogId::new(Term(1), 1);
     opened.log.persist(&[Batch { cut: Some(mark), ..Batch::default() }]).unwrap();
     drop(opened);
-    assert!(matches!(suspicion_of(&scratch), Some(storage::Suspicion::StateTooOld { .. })));
+    assert!(matches!(suspicion_of(&scratch), Some(storage::DataLoss::StateTooOld { .. })));
     assert_eq!(recover(&scratch, "home", 2).unwrap(), mark);
     assert!(suspicion_of(&scratch).is_none());
 }

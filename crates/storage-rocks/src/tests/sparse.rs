@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use storage::{Fallback, Fetched};
+use storage::{Fallback, FallbackResult};
 
 use super::*;
 
@@ -93,9 +93,9 @@ fn moving_never_undoes_a_concurrent_write() {
 struct Alone(Mutex<Vec<Vec<u8>>>);
 
 impl Fallback for Alone {
-    fn fetch(&self, key: &[u8], _applied: raft::Index) -> Fetched {
+    fn fetch(&self, key: &[u8], _applied: raft::Index) -> FallbackResult {
         self.0.lock().unwrap().push(key.to_vec());
-        Fetched::NoCopy
+        FallbackResult::NoCopy
     }
 }
 

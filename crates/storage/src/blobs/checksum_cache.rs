@@ -190,7 +190,7 @@ mod tests {
         let have_files = || hashes.map(|hash| blobs.0.checksums_path(&hash).exists());
         let [collected, damaged, orphaned, _] = hashes;
         blobs.collect(&collected, 1, || Ok(false)).unwrap();
-        blobs.doubt(&damaged).unwrap();
+        blobs.mark_damaged(&damaged).unwrap();
         fs::remove_file(blobs.0.path_of(&orphaned)).unwrap();
         assert_eq!(have_files(), [false, false, true, true]);
 

@@ -27,7 +27,7 @@ pub(super) struct RetainReasons {
 /// Protects a blob on this disk from collection: while it moves from its temporary to its final name, until the
 /// write that will refer to it has ended, and while it is read.
 #[derive(Debug)]
-pub struct Hold {
+pub struct BlobHold {
     store: Arc<BlobDirectory>,
     hash: BlobHash,
 }
@@ -47,8 +47,8 @@ impl Blobs {
     }
 
     /// Keeps this blob from being removed as long as the result exists, whether it is here yet or not.
-    pub fn hold(&self, hash: &BlobHash) -> Hold {
-        Hold::new(&self.0, *hash)
+    pub fn hold(&self, hash: &BlobHash) -> BlobHold {
+        BlobHold::new(&self.0, *hash)
     }
 
     /// Returns when a removal that has begun has ended. So a blob that was referenced before this call, and is here
@@ -105,14 +105,14 @@ impl BlobDirectory {
     }
 }
 
-impl Hold {
-    pub(super) fn new(store: &Arc<BlobDirectory>, hash: BlobHash) -> Hold {
+impl BlobHold {
+    pub(super) fn new(store: &Arc<BlobDirectory>, hash: BlobHash) -> BlobHold {
         *store.held().entry(hash).or_default() += 1;
-        Hold { store: store.clone(), hash }
+        BlobHold { store: store.clone(), hash }
     }
 }
 
-impl Drop for Hold {
+impl Drop for BlobHold {
     fn drop(&mut self) {
         let mut held = self.store.held();
         let holders = held.get_mut(&self.hash).expect("counted when it began");

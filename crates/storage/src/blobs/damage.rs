@@ -14,7 +14,7 @@ impl Blobs {
     /// Marks a blob as damaged because the bytes read do not match its hash. From now on it counts as missing
     /// until it is written again. Returns whether it counted as present before. After an error, the next start
     /// does not know of the damage.
-    pub fn doubt(&self, hash: &BlobHash) -> Result<bool, Error> {
+    pub fn mark_damaged(&self, hash: &BlobHash) -> Result<bool, Error> {
         if self.0.is_gone(hash) || !self.0.damaged_blobs().insert(*hash) {
             return Ok(false);
         }
@@ -30,7 +30,7 @@ impl Blobs {
 
     /// Removes that mark from a blob if its file can be read after all and matches its hash, because an SD
     /// card may fail only once. Returns `false` if there is no such file.
-    pub fn reconsider(&self, hash: &BlobHash) -> Result<bool, Error> {
+    pub fn recheck_damaged(&self, hash: &BlobHash) -> Result<bool, Error> {
         let Some(reader) = self.open_blob(hash)? else { return Ok(false) };
         reader.verify(hash)?;
         // The blob may be marked because its name was never synced.

@@ -25,7 +25,7 @@ const COMPLETE: &str = "complete";
 
 /// Blobs that may be garbage.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Released {
+pub struct ReleasedBlobs {
     pub blobs: BTreeSet<[u8; 32]>,
     /// Folders in which any blob may be.
     pub folders: BTreeSet<u8>,
@@ -47,7 +47,7 @@ struct FolderStamp {
 }
 
 impl Blobs {
-    pub fn save_released(&self, released: &Released) -> Result<(), Error> {
+    pub fn save_released(&self, released: &ReleasedBlobs) -> Result<(), Error> {
         let path = self.0.dir.join(RELEASED);
         if released.blobs.is_empty() && released.folders.is_empty() {
             durable::unlink(&path)
@@ -57,9 +57,9 @@ impl Blobs {
     }
 
     /// `None` if the file is damaged.
-    pub fn released(&self) -> Option<Released> {
+    pub fn released(&self) -> Option<ReleasedBlobs> {
         let path = self.0.dir.join(RELEASED);
-        if path.exists() { read(&path) } else { Some(Released::default()) }
+        if path.exists() { read(&path) } else { Some(ReleasedBlobs::default()) }
     }
 
     /// The directory that holds the folders.
@@ -119,15 +119,15 @@ fn read<R: SealedRecord>(path: &Path) -> Option<R> {
     codec::unseal(path, &bytes).inspect_err(warn).ok()
 }
 
-impl SealedRecord for Released {
+impl SealedRecord for ReleasedBlobs {
     const NAME: &'static str = "list of released blobs";
-    type Mirror = Released;
+    type Mirror = ReleasedBlobs;
 
-    fn to_mirror(&self) -> Released {
+    fn to_mirror(&self) -> ReleasedBlobs {
         self.clone()
     }
 
-    fn from_mirror(mirror: Released) -> Released {
+    fn from_mirror(mirror: ReleasedBlobs) -> ReleasedBlobs {
         mirror
     }
 }
@@ -173,7 +173,7 @@ mod tests {
         let folders = BTreeSet::from([intact, deleted, damaged].map(|hash| hash.0[0]));
         assert_eq!(folders.len(), 3);
         blobs.save_complete(STATE, &folders).unwrap();
-        blobs.doubt(&damaged).unwrap();
+        blobs.mark_damaged(&damaged).unwrap();
         // The kernel's timestamps advance in ticks.
         std::thread::sleep(std::time::Duration::from_millis(20));
         fs::remove_file(blobs.0.path_of(&deleted)).unwrap();
@@ -183,13 +183,13 @@ mod tests {
     #[test]
     fn released_blobs_survive_a_restart_unless_their_file_is_damaged() {
         let scratch = Scratch::create();
-        let released = Released { blobs: [[1; 32]].into(), folders: [9].into() };
+        let released = ReleasedBlobs { blobs: [[1; 32]].into(), folders: [9].into() };
         Blobs::open(&scratch).unwrap().save_released(&released).unwrap();
         let blobs = Blobs::open(&scratch).unwrap();
         assert_eq!(blobs.released(), Some(released));
         fs::write(scratch.join(RELEASED), "other bytes").unwrap();
         assert_eq!(blobs.released(), None);
-        blobs.save_released(&Released::default()).unwrap();
-        assert_eq!(blobs.released(), Some(Released::default()));
+        blobs.save_released(&ReleasedBlobs::default()).unwrap();
+        assert_eq!(blobs.released(), Some(ReleasedBlobs::default()));
     }
 }

@@ -52,7 +52,7 @@ impl BlobReader {
 
     /// Drops these bytes from the page cache (`length` 0: all from `offset` on), so that they are read from the
     /// disk the next time.
-    pub fn leave_cache(&self, offset: u64, length: u64) {
+    pub fn evict_from_page_cache(&self, offset: u64, length: u64) {
         // A file system that does not use the page cache may refuse this.
         let _ =
             rustix::fs::fadvise(&self.file, offset, NonZeroU64::new(length), rustix::fs::Advice::DontNeed);

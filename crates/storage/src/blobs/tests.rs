@@ -92,7 +92,7 @@ fn a_rotten_blob_of_the_right_size_is_mended_by_writing_it_again() {
 
     rot();
     assert!(verify().is_err());
-    assert!(blobs.doubt(&hash).unwrap());
+    assert!(blobs.mark_damaged(&hash).unwrap());
     assert_eq!((blobs.has(&hash).unwrap(), blobs.list().unwrap()), (None, vec![]), "nobody may count on it");
     let mut pull = blobs.pull(&hash).unwrap().unwrap();
     pull.write(&content(1000)).unwrap();
@@ -107,8 +107,13 @@ fn damage_mark_survives_restart() {
     let scratch = Scratch::create();
     let blobs = Blobs::open(&scratch).unwrap();
     let (mended, garbage) = (put(&blobs, &content(1000)), put(&blobs, b"garbage"));
-    let doubt = |hash| blobs.doubt(&hash).unwrap();
-    assert!(doubt(mended) && doubt(garbage) && !doubt(garbage) && !doubt(hash_of(b"never here")));
+    let mark_damaged = |hash| blobs.mark_damaged(&hash).unwrap();
+    assert!(
+        mark_damaged(mended)
+            && mark_damaged(garbage)
+            && !mark_damaged(garbage)
+            && !mark_damaged(hash_of(b"never here"))
+    );
     let blobs = Blobs::open(&scratch).unwrap();
     assert_eq!(blobs.list().unwrap(), []);
     let held = (0..=u8::MAX).map(|folder| blobs.files_in(folder).unwrap().len()).sum();
@@ -134,12 +139,12 @@ fn directory_at_blob_path_counts_as_damage() {
         fs::write(path.join("inside"), "x").unwrap();
         assert_eq!(blobs.has(&hash).unwrap(), None);
         assert!(matches!(blobs.open_blob(&hash), Err(Error::Corrupt { .. })));
-        assert!(matches!(blobs.reconsider(&hash), Err(Error::Corrupt { .. })));
-        assert!(blobs.doubt(&hash).unwrap(), "it is reported once");
+        assert!(matches!(blobs.recheck_damaged(&hash), Err(Error::Corrupt { .. })));
+        assert!(blobs.mark_damaged(&hash).unwrap(), "it is reported once");
     }
     fs::create_dir(blobs.0.pull_path(&mended)).unwrap();
     let blobs = Blobs::open(&scratch).unwrap();
-    assert!(!blobs.doubt(&mended).unwrap(), "the next start knows of it");
+    assert!(!blobs.mark_damaged(&mended).unwrap(), "the next start knows of it");
     let mut pull = blobs.pull(&mended).unwrap().unwrap();
     pull.write(&content(1000)).unwrap();
     pull.finish().unwrap();
@@ -260,7 +265,7 @@ fn staged_blobs_count_only_after_their_commit() {
     let contents = [1, 100_000, SYNC_STEP_BYTES as usize + 1].map(content);
     let damaged = put(&blobs, &contents[0]);
     fs::write(blobs.0.path_of(&damaged), "x").unwrap();
-    blobs.doubt(&damaged).unwrap();
+    blobs.mark_damaged(&damaged).unwrap();
     let batch = contents.iter().map(|bytes| stage(&blobs, bytes)).collect();
     for hash in contents.iter().map(|bytes| hash_of(bytes)) {
         assert_eq!(blobs.promise(&hash, 1).unwrap(), None);

@@ -12,8 +12,8 @@ use std::{
 };
 
 use super::{
-    BlobDirectory, BlobHash, BlobHasher, Blobs, Hold, PULL_PREFIX, READ_BUFFER_BYTES, TEMP, len_of, names_in,
-    remove,
+    BlobDirectory, BlobHash, BlobHasher, BlobHold, Blobs, PULL_PREFIX, READ_BUFFER_BYTES, TEMP, len_of,
+    names_in, remove,
 };
 use crate::{Error, durable};
 
@@ -249,7 +249,7 @@ impl BlobDirectory {
             assert_eq!(writer.state, WriterState::Open, "a blob finished after it failed");
             writer.sync()?;
         }
-        let _holds: Vec<Hold> = batch.iter().map(|blob| Hold::new(self, blob.hash)).collect();
+        let _holds: Vec<BlobHold> = batch.iter().map(|blob| BlobHold::new(self, blob.hash)).collect();
         // A removal that began before has ended then.
         drop(self.retain_reasons());
         for StagedBlob { writer, hash } in batch.iter_mut() {

@@ -3,7 +3,7 @@
 use raft::{Index, LogId, Term};
 
 use super::GenerationsDisk;
-use crate::{Error, Scan, StateHome as _, StateStore, Write};
+use crate::{Error, Scan, StateGenerations as _, StateStore, Write};
 
 /// Generates the tests of this suite for a [`GenerationsDisk`].
 #[macro_export]

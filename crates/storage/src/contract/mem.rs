@@ -6,7 +6,7 @@ use super::{
     GenerationsDisk, StateDisk,
     log::{LogDisk, formation},
 };
-use crate::{MemHome, MemLog, MemState};
+use crate::{MemGenerations, MemLog, MemState};
 
 mod generations {
     crate::generations_contract!(super::MemGenerationsDisk);
@@ -24,16 +24,16 @@ struct MemLogDisk(MemLog);
 
 struct MemStateDisk(MemState);
 
-struct MemGenerationsDisk(MemHome);
+struct MemGenerationsDisk(MemGenerations);
 
 impl GenerationsDisk for MemGenerationsDisk {
-    type Generations = MemHome;
+    type Generations = MemGenerations;
 
     fn create() -> Self {
-        MemGenerationsDisk(MemHome::new())
+        MemGenerationsDisk(MemGenerations::new())
     }
 
-    fn generations(&self) -> &MemHome {
+    fn generations(&self) -> &MemGenerations {
         &self.0
     }
 

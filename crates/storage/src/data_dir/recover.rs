@@ -23,7 +23,7 @@ use super::{
     set_aside::{CUT_SHORT, unfinished_aside},
 };
 use crate::{
-    Anchor, AnchorRecord, Error, LogStore as _, SegmentLog, Started, StateHome, durable,
+    Anchor, AnchorRecord, Error, LogStore as _, SegmentLog, Started, StateGenerations, durable,
     generations::state_path,
 };
 
@@ -37,7 +37,7 @@ impl DataDir {
         path: &Path,
         cluster_name: &str,
         new_cluster_id: [u8; 16],
-        generations: &dyn StateHome,
+        generations: &dyn StateGenerations,
     ) -> Result<LogId, Error> {
         if !path.exists() {
             return Err(Error::Uninhabited { path: path.into() });
@@ -111,7 +111,7 @@ impl DataDir {
 
 /// The state's generation and applied position. The generation is the active one, or the next one if an
 /// earlier call has already moved the state there.
-fn state_left(path: &Path, active: u64, generations: &dyn StateHome) -> Result<(u64, LogId), Error> {
+fn state_left(path: &Path, active: u64, generations: &dyn StateGenerations) -> Result<(u64, LogId), Error> {
     let moved = !state_path(path, active).exists() && state_path(path, active + 1).exists();
     let generation = if moved { active + 1 } else { active };
     Ok((generation, generations.open(generation)?.applied()?))

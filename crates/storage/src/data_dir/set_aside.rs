@@ -152,7 +152,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        LogStore as _, MemHome,
+        LogStore as _, MemGenerations,
         data_dir::{
             BLOBS, RAFT_TEMP, RESERVE,
             tests::{ME, OTHER, one_entry, open, promise},
@@ -206,7 +206,7 @@ mod tests {
             );
             assert!(error.is_amnesia());
         }
-        let forget = DataDir::forget_formation(&scratch, OTHER, &MemHome::new());
+        let forget = DataDir::forget_formation(&scratch, OTHER, &MemGenerations::new());
         assert!(matches!(forget, Err(Error::Suspect { .. })));
         let aside = DataDir::set_aside(&scratch, NEW).unwrap();
         assert_eq!(aside, scratch.join("aside.1"));

@@ -63,7 +63,7 @@ impl World {
         let position =
             replica::state::position(&state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
         let suspicion =
-            storage::suspicion(&one.card.anchor, &image, position.applied).map(|why| why.to_string());
+            storage::detect_loss(&one.card.anchor, &image, position.applied).map(|why| why.to_string());
         self.count_check(Property::HonestDisks);
         suspected(self.boards[board].id, suspicion.as_deref(), forgot)?;
         if suspicion.is_some() && !planted::is_planted(planted::Bug::SuspectCounted) {

@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 use config::{Config, Formation};
 use proto::v1 as wire;
 use raft::LogId;
-use storage::{DataDir, LogImage, LogStore as _, SegmentLog, SpaceMonitor, SpaceReport, StateHome};
+use storage::{DataDir, LogImage, LogStore as _, SegmentLog, SpaceMonitor, SpaceReport, StateGenerations};
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -49,7 +49,7 @@ pub struct DamagedMember {
     pub image: LogImage,
     /// The last entry that is known to have been committed and durable here.
     pub reached: LogId,
-    pub home: std::sync::Arc<dyn StateHome>,
+    pub generations: std::sync::Arc<dyn StateGenerations>,
     /// What is damaged.
     pub detail: String,
     /// Whether the node can start with this state. It then runs until it reads a damaged part.
@@ -215,8 +215,8 @@ impl DamagedMember {
     ) -> Result<LogId, AttemptError> {
         let generation = self.image.generation + 1;
         let batch = batch(&self.image, self.reached, offer, generation).map_err(AttemptError::Transient)?;
-        let home = self.home.clone();
-        let staged = on_disk(move || home.stage(generation)).await?;
+        let generations = self.generations.clone();
+        let staged = on_disk(move || generations.stage(generation)).await?;
         let mut receiver = SnapshotReceiver::new(staged, config);
         let position = loop {
             let part = parts.next(STALL_TIMEOUT).await;
@@ -246,18 +246,18 @@ impl DamagedMember {
     /// Removes a copy that did not fit, and the old state too if the next copy then fits. The leader has just proven
     /// that it can read all of its state, and that a majority does without this node.
     async fn make_space(&self, shortage: Shortage) -> Result<AttemptError, AttemptError> {
-        let home = self.home.clone();
+        let generations = self.generations.clone();
         let old = self.image.generation;
         let thumbnails = DataDir::thumbnails_path(self.dir.path());
         on_disk(move || {
-            home.remove(old + 1)?;
-            let old_state_bytes = home.size_bytes(old);
+            generations.remove(old + 1)?;
+            let old_state_bytes = generations.size_bytes(old);
             if old_state_bytes < shortage.missing_bytes {
                 // A running node gives up this cache on a full disk, too.
                 let _ = fs::remove_dir_all(thumbnails);
                 return Ok(AttemptError::Full { needed_bytes: shortage.needed_bytes(old_state_bytes) });
             }
-            home.discard(old)?;
+            generations.discard(old)?;
             Ok(AttemptError::Discarded)
         })
         .await

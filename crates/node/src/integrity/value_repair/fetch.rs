@@ -8,7 +8,7 @@ use std::{
 use proto::v1::{FetchValueRequest, FetchValueResponse};
 use raft::{Index, NodeId};
 use replica::state::{self, ValueRecord};
-use storage::{Fallback, Fetched};
+use storage::{Fallback, FallbackResult};
 use tokio::{runtime::Handle, task::JoinSet, time::timeout};
 
 use crate::{Error, Member, Node, peers::dial_known, requests::blocking};
@@ -31,18 +31,18 @@ impl PeerFallback {
 }
 
 impl Fallback for PeerFallback {
-    fn fetch(&self, record_key: &[u8], applied: Index) -> Fetched {
-        let Some(node) = self.node.upgrade() else { return Fetched::NoCopy };
+    fn fetch(&self, record_key: &[u8], applied: Index) -> FallbackResult {
+        let Some(node) = self.node.upgrade() else { return FallbackResult::NoCopy };
         let Some(kind) = ValueRecord::of(record_key).filter(|_| node.damage.record_value(record_key)) else {
-            return Fetched::StateDamaged;
+            return FallbackResult::StateDamaged;
         };
         let (sender, fetched) = mpsc::channel();
         let copy = find_copy(node, record_key.to_vec(), applied);
         self.runtime.spawn(async move { sender.send(timeout(FETCH_TIMEOUT, copy).await.ok().flatten()) });
         match (fetched.recv_timeout(FETCH_TIMEOUT).ok().flatten(), kind) {
-            (Some(record), _) => Fetched::Copy(record),
-            (None, ValueRecord::Separate) => Fetched::NoCopy,
-            (None, ValueRecord::WithKey) => Fetched::StateDamaged,
+            (Some(record), _) => FallbackResult::Copy(record),
+            (None, ValueRecord::Separate) => FallbackResult::NoCopy,
+            (None, ValueRecord::WithKey) => FallbackResult::StateDamaged,
         }
     }
 }
