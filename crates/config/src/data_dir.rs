@@ -3,11 +3,11 @@
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
-use super::Surroundings;
+use super::HostEnv;
 
 /// The directory that systemd provides, otherwise one for each port in the user's state directory. `None` if
 /// the user has no home.
-pub fn default(port: u16, host_env: &Surroundings) -> Option<PathBuf> {
+pub fn default(port: u16, host_env: &HostEnv) -> Option<PathBuf> {
     let var = |name: &str| {
         host_env.vars.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_os_str())
     };
@@ -45,7 +45,7 @@ mod tests {
             (&[("HOME", "")], None),
             (&[], None),
         ] {
-            let host_env = Surroundings::with_vars(vars);
+            let host_env = HostEnv::with_vars(vars);
             assert_eq!(default(50052, &host_env), found.map(PathBuf::from), "{vars:?}");
         }
     }

@@ -11,7 +11,7 @@ use super::options::{FTP, HTTP, PEERS, SHARED_ADDRESS, SHARED_NAME, SHARED_ROUTE
 use super::settings::Settings;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Shared {
+pub struct FailoverConfig {
     /// One label in lower case, without `.local`.
     pub name: Option<String>,
     pub address: Option<Ipv4Addr>,
@@ -19,7 +19,7 @@ pub struct Shared {
     pub router_id: Option<u8>,
 }
 
-impl Shared {
+impl FailoverConfig {
     /// The router id that is set, or else derived; `None` without an address.
     pub fn effective_router_id(&self) -> Option<u8> {
         // The last byte is unique within a /24. VRRP has no id 0.
@@ -44,7 +44,7 @@ pub fn turned_off(settings: &Settings) -> TurnedOff {
     TurnedOff { address: is_off(&SHARED_ADDRESS), name: is_off(&SHARED_NAME), ftp: is_off(&FTP) }
 }
 
-pub fn read(settings: &mut Settings, formation: &Formation) -> Option<Shared> {
+pub fn read(settings: &mut Settings, formation: &Formation) -> Option<FailoverConfig> {
     let name = Some(settings.text(&SHARED_NAME)?).filter(|name| !name.is_empty()).map(str::to_owned);
     let address: Option<Ipv4Addr> = settings.text(&SHARED_ADDRESS)?.parse().ok();
     let router_id = u8::try_from(settings.integer(&SHARED_ROUTER_ID)?).ok().filter(|id| *id > 0);
@@ -52,7 +52,7 @@ pub fn read(settings: &mut Settings, formation: &Formation) -> Option<Shared> {
         check_listeners(settings, address);
         check_peers(settings, formation, address);
     }
-    Some(Shared { name, address, router_id })
+    Some(FailoverConfig { name, address, router_id })
 }
 
 fn check_listeners(settings: &mut Settings, shared: Ipv4Addr) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// Read once at the start, so that everything else depends only on these values.
 #[derive(Clone, Debug)]
-pub struct Surroundings {
+pub struct HostEnv {
     /// Read if it exists and no other file is named.
     pub default_file: PathBuf,
     /// The environment.
@@ -16,9 +16,9 @@ pub struct Surroundings {
 
 pub const DEFAULT_FILE: &str = "/etc/rusty-kv/rusty-kv.toml";
 
-impl Surroundings {
-    pub fn of_process() -> Surroundings {
-        Surroundings {
+impl HostEnv {
+    pub fn of_process() -> HostEnv {
+        HostEnv {
             default_file: PathBuf::from(DEFAULT_FILE),
             vars: std::env::vars_os().collect(),
             // This needs no file: a hardened service may not see /proc/sys, and not every system has
@@ -35,9 +35,9 @@ impl Surroundings {
 
     /// With these variables only, no file and the host name `pi1`.
     #[cfg(test)]
-    pub fn with_vars(vars: &[(&str, &str)]) -> Surroundings {
+    pub fn with_vars(vars: &[(&str, &str)]) -> HostEnv {
         let vars = vars.iter().map(|(name, value)| (OsString::from(name), OsString::from(value))).collect();
-        Surroundings {
+        HostEnv {
             default_file: PathBuf::from("/nonexistent/rusty-kv.toml"),
             vars,
             hostname: "pi1".to_owned(),

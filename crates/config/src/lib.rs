@@ -34,10 +34,10 @@ use discovery::{ClusterName, NodeName};
 use log::LevelFilter;
 
 pub use error::{ConfigError, SettingError, Source};
-pub use failover::{Shared, TurnedOff};
+pub use failover::{FailoverConfig, TurnedOff};
 pub use flag::GivenFlag;
 pub use formation::Formation;
-pub use host_env::Surroundings;
+pub use host_env::HostEnv;
 pub use network::{HttpsFiles, Listen, Network};
 pub use options::{Default, Flag, KEYS, Key, SECTIONS, is_shared_address, is_shared_name, keys_of_flag};
 pub use timing::Timing;
@@ -131,7 +131,7 @@ pub struct Request {
 }
 
 /// Reads all layers.
-pub fn load(request: &Request, host_env: &Surroundings) -> Result<Config, ConfigError> {
+pub fn load(request: &Request, host_env: &HostEnv) -> Result<Config, ConfigError> {
     let mut settings = Settings::defaults();
     let file = request.file.as_ref().unwrap_or(&host_env.default_file);
     let (files, ignored_files) = file::read(file, request.file.is_some(), &mut settings);
@@ -153,7 +153,7 @@ fn build_config(
     settings: &mut Settings,
     files: Vec<PathBuf>,
     ignored_files: Vec<PathBuf>,
-    host_env: &Surroundings,
+    host_env: &HostEnv,
 ) -> Option<Config> {
     let port =
         settings.integer(&options::PORT).map(|port| u16::try_from(port).expect("a port is at most 65535"));
@@ -193,7 +193,7 @@ fn build_config(
     })
 }
 
-fn data_dir(settings: &mut Settings, port: Option<u16>, host_env: &Surroundings) -> Option<PathBuf> {
+fn data_dir(settings: &mut Settings, port: Option<u16>, host_env: &HostEnv) -> Option<PathBuf> {
     match settings.optional(&options::DATA_DIR, Settings::text) {
         Setting::Set(path) => Some(PathBuf::from(path)),
         Setting::Broken => None,
@@ -209,7 +209,7 @@ fn data_dir(settings: &mut Settings, port: Option<u16>, host_env: &Surroundings)
     }
 }
 
-fn storage(settings: &Settings, host_env: &Surroundings) -> Option<Storage> {
+fn storage(settings: &Settings, host_env: &HostEnv) -> Option<Storage> {
     let bytes = |mib: u64| mib << 20;
     let size = |key| {
         Some(usize::try_from(bytes(settings.integer(key)?)).expect("memory sizes fit a 64-bit machine"))

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use discovery::Scope;
 
 use super::error::Source;
-use super::failover::{self, Shared, TurnedOff, turned_off};
+use super::failover::{self, FailoverConfig, TurnedOff, turned_off};
 use super::formation::{Formation, is_loopback};
 use super::options::{
     EXPECT, FTP, FTP_PASSIVE_PORTS, HTTP, HTTPS_CERTIFICATE, HTTPS_KEY, INSECURE, INTERFACES, MDNS, METRICS,
@@ -39,7 +39,7 @@ pub struct Network {
     /// Where FTP clients connect for their files.
     pub ftp_passive_ports: RangeInclusive<u16>,
     /// These and `ftp` are the board's own values. A running node adds those of its cluster.
-    pub shared: Shared,
+    pub shared: FailoverConfig,
     pub turned_off: TurnedOff,
 }
 

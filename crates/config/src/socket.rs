@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Surroundings;
+use super::HostEnv;
 
 const NAME: &str = "control.sock";
 
 /// In the runtime directory that systemd provides, otherwise in the data directory.
-pub fn socket(data_dir: &Path, host_env: &Surroundings) -> PathBuf {
+pub fn socket(data_dir: &Path, host_env: &HostEnv) -> PathBuf {
     let given = host_env
         .vars
         .iter()
@@ -32,7 +32,7 @@ mod tests {
             (&[("RUNTIME_DIRECTORY", "")], "/var/lib/rusty-kv/control.sock"),
             (&[], "/var/lib/rusty-kv/control.sock"),
         ] {
-            assert_eq!(socket(data, &Surroundings::with_vars(vars)), Path::new(found), "{vars:?}");
+            assert_eq!(socket(data, &HostEnv::with_vars(vars)), Path::new(found), "{vars:?}");
         }
     }
 }

@@ -20,7 +20,7 @@ impl Address {
     }
 
     /// Whether the host is the address or the name that all boards share.
-    pub fn is_shared(&self, shared: &config::Shared) -> bool {
+    pub fn is_shared(&self, shared: &config::FailoverConfig) -> bool {
         let is_named = |name: &String| self.0.to_ascii_lowercase().starts_with(&format!("{name}.local:"));
         shared.address.is_some_and(|address| self.is_at(address.into()))
             || shared.name.as_ref().is_some_and(is_named)

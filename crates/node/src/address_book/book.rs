@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use config::Shared;
+use config::FailoverConfig;
 use raft::NodeId;
 use tokio::sync::watch;
 
@@ -50,7 +50,7 @@ pub enum Origin {
 #[derive(Debug)]
 pub struct AddressBook {
     me: NodeId,
-    shared: Shared,
+    shared: FailoverConfig,
     state: Mutex<BookState>,
     /// Nodes to which this node's stream is up.
     pub streams: Arc<PeerStreams>,
@@ -62,7 +62,7 @@ pub struct AddressBook {
 #[derive(Debug, Default)]
 struct BookState {
     /// The shared address and name that are in effect.
-    floating: Shared,
+    floating: FailoverConfig,
     candidates: BTreeMap<Address, Candidate>,
     names: BTreeMap<NodeId, String>,
     /// The board that each node said it runs on, also from earlier runs of this node.
@@ -87,7 +87,7 @@ struct Candidate {
 }
 
 impl AddressBook {
-    pub fn new(me: NodeId, shared: Shared) -> AddressBook {
+    pub fn new(me: NodeId, shared: FailoverConfig) -> AddressBook {
         AddressBook {
             me,
             shared,
@@ -98,7 +98,7 @@ impl AddressBook {
         }
     }
 
-    pub fn set_floating(&self, shared: Shared) {
+    pub fn set_floating(&self, shared: FailoverConfig) {
         self.state.lock().unwrap().floating = shared;
     }
 
@@ -394,8 +394,11 @@ mod tests {
 
     #[test]
     fn shared_address_and_name_are_never_entered() {
-        let shared =
-            Shared { name: Some("cams".into()), address: Some([10, 0, 0, 50].into()), router_id: None };
+        let shared = FailoverConfig {
+            name: Some("cams".into()),
+            address: Some([10, 0, 0, 50].into()),
+            router_id: None,
+        };
         let book = AddressBook::new(NodeId(1), shared);
         let all = ["10.0.0.50:7", "Cams.local:7", "10.0.0.5:7"].map(|text| Address::from(text.to_owned()));
         book.restore(NodeId(2), "pi2".into(), None, all.clone());
@@ -406,7 +409,7 @@ mod tests {
 
     #[test]
     fn foreign_address_backs_off_until_named_again() {
-        let book = AddressBook::new(NodeId(1), Shared::default());
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
         let address = Address::from("10.0.0.2:7".to_owned());
         let is_probed = || book.due_for_probe(Duration::ZERO, |_| true) == [address.clone()];
         book.suggest(address.clone(), Origin::Heard);
@@ -427,7 +430,7 @@ mod tests {
 
     #[test]
     fn level_comes_from_the_stream_or_the_latest_response() {
-        let book = AddressBook::new(NodeId(1), Shared::default());
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
         let level = |level| Identity { level, ..identity(2, "pi2") };
         let [lan, wlan] = ["10.0.0.2:7", "10.0.1.2:7"].map(|address| Address::from(address.to_owned()));
         assert_eq!(book.level_of(NodeId(2)), None);
@@ -444,7 +447,7 @@ mod tests {
 
     #[test]
     fn one_that_called_and_died_before_it_answered_keeps_its_name() {
-        let book = AddressBook::new(NodeId(1), Shared::default());
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
         assert_eq!(book.name_of(NodeId(2)), None);
         book.record_caller(Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2"));
         assert_eq!(book.name_of(NodeId(2)).as_deref(), Some("pi2"));
@@ -458,7 +461,7 @@ mod tests {
 
     #[test]
     fn an_unlikely_address_is_probed_again_after_a_while() {
-        let book = AddressBook::new(NodeId(1), Shared::default());
+        let book = AddressBook::new(NodeId(1), FailoverConfig::default());
         let address = Address::from("pi2:50051".to_owned());
         book.suggest(address.clone(), Origin::Heard);
         book.record_no_answer(&address);

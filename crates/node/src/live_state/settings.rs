@@ -8,7 +8,7 @@ use std::{
     sync::Mutex,
 };
 
-use config::{Listen, Network, Shared};
+use config::{FailoverConfig, Listen, Network};
 pub use proto::v1::AddressService;
 use proto::v1::{RememberedSettings, SettingsReport, SharedSettings};
 use replica::state::{self, Settings};
@@ -83,9 +83,9 @@ impl LiveSettings {
         self.own.clone().or(self.of_cluster()).enabled()
     }
 
-    pub fn shared(&self) -> Shared {
+    pub fn shared(&self) -> FailoverConfig {
         let values = self.in_effect();
-        Shared {
+        FailoverConfig {
             address: values.address.and_then(|text| text.parse().ok()),
             name: values.name,
             router_id: values.router_id.and_then(|id| id.try_into().ok()),

@@ -46,7 +46,7 @@ pub fn shared_endpoint(node: &Node) -> wire::SharedEndpoint {
 }
 
 /// Why this board cannot use its settings. A name that another host has is no fault of one board.
-fn problems(node: &Node, shared: &config::Shared) -> Vec<String> {
+fn problems(node: &Node, shared: &config::FailoverConfig) -> Vec<String> {
     let address_problem = shared.address.and_then(|address| {
         Some(format!("the shared address {address} is unusable: {}", why_unusable(node, address)?))
     });

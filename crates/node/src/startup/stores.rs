@@ -179,9 +179,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let default_file = PathBuf::new();
         let hostname = "pi1".to_owned();
-        let around =
-            config::Surroundings { default_file, vars: vec![("HOME".into(), "/nowhere".into())], hostname };
-        let mut config = config::load(&config::Request::default(), &around).unwrap();
+        let host_env =
+            config::HostEnv { default_file, vars: vec![("HOME".into(), "/nowhere".into())], hostname };
+        let mut config = config::load(&config::Request::default(), &host_env).unwrap();
         config.data_dir = dir.path().into();
         let reserve = dir.path().join("reserve");
         let mut is_kept = |low_mark_bytes| {

@@ -121,7 +121,7 @@ struct ServedCertificate {
     /// The hash of the authority that signed it.
     authority: [u8; 32],
     subjects: Subjects,
-    shared: config::Shared,
+    shared: config::FailoverConfig,
     signed: UnixSecs,
     checked_at: Instant,
 }

@@ -5,7 +5,7 @@
 
 use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
 
-use config::{Config, Network, Shared, is_shared_address};
+use config::{Config, FailoverConfig, Network, is_shared_address};
 use node::{Node, net, shared::settings::AddressService};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -31,7 +31,7 @@ pub(super) struct Assignment {
 }
 
 impl Assignment {
-    fn of(shared: &Shared) -> Option<Assignment> {
+    fn of(shared: &FailoverConfig) -> Option<Assignment> {
         Some(Assignment { address: shared.address?, router_id: shared.effective_router_id()? })
     }
 

@@ -78,7 +78,8 @@ mod tests {
     fn router_id_is_derived_unless_set() {
         for (shared, set, id) in [("10.0.0.50", None, 50), ("10.0.1.0", None, 255), ("10.0.0.50", Some(7), 7)]
         {
-            let settings = config::Shared { address: shared.parse().ok(), router_id: set, name: None };
+            let settings =
+                config::FailoverConfig { address: shared.parse().ok(), router_id: set, name: None };
             let router_id = settings.effective_router_id().unwrap();
             let text = configuration(shared.parse().unwrap(), router_id, "eth0", Path::new("/run/a"), true);
             assert!(text.contains(&format!("virtual_router_id {id}\n")), "{text}");

@@ -15,7 +15,7 @@ use discovery::Scope;
 use node::peers::lan::WITHOUT_MDNS;
 
 use crate::process::{describe_config, describe_data, logging, manual, offline, owner, run};
-use config::{Config, ConfigError, GivenFlag, KEYS, Key, Kind, Request, Surroundings};
+use config::{Config, ConfigError, GivenFlag, HostEnv, KEYS, Key, Kind, Request};
 
 const EXIT_USAGE: u8 = 2;
 const EXIT_CONFIG: u8 = 78;
@@ -55,7 +55,7 @@ pub fn main() -> ExitCode {
             return if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
         }
     };
-    let loaded = config::load(&request, &Surroundings::of_process());
+    let loaded = config::load(&request, &HostEnv::of_process());
     if let Ok(config) = &loaded
         && !matches!(verb, Verb::CheckConfig | Verb::HoldAddress(_))
         && let Err(error) = owner::work_as_owner_of(&config.data_dir)

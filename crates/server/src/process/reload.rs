@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use config::{Config, Request, Surroundings};
+use config::{Config, HostEnv, Request};
 use node::Node;
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
@@ -27,7 +27,7 @@ impl Reloader {
 
     pub async fn reload(&mut self, node: &Node) {
         let request = self.request.clone();
-        let reading = spawn_blocking(move || config::load(&request, &Surroundings::of_process()));
+        let reading = spawn_blocking(move || config::load(&request, &HostEnv::of_process()));
         match timeout(READ_TIMEOUT, reading).await {
             Ok(Ok(Ok(new))) => self.apply(new, node),
             Ok(Ok(Err(error))) => {

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use config::{Config, Formation, Request, Surroundings};
+use config::{Config, Formation, HostEnv, Request};
 use node::{
     Node,
     caller::{Caller, Proven},
@@ -206,8 +206,8 @@ fn open_data_dir(config: &Config, id: NodeId) -> OpenedDataDir {
 /// A node that listens on nothing but `port`, and talks to nobody but the other `ports`.
 fn config(data_dir: &Path, port: u16, ports: &[u16]) -> Config {
     let vars = vec![("HOME".into(), data_dir.into())];
-    let around = Surroundings { default_file: PathBuf::new(), vars, hostname: format!("node{port}") };
-    let mut config = config::load(&Request::default(), &around).unwrap();
+    let host_env = HostEnv { default_file: PathBuf::new(), vars, hostname: format!("node{port}") };
+    let mut config = config::load(&Request::default(), &host_env).unwrap();
     let peers =
         ports.iter().filter(|peer| **peer != port).map(|peer| format!("127.0.0.1:{peer}").parse().unwrap());
     config.formation = Formation::Peers(peers.collect());

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use config::{self, Config, Formation, GivenFlag, KEYS, Listen, Request, Surroundings};
+use config::{self, Config, Formation, GivenFlag, HostEnv, KEYS, Listen, Request};
 use discovery::Scope;
 use storage::testing::Scratch;
 
@@ -36,7 +36,7 @@ impl Setup<'_> {
         }
         let has_file = self.files.iter().any(|(path, _)| *path == "node.toml");
         let vars = [("HOME", "/home/u")].iter().chain(self.env);
-        let around = Surroundings {
+        let host_env = HostEnv {
             default_file: folder.join("rusty-kv.toml"),
             vars: vars.map(|(name, value)| (OsString::from(name), OsString::from(value))).collect(),
             hostname: "pi1.lan\n".to_owned(),
@@ -45,7 +45,7 @@ impl Setup<'_> {
             file: has_file.then(|| folder.join("node.toml")),
             flags: self.flags.iter().map(|(long, text)| GivenFlag { long, text: text.into() }).collect(),
         };
-        config::load(&request, &around)
+        config::load(&request, &host_env)
             .map_err(|error| error.to_string().replace(&format!("{}/", folder.display()), ""))
     }
 }
@@ -503,7 +503,7 @@ fn file_encodings_are_accepted_or_explained() {
         let path = folder.join(name);
         fs::write(&path, bytes).unwrap();
         let flags = vec![GivenFlag { long: "data-dir", text: "/d".into() }];
-        config::load(&Request { file: Some(path), flags }, &Surroundings::of_process())
+        config::load(&Request { file: Some(path), flags }, &HostEnv::of_process())
             .map_err(|error| error.to_string())
     };
     let text = "[node]\r\nport = 1001\r\nname = \"garden\"\r\n";
@@ -541,13 +541,13 @@ fn file_encodings_are_accepted_or_explained() {
 #[test]
 fn a_file_that_cannot_be_read_is_no_empty_one() {
     let folder = Scratch::create();
-    let around = Surroundings {
+    let host_env = HostEnv {
         default_file: folder.to_path_buf(),
         vars: vec![("HOME".into(), "/home/u".into())],
         hostname: String::new(),
     };
     let load = |file: Option<PathBuf>| {
-        config::load(&Request { file, flags: Vec::new() }, &around).map_err(|error| error.to_string())
+        config::load(&Request { file, flags: Vec::new() }, &host_env).map_err(|error| error.to_string())
     };
     assert!(load(Some(folder.join("absent.toml"))).unwrap_err().contains("absent.toml: cannot be read: "));
     assert!(
@@ -555,7 +555,7 @@ fn a_file_that_cannot_be_read_is_no_empty_one() {
         "a folder instead of the default file"
     );
     std::os::unix::fs::symlink("nowhere", folder.join("rusty-kv.toml")).unwrap();
-    let dangling = Surroundings { default_file: folder.join("rusty-kv.toml"), ..around.clone() };
+    let dangling = HostEnv { default_file: folder.join("rusty-kv.toml"), ..host_env.clone() };
     assert!(
         config::load(&Request::default(), &dangling)
             .unwrap_err()

@@ -3,7 +3,7 @@
 use std::{fs, path::PathBuf, process::Command, sync::Arc};
 
 use alerts::{Condition, Monitor, Severity};
-use config::{InMemory, Request, Surroundings};
+use config::{HostEnv, InMemory, Request};
 use node::startup::Prepared;
 use storage::{DataDir, MemGenerations};
 
@@ -34,8 +34,8 @@ async fn service_starts_no_new_node_in_memory() {
     let open = async |name: &str, vars: &[(&str, &str)]| {
         let mut vars: Vec<_> = vars.iter().map(|(name, value)| (name.into(), value.into())).collect();
         vars.push(("RUSTY_KV_NODE_DATA_DIR".into(), memory.0.join(name).into()));
-        let around = Surroundings { default_file: PathBuf::new(), vars, hostname: "pi1".into() };
-        let config = config::load(&Request::default(), &around).unwrap();
+        let host_env = HostEnv { default_file: PathBuf::new(), vars, hostname: "pi1".into() };
+        let config = config::load(&Request::default(), &host_env).unwrap();
         Prepared::open(config, |_| Arc::new(MemGenerations::new())).await.map(drop)
     };
     assert!(open("a", &service).await.unwrap_err().contains("storage.allow_memory"));

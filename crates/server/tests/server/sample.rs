@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use config::{self, Default, KEYS, Key, Kind, Request, SECTIONS, Surroundings};
+use config::{self, Default, HostEnv, KEYS, Key, Kind, Request, SECTIONS};
 use toml::de::DeValue;
 
 const SAMPLE_COLUMNS: usize = 100;
@@ -37,8 +37,8 @@ fn the_sample_is_what_the_table_of_keys_says() {
 
 #[test]
 fn the_sample_is_a_configuration_for_cards_and_wifi() {
-    let around = Surroundings { default_file: PathBuf::new(), vars: Vec::new(), hostname: "pi1".to_owned() };
-    let config = config::load(&Request { file: Some(sample_path()), flags: Vec::new() }, &around).unwrap();
+    let host_env = HostEnv { default_file: PathBuf::new(), vars: Vec::new(), hostname: "pi1".to_owned() };
+    let config = config::load(&Request { file: Some(sample_path()), flags: Vec::new() }, &host_env).unwrap();
     assert_eq!(config.data_dir, Path::new("/var/lib/rusty-kv"));
     assert_eq!(config.timing.heartbeat, Duration::from_millis(200));
     assert_eq!(
