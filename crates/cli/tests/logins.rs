@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use crate::common::{User, expect};
 use client::{Login, Logins};
 use proto::v1::{AdmitResponse, Certificate};
-use trust::{Authority, Grant, KeyPair, Role, Subject, Token, UnixSecs, Who};
+use trust::{Authority, Grant, KeyPair, Principal, Role, Subject, Token, UnixSecs};
 
 const NOW: UnixSecs = UnixSecs(1_700_000_000);
 const YEAR_S: u64 = 365 * 86_400;
@@ -24,7 +24,12 @@ fn log_in(user: &User, cluster: u8, name: &str) -> PathBuf {
     let (authority, key) = (Authority::make(cluster_id, name, NOW).unwrap(), KeyPair::make().unwrap());
     let grant = Grant { role: Role::Write, prefix: Vec::new() };
     let leaf = authority
-        .sign(&key.csr().unwrap(), &Subject { cluster_id, who: Who::Client { id: 7, grant } }, NOW, YEAR_S)
+        .sign(
+            &key.csr().unwrap(),
+            &Subject { cluster_id, who: Principal::Client { id: 7, grant } },
+            NOW,
+            YEAR_S,
+        )
         .unwrap();
     let certificate = Certificate {
         leaf: leaf.into(),

@@ -78,7 +78,7 @@ mod tests {
         transport::{self, Endpoint, Server},
     };
     use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
-    use trust::{Authority, Credentials, KeyPair, Subject, UnixSecs, Who};
+    use trust::{Authority, Credentials, KeyPair, Principal, Subject, UnixSecs};
 
     use super::*;
     use crate::Channel;
@@ -93,7 +93,7 @@ mod tests {
     /// A node whose certificate is signed by the first of the authorities that it trusts.
     fn node(trusted: &[&Authority]) -> Credentials {
         let key = KeyPair::make().unwrap();
-        let subject = Subject { cluster_id: CLUSTER, who: Who::Node(1) };
+        let subject = Subject { cluster_id: CLUSTER, who: Principal::Node(1) };
         Credentials {
             leaf: trusted[0].sign(&key.csr().unwrap(), &subject, NOW, 1_000).unwrap(),
             key: key.key_der().to_vec(),

@@ -21,7 +21,7 @@ use crate::clock::{BEGINNING, NO_END};
 use crate::grant::PREFIX_MAX_BYTES;
 use crate::key_pair::{no_randomness, requested_key};
 use crate::subject::{SCHEME, decode_hex};
-use crate::{Error, KeyPair, Subject, UnixSecs, Who, certificate, tls};
+use crate::{Error, KeyPair, Principal, Subject, UnixSecs, certificate, tls};
 
 /// Longest cluster name that a certificate can carry.
 pub const CLUSTER_NAME_MAX_BYTES: usize = 64;
@@ -97,11 +97,11 @@ impl Authority {
             return Err(Error::OtherCluster { ours: self.cluster_id, theirs: subject.cluster_id });
         }
         let (name, usages) = match &subject.who {
-            Who::Node(id) => (
+            Principal::Node(id) => (
                 format!("node {id:016x}"),
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
             ),
-            Who::Client { id, grant } => {
+            Principal::Client { id, grant } => {
                 Error::unless_within("prefix", grant.prefix.len(), PREFIX_MAX_BYTES)?;
                 (format!("client {id:016x}"), vec![ExtendedKeyUsagePurpose::ClientAuth])
             }

@@ -6,7 +6,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use crate::certificate::{expires, issued, labelled_pem};
 use crate::verifier::Verifier;
-use crate::{Error, Subject, UnixSecs, Who, hash_of, subject_of};
+use crate::{Error, Principal, Subject, UnixSecs, hash_of, subject_of};
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
@@ -33,7 +33,7 @@ impl Credentials {
     pub fn renew_at(&self) -> Result<UnixSecs, Error> {
         let (start, end) = (issued(&self.leaf)?.0, self.expires()?.0);
         let life = end.saturating_sub(start);
-        let is_client = matches!(self.subject(), Ok(Subject { who: Who::Client { .. }, .. }));
+        let is_client = matches!(self.subject(), Ok(Subject { who: Principal::Client { .. }, .. }));
         let age = if is_client { life / 12 } else { life - life / 3 };
         Ok(UnixSecs(start.min(end) + age))
     }

@@ -61,7 +61,7 @@ pub use pinned::pinned_config;
 pub use proof::{exporter, prove, verify_proof};
 pub use role::Role;
 pub use server_config::server_config;
-pub use subject::{Subject, Who};
+pub use subject::{Principal, Subject};
 pub use tls::{joining_name, server_name};
 pub use token::{TOKEN_BYTES, Token};
 pub use web::{WebAuthority, is_legacy_web_root, is_private_address};

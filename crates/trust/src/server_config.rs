@@ -14,13 +14,13 @@ use rustls::{DistinguishedName, ServerConfig};
 
 use crate::clock::GivenTime;
 use crate::verifier::{Verifier, only_our_signatures};
-use crate::{Clock, Credentials, Error, Who, ciphers, tls};
+use crate::{Clock, Credentials, Error, Principal, ciphers, tls};
 
 /// The configuration for a node. The clock is read in each handshake. Changed credentials need a new
 /// configuration.
 pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<ServerConfig>, Error> {
     let subject = credentials.subject()?;
-    if !matches!(subject.who, Who::Node(_)) {
+    if !matches!(subject.who, Principal::Node(_)) {
         return Err(Error::NotANode);
     }
     let callers = Arc::new(CallerVerifier(Verifier::new(subject.cluster_id, &credentials.authorities)?));

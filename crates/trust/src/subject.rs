@@ -14,11 +14,11 @@ use crate::grant::{Grant, PREFIX_MAX_BYTES};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Subject {
     pub cluster_id: [u8; 16],
-    pub who: Who,
+    pub who: Principal,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub enum Who {
+pub enum Principal {
     Node(u64),
     Client { id: u64, grant: Grant },
 }
@@ -29,8 +29,8 @@ impl Subject {
     pub fn to_uri(&self) -> String {
         let cluster = hex::encode(self.cluster_id);
         match &self.who {
-            Who::Node(id) => format!("{SCHEME}{cluster}{NODE}{id:016x}"),
-            Who::Client { id, grant: Grant { role, prefix } } => {
+            Principal::Node(id) => format!("{SCHEME}{cluster}{NODE}{id:016x}"),
+            Principal::Client { id, grant: Grant { role, prefix } } => {
                 format!("{SCHEME}{cluster}{CLIENT}{id:016x}{ROLE}{role}{PREFIX}{}", hex::encode(prefix))
             }
         }
@@ -46,7 +46,7 @@ impl FromStr for Subject {
         let (cluster, who) = rest.split_at_checked(CLUSTER_DIGITS).ok_or_else(|| malformed(CLUSTER_FORM))?;
         let cluster_id = decode_hex(cluster).ok_or_else(|| malformed(CLUSTER_FORM))?;
         let who = if let Some(id) = who.strip_prefix(NODE) {
-            Who::Node(read_id(id)?)
+            Principal::Node(read_id(id)?)
         } else if let Some(client) = who.strip_prefix(CLIENT) {
             read_client(client)?
         } else {
@@ -66,12 +66,12 @@ const CLUSTER_FORM: &str = "the cluster id is not 32 lower-case hex digits";
 /// them.
 const URI_MAX_BYTES: usize = 128 + 2 * PREFIX_MAX_BYTES;
 
-fn read_client(text: &str) -> Result<Who, Error> {
+fn read_client(text: &str) -> Result<Principal, Error> {
     let (id, rest) = text.split_once(ROLE).ok_or_else(|| malformed("it names no role"))?;
     let (role, prefix) = rest.split_once(PREFIX).ok_or_else(|| malformed("it names no prefix"))?;
     Error::unless_within("prefix", prefix.len() / 2, PREFIX_MAX_BYTES)?;
     let prefix = decode_hex(prefix).ok_or_else(|| malformed("the prefix is not lower-case hex"))?;
-    Ok(Who::Client { id: read_id(id)?, grant: Grant { role: role.parse()?, prefix } })
+    Ok(Principal::Client { id: read_id(id)?, grant: Grant { role: role.parse()?, prefix } })
 }
 
 fn read_id(text: &str) -> Result<u64, Error> {

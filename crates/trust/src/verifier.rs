@@ -18,7 +18,7 @@ use webpki::{EndEntityCert, KeyUsage};
 use crate::certificate::read;
 use crate::clock::BEGINNING;
 use crate::tls::ALGORITHMS;
-use crate::{AUTHORITIES_MAX, Error, Subject, Who, authority, subject_of};
+use crate::{AUTHORITIES_MAX, Error, Principal, Subject, authority, subject_of};
 
 /// The methods with which every verifier checks signatures, so that one policy applies to all peers. They fit
 /// both verifier traits of rustls.
@@ -75,8 +75,8 @@ impl Verifier {
     /// Checks a server's certificate: only a node may serve.
     pub fn check_server(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<(), rustls::Error> {
         match self.admit(leaf, SERVE, now)?.who {
-            Who::Node(_) => Ok(()),
-            Who::Client { .. } => Err(refused(Error::NotANode)),
+            Principal::Node(_) => Ok(()),
+            Principal::Client { .. } => Err(refused(Error::NotANode)),
         }
     }
 

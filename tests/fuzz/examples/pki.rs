@@ -5,7 +5,7 @@
 
 use std::{fs, path::Path};
 
-use trust::{Authority, Grant, KeyPair, Role, Subject, UnixSecs, Who};
+use trust::{Authority, Grant, KeyPair, Principal, Role, Subject, UnixSecs};
 
 const CLUSTER: [u8; 16] = [7; 16];
 const NOW: UnixSecs = UnixSecs(1_800_000_000);
@@ -21,14 +21,14 @@ fn main() {
     };
     put("authority", authority.cert_der());
     put("authority_key", authority.key_der());
-    put("node", &sign(&authority, &node, Who::Node(1)));
+    put("node", &sign(&authority, &node, Principal::Node(1)));
     put("node_key", node.key_der());
-    put("client", &sign(&authority, &client, Who::Client { id: 2, grant }));
+    put("client", &sign(&authority, &client, Principal::Client { id: 2, grant }));
     put("client_key", client.key_der());
     put("request", &node.csr().unwrap());
     put("rogue", rogue.cert_der());
     put("rogue_key", rogue.key_der());
-    put("rogue_node", &sign(&rogue, &node, Who::Node(1)));
+    put("rogue_node", &sign(&rogue, &node, Principal::Node(1)));
 }
 
 fn authority() -> Authority {

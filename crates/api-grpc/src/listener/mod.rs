@@ -43,7 +43,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 use tokio_stream::wrappers::ReceiverStream;
-use trust::Who;
+use trust::Principal;
 
 use self::handshakes::{Handshake, Handshakes};
 
@@ -343,8 +343,8 @@ fn proven(secured: &Secured, session: &rustls::ServerConnection) -> Result<Prove
         return Err("a certificate of another cluster".into());
     }
     Ok(match subject.who {
-        Who::Node(id) => Proven::Node(NodeId(id)),
-        Who::Client { id, grant } => Proven::Client { id, grant },
+        Principal::Node(id) => Proven::Node(NodeId(id)),
+        Principal::Client { id, grant } => Proven::Client { id, grant },
     })
 }
 

@@ -23,7 +23,7 @@ use base64::{DecodeError, Engine as _};
 use discovery::Peer;
 use proto::v1;
 use serde::{Deserialize, Serialize};
-use trust::{Clock, Credentials, KeyPair, Subject, UnixSecs, Who};
+use trust::{Clock, Credentials, KeyPair, Principal, Subject, UnixSecs};
 
 use crate::cluster_id::{ClusterId, matches_cluster};
 use crate::error::{Error, Kind};
@@ -139,7 +139,7 @@ impl Login {
 
     /// Checks that the login can be used with the nodes of its cluster.
     fn check(&self) -> Result<(), String> {
-        let of_client = matches!(self.credentials.subject(), Ok(Subject { cluster_id, who: Who::Client { .. } }) if cluster_id == self.cluster_id.0);
+        let of_client = matches!(self.credentials.subject(), Ok(Subject { cluster_id, who: Principal::Client { .. } }) if cluster_id == self.cluster_id.0);
         if !of_client {
             return Err("its certificate is for somebody else".into());
         }
@@ -149,8 +149,8 @@ impl Login {
     /// The id by which the cluster lists and revokes it; `None` for the login of a node.
     pub fn id(&self) -> Option<u64> {
         match self.credentials.subject().ok()?.who {
-            Who::Client { id, .. } => Some(id),
-            Who::Node(_) => None,
+            Principal::Client { id, .. } => Some(id),
+            Principal::Node(_) => None,
         }
     }
 
@@ -158,7 +158,9 @@ impl Login {
     #[doc(hidden)]
     pub fn readable_key(&self) -> Vec<u8> {
         match self.credentials.subject() {
-            Ok(Subject { who: Who::Client { grant, .. }, .. }) if !grant.prefix.is_empty() => grant.prefix,
+            Ok(Subject { who: Principal::Client { grant, .. }, .. }) if !grant.prefix.is_empty() => {
+                grant.prefix
+            }
             _ => b"any".into(),
         }
     }
@@ -166,10 +168,10 @@ impl Login {
     /// What its owner may do, in words.
     pub fn grant(&self) -> String {
         match self.credentials.subject() {
-            Ok(Subject { who: Who::Client { grant, .. }, .. }) if grant.prefix.is_empty() => {
+            Ok(Subject { who: Principal::Client { grant, .. }, .. }) if grant.prefix.is_empty() => {
                 grant.role.to_string()
             }
-            Ok(Subject { who: Who::Client { grant, .. }, .. }) => {
+            Ok(Subject { who: Principal::Client { grant, .. }, .. }) => {
                 format!("{}, keys that begin with {}", grant.role, grant.prefix.escape_ascii())
             }
             _ => "nothing".into(),

@@ -14,7 +14,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use proto::v1::{self as wire, Reason, admit_request::Who as Applicant};
 use replica::state::{self, AuthorityRecord, Login, TokenGrant, TokenRecord, TrustChange, TrustOutcome};
 use tokio::{sync::Mutex, time::Instant};
-use trust::{Authority, Grant, NODE_LIFE_S, Subject, UnixSecs, Who};
+use trust::{Authority, Grant, NODE_LIFE_S, Principal, Subject, UnixSecs};
 
 use super::{cluster_time, logins, proof_limiter::ProofLimiter, token_uses::CountedTokenUses, trust_state};
 use crate::{
@@ -57,8 +57,8 @@ pub struct Signer {
 impl Signer {
     pub fn sign(&self, csr: &[u8], subject: &Subject, now: UnixSecs, life_s: u64) -> Result<Vec<u8>, Error> {
         let authority = match subject.who {
-            Who::Node(_) => &self.for_nodes,
-            Who::Client { .. } => &self.for_clients,
+            Principal::Node(_) => &self.for_nodes,
+            Principal::Client { .. } => &self.for_clients,
         };
         authority.sign(csr, subject, now, life_s).map_err(malformed)
     }
@@ -140,7 +140,7 @@ pub async fn admit(
             };
             let id = client_id(node, &token.id, &request.csr);
             let login = Login { token: Some(token.id), ..logins::record(node, id, name, &grant) };
-            let subject = Subject { cluster_id: signer.cluster_id, who: Who::Client { id, grant } };
+            let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Client { id, grant } };
             let now = UnixSecs(cluster_time::now(node));
             let certificate =
                 logins::issue(node, login, |life_s| signer.sign(&request.csr, &subject, now, life_s)).await?;
@@ -205,7 +205,7 @@ async fn admit_node(
     add_learner(node, me.id, me.level, as_voter, &address).await?;
     use_token(node, token_uses, token, csr).await?;
     let signer = signer(node)?;
-    let subject = Subject { cluster_id: signer.cluster_id, who: Who::Node(me.id.0) };
+    let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Node(me.id.0) };
     let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), NODE_LIFE_S)?;
     log::info!(peer:% = me.id, name = me.name.as_str(), address:%; "let a board in");
     Ok(response(node, &signer, certificate))
@@ -224,11 +224,11 @@ pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire
             if state::is_removed(&*node.state.get(), *id).map_err(|error| unreadable(&error))? {
                 return Err(rejected(Reason::Removed, format!("node {id} was removed from this cluster")));
             }
-            sign(Who::Node(id.0), NODE_LIFE_S)?
+            sign(Principal::Node(id.0), NODE_LIFE_S)?
         }
         ProvenIdentity::Client { id, grant } => {
             let login = logins::unnamed(node, *id, grant, caller.remote.map(|remote| remote.ip()));
-            let who = Who::Client { id: *id, grant: grant.clone() };
+            let who = Principal::Client { id: *id, grant: grant.clone() };
             logins::issue(node, login, |life_s| sign(who, life_s)).await?
         }
         _ => return Err(rejected(Reason::Permission, "there is no certificate to be renewed")),

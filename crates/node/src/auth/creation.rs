@@ -17,7 +17,7 @@ use replica::{
 };
 use storage::{DataDir, Started};
 use tokio::task::spawn_blocking;
-use trust::{Authority, Credentials, KeyPair, NODE_LIFE_S, Subject, UnixSecs, Who};
+use trust::{Authority, Credentials, KeyPair, NODE_LIFE_S, Principal, Subject, UnixSecs};
 
 use super::{SavedAuthority, saved_authority::until_active, tokens};
 use crate::{
@@ -144,7 +144,7 @@ async fn make_credentials(
             None => Authority::make(formed_id, node.config.cluster_name.as_str(), UnixSecs(now))?,
         };
         let key = KeyPair::make()?;
-        let subject = Subject { cluster_id: authority.cluster_id(), who: Who::Node(node.id.0) };
+        let subject = Subject { cluster_id: authority.cluster_id(), who: Principal::Node(node.id.0) };
         let leaf = authority.sign(&key.csr()?, &subject, UnixSecs(now), NODE_LIFE_S)?;
         let credentials = Credentials {
             leaf,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use proto::v1::{self as wire, Reason};
 use replica::state;
-use trust::{Grant, Role, Subject, UnixSecs, Who};
+use trust::{Grant, Principal, Role, Subject, UnixSecs};
 
 use super::{
     admission, cluster_time,
@@ -24,7 +24,7 @@ pub async fn local_login(node: &Arc<Node>, csr: &[u8]) -> Result<wire::AdmitResp
     let signer = admission::signer_for_others(node)?;
     let grant = Grant { role: Role::Admin, prefix: Vec::new() };
     let id = admission::random_id()? & LOCAL_ID_MAX;
-    let subject = Subject { cluster_id: signer.cluster_id, who: Who::Client { id, grant } };
+    let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Client { id, grant } };
     // Cluster time may run slow, so the certificate may last longer than a day. That does no harm, because
     // the key is never written to disk.
     let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), LOCAL_LIFE_S)?;

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use replica::state;
 use tokio::{task::spawn_blocking, time::interval};
-use trust::{KeyPair, NODE_LIFE_S, Subject, UnixSecs, Who};
+use trust::{KeyPair, NODE_LIFE_S, Principal, Subject, UnixSecs};
 
 use super::{admission, cluster_time};
 use crate::{
@@ -65,7 +65,7 @@ fn renewed(node: &Arc<Node>) -> Result<NodeCredentials, String> {
     let signer = admission::signer(node).map_err(|status| status.message().to_owned())?;
     let key = KeyPair::make().map_err(|error| error.to_string())?;
     let csr = key.csr().map_err(|error| error.to_string())?;
-    let subject = Subject { cluster_id: signer.cluster_id, who: Who::Node(node.id.0) };
+    let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Node(node.id.0) };
     let now = cluster_time::now(node);
     let leaf = signer
         .sign(&csr, &subject, UnixSecs(now), NODE_LIFE_S)

@@ -7,7 +7,7 @@ use proto::v1::{admin_client::AdminClient, raft_client::RaftClient};
 use raft::NodeId;
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
-use trust::Who;
+use trust::Principal;
 
 use super::socket::PeerSocket;
 use crate::{
@@ -136,7 +136,7 @@ async fn connect<S: dial::Socket>(
                 .map_err(|error| failed(&error))?;
             // The TLS configuration accepts only nodes of this cluster.
             let subject = trust::subject_of(&proof.chain[0]).map_err(|error| failed(&error))?;
-            let Who::Node(id) = subject.who else {
+            let Principal::Node(id) = subject.who else {
                 let reason = "a client's certificate answers there".into();
                 return Err(DialError { address: address.to_string(), reason, is_untrusted: true });
             };

@@ -17,7 +17,7 @@ use std::{
 use dial::Cause;
 use raft::NodeId;
 use tokio::{sync::watch, time::Instant};
-use trust::{Clock, Credentials, UnixSecs, Who};
+use trust::{Clock, Credentials, Principal, UnixSecs};
 
 use crate::{
     address_book::Address,
@@ -84,7 +84,7 @@ impl Tls {
             why: why.to_string(),
         };
         if let Some(credentials) = &credentials
-            && credentials.tls.subject().map_err(damaged)?.who != Who::Node(id.0)
+            && credentials.tls.subject().map_err(damaged)?.who != Principal::Node(id.0)
         {
             let set_aside = std::fs::rename(&opened.path, opened.path.with_extension("old"));
             set_aside

@@ -1,8 +1,8 @@
 use rcgen::{BasicConstraints, CertificateParams, CustomExtension, DnType, IsCa, SanType};
 use rustls::pki_types::CertificateDer;
 use trust::{
-    Authority, CLUSTER_NAME_MAX_BYTES, Credentials, Error, Grant, KeyPair, PREFIX_MAX_BYTES, Role, Subject,
-    UnixSecs, Who,
+    Authority, CLUSTER_NAME_MAX_BYTES, Credentials, Error, Grant, KeyPair, PREFIX_MAX_BYTES, Principal, Role,
+    Subject, UnixSecs,
 };
 use trust::{joining_name, pinned_config, subject_of};
 
@@ -35,7 +35,7 @@ fn authority_needs_its_own_key_and_certificate() {
 fn an_authority_signs_for_its_own_cluster_only() {
     let garden = Cluster::new(1);
     let csr = KeyPair::make().unwrap().csr().unwrap();
-    let elsewhere = Subject { cluster_id: [2; 16], who: Who::Node(1) };
+    let elsewhere = Subject { cluster_id: [2; 16], who: Principal::Node(1) };
     let refused = garden.authority.sign(&csr, &elsewhere, NOW, LIFE_S);
     assert_eq!(refused, Err(Error::OtherCluster { ours: [1; 16], theirs: [2; 16] }));
 }
@@ -101,7 +101,7 @@ fn names_and_prefixes_end_where_their_bounds_are() {
     let csr = KeyPair::make().unwrap().csr().unwrap();
     let sign = |bytes: usize| {
         let grant = Grant { role: Role::Admin, prefix: vec![0xff; bytes] };
-        let subject = Subject { cluster_id: garden.id, who: Who::Client { id: u64::MAX, grant } };
+        let subject = Subject { cluster_id: garden.id, who: Principal::Client { id: u64::MAX, grant } };
         garden.authority.sign(&csr, &subject, NOW, LIFE_S).map(|leaf| (subject, leaf))
     };
     let (subject, leaf) = sign(PREFIX_MAX_BYTES).unwrap();
@@ -122,7 +122,7 @@ fn credentials_know_when_they_end_and_when_to_be_renewed() {
         (NO_END - 30, 30, NO_END - 10, NO_END),
         (NO_END - 30, 100, NO_END - 10, NO_END),
     ] {
-        let node = garden.issue(Who::Node(1), UnixSecs(start), life_s);
+        let node = garden.issue(Principal::Node(1), UnixSecs(start), life_s);
         assert_eq!(
             (node.renew_at(), node.expires()),
             (Ok(UnixSecs(renew)), Ok(UnixSecs(end))),
@@ -130,7 +130,7 @@ fn credentials_know_when_they_end_and_when_to_be_renewed() {
         );
     }
     for (start, life_s) in [(u64::MAX, u64::MAX), (0, u64::MAX), (u64::MAX, 0)] {
-        let node = garden.issue(Who::Node(1), UnixSecs(start), life_s);
+        let node = garden.issue(Principal::Node(1), UnixSecs(start), life_s);
         assert_eq!(node.expires(), Ok(UnixSecs(NO_END)));
         assert!(node.renew_at().unwrap() <= UnixSecs(NO_END));
     }

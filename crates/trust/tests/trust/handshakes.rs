@@ -3,7 +3,8 @@ use std::sync::atomic::Ordering;
 use rcgen::ExtendedKeyUsagePurpose;
 use rustls::{ClientConnection, HandshakeKind, ProtocolVersion, ServerConnection};
 use trust::{
-    Error, Grant, KeyPair, Role, Subject, UnixSecs, Who, joining_name, pinned_config, server_name, subject_of,
+    Error, Grant, KeyPair, Principal, Role, Subject, UnixSecs, joining_name, pinned_config, server_name,
+    subject_of,
 };
 
 use crate::support::*;
@@ -13,7 +14,7 @@ fn a_node_lets_clients_and_nodes_of_its_cluster_in_and_knows_who_they_are() {
     let garden = Cluster::new(1);
     let server = serve(&garden.node(1));
     let grant = Grant { role: Role::Write, prefix: b"cam/".to_vec() };
-    for who in [Who::Client { id: 9, grant }, Who::Node(2)] {
+    for who in [Principal::Client { id: 9, grant }, Principal::Node(2)] {
         let caller = garden.issue(who.clone(), NOW, LIFE_S);
         let session = handshake(&server, &call(&caller), garden.name()).unwrap();
         assert_eq!(
@@ -21,7 +22,7 @@ fn a_node_lets_clients_and_nodes_of_its_cluster_in_and_knows_who_they_are() {
             Ok(Subject { cluster_id: garden.id, who })
         );
         let answered = subject_of(&session.caller.peer_certificates().unwrap()[0]);
-        assert_eq!(answered, Ok(Subject { cluster_id: garden.id, who: Who::Node(1) }));
+        assert_eq!(answered, Ok(Subject { cluster_id: garden.id, who: Principal::Node(1) }));
         assert_eq!(session.caller.protocol_version(), Some(ProtocolVersion::TLSv1_3));
         assert_eq!(session.server.alpn_protocol(), Some(&b"h2"[..]));
     }
@@ -51,7 +52,7 @@ fn the_node_of_another_cluster_is_refused_by_callers_and_its_certificate_by_serv
 #[test]
 fn a_certificate_that_names_another_cluster_is_refused_whoever_signed_it() {
     let garden = Cluster::new(1);
-    let elsewhere = Subject { cluster_id: [2; 16], who: Who::Node(1) }.to_uri();
+    let elsewhere = Subject { cluster_id: [2; 16], who: Principal::Node(1) }.to_uri();
     let stray = garden.misuse(&[elsewhere], BOTH);
     let (chain, ours) = ([&stray.leaf[..], garden.authority.cert_der()], garden.node(1));
     assert_says(
@@ -258,8 +259,8 @@ fn boards_that_boot_in_1970_speak_with_each_other_and_with_the_rest() {
 fn a_board_whose_own_clock_is_far_ahead_is_believed_by_the_clusters_time() {
     let garden = Cluster::new(1);
     let start = UnixSecs(1_000_000);
-    let node = garden.issue(Who::Node(1), start, 3600);
-    let client = garden.issue(Who::Node(2), start, 3600);
+    let node = garden.issue(Principal::Node(1), start, 3600);
+    let client = garden.issue(Principal::Node(2), start, 3600);
     let server = trust::server_config(&node, at(start)).unwrap();
     handshake(&server, &trust::client_config(&client, at(start)).unwrap(), garden.name()).unwrap();
     handshake(&server, &pinned_config(garden.authority.hash()), joining_name()).unwrap();

@@ -1,5 +1,5 @@
 use fastrand::Rng;
-use trust::{Grant, PREFIX_MAX_BYTES, Role, Subject, Who};
+use trust::{Grant, PREFIX_MAX_BYTES, Principal, Role, Subject};
 
 const NODE: &str = "rusty-kv://0102030405060708090a0b0c0d0e0f10/node/00000000000000a1";
 const CLIENT: &str =
@@ -8,9 +8,9 @@ const CLIENT: &str =
 #[test]
 fn a_subject_has_one_spelling_and_it_is_this() {
     let cluster_id = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16];
-    let node = Subject { cluster_id, who: Who::Node(0xa1) };
+    let node = Subject { cluster_id, who: Principal::Node(0xa1) };
     let grant = Grant { role: Role::Write, prefix: b"cam/".to_vec() };
-    let client = Subject { cluster_id, who: Who::Client { id: u64::MAX, grant } };
+    let client = Subject { cluster_id, who: Principal::Client { id: u64::MAX, grant } };
     assert_eq!((node.to_uri().as_str(), client.to_uri().as_str()), (NODE, CLIENT));
     assert_eq!((NODE.parse(), CLIENT.parse()), (Ok(node), Ok(client)));
 }
@@ -134,11 +134,11 @@ fn any(random: &mut Rng) -> Subject {
     random.fill(&mut cluster_id);
     let id = random.u64(..) >> random.usize(..64);
     let who = match random.usize(..2) {
-        0 => Who::Node(id),
+        0 => Principal::Node(id),
         _ => {
             let role = [Role::Read, Role::Write, Role::Admin][random.usize(..3)];
             let prefix = (0..random.usize(..20)).map(|_| random.u8(..)).collect();
-            Who::Client { id, grant: Grant { role, prefix } }
+            Principal::Client { id, grant: Grant { role, prefix } }
         }
     };
     Subject { cluster_id, who }

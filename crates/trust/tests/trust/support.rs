@@ -16,7 +16,7 @@ use rustls::{
     ClientConfig, ClientConnection, Connection, DigitallySignedStruct, ServerConfig, ServerConnection,
     SignatureScheme,
 };
-use trust::{Authority, Clock, Credentials, Grant, KeyPair, Role, Subject, UnixSecs, Who};
+use trust::{Authority, Clock, Credentials, Grant, KeyPair, Principal, Role, Subject, UnixSecs};
 
 /// The time at which most of these tests run, and the lifetime of the certificates signed then.
 pub const NOW: UnixSecs = UnixSecs(1_800_000_000);
@@ -38,14 +38,18 @@ impl Cluster {
     }
 
     pub fn node(&self, id: u64) -> Credentials {
-        self.issue(Who::Node(id), NOW, LIFE_S)
+        self.issue(Principal::Node(id), NOW, LIFE_S)
     }
 
     pub fn client(&self, id: u64) -> Credentials {
-        self.issue(Who::Client { id, grant: Grant { role: Role::Admin, prefix: Vec::new() } }, NOW, LIFE_S)
+        self.issue(
+            Principal::Client { id, grant: Grant { role: Role::Admin, prefix: Vec::new() } },
+            NOW,
+            LIFE_S,
+        )
     }
 
-    pub fn issue(&self, who: Who, now: UnixSecs, life_s: u64) -> Credentials {
+    pub fn issue(&self, who: Principal, now: UnixSecs, life_s: u64) -> Credentials {
         let key = KeyPair::make().unwrap();
         let leaf = self
             .authority
@@ -93,7 +97,7 @@ pub fn forge(
 }
 
 pub fn node_uri(cluster: &Cluster, id: u64) -> String {
-    Subject { cluster_id: cluster.id, who: Who::Node(id) }.to_uri()
+    Subject { cluster_id: cluster.id, who: Principal::Node(id) }.to_uri()
 }
 
 pub const BOTH: &[ExtendedKeyUsagePurpose] =

@@ -5,7 +5,7 @@ use std::fs;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use trust::{Authority, Credentials, KeyPair, Subject, UnixSecs, Who};
+use trust::{Authority, Credentials, KeyPair, Principal, Subject, UnixSecs};
 
 use crate::cluster::Cluster;
 use crate::deadline::eventually;
@@ -53,7 +53,7 @@ impl Forger {
             .expect("16 of 32");
         let authority = Authority::make(cluster_id, cluster.name(), now()).expect("there is randomness");
         let forger = Forger { authority, others: Vec::new() };
-        let credentials = forger.issue(Who::Node(node_id), now(), LIFE_S);
+        let credentials = forger.issue(Principal::Node(node_id), now(), LIFE_S);
         let text = |bytes: &[u8]| BASE64.encode(bytes);
         let body = format!(
             "format = {FORMAT}\nformed_id = \"{}\"\ntime_s = {}\nkey = \"{}\"\nleaf = \"{}\"\nauthorities = \
@@ -83,16 +83,16 @@ impl Forger {
     }
 
     /// Credentials that are valid for a year.
-    pub fn credentials_of(&self, who: Who) -> Credentials {
+    pub fn credentials_of(&self, who: Principal) -> Credentials {
         self.issue(who, now(), LIFE_S)
     }
 
     /// Credentials that expired an hour ago.
-    pub fn expired_credentials_of(&self, who: Who) -> Credentials {
+    pub fn expired_credentials_of(&self, who: Principal) -> Credentials {
         self.issue(who, UnixSecs(now().0 - 7_200), 3_600)
     }
 
-    fn issue(&self, who: Who, now: UnixSecs, life_s: u64) -> Credentials {
+    fn issue(&self, who: Principal, now: UnixSecs, life_s: u64) -> Credentials {
         let key = KeyPair::make().expect("there is randomness");
         let subject = Subject { cluster_id: self.authority.cluster_id(), who };
         let csr = key.csr().expect("there is randomness");

@@ -14,7 +14,7 @@ use proto::v1::{ChangeMemberRequest, ClientApplicant, NodeApplicant, Reason, Rem
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use trust::{Credentials, Grant, Role, Token, Who};
+use trust::{Credentials, Grant, Principal, Role, Token};
 
 const VOTERS: usize = 3;
 /// The id of a board that does not exist.
@@ -52,8 +52,8 @@ fn invalid_credentials_are_rejected() {
 
         target.withstands("plaintext", attacker.probe_plaintext()).await;
 
-        let admin = Who::Client { id: 7, grant: Grant { role: Role::Admin, prefix: Vec::new() } };
-        let everybody = [Who::Node(NOBODY), Who::Node(leader), admin.clone()];
+        let admin = Principal::Client { id: 7, grant: Grant { role: Role::Admin, prefix: Vec::new() } };
+        let everybody = [Principal::Node(NOBODY), Principal::Node(leader), admin.clone()];
         let impostor = forger.without_the_key();
         let before = target.refused().await;
         let forged: Vec<Credentials> =
@@ -102,7 +102,7 @@ fn invalid_credentials_are_rejected() {
                 &token.to_string(),
             ])
         };
-        let impostors = impostor.credentials_of(Who::Node(leader));
+        let impostors = impostor.credentials_of(Principal::Node(leader));
         let relay =
             Relay::between(&attacker.attack_host, &impostors, tls.clone(), leader_address.clone()).await;
         let output = target

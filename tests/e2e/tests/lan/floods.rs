@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use e2e::attack::{AttackHost, Behavior, ConnectionFlood, Flood, Forger, Target};
 use e2e::{Cluster, TlsClient, on_lan};
-use trust::{Grant, Role, Token, Who};
+use trust::{Grant, Principal, Role, Token};
 
 const VOTERS: usize = 3;
 const FLOOD_TIME: Duration = Duration::from_millis(1_500);
@@ -32,7 +32,7 @@ fn clients_are_served_during_floods() {
         let attack_host = AttackHost::on(&lan.boards[VOTERS]);
         let addresses = attack_host.take_addresses(FIRST_ADDRESS, ADDRESSES);
         let token: Token = target.cluster.token().parse().unwrap();
-        let reader = Who::Client { id: 7, grant: Grant { role: Role::Read, prefix: Vec::new() } };
+        let reader = Principal::Client { id: 7, grant: Grant { role: Role::Read, prefix: Vec::new() } };
         let (anonymous, reader) = (
             TlsClient::anonymous(&token),
             TlsClient::with_credentials(&forger.credentials_of(reader)).unwrap(),

@@ -7,7 +7,7 @@ use e2e::attack::{AttackHost, Forger, Relay, Spoofer, Target};
 use e2e::{Cluster, TlsClient, client_ok, on_lan, token_in};
 use proto::v1::StatusResponse;
 use tokio::task::block_in_place;
-use trust::{Token, Who};
+use trust::{Principal, Token};
 
 const VOTERS: usize = 3;
 /// The number of invented nodes, which exceeds the size of a node's table of known nodes.
@@ -64,7 +64,7 @@ fn spoofed_announcements_are_harmless() {
         // credentials, and also announces many invented nodes of the cluster.
         let attack_host = AttackHost::on(&lan.boards[VOTERS + 2]);
         let token: Token = target.cluster.token().parse().unwrap();
-        let credentials = forger.without_the_key().credentials_of(Who::Node(target.status(0).node_id));
+        let credentials = forger.without_the_key().credentials_of(Principal::Node(target.status(0).node_id));
         let relay = Relay::between(
             &attack_host,
             &credentials,

@@ -6,7 +6,7 @@ use node::credentials::NodeCredentials;
 use prost::Message as _;
 use proto::v1 as wire;
 use raft::NodeId;
-use trust::{KeyPair, Subject, Token, Who};
+use trust::{KeyPair, Principal, Subject, Token};
 
 use crate::{der, pki, scratch::Scratch, script::Script};
 
@@ -38,7 +38,7 @@ fn applicant(asked: wire::AdmitRequest) {
         },
         _ => pki::NODE_ID,
     };
-    let subject = Subject { cluster_id: pki::CLUSTER, who: Who::Node(id) };
+    let subject = Subject { cluster_id: pki::CLUSTER, who: Principal::Node(id) };
     if let Ok(leaf) = pki::authority().sign(&asked.csr, &subject, pki::NOW, pki::LIFE_S) {
         assert_eq!(trust::subject_of(&leaf), Ok(subject), "signed for somebody else");
     }
@@ -70,7 +70,7 @@ fn answer(answer: wire::AdmitResponse) {
     {
         assert_eq!(
             credentials.tls.subject().map(|subject| subject.who),
-            Ok(Who::Node(pki::NODE_ID)),
+            Ok(Principal::Node(pki::NODE_ID)),
             "credentials of somebody else"
         );
         install(&credentials);

@@ -3,7 +3,7 @@
 use std::{cell::OnceCell, sync::Arc};
 
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
-use trust::{Credentials, Subject, Who};
+use trust::{Credentials, Principal, Subject};
 
 use crate::{der, handshake::run_handshake, pki, script::Script};
 
@@ -63,7 +63,10 @@ pub fn certificate(bytes: &[u8]) {
         assert!(is_ours, "believed, and not signed by the authority");
         let subject = trust::subject_of(&leaf).expect("believed, and names nobody");
         assert_eq!(subject.cluster_id, pki::CLUSTER, "believed, and of another cluster");
-        assert!(verifier == VerifyingEnd::Server || matches!(subject.who, Who::Node(_)), "a client serves");
+        assert!(
+            verifier == VerifyingEnd::Server || matches!(subject.who, Principal::Node(_)),
+            "a client serves"
+        );
         assert!(
             verifier == VerifyingEnd::Joiner || credentials.expires().expect("believed") >= pki::NOW,
             "believed beyond its end"

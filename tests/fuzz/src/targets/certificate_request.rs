@@ -1,6 +1,8 @@
 //! A certificate request from anybody who has a token.
 
-use trust::{CERTIFICATE_MAX_BYTES, Credentials, Grant, PREFIX_MAX_BYTES, Role, Subject, UnixSecs, Who};
+use trust::{
+    CERTIFICATE_MAX_BYTES, Credentials, Grant, PREFIX_MAX_BYTES, Principal, Role, Subject, UnixSecs,
+};
 
 use crate::{der, pki, script::Script};
 
@@ -26,7 +28,8 @@ pub fn certificate_request(bytes: &[u8]) {
         _ => script.rest().to_vec(),
     };
     let signed = pki::authority().sign(&request, &subject, now, life_s);
-    let too_long = matches!(&subject.who, Who::Client { grant, .. } if grant.prefix.len() > PREFIX_MAX_BYTES);
+    let too_long =
+        matches!(&subject.who, Principal::Client { grant, .. } if grant.prefix.len() > PREFIX_MAX_BYTES);
     let Ok(leaf) = signed else {
         assert!(
             request != pki::REQUEST || too_long || subject.cluster_id != pki::CLUSTER,
@@ -46,18 +49,18 @@ pub fn certificate_request(bytes: &[u8]) {
     assert!(credentials.renew_at().expect("just signed") <= end, "renewed after its end");
     trust::client_config(&credentials, pki::clock()).expect("signed, and not believed");
     let serves = trust::server_config(&credentials, pki::clock()).is_ok();
-    assert_eq!(serves, matches!(subject.who, Who::Node(_)), "a client serves, or a node does not");
+    assert_eq!(serves, matches!(subject.who, Principal::Node(_)), "a client serves, or a node does not");
 }
 
 fn subject(script: &mut Script<'_>) -> Subject {
     let cluster_id = if script.byte() == 255 { [8; 16] } else { pki::CLUSTER };
     let id = script.near(pki::NODE_ID);
     let who = match script.below(5) {
-        0..=2 => Who::Node(id),
+        0..=2 => Principal::Node(id),
         choice => {
             let role = [Role::Read, Role::Write, Role::Admin][script.below(3) as usize];
             let prefix = script.bytes().repeat(if choice == 3 { 1 } else { 2 });
-            Who::Client { id, grant: Grant { role, prefix } }
+            Principal::Client { id, grant: Grant { role, prefix } }
         }
     };
     Subject { cluster_id, who }

@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 
 use node::credentials::{Founding, NodeCredentials};
-use trust::{Credentials, Who};
+use trust::{Credentials, Principal};
 
 use crate::{der, pki, scratch::Scratch, script::Script};
 
@@ -66,7 +66,7 @@ fn put_to_use(kept: &NodeCredentials, scratch: &Scratch) {
             "in order, and not signed by the authority"
         );
         let subject = credentials.subject().expect("in order, and names nobody");
-        assert!(!serves || matches!(subject.who, Who::Node(_)), "a client serves");
+        assert!(!serves || matches!(subject.who, Principal::Node(_)), "a client serves");
     }
     let path = scratch.path().join("again.toml");
     kept.write(&path).expect("memory can be written");

@@ -6,7 +6,7 @@
 
 use proto::v1 as wire;
 use raft::NodeId;
-use trust::{Credentials, KeyPair, Subject, Who};
+use trust::{Credentials, KeyPair, Principal, Subject};
 
 use super::NodeCredentials;
 use crate::convert::Malformed;
@@ -33,7 +33,7 @@ pub fn admitted(
     let formed_id = crate::convert::cluster_id(&response.formed_id)?;
     let credentials = credentials_of(response.certificate.unwrap_or_default(), key, formed_id)?;
     let expected =
-        Subject { cluster_id: crate::convert::cluster_id(&response.cluster_id)?, who: Who::Node(me.0) };
+        Subject { cluster_id: crate::convert::cluster_id(&response.cluster_id)?, who: Principal::Node(me.0) };
     let pinned = credentials.tls.authorities.iter().any(|authority| trust::hash_of(authority) == ca_hash);
     if credentials.tls.subject()? == expected && pinned {
         Ok((credentials, response.addresses))
