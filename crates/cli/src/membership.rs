@@ -5,7 +5,7 @@
 
 use crate::terminal::text::clean;
 use client::view::{ClusterView, Intent, MemberView, Standing, predecessor, short_id};
-use rules::options::unfit_disk_message;
+use rules::cli_values::unfit_disk_message;
 
 /// The intended membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,14 +4,14 @@
 //! index of pictures has frozen rules of its own.
 
 pub mod board;
-pub mod container;
+pub mod cli_values;
 pub mod health;
 pub mod jpeg;
 pub mod media;
+pub mod media_container;
 pub mod mtime;
 pub mod name_time;
 pub mod names;
-pub mod options;
 pub mod trash;
 pub mod video;
 

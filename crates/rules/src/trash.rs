@@ -13,19 +13,19 @@ pub struct EntryState {
 
 /// What an entry does to the choice among the older entries of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Choose {
+pub enum EntryChoice {
     ThisEntry,
     Nothing,
     AsBefore,
 }
 
 /// Call it for each entry of a key, the oldest first.
-pub fn last_lost(entry: EntryState) -> Choose {
+pub fn last_lost(entry: EntryState) -> EntryChoice {
     if !entry.is_hidden {
-        Choose::ThisEntry
+        EntryChoice::ThisEntry
     } else if entry.is_restored {
-        Choose::Nothing
+        EntryChoice::Nothing
     } else {
-        Choose::AsBefore
+        EntryChoice::AsBefore
     }
 }

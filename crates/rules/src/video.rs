@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use crate::container::{BOXES_MAX, Fields, Read, WHOLE_FILE, beginning, boxes, find, skip};
+use crate::media_container::{BOXES_MAX, Fields, Read, WHOLE_FILE, beginning, boxes, find, skip};
 
 const FIRST_BOXES: [&[u8]; 6] = [b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip"];
 const FROM_1904_TO_1970_S: u64 = 2_082_844_800;
@@ -55,7 +55,7 @@ fn apple_date(read: Read<'_>, parent: Range<u64>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::container::reader;
+    use crate::media_container::reader;
 
     const MS: i64 = 1_752_401_700_000;
     const DATE: &str = "2025-07-13T12:15:00+0200";

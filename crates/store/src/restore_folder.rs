@@ -7,7 +7,7 @@
 
 use rules::{
     TRASH_RESTORED_MAX,
-    trash::{Choose, EntryState, last_lost},
+    trash::{EntryChoice, EntryState, last_lost},
 };
 
 use crate::{error::Result, handle::Handle, keys::bucket_of, trash::RestoreOutcome, view::View};
@@ -81,9 +81,9 @@ fn choose(
         }
         at.id = entry.id;
         match last_lost(EntryState { is_hidden: entry.is_hidden, is_restored: entry.is_restored }) {
-            Choose::ThisEntry => at.chosen = (entry.is_moved == at.takes_moved).then_some(entry.id),
-            Choose::Nothing => at.chosen = None,
-            Choose::AsBefore => {}
+            EntryChoice::ThisEntry => at.chosen = (entry.is_moved == at.takes_moved).then_some(entry.id),
+            EntryChoice::Nothing => at.chosen = None,
+            EntryChoice::AsBefore => {}
         }
         if chosen.len() == TRASH_RESTORED_MAX {
             break;

@@ -5,7 +5,7 @@
 
 use client::{Client, Error, Kind, Reason};
 use proto::v1::{self, BucketRules, WhenFull};
-use rules::options::Retention;
+use rules::cli_values::Retention;
 
 /// An object, as far as rules look at it.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@ use time::{UtcDateTime, macros::format_description};
 
 use super::escape::escape;
 
-pub use rules::options::span;
+pub use rules::cli_values::span;
 
 /// Left-aligned columns, as wide as they need to be.
 pub fn table<const N: usize>(head: [&str; N], rows: Vec<[String; N]>) -> String {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use proto::v1::{Member, Role, SpaceFindings, StatusResponse};
 use raft::NodeId;
+use rules::cli_values::unfit_disk_message;
 use rules::health::{
     Condition, is_hung,
     thresholds::{
@@ -11,7 +12,6 @@ use rules::health::{
         SILENT, SLOW_SYNC_US, SPACE_HYSTERESIS_DIVISOR,
     },
 };
-use rules::options::unfit_disk_message;
 use storage::FLOOR_DIVISOR;
 
 use super::verdicts::{AlertCheck, AlertSubject, Verdicts};

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use hyper::Response;
-use rules::options::{Retention, lost_rules_advice};
+use rules::cli_values::{Retention, lost_rules_advice};
 use s3s::Body;
 use serde::Serialize;
 use store::{

@@ -11,7 +11,7 @@ use replica::{
     Metadata,
     state::{CAMERA_BUCKET, Media},
 };
-pub use rules::container::{Read, reader};
+pub use rules::media_container::{Read, reader};
 use rules::{
     media::{Kind, is_ambiguous, is_sidecar, known_type, sniff},
     name_time::starts_with_date_folder,

@@ -6,7 +6,7 @@ use replica::{
     Key, Metadata, Operation, Value,
     state::{self, Head, HeadValue, Media, PARTS_MAX, TransactionWrite},
 };
-use rules::container::reader;
+use rules::media_container::reader;
 use storage::{BlobHash, Blobs, StateStore};
 
 use super::decide;

@@ -4,7 +4,7 @@
 //! than the least that would do, but it is enough, and it says how much.
 
 use replica::state::Bucket;
-use rules::options::{Retention, approximate_size};
+use rules::cli_values::{Retention, approximate_size};
 
 use super::{
     buckets::evicting_buckets,

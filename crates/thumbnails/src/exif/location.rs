@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use rules::container::{BOXES_MAX, Fields, Read, WHOLE_FILE, beginning, boxes, find, reader, skip};
+use rules::media_container::{BOXES_MAX, Fields, Read, WHOLE_FILE, beginning, boxes, find, reader, skip};
 
 /// How much is read of each table of a HEIF file's items. That is enough for about 3,000 tiles.
 pub const TABLE_MAX_BYTES: usize = 64 << 10;

@@ -2,7 +2,7 @@
 
 mod location;
 
-use rules::container::{Read, beginning, reader};
+use rules::media_container::{Read, beginning, reader};
 use time::{Date, PrimitiveDateTime, Time};
 
 pub use self::location::TABLE_MAX_BYTES;

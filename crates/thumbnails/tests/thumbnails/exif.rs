@@ -1,7 +1,7 @@
 //! The time at which a picture was taken.
 
 use crate::painter::Picture;
-use rules::container::BOXES_MAX;
+use rules::media_container::BOXES_MAX;
 use thumbnails::exif::{BEGINNING_BYTES, TABLE_MAX_BYTES, is_supported, taken};
 use time::macros::datetime;
 

@@ -1,7 +1,7 @@
 //! Chooses the entry of a key that `trash restore` brings back. Pure.
 
 use proto::v1::{TrashEntry, WallTime};
-use rules::trash::{Choose, EntryState, last_lost};
+use rules::trash::{EntryChoice, EntryState, last_lost};
 
 use super::entries::{deleted_ms, written_ms};
 
@@ -43,9 +43,9 @@ impl VersionChoice {
         match wanted {
             _ if self.is_final => {}
             VersionSelector::Last => match last_lost(state) {
-                Choose::ThisEntry => self.entry = Some(entry),
-                Choose::Nothing => self.entry = None,
-                Choose::AsBefore => {}
+                EntryChoice::ThisEntry => self.entry = Some(entry),
+                EntryChoice::Nothing => self.entry = None,
+                EntryChoice::AsBefore => {}
             },
             VersionSelector::FirstSince(ms) | VersionSelector::AsAt(ms) if deleted_ms(&entry) < ms => {}
             VersionSelector::FirstSince(_) if entry.hidden => self.is_final = entry.restored,

@@ -1,7 +1,7 @@
 //! Says what a restore cannot bring back: purged files, purged versions, and the rules of a deleted bucket.
 
 use proto::v1::{BucketRules, BucketTrash, PurgedFiles};
-use rules::options::lost_rules_advice;
+use rules::cli_values::lost_rules_advice;
 use transfer::bucket_rules::retention_of;
 
 use crate::terminal::{
