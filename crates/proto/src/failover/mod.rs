@@ -31,7 +31,7 @@ struct Board<'a> {
 
 /// A board, and what it lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unable {
+pub struct BoardProblem {
     pub node_id: u64,
     pub name: String,
     pub why: String,
@@ -77,13 +77,13 @@ impl<'a> Failover<'a> {
     }
 
     /// The voters that could not take the cameras over. Without an address there are none.
-    pub fn unable(&self) -> Vec<Unable> {
+    pub fn unable(&self) -> Vec<BoardProblem> {
         let voters = self.boards.iter().filter(|board| board.is_voter);
         sorted_by_name(voters.filter_map(|board| self.first_problem(board)))
     }
 
     /// Those of the unable voters that have no address service or no keepalived. Waiting does not help them.
-    pub fn lacking_software(&self) -> Vec<Unable> {
+    pub fn lacking_software(&self) -> Vec<BoardProblem> {
         let lacking = self.boards.iter().filter(|board| {
             let service = board.shared.settings.as_ref().map(|report| report.service());
             let is_needed = board.is_voter && self.address().is_some();
@@ -107,7 +107,7 @@ impl<'a> Failover<'a> {
     }
 
     /// The voters that cannot use one of their values. A learner may be at another site, where no camera needs it.
-    pub fn bad_values(&self) -> Vec<Unable> {
+    pub fn bad_values(&self) -> Vec<BoardProblem> {
         sorted_by_name(self.boards.iter().filter(|board| board.is_voter).filter_map(Board::problems))
     }
 
@@ -139,13 +139,13 @@ impl<'a> Failover<'a> {
         !has_responded && (had_address || !is_member)
     }
 
-    fn first_problem(&self, board: &Board) -> Option<Unable> {
+    fn first_problem(&self, board: &Board) -> Option<BoardProblem> {
         self.address()?;
         board.shared.settings.as_ref()?;
         self.difference(board).or_else(|| board.problems()).or_else(|| board.service())
     }
 
-    fn difference(&self, board: &Board) -> Option<Unable> {
+    fn difference(&self, board: &Board) -> Option<BoardProblem> {
         let actual = board.shared.in_effect();
         let expected = &self.expected;
         let http_port = Some(board.shared.http_port).filter(|port| *port != 0);
@@ -177,12 +177,12 @@ impl<'a> Board<'a> {
         Some(Board { status, shared: status.shared.as_ref()?, is_voter })
     }
 
-    fn problems(&self) -> Option<Unable> {
+    fn problems(&self) -> Option<BoardProblem> {
         let problems = &self.shared.settings.as_ref()?.problems;
         (!problems.is_empty()).then(|| self.unable(&problems.join("; "), CHOOSE_ANOTHER))
     }
 
-    fn service(&self) -> Option<Unable> {
+    fn service(&self) -> Option<BoardProblem> {
         let (why, command) = match self.shared.settings.as_ref()?.service() {
             _ if self.shared.holds_address => return None,
             AddressService::Ready | AddressService::Unspecified => return None,
@@ -197,14 +197,14 @@ impl<'a> Board<'a> {
         Some(self.unable(why, &format!("run `{command}` on {}", self.status.name)))
     }
 
-    fn unable(&self, why: &str, advice: &str) -> Unable {
+    fn unable(&self, why: &str, advice: &str) -> BoardProblem {
         let name = self.status.name.clone();
-        Unable { node_id: self.status.node_id, name, why: why.into(), advice: advice.into() }
+        BoardProblem { node_id: self.status.node_id, name, why: why.into(), advice: advice.into() }
     }
 }
 
-fn sorted_by_name(boards: impl Iterator<Item = Unable>) -> Vec<Unable> {
-    let mut boards: Vec<Unable> = boards.collect();
+fn sorted_by_name(boards: impl Iterator<Item = BoardProblem>) -> Vec<BoardProblem> {
+    let mut boards: Vec<BoardProblem> = boards.collect();
     boards.sort_by(|one, other| one.name.cmp(&other.name));
     boards
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use client::view::ClusterView;
 use proto::{
-    failover::{Failover, Unable},
+    failover::{BoardProblem, Failover},
     v1::SharedEndpoint,
 };
 use rules::health::Condition;
@@ -52,7 +52,7 @@ fn suggestion() -> ClusterFinding {
 fn unable_boards(view: &ClusterView) -> Vec<ClusterFinding> {
     let failover = Failover::of(view.members.iter().filter_map(|member| member.status.as_ref()));
     let bad_values = failover.bad_values();
-    let finding = |board: Unable| {
+    let finding = |board: BoardProblem| {
         let condition =
             if bad_values.contains(&board) { Condition::SettingUnusable } else { Condition::CannotTakeOver };
         let detail = format!("{} could not take the cameras over: {}", board.name, board.why);
