@@ -261,7 +261,7 @@ impl MonitorState {
         // Other readers of the state report its errors.
         if let Ok(Ok(state_facts)) = read {
             self.history.observe_state(&state_facts, Instant::now());
-            node.alerts().note_mirrors(state_facts.mirrors.clone());
+            node.alerts().set_mirrors(state_facts.mirrors.clone());
             self.state_facts = state_facts;
             self.state_read_at = Some(at);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node::shared::alerts::Published;
+use node::live_state::alerts::AlertSummary;
 use proto::v1 as wire;
 use raft::NodeId;
 use replica::state::{CAMERA_BUCKET, Incident};
@@ -118,7 +118,7 @@ impl Report {
         Report { alerts, ..self.clone() }
     }
 
-    pub(crate) fn published(&self) -> Published {
+    pub(crate) fn published(&self) -> AlertSummary {
         let is_down = |alert: &&Alert| alert.condition == Condition::BoardDown;
         let mut gauges = BTreeMap::new();
         // To a board that is cut off, all others seem down.
@@ -129,7 +129,7 @@ impl Report {
                 1;
         }
         let down = self.alerts.iter().filter(is_down);
-        Published {
+        AlertSummary {
             down_since_ms: down.filter_map(|alert| alert.node.zip(alert.since_ms)).collect(),
             gauges: gauges.into_iter().collect(),
         }
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn metrics_count_cameras_without_naming_them() {
-        let Published { down_since_ms, gauges } = report().published();
+        let AlertSummary { down_since_ms, gauges } = report().published();
         assert_eq!(down_since_ms, [(NodeId(2), 7)]);
         assert_eq!(gauges[0], (["board-down", "pi2", "warning"].map(String::from), 1));
         assert_eq!(gauges[1], (["camera-silent", "", "warning"].map(String::from), 2));

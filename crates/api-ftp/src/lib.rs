@@ -67,7 +67,7 @@ pub async fn serve(store: store::Store) {
             listener = bind(&node, address) => Some(listener),
             () = outdated(&node, address) => None,
         };
-        node.settings().note_ftp_problem(None);
+        node.settings().set_ftp_problem(None);
         let Some(listener) = listener else { continue };
         let (stop, stopped) = oneshot::channel();
         listeners.spawn(accept(listener, server.clone(), limits.clone(), stopped));
@@ -90,8 +90,7 @@ async fn outdated(node: &Node, address: Option<SocketAddr>) {
 async fn bind(node: &Node, address: Option<SocketAddr>) -> TcpListener {
     let Some(address) = address else { return pending().await };
     let report = |why: String| {
-        node.settings()
-            .note_ftp_problem(Some(format!("FTP cannot listen on port {}: {why}", address.port())));
+        node.settings().set_ftp_problem(Some(format!("FTP cannot listen on port {}: {why}", address.port())));
     };
     let is_own = node.config().network.ftp.is_some();
     if !is_own && let Some(why) = own_use_of(node.config(), address.port()) {

@@ -86,18 +86,3 @@ mod snapshots;
 
 pub use error::Error;
 pub use node::{Member, Node, NodeParts, VERSION};
-
-// Former paths, which other crates still use.
-pub use self::{
-    integrity::scrub,
-    live_state::uploads,
-    local_blobs as holdings,
-    media::picture_index,
-    net::stream,
-    objects::bucket_name,
-    security::{caller, credentials, current_login, revocations},
-    systemd as supervision, watch as changes,
-};
-pub mod shared {
-    pub use crate::{live_state::*, security::tls};
-}

@@ -272,11 +272,11 @@ impl Node {
     }
 
     pub fn is_removed(&self) -> bool {
-        self.removal.is_removed(|| self.is_led())
+        self.removal.is_removed(|| self.has_leader())
     }
 
     /// Whether this node leads or knows a leader.
-    pub fn is_led(&self) -> bool {
+    pub fn has_leader(&self) -> bool {
         self.member().is_some_and(|member| member.engine.status().leader.is_some())
     }
 

@@ -98,7 +98,7 @@ impl RaftService {
 
     fn count(&self, caller: &Caller, why: &str) {
         if let Some(remote) = caller.remote {
-            self.node.tls.refused(remote.ip(), why);
+            self.node.tls.record_refusal(remote.ip(), why);
         }
     }
 
@@ -299,7 +299,7 @@ impl raft_server::Raft for RaftService {
                 Ok(chunk) => Ok(wire::PullBlobResponse { chunk, size }),
                 Err(error) => Err(not_executed(Reason::HashMismatch, error.to_string())),
             };
-            parts.give_all(chunks, part).await;
+            parts.send_all(chunks, part).await;
         });
         Ok(Response::new(stream))
     }
@@ -379,7 +379,7 @@ impl raft_server::Raft for RaftService {
         let (pages, read) = mpsc::channel(PAGES_QUEUED);
         tokio::spawn(snapshots::send_offered_copy(self.node.clone(), copy, request.after.to_vec(), pages));
         let (parts, stream) = response_stream();
-        tokio::spawn(async move { parts.give_all(read, |page| page).await });
+        tokio::spawn(async move { parts.send_all(read, |page| page).await });
         Ok(Response::new(stream))
     }
 

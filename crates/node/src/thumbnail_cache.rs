@@ -113,7 +113,7 @@ impl ThumbnailCache {
     }
 
     /// Records that this board has stored a camera's picture.
-    pub fn note_arrival(&self, key: Key, now: Instant) {
+    pub fn record_arrival(&self, key: Key, now: Instant) {
         *self.last_arrival.lock().unwrap() = Some(now);
         // Nobody listens if background thumbnails are off.
         let _ = self.arrivals.send(key);

@@ -5,7 +5,7 @@ use std::{io, net::SocketAddr, sync::Arc};
 use alerts::Monitor;
 use api_grpc::listener;
 use config::Config;
-use node::startup::{Prepared, Running};
+use node::startup::{PreparedNode, RunningNode};
 use storage::{SpaceMonitor, StateGenerations};
 use storage_rocks::{RocksGenerations, RocksTuning};
 use tokio::net::TcpListener;
@@ -22,7 +22,7 @@ pub fn rocks_generations(config: &Config) -> Arc<dyn StateGenerations> {
 
 /// Starts the node with gRPC on `listeners` and its local socket, and with HTTP and FTP where they are configured.
 /// Also returns the address of the first listener.
-pub fn start(prepared: Prepared, listeners: Vec<TcpListener>) -> io::Result<(Running, SocketAddr)> {
+pub fn start(prepared: PreparedNode, listeners: Vec<TcpListener>) -> io::Result<(RunningNode, SocketAddr)> {
     let node = prepared.node().clone();
     let listen = listeners[0].local_addr()?;
     let socket = &node.config().socket;

@@ -69,7 +69,7 @@ impl Keyring {
     pub async fn verify(&self, id: &str, secret: &str, from: IpAddr) -> Result<Option<AccessKey>> {
         let key = self.verify_without_delay(id, secret).await?;
         if key.is_none() {
-            self.store.node.tls().refused(from, "a wrong access key or secret");
+            self.store.node.tls().record_refusal(from, "a wrong access key or secret");
             self.store.verifier.delay(from).await;
         }
         Ok(key)
@@ -83,7 +83,7 @@ impl Keyring {
 
     /// For a key that the client has proven. It never waits. [`Keyring::verify`] and [`Keyring::handle`] call it.
     pub fn record_use(&self, key: &AccessKey) {
-        self.store.node.uses().note_key(&key.id);
+        self.store.node.uses().record_key(&key.id);
     }
 
     /// For S3, which must find out how a request is addressed before it knows the bucket.

@@ -1,6 +1,6 @@
 //! The commands of small writes, for gRPC's batched calls, which hand them to the engine themselves.
 
-use node::{Node, caller::Caller};
+use node::{Node, security::caller::Caller};
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, WallTime, levels,
     state::{Meta, Outcome, bucket_of},

@@ -1,6 +1,9 @@
 //! Buckets and their rules. Changing a bucket needs the right to change all of its keys.
 
-use node::{bucket_name::check_bucket_name, clock::now, objects::KEPT_BUCKET};
+use node::{
+    clock::now,
+    objects::{KEPT_BUCKET, bucket_name::check_bucket_name},
+};
 use replica::{
     Operation, levels,
     state::{Bucket, BucketChange, BucketRules},

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Instant};
 
 use node::{
     Node,
-    caller::{Caller, Proven},
+    security::caller::{Caller, ProvenIdentity},
 };
 use proto::v1::{ErrorDetail, Reason};
 use replica::state::{self, CAMERA_BUCKET};
@@ -16,7 +16,7 @@ use crate::principal::{Access, Principal};
 /// Records that an authenticated upload to `target` was refused. It never waits. `target` is empty if it is unknown.
 pub fn record_refusal(node: &Arc<Node>, principal: &Principal, target: &[u8], cause: &str) {
     // A lost quorum has its own alert.
-    let Some(name) = sender(principal, target).filter(|_| node.is_led()) else { return };
+    let Some(name) = sender(principal, target).filter(|_| node.has_leader()) else { return };
     let Some(permit) = node.uploads().refusals.begin_lookup() else { return };
     let node = node.clone();
     let name = name.to_owned();
@@ -24,7 +24,7 @@ pub fn record_refusal(node: &Arc<Node>, principal: &Principal, target: &[u8], ca
     spawn_blocking(move || {
         // A state that cannot be read has its own alert too.
         if let Ok(Some(last_picture_ms)) = last_picture_ms(&node, &name) {
-            node.uploads().refusals.note(name, last_picture_ms, &cause, Instant::now());
+            node.uploads().refusals.record(name, last_picture_ms, &cause, Instant::now());
         }
         drop(permit);
     });
@@ -50,7 +50,7 @@ fn last_picture_ms(node: &Node, name: &str) -> Result<Option<u64>, replica::Erro
 fn sender<'a>(principal: &'a Principal, target: &'a [u8]) -> Option<&'a str> {
     let prefix: &[u8] = match principal {
         Principal::Key(key) => &key.prefix,
-        Principal::Caller(Caller { proven: Proven::Client { grant, .. }, .. }) => &grant.prefix,
+        Principal::Caller(Caller { proven: ProvenIdentity::Client { grant, .. }, .. }) => &grant.prefix,
         Principal::Caller(_) => &[],
     };
     camera_name(prefix).or_else(|| camera_name(target).filter(|_| principal.may(Access::Add, target)))

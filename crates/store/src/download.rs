@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use node::{
     error::not_executed,
-    objects::{Outgoing, is_lost, outgoing},
+    objects::{OutgoingValue, is_lost, outgoing},
 };
 use proto::v1::Reason;
 use replica::Value;
@@ -28,7 +28,7 @@ const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A stream of chunks. It yields all bytes or ends with an error, so a truncated value never looks complete.
 pub struct Download {
-    chunks: Outgoing,
+    chunks: OutgoingValue,
     remaining: u64,
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -75,7 +75,7 @@ impl Handle {
 }
 
 impl Download {
-    pub(crate) fn new(chunks: Outgoing, length: u64, permit: Option<OwnedSemaphorePermit>) -> Download {
+    pub(crate) fn new(chunks: OutgoingValue, length: u64, permit: Option<OwnedSemaphorePermit>) -> Download {
         Download { chunks, remaining: length, _permit: permit }
     }
 

@@ -1,8 +1,8 @@
 //! An in-memory state for unit tests, here and in the protocols.
 
 use node::{
-    caller::{Caller, Proven},
     media::{self, StoredValue},
+    security::caller::{Caller, ProvenIdentity},
 };
 use raft::{Entry, LogId, Payload, Term};
 use replica::{
@@ -38,7 +38,7 @@ impl Fixture {
 
     pub(crate) fn applying(operations: impl IntoIterator<Item = Operation>) -> Fixture {
         let bucket = Operation::Bucket(BucketChange::Make { name: "cams".into(), at: WallTime::default() });
-        let principal = Principal::Caller(Caller { remote: None, proven: Proven::Open });
+        let principal = Principal::Caller(Caller { remote: None, proven: ProvenIdentity::Open });
         let fixture = Fixture { state: MemState::new(), principal };
         fixture.apply([bucket].into_iter().chain(operations));
         fixture

@@ -7,11 +7,11 @@ use std::sync::{
 
 use node::{
     Node,
-    caller::Caller,
     media::{self, StoredValue},
     membership::features::{is_active, needs_upgrade},
-    objects::{self, Confirmed, Proposal},
+    objects::{self, ConfirmedBlob, Proposal},
     requests::{blocking, member, not_leader, read_barrier},
+    security::caller::Caller,
 };
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, levels,
@@ -212,7 +212,11 @@ impl Handle {
     }
 
     /// Commits an operation whose permissions have been checked. `blob`: the one that it refers to.
-    pub(crate) async fn commit(&self, operation: Operation, blob: Option<&mut Confirmed>) -> Result<Outcome> {
+    pub(crate) async fn commit(
+        &self,
+        operation: Operation,
+        blob: Option<&mut ConfirmedBlob>,
+    ) -> Result<Outcome> {
         let media = media::of_operation(&operation);
         self.commit_with_media(operation, media, blob).await
     }
@@ -248,7 +252,7 @@ impl Handle {
         &self,
         operation: Operation,
         media: Option<Vec<(u16, Media)>>,
-        blob: Option<&mut Confirmed>,
+        blob: Option<&mut ConfirmedBlob>,
     ) -> Result<Outcome> {
         // The leader would refuse it too, but without naming the members that need an upgrade.
         self.store.require_level(operation.spec().level).await?;
@@ -278,7 +282,7 @@ impl Handle {
         };
         self.expire_barrier();
         if let (Some(key), Ok(_)) = (camera_picture, &outcome) {
-            self.node().thumbnails().note_arrival(key, Instant::now().into_std());
+            self.node().thumbnails().record_arrival(key, Instant::now().into_std());
         }
         Ok(outcome?)
     }

@@ -58,7 +58,7 @@ pub use download::Download;
 pub use error::{Error, Result, optional, visible};
 pub use folders::{FolderEntry, FolderIter};
 pub use handle::{Handle, Store};
-pub use node::bucket_name::check_bucket_name;
+pub use node::objects::bucket_name::check_bucket_name;
 pub use node::{
     clock::now,
     objects::{KEPT, KEPT_BUCKET},

@@ -2,8 +2,8 @@
 
 use node::{
     clock::now,
-    objects::{Intake, outgoing_blobs},
-    retention::Limit,
+    objects::{IncomingValue, outgoing_blobs},
+    retention::SizeLimit,
     web_access::authority::upload_secret,
 };
 use replica::{
@@ -65,8 +65,11 @@ impl Handle {
     /// Begins to receive a part. Fails if its announced `size` cannot fit together with the other parts.
     pub async fn upload_part(&self, upload: &Multipart, number: u16, size: Option<u64>) -> Result<Upload> {
         self.check_multipart(upload)?;
-        let limit = Limit::of_part(self.node(), upload.key.as_bytes(), (upload.id, number), size);
-        Upload::open(self, &upload.key, size, async { Ok(Intake::for_part(self.node(), limit.await?)) }).await
+        let limit = SizeLimit::of_part(self.node(), upload.key.as_bytes(), (upload.id, number), size);
+        Upload::open(self, &upload.key, size, async {
+            Ok(IncomingValue::for_part(self.node(), limit.await?))
+        })
+        .await
     }
 
     /// Adds what [`Handle::upload_part`] has received, replacing an earlier part of this number.

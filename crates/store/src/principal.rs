@@ -1,6 +1,6 @@
 //! Who makes a request, and what they may do.
 
-use node::caller::{Caller, Proven};
+use node::security::caller::{Caller, ProvenIdentity};
 use replica::{
     Actor,
     state::{AccessKey, AccessRole},
@@ -94,7 +94,7 @@ impl Principal {
                 Ok(())
             }
             Principal::Key(credential) => Err(outside_prefix(credential)),
-            Principal::Caller(Caller { proven: Proven::Client { grant, .. }, .. })
+            Principal::Caller(Caller { proven: ProvenIdentity::Client { grant, .. }, .. })
                 if grant.prefix.starts_with(&keys) =>
             {
                 Ok(())
@@ -179,15 +179,17 @@ mod tests {
     #[test]
     fn caller_sees_the_buckets_in_which_it_may_read() {
         let sees = |proven| Principal::Caller(Caller { remote: None, proven }).check_bucket("cams").is_ok();
-        let bound =
-            |prefix: &str| Proven::Client { id: 1, grant: Grant { role: Role::Read, prefix: prefix.into() } };
+        let bound = |prefix: &str| ProvenIdentity::Client {
+            id: 1,
+            grant: Grant { role: Role::Read, prefix: prefix.into() },
+        };
         for prefix in ["", "ca", "cams/", "cams/front/"] {
             assert!(sees(bound(prefix)), "{prefix}");
         }
         for prefix in ["cams2/", "camera/", "photos/"] {
             assert!(!sees(bound(prefix)), "{prefix}");
         }
-        assert!(sees(Proven::Open));
-        assert!(!sees(Proven::Unauthenticated { exporter: [0; 32] }));
+        assert!(sees(ProvenIdentity::Open));
+        assert!(!sees(ProvenIdentity::Unauthenticated { exporter: [0; 32] }));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node::{changes::Changes, requests::member};
+use node::{requests::member, watch::ChangeHistory};
 use replica::{
     Key, Value, levels,
     state::{self, BucketRules, Head, PARTS_MAX, Record},
@@ -79,7 +79,7 @@ impl Handle {
     }
 
     /// The node's recent changes, for a watch of `prefix`. They include every write acknowledged so far.
-    pub async fn changes(&self, prefix: &[u8]) -> Result<&Arc<Changes>> {
+    pub async fn changes(&self, prefix: &[u8]) -> Result<&Arc<ChangeHistory>> {
         self.principal().check(Access::Read, prefix)?;
         member(self.node())?;
         self.store.require_level(levels::WATCHES).await?;

@@ -1,6 +1,6 @@
 //! The trashes of the buckets. An entry has the permissions of its key, and only an admin makes a trash keep less.
 
-use node::{auth::LOCAL_ID_MAX, media, retention::Limit};
+use node::{auth::LOCAL_ID_MAX, media, retention::SizeLimit};
 use proto::v1::{Outcome, Reason};
 use replica::{
     Actor, Condition, Key, Operation, Value, WallTime, levels,
@@ -275,7 +275,7 @@ impl Handle {
         let mut tasks = JoinSet::new();
         for (position, entry) in entries.into_iter().enumerate() {
             let store = self.clone();
-            tasks.spawn(node::current_login::inherit(async move {
+            tasks.spawn(node::security::current_login::inherit(async move {
                 match entry {
                     Ok((entry, value)) => (position, store.restore_entry(entry, value, overwrite).await),
                     Err(failed) => (position, Ok(failed)),
@@ -352,7 +352,7 @@ impl Handle {
             let source = entry.clone();
             let copied_bytes =
                 self.view(move |view| Ok(state::second_copy_bytes(view.state, Transfer::Restore(&source))?));
-            Limit::check_second_copy(self.node(), copied_bytes.await?)?;
+            SizeLimit::check_second_copy(self.node(), copied_bytes.await?)?;
             let undelete = Operation::Undelete { id: entry.id, key: key.clone(), condition };
             let about = entry.head.about.clone().unwrap_or_default();
             let (_, media) = self.classify_media(None, &key, about, value.clone()).await?;

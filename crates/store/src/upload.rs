@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::{
     Node,
-    objects::{Intake, Received},
-    retention::Limit,
+    objects::{IncomingValue, ReceivedValue},
+    retention::SizeLimit,
 };
 use replica::{
     Key, Operation,
@@ -26,14 +26,14 @@ use crate::{
 pub struct Upload {
     node: Arc<Node>,
     attempt: UploadAttempt,
-    intake: Intake,
+    intake: IncomingValue,
     prefix: ValuePrefix,
     jpeg_end: EndFinder,
 }
 
 /// A value that has arrived. A quorum holds it if it is large.
 pub struct UploadedValue {
-    pub(crate) received: Received,
+    pub(crate) received: ReceivedValue,
     pub(crate) probed: ProbedMedia,
     pub(crate) lacks_jpeg_end: bool,
     attempt: UploadAttempt,
@@ -46,11 +46,11 @@ impl Handle {
         self.principal().check(Access::Add, key.as_bytes())?;
         self.check_leader()?;
         let intake = async {
-            let limit = Limit::of(self.node(), key.as_bytes(), size).await?;
+            let limit = SizeLimit::of(self.node(), key.as_bytes(), size).await?;
             Ok(match self.route {
-                WriteRoute::Relayed => Intake::new(self.node(), limit),
-                WriteRoute::Plain(_) => Intake::without_waiting(self.node(), limit)?,
-                WriteRoute::Direct(_) => Intake::at_leader(self.node(), limit)?,
+                WriteRoute::Relayed => IncomingValue::new(self.node(), limit),
+                WriteRoute::Plain(_) => IncomingValue::without_waiting(self.node(), limit)?,
+                WriteRoute::Direct(_) => IncomingValue::at_leader(self.node(), limit)?,
             })
         };
         Upload::open(self, key, size, intake).await
@@ -84,7 +84,7 @@ impl Upload {
         handle: &Handle,
         key: &Key,
         size: Option<u64>,
-        intake: impl Future<Output = Result<Intake>>,
+        intake: impl Future<Output = Result<IncomingValue>>,
     ) -> Result<Upload> {
         let node = handle.node().clone();
         let attempt = UploadAttempt::of(handle, key);

@@ -12,7 +12,7 @@ use std::{
 use node::{
     Node,
     error::Kind,
-    uploads::outcomes::{Failure, Step, StepEnd},
+    live_state::uploads::outcomes::{Failure, Step, StepEnd},
 };
 use proto::v1::Reason;
 use replica::{Key, state::AccessRole};
@@ -78,7 +78,7 @@ impl UploadAttempt {
 }
 
 pub(crate) fn record_stored(node: &Node, bytes: u64) {
-    node.uploads().outcomes.note_stored(bytes, Instant::now());
+    node.uploads().outcomes.record_stored(bytes, Instant::now());
 }
 
 struct StepGuard<'a> {
@@ -91,7 +91,7 @@ impl Drop for StepGuard<'_> {
     fn drop(&mut self) {
         let end = std::mem::replace(&mut self.end, StepEnd::Neutral);
         // A lost quorum has its own alert, and its own rule for the shared address.
-        let end = if self.node.is_led() { end } else { StepEnd::Neutral };
+        let end = if self.node.has_leader() { end } else { StepEnd::Neutral };
         self.node.uploads().outcomes.end(self.step, end, Instant::now());
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node::{Node, clock::now, error::rejected, objects, retention::Limit};
+use node::{Node, clock::now, error::rejected, objects, retention::SizeLimit};
 use proto::v1::Reason;
 use raft::Index;
 use replica::{
@@ -114,7 +114,7 @@ impl Handle {
         }
         let (about, media) =
             self.classify_media(Some((from.clone(), old)), &to, about, record.value.clone()).await?;
-        Limit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
+        SizeLimit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()
             || self.stores_metadata()
@@ -124,7 +124,13 @@ impl Handle {
             let copied_bytes = self
                 .view(move |view| Ok(state::second_copy_bytes(view.state, Transfer::Copy(key.as_bytes()))?));
             let is_shared = copied_bytes.await? == 0;
-            Limit::charge_copy(self.node(), from.as_bytes(), to.as_bytes(), record.value.size(), is_shared)?;
+            SizeLimit::charge_copy(
+                self.node(),
+                from.as_bytes(),
+                to.as_bytes(),
+                record.value.size(),
+                is_shared,
+            )?;
             let copy =
                 Operation::Copy { from: from.clone(), revision: record.modified, key: to, condition, about };
             return stored_meta(self.commit_with_media(copy, media, None).await?);
@@ -132,7 +138,7 @@ impl Handle {
         if let Value::Parts { .. } = record.value {
             return Err(Error::NeedsBucket);
         }
-        let mut blob = objects::Confirmed::of_value(self.node(), &record.value);
+        let mut blob = objects::ConfirmedBlob::of_value(self.node(), &record.value);
         let operation = self.put_operation(to, record.value.clone(), condition, about, record.expires);
         stored_meta(self.commit_with_media(operation, media, blob.as_mut()).await?)
     }
@@ -153,7 +159,7 @@ impl Handle {
                 Transfer::Move { from: from.as_bytes(), to: to.as_bytes() },
             )?)
         });
-        Ok(Limit::check_second_copy(self.node(), bytes.await?)?)
+        Ok(SizeLimit::check_second_copy(self.node(), bytes.await?)?)
     }
 
     /// Moves the value that `from` has at `revision` to another key of its bucket, in one write. It keeps its
@@ -265,7 +271,7 @@ impl Handle {
 /// The error for a write that apply has refused for the size of its bucket. Apply reports a value that can never fit
 /// like a full bucket, which clients would retry.
 pub async fn why_not_fitting(node: &Node, key: &[u8], size: u64) -> Error {
-    match Limit::check_copy(node, key, size).await {
+    match SizeLimit::check_copy(node, key, size).await {
         Err(error) if error.reason() == Reason::ValueSize => Error::TooLarge(error),
         _ => Error::BucketFull,
     }

@@ -130,7 +130,7 @@ impl Notifier {
             self.leaderless = now;
         }
         let serving_since = self.serving.map(|serving| serving.first);
-        node.alerts().note_outage_end(status.leader.and(serving_since).map(Instant::into_std));
+        node.alerts().set_outage_end(status.leader.and(serving_since).map(Instant::into_std));
         self.read_receivers().await;
         let receivers = self.receivers.clone();
         self.rounds.retain(|id, _| receivers.iter().any(|receiver| receiver.id == *id));

@@ -130,7 +130,7 @@ impl OutboxSender {
         is_log_stuck: bool,
     ) -> Result<(), Error> {
         if progress_store.progress().announced.iter().any(|known| known.alert == Condition::NoQuorum.name()) {
-            self.node.alerts().note_outage_reported(Instant::now().into_std());
+            self.node.alerts().record_outage_reported(Instant::now().into_std());
         }
         let hangs = |id| round.report.as_ref().is_some_and(|report| report.hung.contains(&id));
         let found = |alert: &Alert| match alert.condition {
@@ -223,7 +223,7 @@ impl OutboxSender {
             return;
         }
         if round.has_leader {
-            node.alerts().note_untold(receiver, round.at.into_std());
+            node.alerts().record_untold(receiver, round.at.into_std());
             past_outage::let_others_pass(progress);
         }
         let (Some(end), Some(member)) = (past_outage::unsent_end(progress), node.member()) else { return };
@@ -251,7 +251,7 @@ impl OutboxSender {
         } else if self.connectivity == Connectivity::Lost || began.elapsed() >= CONNECT_SLOW {
             self.connectivity = Connectivity::BackSince(self.started.elapsed());
         }
-        self.connectivity.allows_alarm(self.started.elapsed()) && !self.node.is_led()
+        self.connectivity.allows_alarm(self.started.elapsed()) && !self.node.has_leader()
     }
 }
 

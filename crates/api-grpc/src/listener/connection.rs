@@ -21,8 +21,8 @@ use std::{
 };
 
 use node::{
-    caller::{Caller, Proven},
-    net::{Permit, traffic::Traffic},
+    net::{ConnectionPermit, traffic::Traffic},
+    security::caller::{Caller, ProvenIdentity},
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -73,7 +73,7 @@ pub struct Connection {
     is_allowed: Option<watch::Receiver<bool>>,
     /// Resolves when the login is revoked.
     revocation: Option<oneshot::Receiver<()>>,
-    _permits: Vec<Permit>,
+    _permits: Vec<ConnectionPermit>,
 }
 
 /// The caller of a connection, and the streams open on it.
@@ -92,15 +92,21 @@ pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Transport for T {}
 
 impl Connection {
-    pub fn new(wire: impl Transport, caller: Caller, permits: Vec<Permit>) -> Connection {
+    pub fn new(wire: impl Transport, caller: Caller, permits: Vec<ConnectionPermit>) -> Connection {
         Connection::within(TIMEOUTS, wire, caller, permits)
     }
 
-    fn within(timeouts: Timeouts, wire: impl Transport, caller: Caller, permits: Vec<Permit>) -> Connection {
+    fn within(
+        timeouts: Timeouts,
+        wire: impl Transport,
+        caller: Caller,
+        permits: Vec<ConnectionPermit>,
+    ) -> Connection {
         let after = |duration| Box::pin(sleep(duration));
-        let life = matches!(caller.proven, Proven::Unauthenticated { .. } | Proven::Revoked)
+        let life = matches!(caller.proven, ProvenIdentity::Unauthenticated { .. } | ProvenIdentity::Revoked)
             .then(|| after(timeouts.life));
-        let idle = (!matches!(caller.proven, Proven::Node(_))).then(|| (after(timeouts.idle), timeouts.idle));
+        let idle = (!matches!(caller.proven, ProvenIdentity::Node(_)))
+            .then(|| (after(timeouts.idle), timeouts.idle));
         let preface = Some((PREFACE_BYTES, after(timeouts.preface)));
         let activity = StreamActivity::default();
         Connection {
@@ -259,7 +265,7 @@ mod tests {
     };
 
     /// A caller that has sent the preface, and the node's end of the connection.
-    async fn connected(proven: Proven) -> (UnixStream, Connection) {
+    async fn connected(proven: ProvenIdentity) -> (UnixStream, Connection) {
         let (mut far, near) = UnixStream::pair().unwrap();
         let mut connection = Connection::within(
             Timeouts { preface: Duration::from_secs(60), ..SHORT },
@@ -272,8 +278,8 @@ mod tests {
         (far, connection)
     }
 
-    fn client() -> Proven {
-        Proven::Client { id: 1, grant: Grant { role: Role::Read, prefix: Vec::new() } }
+    fn client() -> ProvenIdentity {
+        ProvenIdentity::Client { id: 1, grant: Grant { role: Role::Read, prefix: Vec::new() } }
     }
 
     /// Reads until the connection ends, while the caller sends a byte now and then. Returns how it ended.
@@ -304,7 +310,8 @@ mod tests {
     #[tokio::test]
     async fn unauthenticated_connection_has_a_fixed_lifetime() {
         let begun = Instant::now();
-        let (mut far, mut connection) = connected(Proven::Unauthenticated { exporter: [0; 32] }).await;
+        let (mut far, mut connection) =
+            connected(ProvenIdentity::Unauthenticated { exporter: [0; 32] }).await;
         let _busy = connection.activity.begin(1).unwrap();
         let ended = end(&mut far, &mut connection).await;
         assert_eq!(ended, Err(io::ErrorKind::TimedOut));
@@ -350,7 +357,7 @@ mod tests {
 
     #[tokio::test]
     async fn idle_nodes_stay_connected() {
-        let (mut far, mut connection) = connected(Proven::Node(NodeId(2))).await;
+        let (mut far, mut connection) = connected(ProvenIdentity::Node(NodeId(2))).await;
         assert!(timeout(SHORT.idle * 3, end(&mut far, &mut connection)).await.is_err());
     }
 }

@@ -28,10 +28,12 @@ use std::{
 use config::Listen;
 use node::{
     Node, auth,
-    caller::{Caller, Proven},
-    net::{self, ConnectionLimits, Permit},
-    revocations::LoginStatus,
-    shared::tls::Secured,
+    net::{self, ConnectionLimits, ConnectionPermit},
+    security::{
+        caller::{Caller, ProvenIdentity},
+        revocations::LoginStatus,
+        tls::TlsConfigs,
+    },
 };
 use raft::NodeId;
 use tokio::{
@@ -194,11 +196,11 @@ async fn accept_tcp(
         let (socket, remote) = net::accept(|| listener.accept()).await;
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
         let _ = socket.set_nodelay(true);
-        let standing = node.tls().standing();
+        let standing = node.tls().watch_trust();
         let secured = node.tls().current();
         let unencrypted = match secured {
             None => limits.client().map(|permit| {
-                let caller = Caller { remote: Some(remote), proven: Proven::Open };
+                let caller = Caller { remote: Some(remote), proven: ProvenIdentity::Open };
                 Connection::new(socket, caller, vec![permit]).until_closed(open.clone())
             }),
             Some(secured) => {
@@ -253,13 +255,13 @@ struct PendingConnection {
     /// Its slot among the handshakes, released when the handshake is over.
     handshake: Handshake,
     /// Its slot among the connections from its address; none if the address is a known node's.
-    address_permits: Vec<Permit>,
+    address_permits: Vec<ConnectionPermit>,
     standing: watch::Receiver<bool>,
 }
 
 async fn authenticate(
     node: Arc<Node>,
-    secured: Arc<Secured>,
+    secured: Arc<TlsConfigs>,
     pending: PendingConnection,
     limits: Arc<ConnectionLimits>,
     accepted: ConnectionSender,
@@ -274,28 +276,28 @@ async fn authenticate(
     let session = match session {
         Ok(Ok(session)) => session,
         Ok(Err((error, socket))) => {
-            node.tls().refused(remote.ip(), &error.to_string());
+            node.tls().record_refusal(remote.ip(), &error.to_string());
             return drain_and_close(socket).await;
         }
         Err(_) => return,
     };
     let mut proven = match proven(&secured, session.get_ref().1) {
         Ok(proven) => proven,
-        Err(why) => return node.tls().refused(remote.ip(), &why),
+        Err(why) => return node.tls().record_refusal(remote.ip(), &why),
     };
     drop(handshake);
     let mut revocation = None;
-    if let (Proven::Client { id, grant }, Some([leaf, ..])) =
+    if let (ProvenIdentity::Client { id, grant }, Some([leaf, ..])) =
         (&proven, session.get_ref().1.peer_certificates())
     {
         match node.revocations().connect(*id) {
             LoginStatus::Allowed(until) => {
-                auth::note_login(&node, *id, grant, leaf, remote.ip());
+                auth::record_login(&node, *id, grant, leaf, remote.ip());
                 revocation = Some(until);
             }
             LoginStatus::Revoked => {
-                node.tls().refused(remote.ip(), &format!("the revoked login {id:016x}"));
-                proven = Proven::Revoked;
+                node.tls().record_refusal(remote.ip(), &format!("the revoked login {id:016x}"));
+                proven = ProvenIdentity::Revoked;
             }
             // Root must be able to look at a damaged node.
             LoginStatus::Unknown if *id <= auth::LOCAL_ID_MAX => {}
@@ -304,8 +306,8 @@ async fn authenticate(
     }
     let permits = match proven {
         // Nodes are not counted by address.
-        Proven::Node(_) => limits.node().map(|permit| vec![permit]),
-        Proven::Unauthenticated { .. } | Proven::Revoked => {
+        ProvenIdentity::Node(_) => limits.node().map(|permit| vec![permit]),
+        ProvenIdentity::Unauthenticated { .. } | ProvenIdentity::Revoked => {
             limits.unauthenticated().map(|permit| address_permits.into_iter().chain([permit]).collect())
         }
         _ => limits.client().map(|permit| address_permits.into_iter().chain([permit]).collect()),
@@ -332,9 +334,9 @@ async fn drain_and_close(mut socket: TcpStream) {
     let _bounded = timeout(DRAIN_TIMEOUT, reading).await;
 }
 
-fn proven(secured: &Secured, session: &rustls::ServerConnection) -> Result<Proven, String> {
+fn proven(secured: &TlsConfigs, session: &rustls::ServerConnection) -> Result<ProvenIdentity, String> {
     let Some([leaf, ..]) = session.peer_certificates() else {
-        return Ok(Proven::Unauthenticated {
+        return Ok(ProvenIdentity::Unauthenticated {
             exporter: trust::exporter(session).map_err(|error| error.to_string())?,
         });
     };
@@ -343,8 +345,8 @@ fn proven(secured: &Secured, session: &rustls::ServerConnection) -> Result<Prove
         return Err("a certificate of another cluster".into());
     }
     Ok(match subject.who {
-        Principal::Node(id) => Proven::Node(NodeId(id)),
-        Principal::Client { id, grant } => Proven::Client { id, grant },
+        Principal::Node(id) => ProvenIdentity::Node(NodeId(id)),
+        Principal::Client { id, grant } => ProvenIdentity::Client { id, grant },
     })
 }
 
@@ -356,7 +358,7 @@ async fn accept_local(listener: UnixListener, accepted: ConnectionSender) {
         // user.
         let is_trusted = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == me);
         if is_trusted {
-            let caller = Caller { remote: None, proven: Proven::Local };
+            let caller = Caller { remote: None, proven: ProvenIdentity::Local };
             if accepted.send(Ok(Connection::new(socket, caller, Vec::new()))).await.is_err() {
                 return;
             }

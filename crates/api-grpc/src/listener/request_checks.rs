@@ -18,9 +18,11 @@ use std::{
 };
 
 use node::{
-    caller::{Caller, Proven, WITHOUT_LOGIN, revoked},
-    current_login,
     error::{forbidden, not_executed, rejected, too_late},
+    security::{
+        caller::{Caller, ProvenIdentity, WITHOUT_LOGIN, revoked},
+        current_login,
+    },
 };
 use proto::v1::Reason;
 use tokio::time::timeout;
@@ -180,7 +182,7 @@ impl<S> RequestChecks<S> {
             .expect("every connection of ours says whom it met");
         let path = request.uri().path();
         authorize(&caller, path)?;
-        let streams_max = if matches!(caller.proven, Proven::Unauthenticated { .. }) {
+        let streams_max = if matches!(caller.proven, ProvenIdentity::Unauthenticated { .. }) {
             UNAUTHENTICATED_STREAMS_MAX
         } else {
             usize::MAX
@@ -190,7 +192,7 @@ impl<S> RequestChecks<S> {
             not_executed(Reason::Overloaded, "too many streams for an unauthenticated client")
         })?;
         let rate = (!SILENT.iter().any(|silent| path.starts_with(silent))).then_some(MinimumRate::LEAST);
-        let of_node = matches!(caller.proven, Proven::Node(_)) || path.starts_with(PEERS);
+        let of_node = matches!(caller.proven, ProvenIdentity::Node(_)) || path.starts_with(PEERS);
         request.extensions_mut().insert(caller);
         if of_node {
             request.extensions_mut().insert(traffic);
@@ -211,11 +213,11 @@ impl<S> RequestChecks<S> {
 
 fn authorize(caller: &Caller, path: &str) -> Result<(), Status> {
     match caller.proven {
-        Proven::Revoked => Err(revoked().into()),
-        Proven::Unauthenticated { .. } if path == ADMISSION => Ok(()),
-        Proven::Unauthenticated { .. } if path.starts_with(PEERS) => Err(only_nodes()),
-        Proven::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
-        Proven::Client { .. } | Proven::Local if path.starts_with(PEERS) => Err(only_nodes()),
+        ProvenIdentity::Revoked => Err(revoked().into()),
+        ProvenIdentity::Unauthenticated { .. } if path == ADMISSION => Ok(()),
+        ProvenIdentity::Unauthenticated { .. } if path.starts_with(PEERS) => Err(only_nodes()),
+        ProvenIdentity::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
+        ProvenIdentity::Client { .. } | ProvenIdentity::Local if path.starts_with(PEERS) => Err(only_nodes()),
         _ if path.starts_with(LIBRARY_SERVICES) => Ok(caller.may_somewhere(Role::Read)?),
         _ => Ok(()),
     }
@@ -255,12 +257,12 @@ mod tests {
         }
     }
 
-    fn client() -> Proven {
-        Proven::Client { id: 1, grant: Grant { role: Role::Admin, prefix: Vec::new() } }
+    fn client() -> ProvenIdentity {
+        ProvenIdentity::Client { id: 1, grant: Grant { role: Role::Admin, prefix: Vec::new() } }
     }
 
-    fn unauthenticated() -> Proven {
-        Proven::Unauthenticated { exporter: [0; 32] }
+    fn unauthenticated() -> ProvenIdentity {
+        ProvenIdentity::Unauthenticated { exporter: [0; 32] }
     }
 
     /// The error that a caller gets from these checks; `None` if the request reached a service.
@@ -294,26 +296,26 @@ mod tests {
                 Some(Code::PermissionDenied),
                 "{path}"
             );
-            for known in [client(), Proven::Open, Proven::Local] {
+            for known in [client(), ProvenIdentity::Open, ProvenIdentity::Local] {
                 assert_eq!(refusal_code(&connection_info(known), path, &reached).await, None, "{path}");
             }
             let refusal = path.contains("Health").then_some(Code::PermissionDenied);
             assert_eq!(
-                refusal_code(&connection_info(Proven::Node(NodeId(1))), path, &reached).await,
+                refusal_code(&connection_info(ProvenIdentity::Node(NodeId(1))), path, &reached).await,
                 refusal,
                 "{path}"
             );
         }
         for path in services.into_iter().chain([peers, ADMISSION]) {
             assert_eq!(
-                refusal_code(&connection_info(Proven::Revoked), path, &reached).await,
+                refusal_code(&connection_info(ProvenIdentity::Revoked), path, &reached).await,
                 Some(Code::Unauthenticated)
             );
         }
-        for proven in [unauthenticated(), client(), Proven::Local] {
+        for proven in [unauthenticated(), client(), ProvenIdentity::Local] {
             assert!(refusal_code(&connection_info(proven), peers, &reached).await.is_some());
         }
-        for proven in [Proven::Node(NodeId(1)), Proven::Open] {
+        for proven in [ProvenIdentity::Node(NodeId(1)), ProvenIdentity::Open] {
             assert_eq!(refusal_code(&connection_info(proven), peers, &reached).await, None);
         }
         assert_eq!(refusal_code(&connection_info(unauthenticated()), ADMISSION, &reached).await, None);
@@ -343,7 +345,7 @@ mod tests {
         *request.uri_mut() = "/rustykv.v1.Kv/Set".parse().unwrap();
         request.headers_mut().insert("grpc-timeout", "50m".parse().unwrap());
         request.extensions_mut().insert(ConnectionInfo {
-            caller: Caller { remote: None, proven: Proven::Open },
+            caller: Caller { remote: None, proven: ProvenIdentity::Open },
             activity: StreamActivity::default(),
             traffic: Default::default(),
             share: ConnectionShare::default(),
@@ -384,7 +386,7 @@ mod tests {
             let is_open = || activity.idle_at(later, Duration::ZERO) == later;
             let mut request = http::Request::new(Body::empty());
             *request.uri_mut() = path.parse().unwrap();
-            let caller = Caller { remote: None, proven: Proven::Open };
+            let caller = Caller { remote: None, proven: ProvenIdentity::Open };
             request.extensions_mut().insert(ConnectionInfo {
                 caller,
                 activity: activity.clone(),

@@ -1,11 +1,10 @@
 //! Creates and rotates access keys, and validates the requests for them.
 
 use node::{
-    Error,
-    bucket_name::check_bucket_name,
-    clock,
-    convert::{shown, time_to_wire},
+    Error, clock,
+    convert::{access_key_to_wire, time_to_wire},
     error::{malformed, not_executed, rejected},
+    objects::bucket_name::check_bucket_name,
 };
 use proto::v1::{self as wire, Reason};
 use replica::state::ACCESS_KEYS_MAX;
@@ -67,7 +66,7 @@ pub async fn rotate_key(
         return Err(rejected(Reason::Changed, message));
     };
     Ok(wire::RotateAccessKeyResponse {
-        key: Some(shown(&rotated.key)),
+        key: Some(access_key_to_wire(&rotated.key)),
         secret: rotated.key.secret,
         camera: rotated.camera.unwrap_or_default(),
         ..Default::default()

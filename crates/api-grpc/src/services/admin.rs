@@ -1,7 +1,8 @@
 //! The service `Admin`: status, membership changes, leadership transfer, and log compaction.
 
 use node::{
-    admin, caller::Caller, error::malformed, membership::changes::change_member, status, stream::Reply,
+    admin, error::malformed, membership::changes::change_member, net::stream::Reply,
+    security::caller::Caller, status,
 };
 use proto::v1::{self as wire, admin_server};
 use raft::NodeId;

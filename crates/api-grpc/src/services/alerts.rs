@@ -1,6 +1,6 @@
 //! The service `Alerts`. It works without a quorum.
 
-use node::{caller::Caller, stream::Reply};
+use node::{net::stream::Reply, security::caller::Caller};
 use proto::v1::{self as wire, alerts_server};
 use store::Principal;
 use tonic::{Request, Response};

@@ -3,16 +3,16 @@
 
 use node::{
     Error, Node,
-    backup::{self, Restored, restore, restore_access_key},
-    caller::Caller,
+    backup::{self, KeyToRestore, restore, restore_access_key},
     convert::hash_of,
     error::{rejected, stopping},
-    holdings::CHUNK_BYTES,
+    local_blobs::CHUNK_BYTES,
     membership::features::require_level,
-    objects::{self, Intake},
+    net::stream::{Reply, ResponseStream, response_stream},
+    objects::{self, IncomingValue},
     requests::{fate_unknown, try_permit},
     retention,
-    stream::{Reply, ResponseStream, response_stream},
+    security::caller::Caller,
 };
 use proto::v1::{self as wire, Reason, RestoreResult, backup_server};
 use replica::{
@@ -71,7 +71,7 @@ impl backup_server::Backup for Services {
             backup::read_value(&self.node, &self.backup_snapshots, moment, key, offset, local_only).await?;
         let (parts, stream) = response_stream();
         tokio::spawn(async move {
-            parts.give_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;
+            parts.send_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;
             drop(permit);
         });
         Ok(Response::new(stream))
@@ -106,15 +106,15 @@ impl backup_server::Backup for Services {
             let message = format!("{} records in one request; at most {RECORDS_MAX}", records.len());
             return Err(rejected(Reason::Malformed, message).into());
         }
-        let records = records.into_iter().map(|record| Restored::parse(record, expiry_time));
-        let records = records.collect::<Result<Vec<Restored>, Error>>()?;
+        let records = records.into_iter().map(|record| KeyToRestore::parse(record, expiry_time));
+        let records = records.collect::<Result<Vec<KeyToRestore>, Error>>()?;
         require_leader_for_expiry(&self.node, &records).await?;
         let mut results = vec![RestoreResult::Unspecified.into(); records.len()];
         let mut writes = JoinSet::new();
         for (index, record) in records.into_iter().enumerate() {
             let node = self.node.clone();
             let write = async move { (index, restore(&node, record, overwrite, None).await) };
-            writes.spawn(node::current_login::inherit(write));
+            writes.spawn(node::security::current_login::inherit(write));
         }
         while let Some(ended) = writes.join_next().await {
             let (index, result) = ended.map_err(|_| stopping())?;
@@ -135,11 +135,11 @@ impl backup_server::Backup for Services {
         let Some(Part::Header(header)) = parts.message().await?.and_then(|message| message.part) else {
             return Err(out_of_order().into());
         };
-        let record = Restored::parse(header.record.unwrap_or_default(), header.expiry_time)?;
+        let record = KeyToRestore::parse(header.record.unwrap_or_default(), header.expiry_time)?;
         let Value::Blob { hash, size } = record.value else { return Err(out_of_order().into()) };
         require_leader_for_expiry(&self.node, std::slice::from_ref(&record)).await?;
-        let limit = retention::Limit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
-        let mut intake = Intake::new(&self.node, limit);
+        let limit = retention::SizeLimit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
+        let mut intake = IncomingValue::new(&self.node, limit);
         while let Some(message) = parts.message().await? {
             let Some(Part::Chunk(chunk)) = message.part else { return Err(out_of_order().into()) };
             if chunk.len() > CHUNK_BYTES {
@@ -152,7 +152,7 @@ impl backup_server::Backup for Services {
         if (hash_of(&received.value), received.size) != (hash, size) {
             return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent").into());
         }
-        let record = Restored { value: received.value, ..record };
+        let record = KeyToRestore { value: received.value, ..record };
         let result = restore(&self.node, record, header.overwrite, received.blob).await?;
         Ok(Response::new(wire::RestoreValueResponse { result: result.into() }))
     }
@@ -212,7 +212,7 @@ impl backup_server::Backup for Services {
 
 /// Only the leader can write keys that expire. Another node has to refuse the request before it has written
 /// anything: the client sends it again, and would count what is there by then as unchanged.
-async fn require_leader_for_expiry(node: &Node, records: &[Restored]) -> Result<(), Error> {
+async fn require_leader_for_expiry(node: &Node, records: &[KeyToRestore]) -> Result<(), Error> {
     if records.iter().any(|record| record.left_s.is_some()) {
         objects::date(node).await?;
     }

@@ -2,10 +2,10 @@
 
 use node::{
     Error,
-    convert::{shown_bucket, shown_camera, time_from_wire, time_to_wire},
+    convert::{bucket_to_wire, camera_to_wire, time_from_wire, time_to_wire},
     error::{malformed, not_executed, rejected},
+    net::stream::Reply,
     peers::{public_address, public_host},
-    stream::Reply,
 };
 use proto::v1::{self as wire, Reason, cameras_server};
 use replica::state::{ACCESS_KEYS_MAX, BUCKETS_MAX, CAMERAS_MAX};
@@ -35,9 +35,9 @@ impl cameras_server::Cameras for Services {
         let [http_address, ftp_address] = [config.network.http, node.ftp_address()]
             .map(|listener| listener.map(|listener| public_address(node, listener)).unwrap_or_default());
         Ok(Response::new(wire::AddCameraResponse {
-            camera: Some(shown_camera(added.camera)),
+            camera: Some(camera_to_wire(added.camera)),
             secret: added.key.secret,
-            bucket: added.bucket.map(shown_bucket),
+            bucket: added.bucket.map(bucket_to_wire),
             bucket_created: added.is_bucket_new,
             adopted: added.is_adopted,
             node_name: config.node_name.to_string(),
@@ -106,7 +106,7 @@ fn status_to_wire(
     CameraStatus { camera, has_key, summary, silence_limit_s, wrong_clock }: CameraStatus,
 ) -> wire::CameraStatus {
     wire::CameraStatus {
-        camera: Some(shown_camera(camera)),
+        camera: Some(camera_to_wire(camera)),
         has_key,
         last_picture: summary.newest.map(|file| file.key).unwrap_or_default(),
         last_write: summary.last_write.map(time_to_wire),

@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use node::stream::Reply;
+use node::net::stream::Reply;
 use proto::v1::{self as wire, keys_server};
 use tokio_stream::Stream;
 use tonic::{Request, Status};

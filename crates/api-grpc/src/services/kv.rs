@@ -3,11 +3,11 @@
 mod listing;
 
 use node::{
-    caller::Caller,
     error::{malformed, not_executed, rejected},
-    holdings::CHUNK_BYTES,
+    local_blobs::CHUNK_BYTES,
+    net::stream::{Reply, ResponseSender, ResponseStream, response_stream},
     requests::{member, try_permit},
-    stream::{Reply, ResponseStream, Source, response_stream},
+    security::caller::Caller,
 };
 use proto::v1::{self as wire, Reason, kv_server};
 use store::{Access, Download, Handle, Meta, Metadata, media_probe, now, optional};
@@ -229,11 +229,15 @@ fn refusal(store: &Handle, key: &[u8], error: node::Error) -> node::Error {
     error
 }
 
-async fn send_value(meta: Option<Meta>, mut chunks: Option<Download>, parts: Source<wire::DownloadResponse>) {
+async fn send_value(
+    meta: Option<Meta>,
+    mut chunks: Option<Download>,
+    parts: ResponseSender<wire::DownloadResponse>,
+) {
     use wire::download_response::{Head, Part};
     let mut next = Some(Ok(Part::Head(Head { meta: meta.as_ref().map(node::convert::meta_to_wire) })));
     while let Some(part) = next
-        && parts.give(part.map(|part| wire::DownloadResponse { part: Some(part) })).await.is_ok()
+        && parts.send(part.map(|part| wire::DownloadResponse { part: Some(part) })).await.is_ok()
         && let Some(chunks) = &mut chunks
     {
         next = chunks.next().await.map(|chunk| chunk.map(Part::Chunk).map_err(failure));

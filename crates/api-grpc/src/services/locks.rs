@@ -4,13 +4,12 @@
 use std::time::Duration;
 
 use node::{
-    Error,
-    caller::Caller,
-    clock,
+    Error, clock,
     error::malformed,
-    locks::{self, Asked},
+    locks::{self, AcquireResult},
     membership::features::require_level,
-    stream::Reply,
+    net::stream::Reply,
+    security::caller::Caller,
 };
 use proto::v1::{self as wire, locks_server};
 use replica::{
@@ -53,8 +52,8 @@ impl locks_server::Locks for Services {
         let wait = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
         let (taken, lock) = match locks::take(&self.node, &self.locks, lock_from_wire(request)?, wait).await?
         {
-            Asked::Taken(lock) => (true, Some(lock)),
-            Asked::Held(lock) => (false, lock),
+            AcquireResult::Taken(lock) => (true, Some(lock)),
+            AcquireResult::Held(lock) => (false, lock),
         };
         Ok(Response::new(wire::TakeLockResponse { taken, lock: lock.map(lock_to_wire) }))
     }

@@ -1,6 +1,6 @@
 //! The service `Logins`. Any node serves it, reading at the read index and forwarding writes to the leader.
 
-use node::{auth, caller::Caller, stream::Reply};
+use node::{auth, net::stream::Reply, security::caller::Caller};
 use proto::v1::{self as wire, logins_server};
 use tonic::{Request, Response};
 use trust::Role;

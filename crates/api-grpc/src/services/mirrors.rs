@@ -4,7 +4,7 @@ use node::{
     Error,
     convert::time_to_wire,
     error::{malformed, not_executed, rejected},
-    stream::Reply,
+    net::stream::Reply,
 };
 use proto::v1::{self as wire, Reason, mirrors_server};
 use replica::state::{

@@ -25,8 +25,8 @@ mod watch;
 use std::sync::Arc;
 
 use node::{
-    Node, auth::Admissions, blobs::backup_snapshots::BackupSnapshots, caller::Caller, locks::Locks,
-    scrub::Scrub, startup::ServiceState,
+    Node, auth::Admissions, blobs::backup_snapshots::BackupSnapshots, integrity::scrub::Scrub, locks::Locks,
+    security::caller::Caller, startup::ServiceState,
 };
 use store::{Handle, Store};
 use tokio::sync::Semaphore;

@@ -5,8 +5,8 @@ use node::{
     Error,
     convert::receivers::{format_from_wire, to_wire},
     error::{malformed, not_executed, rejected},
+    net::stream::Reply,
     requests::try_permit,
-    stream::Reply,
 };
 use proto::v1::{self as wire, Reason, notifications_server, test_receivers_response::Attempt};
 use replica::state::{RECEIVERS_MAX, ReceiverFormat, ReceiverSettings};

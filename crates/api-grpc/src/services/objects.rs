@@ -6,11 +6,11 @@
 
 use node::{
     Error,
-    caller::Caller,
-    convert::{shown, shown_bucket},
+    convert::{access_key_to_wire, bucket_to_wire},
     error::{malformed, rejected},
+    net::stream::Reply,
     peers::{http_addresses, public_address, public_host},
-    stream::Reply,
+    security::caller::Caller,
 };
 use proto::v1::{self as wire, Reason, objects_server};
 use replica::state::BUCKETS_MAX;
@@ -57,7 +57,7 @@ impl objects_server::Objects for Services {
         request: Request<wire::ListBucketsRequest>,
     ) -> Reply<wire::ListBucketsResponse> {
         let buckets = self.handle(&request).buckets().await.map_err(failure)?.into_iter();
-        Ok(Response::new(wire::ListBucketsResponse { buckets: buckets.map(shown_bucket).collect() }))
+        Ok(Response::new(wire::ListBucketsResponse { buckets: buckets.map(bucket_to_wire).collect() }))
     }
 
     async fn set_bucket(&self, request: Request<wire::SetBucketRequest>) -> Reply<wire::SetBucketResponse> {
@@ -100,7 +100,7 @@ impl objects_server::Objects for Services {
         let key = add_key(&store, request.into_inner()).await?;
         let addresses = http_addresses(store.node());
         Ok(Response::new(wire::NewAccessKeyResponse {
-            key: Some(shown(&key)),
+            key: Some(access_key_to_wire(&key)),
             secret: key.secret,
             addresses,
         }))
@@ -112,7 +112,7 @@ impl objects_server::Objects for Services {
     ) -> Reply<wire::ListAccessKeysResponse> {
         let (keys, activity) = self.handle(&request).access_keys_with_activity().await.map_err(failure)?;
         Ok(Response::new(wire::ListAccessKeysResponse {
-            keys: keys.iter().map(shown).collect(),
+            keys: keys.iter().map(access_key_to_wire).collect(),
             activity: activity.into_iter().map(activity_to_wire).collect(),
         }))
     }

@@ -3,11 +3,11 @@
 //! A link grants the same access as an access key, so only administrators get one.
 
 use node::{
-    convert::shown,
+    convert::access_key_to_wire,
     error::malformed,
+    net::stream::Reply,
     peers::http_addresses,
-    stream::Reply,
-    web_access::{links::link, pass::LINK_S},
+    web_access::{links::link, session_token::LINK_S},
 };
 use proto::v1::{self as wire, page_server};
 use store::{AccessKey, AccessRole};
@@ -49,7 +49,11 @@ impl page_server::Page for Services {
         for address in addresses {
             links.push(link(store.node(), &key, &address).await?);
         }
-        Ok(Response::new(wire::NewLinkResponse { links, valid_s: LINK_S, key: Some(shown(&key)) }))
+        Ok(Response::new(wire::NewLinkResponse {
+            links,
+            valid_s: LINK_S,
+            key: Some(access_key_to_wire(&key)),
+        }))
     }
 }
 

@@ -2,12 +2,12 @@
 
 use node::{
     Error,
-    caller::Caller,
     error::not_executed,
+    integrity::scrub::{ScrubProgress, verify_now},
+    live_state::lost_blob::LostBlob,
+    net::stream::{Reply, ResponseStream, response_stream},
     requests::member,
-    scrub::{Progress, verify_now},
-    shared::lost_blob::Named,
-    stream::{Reply, ResponseStream, response_stream},
+    security::caller::Caller,
 };
 use proto::v1::{self as wire, Reason, scrub_server};
 use tonic::{Request, Response};
@@ -33,18 +33,18 @@ impl scrub_server::Scrub for Services {
                 }
                 let progress = seen.borrow_and_update().clone();
                 let is_end = progress.ended.is_some();
-                if source.give(to_wire(progress)).await.is_err() || is_end {
+                if source.send(to_wire(progress)).await.is_err() || is_end {
                     return;
                 }
             }
             let stopping = not_executed(Reason::Stopping, "this node is shutting down");
-            let _ = source.give(Err(stopping)).await;
+            let _ = source.send(Err(stopping)).await;
         });
         Ok(Response::new(answer))
     }
 }
 
-fn to_wire(progress: Progress) -> Result<wire::ScrubNowResponse, Error> {
+fn to_wire(progress: ScrubProgress) -> Result<wire::ScrubNowResponse, Error> {
     if let Some(Err(error)) = progress.ended {
         let message = format!("this node cannot read its database: {error}");
         return Err(not_executed(Reason::Unreadable, message));
@@ -57,10 +57,10 @@ fn to_wire(progress: Progress) -> Result<wire::ScrubNowResponse, Error> {
         damaged: progress.damaged,
         repaired: progress.repaired,
         not_repaired: progress.not_repaired,
-        named: progress.named.iter().map(Named::to_wire).collect(),
+        named: progress.named.iter().map(LostBlob::to_wire).collect(),
         database_bytes: Some(progress.database_bytes),
         database_damaged: progress.has_damaged_tables,
         done: progress.ended.is_some(),
-        parts: progress.named.iter().flat_map(Named::parts_to_wire).collect(),
+        parts: progress.named.iter().flat_map(LostBlob::parts_to_wire).collect(),
     })
 }

@@ -1,9 +1,9 @@
 //! The service `Settings`. Any node serves it, and forwards the write to the leader.
 
 use node::{
-    caller::{Caller, Proven},
+    net::stream::Reply,
+    security::caller::{Caller, ProvenIdentity},
     settings,
-    stream::Reply,
 };
 use proto::v1::{self as wire, settings_server};
 use tonic::{Request, Response};
@@ -28,7 +28,7 @@ impl settings_server::Settings for Services {
         request: Request<wire::CheckSettingsRequest>,
     ) -> Reply<wire::CheckSettingsResponse> {
         let caller = Caller::of(&request);
-        if !matches!(caller.proven, Proven::Node(_)) {
+        if !matches!(caller.proven, ProvenIdentity::Node(_)) {
             caller.may(Role::Admin, None)?;
         }
         let request = request.into_inner();

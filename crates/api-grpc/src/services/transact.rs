@@ -1,6 +1,6 @@
 //! `Keys.Transact`: changes several keys at once, if all conditions hold.
 
-use node::{error::malformed, stream::Reply};
+use node::{error::malformed, net::stream::Reply};
 use proto::v1::{self as wire};
 use store::{Check, Handle, Key, TransactionWrite};
 use tonic::{Response, Status};

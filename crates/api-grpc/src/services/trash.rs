@@ -2,9 +2,9 @@
 
 use node::{
     Error,
-    convert::{shown_rules, time_to_wire},
+    convert::{rules_to_wire, time_to_wire},
     error::{malformed, not_executed, rejected},
-    stream::Reply,
+    net::stream::Reply,
 };
 use proto::v1::{self as wire, Reason, trash_server};
 use replica::state::{PurgedFiles, TRASHES_MAX};
@@ -30,7 +30,7 @@ impl trash_server::Trash for Services {
             bytes: trash.bytes,
             purged: trash.purged.map(purged_to_wire),
             evicted: trash.evicted.map(purged_to_wire),
-            last_rules: trash.last_rules.map(shown_rules),
+            last_rules: trash.last_rules.map(rules_to_wire),
             bucket: trash.name,
         };
         Ok(Response::new(wire::ListTrashesResponse { trashes: trashes.into_iter().map(shown).collect() }))

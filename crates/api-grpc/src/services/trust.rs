@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node::{Node, auth, caller::Caller, stream::Reply};
+use node::{Node, auth, net::stream::Reply, security::caller::Caller};
 use proto::v1::{self as wire, trust_server};
 use tonic::{Request, Response};
 use trust::Role;

@@ -1,6 +1,6 @@
 //! `Keys.Watch`: every change of the keys with a prefix, in order, once.
 //!
-//! Each watch reads the changes that the node keeps ([`node::changes`]) as fast as its client accepts them. At
+//! Each watch reads the changes that the node keeps ([`node::watch`]) as fast as its client accepts them. At
 //! most one message is queued for the client. A watch that misses something ends with an error that says where to
 //! resume; it never skips a change.
 //!
@@ -14,10 +14,10 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use node::{
     Error, Node,
-    changes::{Batch, Missed, Refusal, WATCHERS_MAX, Watcher},
     error::{malformed, not_executed, too_old},
+    net::stream::Reply,
     requests::{member, not_leader},
-    stream::Reply,
+    watch::{ChangeBatch, HistoryGone, WATCHERS_MAX, WatchRefusal, Watcher},
 };
 use proto::v1::{self as wire, Reason};
 use raft::Index;
@@ -54,9 +54,9 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<WatchStr
     }
     let watcher = changes.watch(prefix.clone(), begin).map_err(|refusal| match refusal {
         // A request template has this mark, and its user has asked for no revision.
-        Refusal::Missed(missed) if begin == Some(0) => missed_by(node, missed).in_field("listed"),
-        Refusal::Missed(missed) => missed_by(node, missed),
-        Refusal::TooMany => not_executed(
+        WatchRefusal::HistoryGone(missed) if begin == Some(0) => missed_by(node, missed).in_field("listed"),
+        WatchRefusal::HistoryGone(missed) => missed_by(node, missed),
+        WatchRefusal::TooMany => not_executed(
             Reason::Overloaded,
             format!("{WATCHERS_MAX} watches are open, which is the limit; ask another node"),
         ),
@@ -86,7 +86,7 @@ impl From<Error> for WatchEnd {
     }
 }
 
-fn missed_by(node: &Node, missed: Missed) -> Error {
+fn missed_by(node: &Node, missed: HistoryGone) -> Error {
     node.counts().watches_too_old.add_one();
     too_old(missed.begin_after)
 }
@@ -131,10 +131,10 @@ impl Watch {
                 continue;
             }
             tokio::select! {
-                () = self.watcher.called() => without_leader = 0,
+                () = self.watcher.woken() => without_leader = 0,
                 () = sleep(PROGRESS_PERIOD) => {
                     member(&self.node)?;
-                    without_leader = if self.node.is_led() { 0 } else { without_leader + 1 };
+                    without_leader = if self.node.has_leader() { 0 } else { without_leader + 1 };
                     if without_leader >= LEADERLESS_CHECKS_MAX {
                         return Err(not_leader(&self.node, None).into());
                     }
@@ -169,11 +169,11 @@ impl Watch {
         }
     }
 
-    fn read(&self, until: Index) -> Result<Batch, WatchEnd> {
+    fn read(&self, until: Index) -> Result<ChangeBatch, WatchEnd> {
         self.watcher.read(until).map_err(|missed| missed_by(&self.node, missed).into())
     }
 }
 
-fn message(batch: Batch) -> wire::WatchResponse {
+fn message(batch: ChangeBatch) -> wire::WatchResponse {
     wire::WatchResponse { changes: batch.changes, complete: batch.complete, ..Default::default() }
 }

@@ -11,7 +11,7 @@ use hyper::{
 };
 use node::web_access::{
     authority,
-    pass::{Pass, no_cookie},
+    session_token::{SessionToken, no_cookie},
 };
 use s3s::{Body, S3Error};
 use store::{Access, AccessKey, Keyring, Principal};
@@ -30,7 +30,7 @@ const SEC_FETCH_SITE: &str = "sec-fetch-site";
 /// A browser that is logged in.
 struct BrowserSession {
     key: AccessKey,
-    pass: Pass,
+    pass: SessionToken,
 }
 
 impl HttpServer {
@@ -112,12 +112,12 @@ impl HttpServer {
         let (key, pass) = match password {
             Some((id, secret)) => {
                 let key = self.key(keyring, client, &id, &secret).await?;
-                let pass = Pass::session(&key, now_s);
+                let pass = SessionToken::session(&key, now_s);
                 (key, pass)
             }
             None => {
                 let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-                let link = given.and_then(|given| given.strip_prefix("Bearer ")).and_then(Pass::read);
+                let link = given.and_then(|given| given.strip_prefix("Bearer ")).and_then(SessionToken::read);
                 let Some(link) = link else { return Err(not_logged_in(keyring, client).await?) };
                 let BrowserSession { key, pass } = self.admit(keyring, client, link).await?;
                 let pass = pass.used(&key);
@@ -137,7 +137,7 @@ impl HttpServer {
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, S3Error> {
         let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-        if !reads || Pass::of(request.headers(), client.is_encrypted).is_none() {
+        if !reads || SessionToken::of(request.headers(), client.is_encrypted).is_none() {
             return Err(unauthenticated(client, &self.keys().await?));
         }
         let keyring = self.store.keyring().await.map_err(to_s3)?;
@@ -160,7 +160,7 @@ impl HttpServer {
         client: ClientConnection,
         headers: &HeaderMap,
     ) -> Result<BrowserSession, PageError> {
-        match Pass::of(headers, client.is_encrypted) {
+        match SessionToken::of(headers, client.is_encrypted) {
             Some(pass) => self.admit(keyring, client, pass).await,
             None => Err(not_logged_in(keyring, client).await?),
         }
@@ -170,7 +170,7 @@ impl HttpServer {
         &self,
         keyring: &Keyring,
         client: ClientConnection,
-        pass: Pass,
+        pass: SessionToken,
     ) -> Result<BrowserSession, PageError> {
         let now_s = authority::time(self.store.node()).await?.0;
         let key = keyring.find(&pass.key_id).await?;

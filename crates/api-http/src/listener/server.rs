@@ -21,7 +21,7 @@ use hyper::{
         CACHE_CONTROL, CONNECTION, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue,
     },
 };
-use node::web_access::authority::{Https, authority};
+use node::web_access::authority::{HttpsCertificate, authority};
 use s3s::{Body, S3Error, s3_error, service::S3Service};
 use store::{AccessKey, Keyring, Store};
 
@@ -50,7 +50,7 @@ const ROOT_CERTIFICATE: &str = "/-/ca.crt";
 /// What all connections share.
 pub struct HttpServer {
     pub store: Store,
-    pub https: Https,
+    pub https: HttpsCertificate,
     pub page: WebPage,
     pub(super) s3: S3Service,
     queue: RequestQueue,
@@ -105,7 +105,7 @@ impl HttpServer {
         let s3 = s3::service(&store);
         HttpServer {
             store,
-            https: Https::default(),
+            https: HttpsCertificate::default(),
             page: WebPage::new(monitor),
             s3,
             queue: RequestQueue::new(),

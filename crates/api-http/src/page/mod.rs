@@ -39,7 +39,7 @@ use std::{
 
 use alerts::Monitor;
 use hyper::{Method, Response, http::request::Parts};
-use node::{Node, web_access::pass::Pass};
+use node::{Node, web_access::session_token::SessionToken};
 use s3s::Body;
 use serde::Serialize;
 use store::{Access, AccessKey, Handle, KEPT, Principal};
@@ -111,7 +111,7 @@ impl WebPage {
         &self,
         node: &Node,
         key: AccessKey,
-        pass: Option<&Pass>,
+        pass: Option<&SessionToken>,
     ) -> Result<Response<Body>, PageError> {
         let report = self.monitor.current().await;
         let principal = Principal::Key(key.clone());
@@ -126,7 +126,7 @@ impl WebPage {
             may_keep: principal.may(Access::Add, KEPT.as_bytes()),
             may_upload: principal.check_any(Access::Add).is_ok(),
         };
-        Ok(json(&StateResponse { cluster, viewer, details, pass: pass.map(Pass::text) }))
+        Ok(json(&StateResponse { cluster, viewer, details, pass: pass.map(SessionToken::text) }))
     }
 
     /// Answers everything that needs a quorum and an access key.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use node::{
     Node,
-    caller::{Caller, Proven},
+    security::caller::{Caller, ProvenIdentity},
 };
 use store::{Key, Store};
 use thumbnails::Size;
@@ -49,7 +49,7 @@ impl Thumbnails {
     }
 
     async fn make_tile(&self, store: &Store, key: &Key) {
-        let store = store.handle(Caller { remote: None, proven: Proven::Local });
+        let store = store.handle(Caller { remote: None, proven: ProvenIdentity::Local });
         let Ok(object) = store.find(key).await else { return };
         let node = store.node();
         let id = ThumbnailId::of(&object, Size::Tile);

@@ -110,7 +110,7 @@ pub async fn admit(
     read_barrier(node).await?;
     let Some(token) = proven()? else {
         admissions.proof_limiter.record_failure(remote.ip(), Instant::now());
-        node.tls.refused(remote.ip(), "a wrong token");
+        node.tls.record_refusal(remote.ip(), "a wrong token");
         return Err(not_admitted(
             "this token is not known here: it was revoked or belongs to another cluster; `rusty-kv token \
              new` makes one",

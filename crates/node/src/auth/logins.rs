@@ -67,7 +67,7 @@ pub fn unnamed(node: &Node, id: u64, grant: &Grant, from: Option<IpAddr>) -> Log
 }
 
 /// Records that a login has connected with this certificate. Never waits.
-pub fn note_login(node: &Node, id: u64, grant: &Grant, leaf: &[u8], from: IpAddr) {
+pub fn record_login(node: &Node, id: u64, grant: &Grant, leaf: &[u8], from: IpAddr) {
     let (Ok(UnixSecs(issued)), Ok(UnixSecs(expires))) = (trust::issued(leaf), trust::expires(leaf)) else {
         return;
     };

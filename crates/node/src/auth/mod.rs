@@ -32,7 +32,7 @@ pub use creation::{create, store_founder_authority};
 pub use joining::join;
 pub use local_login::local_login;
 pub use logins::{
-    LOCAL_ID_MAX, list_logins, log_out, note_login, parse_logins, restore_logins, revoke_login, who_am_i,
+    LOCAL_ID_MAX, list_logins, log_out, parse_logins, record_login, restore_logins, revoke_login, who_am_i,
 };
 pub use renewal::renew_when_due;
 pub use rotation::rotate;

@@ -19,5 +19,3 @@ pub use protected::report_protected;
 pub use records::KeyToRestore;
 pub use restore::{restore, restore_access_key};
 pub use snapshot::{freeze, freeze_stale, read_keys, read_value};
-
-pub use self::KeyToRestore as Restored; // Former name.

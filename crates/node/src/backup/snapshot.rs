@@ -143,7 +143,7 @@ async fn open(
     let stream = stream.holding(slot);
     let node = Arc::clone(node);
     tokio::spawn(async move {
-        if messages.give(Ok(wire::FreezeResponse { moment: id, ..head })).await.is_err() {
+        if messages.send(Ok(wire::FreezeResponse { moment: id, ..head })).await.is_err() {
             return;
         }
         let end = tokio::select! {
@@ -159,7 +159,7 @@ async fn open(
             }
         };
         snapshots.end(id);
-        let _: Result<(), ReaderGone> = messages.give(Err(end)).await;
+        let _: Result<(), ReaderGone> = messages.send(Err(end)).await;
     });
     Ok(stream)
 }

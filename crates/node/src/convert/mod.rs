@@ -450,14 +450,6 @@ pub fn camera_to_wire(camera: replica::state::Camera) -> wire::Camera {
     }
 }
 
-pub use self::access_key_to_wire as shown; // Former name.
-
-pub use self::bucket_to_wire as shown_bucket; // Former name.
-
-pub use self::camera_to_wire as shown_camera; // Former name.
-
-pub use self::rules_to_wire as shown_rules; // Former name.
-
 #[cfg(test)]
 mod tests {
     use super::*;

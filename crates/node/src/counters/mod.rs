@@ -62,5 +62,3 @@ impl Counter {
         self.0.load(Ordering::Relaxed)
     }
 }
-
-pub use self::Counters as Counts; // Former name.

@@ -42,7 +42,7 @@ impl Alerts {
         *self.summary.lock().unwrap() = summary;
     }
 
-    pub fn note_mirrors(&self, mirrors: Vec<MirrorStatus>) {
+    pub fn set_mirrors(&self, mirrors: Vec<MirrorStatus>) {
         *self.mirrors.lock().unwrap() = mirrors;
     }
 
@@ -52,15 +52,15 @@ impl Alerts {
     }
 
     /// `None` while there is no leader.
-    pub fn note_outage_end(&self, ended: Option<Instant>) {
+    pub fn set_outage_end(&self, ended: Option<Instant>) {
         self.outage.lock().unwrap().ended = ended;
     }
 
-    pub fn note_outage_reported(&self, now: Instant) {
+    pub fn record_outage_reported(&self, now: Instant) {
         self.outage.lock().unwrap().reported = Some(now);
     }
 
-    pub fn note_untold(&self, receiver: u64, now: Instant) {
+    pub fn record_untold(&self, receiver: u64, now: Instant) {
         self.untold.lock().unwrap().insert(receiver, now);
     }
 
@@ -84,5 +84,3 @@ impl Alerts {
         self.summary.lock().unwrap().gauges.clone()
     }
 }
-
-pub use self::AlertSummary as Published; // Former name.

@@ -18,7 +18,7 @@ pub struct PendingUses {
 
 impl PendingUses {
     /// Records that this access key has authenticated a request. Never waits.
-    pub fn note_key(&self, id: &str) {
+    pub fn record_key(&self, id: &str) {
         self.record(UsedCredential::AccessKey(id.into()));
     }
 

@@ -33,5 +33,3 @@ impl LostBlob {
         })
     }
 }
-
-pub use self::LostBlob as Named; // Former name.

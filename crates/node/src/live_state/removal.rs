@@ -28,19 +28,19 @@ impl Removal {
 
     /// A member says that this node was removed. That member may itself be the one that was removed, or belong to
     /// a recovered cluster while this one keeps running, so the claim counts only while this node has no leader.
-    pub fn record_peer_claim(&self, is_led: bool) {
-        if !is_led {
+    pub fn record_peer_claim(&self, has_leader: bool) {
+        if !has_leader {
             self.disowned.lock().unwrap().get_or_insert_with(Instant::now);
         }
     }
 
-    pub fn is_removed(&self, is_led: impl Fn() -> bool) -> bool {
-        self.is_certain.load(Ordering::Relaxed) || self.is_disowned(is_led)
+    pub fn is_removed(&self, has_leader: impl Fn() -> bool) -> bool {
+        self.is_certain.load(Ordering::Relaxed) || self.is_disowned(has_leader)
     }
 
-    fn is_disowned(&self, is_led: impl Fn() -> bool) -> bool {
+    fn is_disowned(&self, has_leader: impl Fn() -> bool) -> bool {
         let mut disowned = self.disowned.lock().unwrap();
-        if disowned.is_some() && is_led() {
+        if disowned.is_some() && has_leader() {
             *disowned = None;
         }
         disowned.is_some_and(|since| since.elapsed() >= DISOWNED_AFTER)

@@ -115,12 +115,12 @@ impl LiveSettings {
         self.service.lock().unwrap().unwrap_or(AddressService::Absent)
     }
 
-    pub fn note_service(&self, service: AddressService) {
+    pub fn set_service(&self, service: AddressService) {
         *self.service.lock().unwrap() = Some(service);
     }
 
     /// Why FTP does not listen although it is on.
-    pub fn note_ftp_problem(&self, problem: Option<String>) {
+    pub fn set_ftp_problem(&self, problem: Option<String>) {
         *self.ftp_problem.lock().unwrap() = problem;
     }
 

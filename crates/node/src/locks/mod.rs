@@ -108,5 +108,3 @@ async fn expire(
     }
     Ok(())
 }
-
-pub use self::AcquireResult as Asked; // Former name.

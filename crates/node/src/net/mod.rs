@@ -94,5 +94,3 @@ pub async fn serve<F: Future<Output = ()> + Send + 'static>(
     drop(listener);
     while open.join_next().await.is_some() {}
 }
-
-pub use self::ConnectionPermit as Permit; // Former name.

@@ -66,7 +66,7 @@ impl<T> ResponseStream<T> {
 }
 
 impl<T> ResponseSender<T> {
-    pub async fn give(&self, message: Result<T, Error>) -> Result<(), ReaderGone> {
+    pub async fn send(&self, message: Result<T, Error>) -> Result<(), ReaderGone> {
         match timeout(self.limit, self.messages.send(message)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(ReaderGone),
@@ -78,11 +78,11 @@ impl<T> ResponseSender<T> {
     }
 
     /// Forwards the items of a queue, up to the first error.
-    pub async fn give_all<M>(&self, mut queue: mpsc::Receiver<M>, message: impl Fn(M) -> Result<T, Error>) {
+    pub async fn send_all<M>(&self, mut queue: mpsc::Receiver<M>, message: impl Fn(M) -> Result<T, Error>) {
         while let Some(next) = queue.recv().await {
             let next = message(next);
             let is_last = next.is_err();
-            if self.give(next).await.is_err() || is_last {
+            if self.send(next).await.is_err() || is_last {
                 return;
             }
         }
@@ -102,10 +102,6 @@ impl<T> Stream for ResponseStream<T> {
     }
 }
 
-pub use self::ResponseSender as Source; // Former name.
-
-pub use self::ReaderGone as Unread; // Former name.
-
 #[cfg(test)]
 mod tests {
     use tokio::time::{Instant, sleep};
@@ -119,7 +115,7 @@ mod tests {
         let (source, mut answer) = within::<usize>(limit);
         let started_at = Instant::now();
         let mut given = 0;
-        while source.give(Ok(given)).await.is_ok() {
+        while source.send(Ok(given)).await.is_ok() {
             given += 1;
         }
         assert!(started_at.elapsed() >= limit);
@@ -138,7 +134,7 @@ mod tests {
         let (source, mut answer) = within::<usize>(Duration::from_secs(10));
         tokio::spawn(async move {
             for number in 0..10 {
-                source.give(Ok(number)).await.unwrap();
+                source.send(Ok(number)).await.unwrap();
             }
         });
         for expected in 0..10 {

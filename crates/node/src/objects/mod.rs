@@ -22,11 +22,3 @@ pub use relay::{write, write_for_plain_client, write_here, write_proposal};
 pub const KEPT_BUCKET: &str = "kept";
 /// The prefix of its keys.
 pub const KEPT: &str = "kept/";
-
-pub use self::ConfirmedBlob as Confirmed; // Former name.
-
-pub use self::IncomingValue as Intake; // Former name.
-
-pub use self::ReceivedValue as Received; // Former name.
-
-pub use self::OutgoingValue as Outgoing; // Former name.

@@ -113,7 +113,7 @@ async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
             if proven_id.is_some()
                 && details::read(refusal.details()).is_some_and(|detail| detail.reason() == Reason::Removed)
             {
-                node.removal.record_peer_claim(node.is_led());
+                node.removal.record_peer_claim(node.has_leader());
             }
             return ProbeResult::NoAnswer;
         }

@@ -69,5 +69,3 @@ pub(crate) fn needs_frozen_space(disk: &crate::disk::Disk) -> bool {
     disk.is_reclaiming.load(Ordering::Relaxed)
         && space::needs_frozen_space(space.spare_bytes(), disk.frozen().exclusive_bytes, space.low_mark_bytes)
 }
-
-pub use self::SizeLimit as Limit; // Former name.

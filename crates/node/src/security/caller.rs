@@ -148,5 +148,3 @@ pub fn name(role: Role) -> &'static str {
         Role::Admin => "admin",
     }
 }
-
-pub use self::ProvenIdentity as Proven; // Former name.

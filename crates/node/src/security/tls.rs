@@ -110,7 +110,7 @@ impl Tls {
     }
 
     /// Stays true until one of the authorities trusted now is no longer trusted.
-    pub fn standing(&self) -> watch::Receiver<bool> {
+    pub fn watch_trust(&self) -> watch::Receiver<bool> {
         self.standing.lock().unwrap().subscribe()
     }
 
@@ -163,7 +163,7 @@ impl Tls {
     }
 
     /// Counts a caller that could not prove its identity.
-    pub fn refused(&self, address: IpAddr, why: &str) {
+    pub fn record_refusal(&self, address: IpAddr, why: &str) {
         self.refused.fetch_add(1, Ordering::Relaxed);
         if is_first(&self.logged, address) {
             log::warn!(address:%, reason = why; "refused a caller; more from this address are only counted");
@@ -184,7 +184,7 @@ impl Tls {
         if matches!(cause, Cause::Untrusted(_) | Cause::NoCertificate)
             && let Ok(address) = address.to_string().parse::<SocketAddr>()
         {
-            self.refused(address.ip(), &cause.to_string());
+            self.record_refusal(address.ip(), &cause.to_string());
         }
     }
 
@@ -218,5 +218,3 @@ fn is_first(logged: &Mutex<BTreeSet<IpAddr>>, address: IpAddr) -> bool {
     let mut logged = logged.lock().unwrap();
     logged.len() < REFUSED_LOGGED_MAX && logged.insert(address)
 }
-
-pub use self::TlsConfigs as Secured; // Former name.

@@ -94,7 +94,7 @@ async fn publish(node: &Arc<Node>, member: &Member, id: NodeId, values: &Setting
     let change = SettingsChange::Remember { node: id.0, values: values.clone().into_iter().collect() };
     loop {
         let is_member = !node.is_removed() && member.engine.status().membership.contains(node.id);
-        if is_member && node.is_led() {
+        if is_member && node.has_leader() {
             match objects::write(node, Operation::Settings(change.clone()), None).await {
                 Ok(_) => return,
                 Err(error) => {

@@ -18,7 +18,3 @@ pub use member::ServiceState;
 pub use prepared::PreparedNode;
 pub use running::RunningNode;
 pub use stores::{GenerationsFactory, Stores, random};
-
-pub use self::PreparedNode as Prepared; // Former name.
-
-pub use self::RunningNode as Running; // Former name.

@@ -95,7 +95,7 @@ pub struct HistoryGone {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchRefusal {
-    Missed(HistoryGone),
+    HistoryGone(HistoryGone),
     TooMany,
 }
 
@@ -188,7 +188,7 @@ impl ChangeHistory {
         }
         let after = after.unwrap_or(inner.ring.through());
         let gone = HistoryGone { begin_after: inner.ring.since() };
-        let from = inner.ring.position_after(after).ok_or(WatchRefusal::Missed(gone))?;
+        let from = inner.ring.position_after(after).ok_or(WatchRefusal::HistoryGone(gone))?;
         inner.watchers += 1;
         if !std::mem::replace(&mut inner.is_waking, true) {
             tokio::spawn(self.clone().wake());
@@ -280,7 +280,7 @@ impl Watcher {
     }
 
     /// Waits until there may be something to read.
-    pub async fn called(&self) {
+    pub async fn woken(&self) {
         self.signal.wake.notified().await;
     }
 }
@@ -297,14 +297,6 @@ impl Drop for Watcher {
         }
     }
 }
-
-pub use self::HistoryGone as Missed; // Former name.
-
-pub use self::WatchRefusal as Refusal; // Former name.
-
-pub use self::ChangeBatch as Batch; // Former name.
-
-pub use self::ChangeHistory as Changes; // Former name.
 
 #[cfg(test)]
 mod tests {
@@ -328,7 +320,7 @@ mod tests {
     }
 
     async fn is_called(watcher: &Watcher) -> bool {
-        timeout(20 * WAKE_PAUSE, watcher.called()).await.is_ok()
+        timeout(20 * WAKE_PAUSE, watcher.woken()).await.is_ok()
     }
 
     #[tokio::test]
@@ -362,7 +354,7 @@ mod tests {
         assert!(is_called(&idle).await, "it gets its progress periodically");
         assert_eq!(idle.read(Index::MAX).unwrap().complete, 20);
         let late = changes.watch(Bytes::from("a"), Some(11));
-        assert_eq!(late.err(), Some(WatchRefusal::Missed(HistoryGone { begin_after: 12 })));
+        assert_eq!(late.err(), Some(WatchRefusal::HistoryGone(HistoryGone { begin_after: 12 })));
         assert_eq!(
             changes.watch(Bytes::from("a"), Some(12)).unwrap().read(Index::MAX).unwrap().changes.len(),
             8

@@ -224,8 +224,6 @@ fn best_guess(clock: WallTime, cluster_s: u64) -> UnixSecs {
     UnixSecs(if clock.is_certain { clock_s } else { clock_s.max(cluster_s).max(WRITTEN_S) })
 }
 
-pub use self::HttpsCertificate as Https; // Former name.
-
 #[cfg(test)]
 mod tests {
     use super::*;

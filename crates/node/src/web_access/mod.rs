@@ -7,5 +7,3 @@
 pub mod authority;
 pub mod links;
 pub mod session_token;
-
-pub use self::session_token as pass; // Former name.

@@ -122,8 +122,6 @@ fn mac(key: &AccessKey, until_s: u64, use_by_s: u64) -> blake3::Hash {
     blake3::keyed_hash(&by, format!("{}.{until_s}.{use_by_s}", key.id).as_bytes())
 }
 
-pub use self::SessionToken as Pass; // Former name.
-
 #[cfg(test)]
 mod tests {
     use replica::{WallTime, state::AccessRole};

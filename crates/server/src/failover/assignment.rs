@@ -6,7 +6,7 @@
 use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use config::{Config, FailoverConfig, Network, is_shared_address};
-use node::{Node, net, shared::settings::AddressService};
+use node::{Node, live_state::settings::AddressService, net};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{
@@ -81,7 +81,7 @@ async fn accept(node: &Arc<Node>) {
                 open.spawn(serve_connection(node.clone(), service));
             },
             Some(_) = open.join_next() => if open.is_empty() {
-                node.settings().note_service(AddressService::Absent);
+                node.settings().set_service(AddressService::Absent);
             },
         }
     }
@@ -104,7 +104,7 @@ async fn send_assignments(node: &Node, mut service: WriteHalf<'_>) -> io::Result
 async fn read_states(node: &Node, mut service: ReadHalf<'_>) -> io::Result<()> {
     loop {
         let state = AddressService::try_from(i32::from(service.read_u8().await?));
-        node.settings().note_service(state.unwrap_or_default());
+        node.settings().set_service(state.unwrap_or_default());
     }
 }
 

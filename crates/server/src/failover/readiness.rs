@@ -4,7 +4,7 @@
 
 use std::time::Instant;
 
-use node::uploads::outcomes::Streak;
+use node::live_state::uploads::outcomes::Streak;
 use rules::health::thresholds::{ADDRESS_FAULT, ADDRESS_RETRY};
 
 /// The values are sent to the service, which may be of another version.
@@ -76,7 +76,7 @@ impl Readiness {
 mod tests {
     use std::time::Duration;
 
-    use node::uploads::outcomes::Failure;
+    use node::live_state::uploads::outcomes::Failure;
 
     use super::{NodeState::*, *};
 

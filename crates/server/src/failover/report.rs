@@ -14,7 +14,7 @@ use std::{
 };
 
 use config::Config;
-use node::{Node, metrics, net, peers::StatusPoller, shared::settings::AddressService};
+use node::{Node, live_state::settings::AddressService, metrics, net, peers::StatusPoller};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::UnixStream,

@@ -17,7 +17,7 @@ use std::{
 };
 
 use config::Config;
-use node::{net::subnet, shared::settings::AddressService};
+use node::{live_state::settings::AddressService, net::subnet};
 use sd_notify::NotifyState;
 use tokio::{
     signal::unix::{SignalKind, signal},

@@ -9,8 +9,8 @@ use config::{Config, Listen, Request};
 use node::{
     events,
     fatal::abort_on_panic,
-    startup::Prepared,
-    supervision::{self, Phase},
+    startup::PreparedNode,
+    systemd::{self, Phase},
 };
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -85,9 +85,9 @@ async fn serve(config: Config, request: Request) -> Result<(), String> {
                 if std::io::stdin().is_terminal() {
                     break log::info!("the terminal is gone; stopping");
                 }
-                supervision::reloading();
+                systemd::reloading();
                 reloader.reload(&node).await;
-                supervision::reloaded();
+                systemd::reloaded();
             }
             reason = running.failure() => {
                 log::error!(message_id = events::FAILED; "{reason}");
@@ -100,9 +100,9 @@ async fn serve(config: Config, request: Request) -> Result<(), String> {
 }
 
 /// Opens the data directory and binds the port.
-async fn open(config: Config) -> Result<(Prepared, Vec<tokio::net::TcpListener>), String> {
+async fn open(config: Config) -> Result<(PreparedNode, Vec<tokio::net::TcpListener>), String> {
     let port = config.port;
-    let prepared = Prepared::open(config, wiring::rocks_generations).await?;
+    let prepared = PreparedNode::open(config, wiring::rocks_generations).await?;
     let node = prepared.node();
     logging::set_node(node.id());
     if node.tls().current().is_none() && node.listen() == Listen::Any {
@@ -112,7 +112,7 @@ async fn open(config: Config) -> Result<(Prepared, Vec<tokio::net::TcpListener>)
         );
     }
     let bound =
-        supervision::with_extended_timeout(Phase::Port(port), listener::bind_with_retry(node.listen(), port))
+        systemd::with_extended_timeout(Phase::Port(port), listener::bind_with_retry(node.listen(), port))
             .await;
     let listeners = bound.map_err(|error| {
         format!(

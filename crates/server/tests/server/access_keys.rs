@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use node::{Node, web_access::pass::Pass};
+use node::{Node, web_access::session_token::SessionToken};
 use store::{AccessKey, AccessRole, Error, fixture::access_key, now};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader},
@@ -34,7 +34,7 @@ fn key(id: &str) -> AccessKey {
 }
 
 fn cookie(id: &str) -> String {
-    format!("Cookie: rusty-kv={}", Pass::session(&key(id), now().ms / 1_000).text())
+    format!("Cookie: rusty-kv={}", SessionToken::session(&key(id), now().ms / 1_000).text())
 }
 
 /// id:secret
@@ -123,8 +123,8 @@ async fn each_protocol_records_the_last_use() {
 }
 
 /// The pass that the page gets when it polls with one of this age.
-async fn renewal(node: &Node, age_s: u64) -> Option<Pass> {
-    let pass = Pass::session(&key("id"), now().ms / 1_000 - age_s).text();
+async fn renewal(node: &Node, age_s: u64) -> Option<SessionToken> {
+    let pass = SessionToken::session(&key("id"), now().ms / 1_000 - age_s).text();
     let request = format!(
         "GET /-/state HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nCookie: rusty-kv={pass}\r\n\r\n"
     );
@@ -133,7 +133,7 @@ async fn renewal(node: &Node, age_s: u64) -> Option<Pass> {
     let mut response = String::new();
     http.read_to_string(&mut response).await.unwrap();
     let (_, cookie) = response.split_once("set-cookie: rusty-kv=")?;
-    Pass::read(cookie.split_once(';')?.0)
+    SessionToken::read(cookie.split_once(';')?.0)
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Cameras on a running cluster: retries and permissions.
 
-use node::caller::{Caller, Proven};
+use node::security::caller::{Caller, ProvenIdentity};
 use rules::SILENT_AFTER_OFF_S;
 use store::{CameraName, Error, NewCamera};
 use trust::{Grant, Role};
@@ -38,7 +38,8 @@ async fn other_users_only_list_the_cameras_they_may_read() {
     }
     cluster.write(0, "cams/front/2026/12/20/1.jpg", b"picture").await.unwrap();
     let grant = Grant { role: Role::Write, prefix: "cams/front/".into() };
-    let user = cluster.store(1).handle(Caller { remote: None, proven: Proven::Client { id: 1, grant } });
+    let user =
+        cluster.store(1).handle(Caller { remote: None, proven: ProvenIdentity::Client { id: 1, grant } });
 
     let listed = retry(async || user.cameras().await).await.unwrap();
     let [front] = &listed[..] else { panic!("{} cameras are listed", listed.len()) };

@@ -14,9 +14,9 @@ use std::{
 use config::{Config, Formation, HostEnv, Request};
 use node::{
     Node,
-    caller::{Caller, Proven},
     membership::features::is_active,
-    startup::{Prepared, Running, Stores},
+    security::caller::{Caller, ProvenIdentity},
+    startup::{PreparedNode, RunningNode, Stores},
 };
 use raft::NodeId;
 use storage::{
@@ -57,7 +57,7 @@ type Disk = (Arc<MemLog>, Arc<MemGenerations>);
 struct TestNode {
     store: Store,
     disk: Disk,
-    running: Option<Running>,
+    running: Option<RunningNode>,
     /// Each node has its own, because shutting it down is what ends the node's tasks.
     runtime: Option<Runtime>,
 }
@@ -98,7 +98,7 @@ impl Cluster {
 
     /// A new request with all permissions at this node.
     pub fn admin(&self, index: usize) -> Handle {
-        self.store(index).handle(Caller { remote: None, proven: Proven::Local })
+        self.store(index).handle(Caller { remote: None, proven: ProvenIdentity::Local })
     }
 
     /// Waits until all nodes that are up follow one of them. Returns that one and the others.
@@ -165,7 +165,8 @@ impl TestNode {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let context = runtime.enter();
-        let prepared = Prepared::new(config, Stores { dir, anchor, log, image, generations, state }).unwrap();
+        let prepared =
+            PreparedNode::new(config, Stores { dir, anchor, log, image, generations, state }).unwrap();
         let store = Store::new(prepared.node().clone());
         listener.set_nonblocking(true).unwrap();
         let listener = tokio::net::TcpListener::from_std(listener).unwrap();

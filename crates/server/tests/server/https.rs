@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node::web_access::authority::Https;
+use node::web_access::authority::HttpsCertificate;
 use store::{AccessRole, Error, Store, fixture::access_key};
 
 use crate::cluster::{Cluster, NODES, retry, wait_for};
@@ -33,7 +33,7 @@ async fn rotation_reaches_every_node_and_keeps_upload_ids() {
         handle.upload_ids().await.unwrap().id(7)
     };
     let old = root(1).await;
-    let (id, https) = (upload_id(1).await, Https::default());
+    let (id, https) = (upload_id(1).await, HttpsCertificate::default());
     let config = async || https.config(cluster.node(1)).await.unwrap();
     let old_config = config().await;
 

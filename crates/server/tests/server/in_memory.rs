@@ -4,7 +4,7 @@ use std::{fs, path::PathBuf, process::Command, sync::Arc};
 
 use alerts::{Condition, Monitor, Severity};
 use config::{HostEnv, InMemory, Request};
-use node::startup::Prepared;
+use node::startup::PreparedNode;
 use storage::{DataDir, MemGenerations};
 
 use crate::cluster::{Cluster, wait_for};
@@ -36,7 +36,7 @@ async fn service_starts_no_new_node_in_memory() {
         vars.push(("RUSTY_KV_NODE_DATA_DIR".into(), memory.0.join(name).into()));
         let host_env = HostEnv { default_file: PathBuf::new(), vars, hostname: "pi1".into() };
         let config = config::load(&Request::default(), &host_env).unwrap();
-        Prepared::open(config, |_| Arc::new(MemGenerations::new())).await.map(drop)
+        PreparedNode::open(config, |_| Arc::new(MemGenerations::new())).await.map(drop)
     };
     assert!(open("a", &service).await.unwrap_err().contains("storage.allow_memory"));
     assert!(!memory.0.exists());

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use node::caller::{Caller, Proven};
+use node::security::caller::{Caller, ProvenIdentity};
 use replica::state::{ReceiverFormat, ReceiverSettings};
 use storage::testing::Scratch;
 use store::Error;
@@ -21,7 +21,9 @@ async fn only_administrators_see_and_change_receivers() {
         retry(async || cluster.admin(followers[0]).add_receiver(settings.clone()).await).await.unwrap();
 
     let grant = Grant { role: Role::Write, prefix: "".into() };
-    let user = cluster.store(leader).handle(Caller { remote: None, proven: Proven::Client { id: 1, grant } });
+    let user = cluster
+        .store(leader)
+        .handle(Caller { remote: None, proven: ProvenIdentity::Client { id: 1, grant } });
     assert!(matches!(user.receivers().await, Err(Error::Denied(_))));
     assert!(matches!(user.add_receiver(settings).await, Err(Error::Denied(_))));
     assert!(matches!(user.remove_receiver(added.id).await, Err(Error::Denied(_))));

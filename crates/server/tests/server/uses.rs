@@ -30,14 +30,14 @@ async fn only_the_first_use_of_a_day_is_written() {
     };
     let follower = cluster.roles().await.1[0];
     node::requests::read_barrier(cluster.node(follower)).await.unwrap();
-    cluster.node(follower).uses().note_key("busy");
+    cluster.node(follower).uses().record_key("busy");
     let first = wait_for("a follower's use is written", async || last(0, "busy")).await;
 
     // A node handles its notes in the order of their ids.
     for index in 0..NODES {
         node::requests::read_barrier(cluster.node(index)).await.unwrap();
-        cluster.node(index).uses().note_key("busy");
-        cluster.node(index).uses().note_key(&later(index));
+        cluster.node(index).uses().record_key("busy");
+        cluster.node(index).uses().record_key(&later(index));
     }
     for index in 0..NODES {
         wait_for("the later use is written", async || last(0, &later(index))).await;

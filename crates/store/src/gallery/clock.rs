@@ -4,7 +4,7 @@
 //! on a slow link can even do that, so one more fact is needed: the times have jumped back, the names contradict them, or
 //! no backlog is that old.
 
-use node::caller::{Caller, Proven};
+use node::security::caller::{Caller, ProvenIdentity};
 use replica::state::{self, CAMERA_BUCKET, CaptureTime, IndexEntry, Picture, PictureList, camera_of};
 use serde::Serialize;
 use storage::StateStore;
@@ -56,7 +56,7 @@ pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
 
 /// Like [`wrong_clock`], for the node's own checks, which may read everything.
 pub fn wrong_clock_in_state(state: &dyn StateStore, folder: &str) -> Result<Option<WrongClock>> {
-    let principal = Principal::Caller(Caller { remote: None, proven: Proven::Open });
+    let principal = Principal::Caller(Caller { remote: None, proven: ProvenIdentity::Open });
     wrong_clock(View { state, blobs: None, principal: &principal }, folder)
 }
 

@@ -2,7 +2,7 @@
 //! a token, and from the node that answers.
 
 use client::{Login, Logins};
-use node::credentials::NodeCredentials;
+use node::security::credentials::NodeCredentials;
 use prost::Message as _;
 use proto::v1 as wire;
 use raft::NodeId;
@@ -66,7 +66,7 @@ fn answer(answer: wire::AdmitResponse) {
     let pinned = trust::hash_of(pki::AUTHORITY);
     let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
     if let Ok((credentials, _)) =
-        node::credentials::admitted(answer.clone(), NodeId(pki::NODE_ID), pinned, &key)
+        node::security::credentials::admitted(answer.clone(), NodeId(pki::NODE_ID), pinned, &key)
     {
         assert_eq!(
             credentials.tls.subject().map(|subject| subject.who),
@@ -93,7 +93,7 @@ fn answer(answer: wire::AdmitResponse) {
 
 fn renewed(certificate: wire::Certificate) {
     let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
-    if let Ok(credentials) = node::credentials::credentials_of(certificate, &key, pki::CLUSTER) {
+    if let Ok(credentials) = node::security::credentials::credentials_of(certificate, &key, pki::CLUSTER) {
         install(&credentials);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::cell::OnceCell;
 
-use node::credentials::{Founding, NodeCredentials};
+use node::security::credentials::{FounderKeys, NodeCredentials};
 use trust::{Credentials, Principal};
 
 use crate::{der, pki, scratch::Scratch, script::Script};
@@ -44,8 +44,9 @@ fn made(mut script: Script<'_>) -> NodeCredentials {
         key: perhaps(1, key),
         authorities: vec![perhaps(2, pki::AUTHORITY)],
     };
-    let founding =
-        script.flag().then(|| Founding { authority_key: pki::AUTHORITY_KEY.to_vec(), voters: script.byte() });
+    let founding = script
+        .flag()
+        .then(|| FounderKeys { authority_key: pki::AUTHORITY_KEY.to_vec(), voters: script.byte() });
     // The file format cannot store larger times, and no node is given any.
     NodeCredentials {
         tls: credentials,

@@ -28,12 +28,12 @@ use std::{
 
 use node::{
     Error, Node,
-    caller::Caller,
     engine::{ReplyTo, Request},
     error::{malformed, session_expired},
     requests::{
         READ_RETRY_PAUSE, WRITE_TIMEOUT, count_write, fate_unknown, member, refused, unconfirmed_write,
     },
+    security::caller::Caller,
 };
 use proto::v1::{
     CallRequest, CallResponse, DeleteResponse, ErrorDetail, SetResponse, call_request::Call,

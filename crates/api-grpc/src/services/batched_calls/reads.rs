@@ -12,7 +12,7 @@ use std::{
 
 use node::{
     Node,
-    counters::Counts,
+    counters::Counters,
     error::unreadable,
     requests::{READ_TIMEOUT, refused, unconfirmed_read},
 };
@@ -123,7 +123,7 @@ impl PendingReads {
     }
 }
 
-fn look_up(store: &dyn StateStore, counts: &Counts, reads: Vec<PendingRead>) -> LookupBatch {
+fn look_up(store: &dyn StateStore, counts: &Counters, reads: Vec<PendingRead>) -> LookupBatch {
     let mut answers = Vec::with_capacity(reads.len());
     let mut reads = reads.into_iter();
     let mut bytes = 0;
@@ -142,7 +142,7 @@ fn look_up(store: &dyn StateStore, counts: &Counts, reads: Vec<PendingRead>) -> 
 fn answer(
     read: &PendingRead,
     found: Result<Option<Record>, replica::Error>,
-    counts: &Counts,
+    counts: &Counters,
 ) -> CallResponse {
     match found {
         Ok(record) => {

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use node::{
     Error, clock,
-    stream::{Source, Unread},
+    net::stream::{ReaderGone, ResponseSender},
 };
 use proto::v1 as wire;
 use store::{Handle, Head, HeadValue, keys::successor};
@@ -18,7 +18,7 @@ const PAGE_ITEMS: usize = 512;
 const PAGE_BYTES: usize = 256 << 10;
 
 /// Sends the keys that the request asks for, as fast as the client reads them.
-pub async fn list(store: Handle, request: wire::ListRequest, pages: Source<wire::ListResponse>) {
+pub async fn list(store: Handle, request: wire::ListRequest, pages: ResponseSender<wire::ListResponse>) {
     let mut after = request.after.clone();
     let mut left = if request.limit == 0 { u64::MAX } else { request.limit };
     while left > 0 {
@@ -26,7 +26,7 @@ pub async fn list(store: Handle, request: wire::ListRequest, pages: Source<wire:
         let items = match page(store.clone(), request.prefix.clone(), after, wanted, request.hashes).await {
             Ok(items) => items,
             Err(status) => {
-                let _: Result<(), Unread> = pages.give(Err(status)).await;
+                let _: Result<(), ReaderGone> = pages.send(Err(status)).await;
                 return;
             }
         };
@@ -34,7 +34,7 @@ pub async fn list(store: Handle, request: wire::ListRequest, pages: Source<wire:
         after = last.key.clone();
         left -= items.len() as u64;
         let now = Some(node::convert::time_to_wire(clock::now()));
-        if pages.give(Ok(wire::ListResponse { items, now })).await.is_err() {
+        if pages.send(Ok(wire::ListResponse { items, now })).await.is_err() {
             return;
         }
     }

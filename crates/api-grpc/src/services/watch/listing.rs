@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use node::changes::present;
+use node::watch::present;
 use proto::v1::{self as wire, ChangeType, KeyChange};
 use raft::Index;
 use store::{View, keys::successor};

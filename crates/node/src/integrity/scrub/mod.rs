@@ -16,5 +16,3 @@ pub use background::BackgroundScrub;
 pub use check::BlobChecker;
 pub use on_demand::verify_now;
 pub use progress::{Scrub, ScrubProgress};
-
-pub use self::ScrubProgress as Progress; // Former name.

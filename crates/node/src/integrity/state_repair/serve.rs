@@ -66,7 +66,7 @@ pub async fn serve_state(
     if asks_only {
         permit.reserve();
         let (parts, stream) = response_stream();
-        let _ = parts.give(Ok(offer(status_at_request.last))).await;
+        let _ = parts.send(Ok(offer(status_at_request.last))).await;
         return Ok(stream);
     }
     let mut statuses = node.member().expect("it leads").engine.watch();
@@ -90,9 +90,9 @@ pub async fn serve_state(
     let first = offer(mark);
     tokio::spawn(async move {
         let sending = async {
-            if parts.give(Ok(first)).await.is_ok() {
+            if parts.send(Ok(first)).await.is_ok() {
                 let part = |page| Ok(wire::RenewStateResponse { offer: None, page: Some(page?) });
-                parts.give_all(read, part).await;
+                parts.send_all(read, part).await;
             }
         };
         // On a timeout, the receiver notices that the last page is missing.

@@ -45,7 +45,7 @@ impl CameraRefusals {
         self.lookups.clone().try_acquire_owned().ok()
     }
 
-    pub fn note(&self, camera: String, last_picture_ms: u64, cause: &str, now: Instant) {
+    pub fn record(&self, camera: String, last_picture_ms: u64, cause: &str, now: Instant) {
         let mut streaks = self.streaks.lock().unwrap();
         streaks.retain(|_, streak| streak.is_recent(now));
         let earlier = streaks.get(&camera).filter(|streak| streak.last_picture_ms == last_picture_ms);
@@ -95,7 +95,7 @@ mod tests {
             [(second, 0, 1), (second, 0, 2), (second, 7, 1), (second, 7, 2), (STREAK_TIMEOUT, 7, 1)]
         {
             now += pause;
-            refusals.note("front".into(), last_picture_ms, "", now);
+            refusals.record("front".into(), last_picture_ms, "", now);
             let reported = &refusals.to_wire(now + second)[0];
             assert_eq!(
                 (reported.count, reported.first_ms_ago, reported.last_ms_ago),
@@ -109,7 +109,7 @@ mod tests {
     fn causes_and_lookups_are_bounded() {
         let refusals = CameraRefusals::default();
         let now = Instant::now();
-        refusals.note("front".into(), 0, &"é\x1b".repeat(CAUSE_MAX_CHARS + 1), now);
+        refusals.record("front".into(), 0, &"é\x1b".repeat(CAUSE_MAX_CHARS + 1), now);
         assert_eq!(refusals.to_wire(now)[0].cause, "é".repeat(CAUSE_MAX_CHARS));
 
         let permits: Vec<_> = (0..=LOOKUPS_MAX).filter_map(|_| refusals.begin_lookup()).collect();

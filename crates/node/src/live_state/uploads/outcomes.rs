@@ -123,7 +123,7 @@ impl UploadOutcomes {
     }
 
     /// A large file has also passed all that a small one must.
-    pub fn note_stored(&self, bytes: u64, now: Instant) {
+    pub fn record_stored(&self, bytes: u64, now: Instant) {
         let class = Step { id: 0, began: now, bytes }.class();
         self.0.lock().unwrap().classes[..=class].fill(SizeClass { stored: Some(now), streak: None });
     }
@@ -196,11 +196,11 @@ mod tests {
         let node = Node::new();
         for at_s in 0..=7 {
             node.fail(LARGE, at_s);
-            node.0.note_stored(SMALL, node.at(at_s));
+            node.0.record_stored(SMALL, node.at(at_s));
         }
         assert_eq!(node.failing_s(8), [7]);
         node.fail(SMALL, 8);
-        node.0.note_stored(LARGE, node.at(9));
+        node.0.record_stored(LARGE, node.at(9));
         assert_eq!(node.failing_s(9), NONE);
     }
 
@@ -221,7 +221,7 @@ mod tests {
         let node = Node::new();
         node.0.begin(100 << 20, node.at(0));
         assert_eq!((node.failing_s(109), node.failing_s(110)), (vec![], vec![110]));
-        node.0.note_stored(LARGE, node.at(110));
+        node.0.record_stored(LARGE, node.at(110));
         assert_eq!((node.failing_s(119), node.failing_s(120)), (vec![], vec![10]));
     }
 

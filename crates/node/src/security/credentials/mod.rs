@@ -6,5 +6,3 @@ mod from_response;
 
 pub use file::{CredentialsError, FounderKeys, NodeCredentials};
 pub use from_response::{ResponseError, admitted, credentials_of};
-
-pub use self::FounderKeys as Founding; // Former name.
