@@ -1,4 +1,4 @@
-//! The index of pictures. The tests of `store::folders` check which picture is the newest.
+//! The index of pictures. The tests of `store::gallery` check which picture is the newest.
 
 use replica::{
     Condition, LEVEL, Metadata, Operation, Value,
