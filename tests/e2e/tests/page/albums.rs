@@ -12,7 +12,7 @@ use super::session::{ALL_SHOWN, COUNTS, DAYS, PageSession, fill};
 use crate::pictures::png::view;
 
 const MTIME_S: u64 = 1_752_401_700;
-/// Longer than all attempts of an upload would take (`TRIES_MAX` and `RETRY_MS` in queue.js).
+/// Longer than all attempts of an upload would take (`TRIES_MAX` and `RETRY_MS` in upload-queue.js).
 const OUTAGE: Duration = Duration::from_secs(12);
 const DROP: &str = "
     const dataTransfer = new DataTransfer();

@@ -1,6 +1,6 @@
 // The card of one board in the cluster view.
 
-import { urlAtBoard, withCommands } from './cluster.js';
+import { urlAtBoard, withCommands } from './status-line.js';
 import { bdi, el, formatDiskSize } from './dom.js';
 import { formatDuration, shortTime } from './times.js';
 

@@ -1,6 +1,6 @@
 // The buckets in the cluster view. Only those with rules have a stored size; the others are counted here, in parts.
 
-import { call } from './calls.js';
+import { call } from './api.js';
 import { bdi, buildUrl, el, folderUrl, formatSize } from './dom.js';
 import { formatDuration } from './times.js';
 

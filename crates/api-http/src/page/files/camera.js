@@ -1,6 +1,6 @@
 // The days of a camera or an album.
 
-import { call, readWithRetry } from './calls.js';
+import { call, readWithRetry } from './api.js';
 import { baseName, bdi, el, folderUrl, setContent, withLiveText } from './dom.js';
 import { folderView } from './folder.js';
 import { captureLabel, entryRow, icon, thumbnail } from './items.js';

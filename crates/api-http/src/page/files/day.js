@@ -1,6 +1,6 @@
 // The pictures of one day, the last one first, below a row of hours that stays in view.
 
-import { readWithRetry } from './calls.js';
+import { readWithRetry } from './api.js';
 import { clockNotice } from './camera.js';
 import { baseName, bdi, el, folderUrl, setContent, setText } from './dom.js';
 import { hourRow, readHours } from './hours.js';

@@ -95,7 +95,7 @@ export const errorParagraph = ({ message }) => el('p', { class: 'problem' }, sen
 export const isPlainClick = (/** @type {Event} */ click) =>
   click instanceof MouseEvent && !(click.button || click.ctrlKey || click.metaKey || click.shiftKey || click.altKey);
 
-// Stands in for what is being read. During an outage, cluster.js puts the reason in place of the text.
+// Stands in for what is being read. During an outage, status-line.js puts the reason in place of the text.
 export const loadingNote = (text = '') => el('p', { class: 'waiting', 'data-waiting': text }, text);
 
 /** @param {string} key */

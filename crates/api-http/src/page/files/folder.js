@@ -1,6 +1,6 @@
 // The files and folders in a folder by name.
 
-import { readWithRetry } from './calls.js';
+import { readWithRetry } from './api.js';
 import { bdi, el, folderUrl, parentFolder } from './dom.js';
 import { entryRow } from './items.js';
 import { ascending, descending, grid, PagedList } from './list.js';

@@ -1,7 +1,7 @@
 // Loads the pictures that the viewer shows while it moves. However fast a finger is, only a few requests are open,
 // and memory is bounded. No request is cancelled for a newer one, because that would cost the board a TLS handshake.
 
-import { diagnoseUrl, nextSuccess, pause, untilVisible } from './calls.js';
+import { diagnoseUrl, nextSuccess, pause, untilVisible } from './api.js';
 import { el } from './dom.js';
 import { isOutage } from './items.js';
 

@@ -1,6 +1,6 @@
 // The row of a day's hours, which a day's list and the viewer share.
 
-import { readWithRetry } from './calls.js';
+import { readWithRetry } from './api.js';
 import { el, isPlainClick } from './dom.js';
 import { dayOfFile, hourOfFile, timeOn, withOffset } from './times.js';
 

@@ -1,6 +1,6 @@
 // Files in lists: small pictures, and what stands in for them.
 
-import { diagnoseUrl, nextSuccess, pause, untilVisible } from './calls.js';
+import { diagnoseUrl, nextSuccess, pause, untilVisible } from './api.js';
 import { baseName, bdi, buildUrl, el, fileUrl, folderUrl, formatSize, rawUrl } from './dom.js';
 import { clock, clockWithSeconds, utcOffsetMinutes } from './times.js';
 

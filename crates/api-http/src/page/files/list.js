@@ -1,7 +1,7 @@
 // A list that is read page by page, and catches up with the node in place. What the user is looking at stays where it
 // is on the screen, and a selected row stays as it was selected, also if its file has been replaced or deleted.
 
-import { toApiError } from './calls.js';
+import { toApiError } from './api.js';
 import { el, errorParagraph, itemOf, loadingNote, setChildren, setContent } from './dom.js';
 
 // A poll checks this many of the rows. The others are checked when the view comes back into sight.

@@ -1,6 +1,6 @@
 // Logging in, by an access key or by a link.
 
-import { basicAuthorization, call, logIn, toApiError } from './calls.js';
+import { basicAuthorization, call, logIn, toApiError } from './api.js';
 import { trustSteps } from './certificate.js';
 import { el, find, sentence } from './dom.js';
 
@@ -24,7 +24,7 @@ export async function logInByLink() {
 const removePassFromUrl = () => history.replaceState(history.state, '', location.pathname + location.search);
 
 // What is shown instead of pictures. It goes away by itself once somebody is logged in.
-/** @param {import('./calls.js').ApiError} refused */
+/** @param {import('./api.js').ApiError} refused */
 export function loginView({ why, message }) {
   return why === 'https' ? httpsPrompt() : form(why === 'ended' ? sentence(message) : '');
 }

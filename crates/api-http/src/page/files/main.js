@@ -10,14 +10,14 @@
 // Views that were left are kept for a while, so that going back leads to the same place in them.
 // Every view catches up when it comes back into sight, and polls while it shows the present.
 
-import { call, events } from './calls.js';
+import { call, events } from './api.js';
 import { daysView } from './camera.js';
-import * as cluster from './cluster.js';
+import * as cluster from './status-line.js';
 import { dayView } from './day.js';
 import { el, find, isPlainClick, itemOf, updateLiveTexts } from './dom.js';
 import { folderView } from './folder.js';
 import { logInByLink, loginView } from './login.js';
-import { clusterView } from './overview.js';
+import { clusterView } from './cluster-view.js';
 import { keptView, startView } from './start.js';
 import { midnight } from './times.js';
 import { trashView } from './trash.js';

@@ -200,7 +200,7 @@ interface PlayerOwner {
   ranOut(): void;
 }
 /** Restores an entry of the trash, and resolves to why not. */
-type Restorer = () => Promise<import('./calls.js').ApiError | null>;
+type Restorer = () => Promise<import('./api.js').ApiError | null>;
 
 /** A camera or an album on the start page. */
 type Tile = { folder: string; title: string; newest?: StoredFile; camera?: string; wrong_clock?: Timed };
@@ -219,7 +219,7 @@ interface UploadJob {
 /** The `detail` of each event between the page's modules. */
 interface EventDetails {
   answered: null;
-  refused: import('./calls.js').ApiError;
+  refused: import('./api.js').ApiError;
   login: null;
   /** The key of a file that was deleted or moved. */
   removed: string;

@@ -1,6 +1,6 @@
 // One file large: a sharp picture, a video, or the reason why the browser cannot show it.
 
-import { checkUnchanged, diagnoseUrl, nextSuccess, toApiError } from './calls.js';
+import { checkUnchanged, diagnoseUrl, nextSuccess, toApiError } from './api.js';
 import { baseName, buildUrl, el, rawUrl } from './dom.js';
 import { formatOf, icon, isDamaged, isOutage, scaledUrl, thumbnailUrl, windowSide } from './items.js';
 

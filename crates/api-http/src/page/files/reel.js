@@ -1,6 +1,6 @@
 // A reel is the list through which the viewer moves without asking the node: a day, or an hour of a very full day.
 
-import { readWithRetry } from './calls.js';
+import { readWithRetry } from './api.js';
 import { dayOfFile, hourOfFile, timeOn, withOffset } from './times.js';
 
 const PAGE_FILES = 500;

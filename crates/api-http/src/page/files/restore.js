@@ -1,6 +1,6 @@
 // Restores several entries of the trash: those that are selected, or a folder.
 
-import { call, toApiError } from './calls.js';
+import { call, toApiError } from './api.js';
 import { dismissButton, showDialog } from './dialogs.js';
 import { counted, el, parentFolder } from './dom.js';
 

@@ -1,11 +1,11 @@
 // Downloads a day or an album, and acts on several files of a list.
 
-import { call, emit, toApiError } from './calls.js';
-import { cluster } from './cluster.js';
+import { call, emit, toApiError } from './api.js';
+import { cluster } from './status-line.js';
 import { dismissButton, showDialog } from './dialogs.js';
 import { announce, buildUrl, counted, el, find, formatSize } from './dom.js';
 import { icon } from './items.js';
-import { lastAlbumIndex, loadAlbums } from './survey.js';
+import { lastAlbumIndex, loadAlbums } from './albums.js';
 import { formatDuration, utcOffsetMinutes } from './times.js';
 import { albumRoot } from './upload.js';
 

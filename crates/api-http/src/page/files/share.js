@@ -1,6 +1,6 @@
 // A link to one file that works without logging in, until it expires.
 
-import { call, toApiError } from './calls.js';
+import { call, toApiError } from './api.js';
 import { dismissButton, showDialog } from './dialogs.js';
 import { el, rawUrl } from './dom.js';
 import { fullDateTime } from './times.js';

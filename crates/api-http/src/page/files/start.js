@@ -1,12 +1,12 @@
 // The cameras, and below them the other folders as albums, each with its newest picture. Kept pictures are shown in
 // the same way.
 
-import { events, readWithRetry } from './calls.js';
+import { events, readWithRetry } from './api.js';
 import { clockNotice, toWrongTime } from './camera.js';
-import { cluster } from './cluster.js';
+import { cluster } from './status-line.js';
 import { bdi, el, errorParagraph, fileUrl, find, folderUrl, loadingNote, setChildren, withLiveText } from './dom.js';
 import { icon, thumbnail } from './items.js';
-import { loadAlbums } from './survey.js';
+import { loadAlbums } from './albums.js';
 import { fullDateTime, timeAgo, UNKNOWN_DATE, utcOffsetMinutes } from './times.js';
 
 // How many earlier files are tried if the newest picture cannot be shown.

@@ -1,6 +1,6 @@
 // The view of the trash, and Undo after a deletion.
 
-import { call, readWithRetry, toApiError } from './calls.js';
+import { call, readWithRetry, toApiError } from './api.js';
 import { announce, baseName, bdi, el, fileUrl, find, formatSize, parentFolder, withLiveText } from './dom.js';
 import { thumbnail } from './items.js';
 import { PagedList } from './list.js';

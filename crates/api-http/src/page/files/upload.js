@@ -1,10 +1,10 @@
 // Takes files from the picker or from a drop, and asks for their album.
 
-import { events } from './calls.js';
-import { cluster } from './cluster.js';
+import { events } from './api.js';
+import { cluster } from './status-line.js';
 import { el, find, formatSize } from './dom.js';
-import { enqueue } from './queue.js';
-import { lastAlbumIndex, loadAlbums } from './survey.js';
+import { enqueue } from './upload-queue.js';
+import { lastAlbumIndex, loadAlbums } from './albums.js';
 
 const FILES_MAX = 2_000;
 const BUCKET = 'photos/';

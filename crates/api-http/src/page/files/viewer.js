@@ -1,7 +1,7 @@
 // The one view for a large file, for dragging through its day, and for the time lapse. It reads the files and puts
 // the parts together; player.js moves. Whenever the player rests, the URL names the file that is shown.
 
-import { readWithRetry, toApiError } from './calls.js';
+import { readWithRetry, toApiError } from './api.js';
 import { controls, omissionsText } from './controls.js';
 import { baseName, bdi, el, errorParagraph, fileUrl, folderUrl, formatSize, loadingNote, parentFolder, setContent, setText } from './dom.js';
 import { onSwipe, toggleZoom } from './gestures.js';
@@ -11,7 +11,7 @@ import { largePreview } from './picture.js';
 import { Player } from './player.js';
 import { openingReel, Reels, withFile, withNewFiles } from './reel.js';
 import { clock, dayAndTime, dayOf, dayOfFile, hourOfFile, titleOf, UNKNOWN_DAY, utcOffsetMinutes } from './times.js';
-import { viewerActions } from './tools.js';
+import { viewerActions } from './viewer-actions.js';
 import { offerUndo } from './trash.js';
 
 // The first page of a day's list has this many files.

@@ -1,6 +1,6 @@
 // Finds the cameras and the albums.
 
-import { readWithRetry } from './calls.js';
+import { readWithRetry } from './api.js';
 import { baseName } from './dom.js';
 import { utcOffsetMinutes } from './times.js';
 

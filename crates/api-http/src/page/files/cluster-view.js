@@ -1,10 +1,10 @@
 // The cluster view: one verdict, the alerts, the boards, the buckets, the last backup and the mirrors. It shows what
-// cluster.js polls. An access key for one folder gets no details, and sees only which boards are up.
+// status-line.js polls. An access key for one folder gets no details, and sees only which boards are up.
 
 import { boardCard } from './boards.js';
 import { bucketList } from './buckets.js';
-import { events } from './calls.js';
-import { alertParagraph, cluster, lacksQuorum, lastFailure, noConnectionText, otherBoardLinks, pollNow, receivedAt } from './cluster.js';
+import { events } from './api.js';
+import { alertParagraph, cluster, lacksQuorum, lastFailure, noConnectionText, otherBoardLinks, pollNow, receivedAt } from './status-line.js';
 import { bdi, el, sentence } from './dom.js';
 import { formatDuration, fullDateTime, timeAgo } from './times.js';
 

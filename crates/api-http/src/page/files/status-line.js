@@ -1,6 +1,6 @@
 // The line about the cluster, and its alerts with their advice. The node evaluates them; this only shows them.
 
-import { call, emit, events } from './calls.js';
+import { call, emit, events } from './api.js';
 import { bdi, el, find, formatDiskSize, sentence } from './dom.js';
 import { shortTime } from './times.js';
 

@@ -1,7 +1,7 @@
 // The viewer's buttons for the file that it shows: Download, Share, Keep and Delete.
 
-import { call, checkUnchanged, toApiError } from './calls.js';
-import { cluster } from './cluster.js';
+import { call, checkUnchanged, toApiError } from './api.js';
+import { cluster } from './status-line.js';
 import { announce, baseName, el, fileUrl, find, isPlainClick, rawUrl } from './dom.js';
 import { icon } from './items.js';
 import { share } from './share.js';

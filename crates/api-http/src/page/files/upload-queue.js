@@ -1,7 +1,7 @@
 // Sends files, a few at a time, and shows their progress above whatever view is open. The node replaces nothing and
 // stores no file twice, so any upload can be repeated. Uploads wait for the end of an outage, however long it is.
 
-import { ApiError, call, emit, pause, toApiError } from './calls.js';
+import { ApiError, call, emit, pause, toApiError } from './api.js';
 import { announce, baseName, bdi, buildUrl, el, find, folderUrl, formatSize, sentence } from './dom.js';
 
 // Browsers open six connections to a host, and the page needs some.
