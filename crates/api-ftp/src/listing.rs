@@ -30,7 +30,7 @@ impl EntryFacts {
 
 impl From<&Head> for EntryFacts {
     fn from(head: &Head) -> EntryFacts {
-        let written = head.about.as_ref().map(|about| about.written).unwrap_or_default();
+        let written = head.metadata.as_ref().map(|metadata| metadata.written).unwrap_or_default();
         EntryFacts { is_folder: false, size: head.meta.size, written }
     }
 }

@@ -38,7 +38,8 @@ pub async fn rename(
         Some(sent) => rename_sent(store, sent, to).await?,
         None => {
             let source = store.copy_source(&from, &to).await.map_err(no_bucket_as_no_file)?;
-            let written = source.record.about.as_ref().map(|about| about.written).unwrap_or_default();
+            let written =
+                source.record.metadata.as_ref().map(|metadata| metadata.written).unwrap_or_default();
             let meta = move_file(&store, &source, to.clone(), Condition::Always).await?;
             SentFile::new(to, meta, written)
         }
@@ -72,9 +73,9 @@ async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFil
         Some(meta) => meta,
         None if sent.is_own => move_file(&store, &source, key.clone(), Condition::Absent).await?,
         None => {
-            let etag = source.record.about.clone().unwrap_or_default().etag;
-            let about = Metadata { etag, ..Metadata::written(sent.written) };
-            store.copy(&source, key.clone(), Condition::Absent, about).await?
+            let etag = source.record.metadata.clone().unwrap_or_default().etag;
+            let metadata = Metadata { etag, ..Metadata::written(sent.written) };
+            store.copy(&source, key.clone(), Condition::Absent, metadata).await?
         }
     };
     Ok(SentFile { name, is_own: equal.is_none(), ..SentFile::new(key, meta, sent.written) })
@@ -82,10 +83,10 @@ async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFil
 
 /// The file keeps its time.
 async fn move_file(store: &Handle, source: &Object, to: Key, condition: Condition) -> store::Result<Meta> {
-    let about = source.record.about.clone().unwrap_or_default();
+    let metadata = source.record.metadata.clone().unwrap_or_default();
     // The delete needs no second read barrier. One that timed out would leave both names.
     let deleting = store.clone();
-    let (meta, is_moved) = store.copy_to_move(source, to, condition, about).await?;
+    let (meta, is_moved) = store.copy_to_move(source, to, condition, metadata).await?;
     if !is_moved {
         remove_source(&deleting, source).await?;
     }

@@ -243,12 +243,12 @@ impl PreparedUpload {
         uploaded: &mut UploadedValue,
         completeness: &CompletenessCheck,
     ) -> Result<SentFile, FtpError> {
-        let about = self.metadata();
-        let written = about.written;
+        let metadata = self.metadata();
+        let written = metadata.written;
         if let Some(condition) = self.condition(uploaded.size(), completeness) {
             let revision = self.existing.as_ref().map(|head| head.meta.modified);
             let store = self.store.clone().owning(&self.key, revision);
-            match store.put(self.key.clone(), uploaded, condition, about.clone()).await {
+            match store.put(self.key.clone(), uploaded, condition, metadata.clone()).await {
                 Err(Error::ConditionFalse(_)) if !self.may_change => {}
                 Err(Error::ConditionFalse(_)) if condition == Condition::Absent => {
                     return Err(FtpError::new(550, "there is another file of this name by now"));
@@ -258,7 +258,7 @@ impl PreparedUpload {
         }
         if let Some(SentFile { key, revision, .. }) = self.continued_in_place(uploaded.size()) {
             let store = self.store.clone().owning(key, Some(*revision));
-            match store.put(key.clone(), uploaded, Condition::Revision(*revision), about.clone()).await {
+            match store.put(key.clone(), uploaded, Condition::Revision(*revision), metadata.clone()).await {
                 Err(Error::ConditionFalse(_)) => {}
                 stored => {
                     return Ok(SentFile {
@@ -270,7 +270,7 @@ impl PreparedUpload {
         }
         // The reply may promise that an equal file is there, and the transfer may have taken minutes.
         self.store.expire_barrier();
-        let added = self.store.add(&self.name(), uploaded, about).await;
+        let added = self.store.add(&self.name(), uploaded, metadata).await;
         let added = added.map_err(FtpError::of_free_name)?;
         let key = Key::new(added.key).map_err(|_| FtpError::bad_name())?;
         Ok(SentFile {
@@ -281,13 +281,13 @@ impl PreparedUpload {
     }
 
     fn metadata(&self) -> Metadata {
-        let mut about = Metadata::written(now());
+        let mut metadata = Metadata::written(now());
         let keeps_all =
             matches!(&self.base, UploadBase::Stored(sent, kept_bytes) if *kept_bytes == sent.size);
         if let Some(hash) = self.previous_hash.filter(|_| keeps_all) {
-            about.set_continues(hash);
+            metadata.set_continues(hash);
         }
-        about
+        metadata
     }
 
     /// The own file that keeps its free name as it grows to `size`. With a new name for each piece, the trash would take

@@ -82,18 +82,18 @@ fn of_level_3() -> Vec<Operation> {
         (key("d"), Check::Value(b"v".to_vec())),
     ];
     let writes = vec![(key("a"), set(b"v", Some(300))), (key("b"), TransactionWrite::Delete)];
-    let about = Metadata { written: at, etag: Etag::OfValue, headers: vec![("a".into(), "b".into())] };
+    let metadata = Metadata { written: at, etag: Etag::OfValue, headers: vec![("a".into(), "b".into())] };
     let until = Operation::StoreUntil {
         key: key("a"),
         value: Value::Inline(b"v".to_vec()),
         condition: Condition::Absent,
-        about: about.clone(),
+        metadata: metadata.clone(),
         expires: 300,
     };
     let lock =
         Lock { name: "door".into(), holder: [7; 16], who: "pi".into(), silence_s: 30, since: at, fence: 0 };
     vec![
-        Operation::Transact(Transaction::new(conditions, writes, about).unwrap()),
+        Operation::Transact(Transaction::new(conditions, writes, metadata).unwrap()),
         Operation::Lock(LockChange::Take(lock)),
         Operation::Lock(LockChange::Free { name: "door".into(), fence: 300 }),
         Operation::Lock(LockChange::Expire { name: "door".into(), fence: 300, term: 9 }),
@@ -152,15 +152,16 @@ fn level_0_encoding_is_stable() {
 #[test]
 fn level_1_encoding_is_stable() {
     let key = || Key::new(*b"b/k").unwrap();
-    let about = Metadata { written: WallTime { ms: 300, is_certain: true }, ..Metadata::default() };
+    let metadata = Metadata { written: WallTime { ms: 300, is_certain: true }, ..Metadata::default() };
     let store = Operation::Store {
         key: key(),
         value: Value::Inline(b"v".to_vec()),
         condition: Condition::Always,
-        about: about.clone(),
+        metadata: metadata.clone(),
         in_bucket: true,
     };
-    let copy = Operation::Copy { from: key(), revision: 9, key: key(), condition: Condition::Absent, about };
+    let copy =
+        Operation::Copy { from: key(), revision: 9, key: key(), condition: Condition::Absent, metadata };
     let make = BucketChange::Make { name: "b".into(), at: WallTime::default() };
     let fixed: [(Operation, &[u8]); 7] = [
         (Operation::Level(1), &[1, 0, 4, 1]),
@@ -247,8 +248,8 @@ fn level_5_has_fixed_bytes() {
 #[test]
 fn picture_commands_have_fixed_bytes() {
     let (key, value) = (Key::new(*b"k").unwrap(), Value::Inline(b"v".to_vec()));
-    let (condition, about) = (Condition::Absent, Metadata::default());
-    let restore = Operation::Restore { key, value, condition, about, expires: Some(9) };
+    let (condition, metadata) = (Condition::Absent, Metadata::default());
+    let restore = Operation::Restore { key, value, condition, metadata, expires: Some(9) };
     let fixed: [(Operation, &[u8]); 2] = [
         (Operation::IndexPictures { keys: 300 }, &[1, 0, 15, 0xac, 2]),
         (restore, &[1, 0, 16, 1, b'k', 0, 1, b'v', 1, 0, 0, 0, 0, 1, 9]),
@@ -309,16 +310,16 @@ fn origins_have_fixed_bytes() {
 #[test]
 fn no_command_gives_a_key_the_parts_of_another() {
     let (key, value) = (Key::new(*b"b/k").unwrap(), Value::Parts { hash: [1; 32], size: 9, list: 3 });
-    let (condition, about) = (Condition::Always, Metadata::default());
+    let (condition, metadata) = (Condition::Always, Metadata::default());
     let put = Operation::Put { key: key.clone(), value: value.clone(), condition, expires: None };
     let restore = Operation::Restore {
         key: key.clone(),
         value: value.clone(),
         condition,
-        about: about.clone(),
+        metadata: metadata.clone(),
         expires: None,
     };
-    let store = Operation::Store { key, value, condition, about, in_bucket: true };
+    let store = Operation::Store { key, value, condition, metadata, in_bucket: true };
     for operation in [put, store, restore] {
         let bytes = Command { session: None, operation, origin: None }.encode();
         assert_eq!(Command::decode(&bytes).unwrap_err().to_string(), "malformed command");

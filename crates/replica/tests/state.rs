@@ -397,7 +397,7 @@ fn changes_share_only_large_values_with_entries() {
     };
     assert!(kept(put(b"picture", inline(&"x".repeat(1_000)), Condition::Always)));
     let headers = vec![("x-amz-meta-story".to_owned(), "y".repeat(2_000))];
-    let about = Metadata { headers, ..Metadata::default() };
+    let metadata = Metadata { headers, ..Metadata::default() };
     let (key, value, condition) = (key(b"told"), inline("small"), Condition::Always);
-    assert!(!kept(command(Operation::Store { key, value, condition, about, in_bucket: false })));
+    assert!(!kept(command(Operation::Store { key, value, condition, metadata, in_bucket: false })));
 }

@@ -61,7 +61,12 @@ impl Handle {
     }
 
     /// Stores an uploaded value as `name`, or beside the different file that has this name.
-    pub async fn add(&self, name: &str, uploaded: &mut UploadedValue, about: Metadata) -> Result<AddedFile> {
+    pub async fn add(
+        &self,
+        name: &str,
+        uploaded: &mut UploadedValue,
+        metadata: Metadata,
+    ) -> Result<AddedFile> {
         let hash = hash_of_value(&uploaded.received.value);
         // Each lost race leaves one name fewer.
         for _ in 0..=names(name, hash).count() {
@@ -70,7 +75,7 @@ impl Handle {
             if let Some(meta) = existing {
                 return Ok(AddedFile { key: name, meta, is_new: false });
             }
-            match self.put(key, uploaded, Condition::Absent, about.clone()).await {
+            match self.put(key, uploaded, Condition::Absent, metadata.clone()).await {
                 Err(Error::ConditionFalse(_)) => {}
                 stored => return stored.map(|meta| AddedFile { key: name, meta, is_new: true }),
             }
@@ -78,16 +83,16 @@ impl Handle {
         Err(Error::ConditionFalse(None))
     }
 
-    /// Moves a file to `name`, or beside the different file that has this name, and returns its key. `about`: for a
+    /// Moves a file to `name`, or beside the different file that has this name, and returns its key. `metadata`: for a
     /// copy into another bucket. After a failure the file may be in both places, but never in neither.
-    pub async fn move_to_free_name(&self, source: &Object, name: &str, about: Metadata) -> Result<Key> {
+    pub async fn move_to_free_name(&self, source: &Object, name: &str, metadata: Metadata) -> Result<Key> {
         self.principal().check(Access::Change, source.key.as_bytes())?;
         let (key, existing) = self.free_name(name, hash_of_value(&source.record.value)).await?;
         let (copy, is_moved) = match existing {
             Some(meta) => (meta, key == source.key),
             None => {
                 self.check_space_to_move(&source.key, &key).await?;
-                self.copy_to_move(source, key.clone(), Condition::Absent, about).await?
+                self.copy_to_move(source, key.clone(), Condition::Absent, metadata).await?
             }
         };
         if !is_moved {

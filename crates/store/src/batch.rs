@@ -24,9 +24,10 @@ pub fn set(
     written: Option<WallTime>,
     mtime_ns: Option<i64>,
 ) -> Command {
-    let about = written.map(|at| with_exif_time(node, with_mtime(Metadata::written(at), mtime_ns), &value));
-    let about = about.map(|about| truncation::mark(about, rules::jpeg::lacks_end(&value)));
-    let operation = put_operation(key, Value::Inline(value), condition, about, None, false);
+    let metadata =
+        written.map(|at| with_exif_time(node, with_mtime(Metadata::written(at), mtime_ns), &value));
+    let metadata = metadata.map(|metadata| truncation::mark(metadata, rules::jpeg::lacks_end(&value)));
+    let operation = put_operation(key, Value::Inline(value), condition, metadata, None, false);
     Command { session, operation, origin: None }
 }
 

@@ -31,7 +31,7 @@ impl Fixture {
             key: Key::new(key.into()).expect("the key is valid"),
             value: Value::Inline(b"value".to_vec()),
             condition: Condition::Always,
-            about: Metadata::written(WallTime { ms, is_certain: true }),
+            metadata: Metadata::written(WallTime { ms, is_certain: true }),
             in_bucket: false,
         }))
     }
@@ -60,13 +60,14 @@ impl Fixture {
 
     /// As the node that receives a command does.
     fn decide(&self, operation: &Operation) -> Option<Vec<(u16, Media)>> {
-        let (Operation::Copy { from, key, about, .. } | Operation::Move { from, key, about, .. }) = operation
+        let (Operation::Copy { from, key, metadata, .. } | Operation::Move { from, key, metadata, .. }) =
+            operation
         else {
             return media::of_operation(operation);
         };
         let value = state::get(&self.state, from).expect("memory does not fail")?.value;
         let stored = StoredValue { state: &self.state, blobs: None, value: &value };
-        let decided = media::decide(key.as_bytes(), about, &|at, length| stored.read(at, length));
+        let decided = media::decide(key.as_bytes(), metadata, &|at, length| stored.read(at, length));
         Some(Vec::from_iter(decided.map(|media| (0, media))))
     }
 

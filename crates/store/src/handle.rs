@@ -227,7 +227,7 @@ impl Handle {
         &self,
         from: Option<(Key, Metadata)>,
         key: &Key,
-        mut about: Metadata,
+        mut metadata: Metadata,
         value: Value,
     ) -> Result<(Metadata, Option<Vec<(u16, Media)>>)> {
         let node = self.node().clone();
@@ -238,11 +238,11 @@ impl Handle {
             let stored = StoredValue { state: &*state, blobs: Some(&node.blobs().files), value: &value };
             let read = |at, length| stored.read(at, length);
             if let (Some((from, old)), Ok(key)) = (from, str::from_utf8(key)) {
-                about =
-                    media::keep_time((&String::from_utf8_lossy(from.as_bytes()), &old), key, about, &read);
+                metadata =
+                    media::keep_time((&String::from_utf8_lossy(from.as_bytes()), &old), key, metadata, &read);
             }
-            let decided = media::decide(key, &about, &read).map(|media| (0, media));
-            Ok((about, Some(Vec::from_iter(decided))))
+            let decided = media::decide(key, &metadata, &read).map(|media| (0, media));
+            Ok((metadata, Some(Vec::from_iter(decided))))
         };
         Ok(blocking(decide).await?)
     }

@@ -29,10 +29,10 @@ pub(crate) fn exif_header(node: &Node, taken: Option<PrimitiveDateTime>) -> Opti
     taken.filter(|_| node.features().level() >= levels::PICTURES)?.format(EXIF_FORMAT).ok()
 }
 
-/// `about` with the EXIF time of a value that is in memory.
-pub(crate) fn with_exif_time(node: &Node, mut about: Metadata, value: &[u8]) -> Metadata {
-    about.set_header(EXIF_TIME, exif_header(node, exif::taken(value)));
-    about
+/// `metadata` with the EXIF time of a value that is in memory.
+pub(crate) fn with_exif_time(node: &Node, mut metadata: Metadata, value: &[u8]) -> Metadata {
+    metadata.set_header(EXIF_TIME, exif_header(node, exif::taken(value)));
+    metadata
 }
 
 /// The first bytes of a value that is arriving, at most [`exif::BEGINNING_BYTES`]. They spare most pictures a read from
@@ -84,14 +84,15 @@ impl ValuePrefix {
 }
 
 impl ProbedMedia {
-    pub fn mark(&self, node: &Node, key: &Key, mut about: Metadata) -> Metadata {
+    pub fn mark(&self, node: &Node, key: &Key, mut metadata: Metadata) -> Metadata {
         let is_named =
-            media::Kind::of(&String::from_utf8_lossy(key.as_bytes()), about.header("content-type")).is_some();
-        about.set_header(EXIF_TIME, exif_header(node, self.exif_time));
-        about.set_header(RECORDING_TIME, self.recording_time.clone());
-        about.set_header(VIDEO_TIME, self.video_time_ms.map(|ms| ms.to_string()));
-        about.set_header(SIGNATURE, self.signature.filter(|_| !is_named).map(Into::into));
-        about
+            media::Kind::of(&String::from_utf8_lossy(key.as_bytes()), metadata.header("content-type"))
+                .is_some();
+        metadata.set_header(EXIF_TIME, exif_header(node, self.exif_time));
+        metadata.set_header(RECORDING_TIME, self.recording_time.clone());
+        metadata.set_header(VIDEO_TIME, self.video_time_ms.map(|ms| ms.to_string()));
+        metadata.set_header(SIGNATURE, self.signature.filter(|_| !is_named).map(Into::into));
+        metadata
     }
 }
 

@@ -28,10 +28,10 @@ impl Handle {
     }
 
     /// Returns the id of the new upload.
-    pub async fn begin_multipart(&self, key: Key, about: Metadata) -> Result<String> {
+    pub async fn begin_multipart(&self, key: Key, metadata: Metadata) -> Result<String> {
         self.principal().check(Access::Add, key.as_bytes())?;
         let ids = self.upload_ids().await?;
-        match self.commit(Operation::Upload(UploadChange::Begin { key, about }), None).await? {
+        match self.commit(Operation::Upload(UploadChange::Begin { key, metadata }), None).await? {
             Outcome::Object(ObjectOutcome::Begun { upload }) => Ok(ids.id(upload)),
             other => Err(other.into()),
         }
@@ -80,7 +80,7 @@ impl Handle {
         has_changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
         let value = exif_header(self.node(), part.probed.exif_time);
         // Below level 6 both are `None`.
-        if number == 1 && value.as_deref() != upload.about.header(EXIF_TIME) {
+        if number == 1 && value.as_deref() != upload.metadata.header(EXIF_TIME) {
             let change = UploadChange::Header { upload: upload.id, name: EXIF_TIME.into(), value };
             has_changed(self.commit(Operation::Upload(change), None).await?)?;
         }
@@ -121,9 +121,9 @@ impl Handle {
             at,
             condition,
         };
-        let about = Metadata { written: at, ..upload.about.clone() };
+        let metadata = Metadata { written: at, ..upload.metadata.clone() };
         let (_, media) = self
-            .classify_media(None, &upload.key, about, Value::Parts { hash, size, list: upload.id })
+            .classify_media(None, &upload.key, metadata, Value::Parts { hash, size, list: upload.id })
             .await?;
         stored_meta(self.commit_with_media(Operation::Upload(change), media, None).await?)
     }

@@ -123,8 +123,8 @@ impl View<'_> {
     pub(crate) fn to_trashed_file(self, entry: TrashEntry) -> Result<TrashedFile> {
         let live = state::live_copy(self.state, &entry)?;
         let is_restored = entry.departure.as_ref().map(|departure| departure.is_restore);
-        let about = entry.head.about.clone().unwrap_or_default();
-        let kind = match media::decide(&entry.key, &about, &media::unread) {
+        let metadata = entry.head.metadata.clone().unwrap_or_default();
+        let kind = match media::decide(&entry.key, &metadata, &media::unread) {
             Some(media) if media.is_video => FileType::Video,
             Some(_) => FileType::Picture,
             None => FileType::Other,
@@ -135,7 +135,7 @@ impl View<'_> {
             size: entry.head.meta.size,
             revision: entry.head.meta.modified,
             deleted: entry.at,
-            written: entry.head.about.map(|about| about.written),
+            written: entry.head.metadata.map(|metadata| metadata.written),
             by: self.actor_name(&entry.by)?,
             is_hidden: live.is_some_and(|key| self.principal.may(Access::Read, &key)),
             is_moved: is_restored == Some(false),
@@ -321,7 +321,7 @@ impl Handle {
         }
         let mut uploaded = upload.finish(None).await?;
         let name = String::from_utf8_lossy(object.key.as_bytes());
-        self.add(&name, &mut uploaded, object.record.about.clone().unwrap_or_default()).await?;
+        self.add(&name, &mut uploaded, object.record.metadata.clone().unwrap_or_default()).await?;
         Ok(())
     }
 
@@ -354,8 +354,8 @@ impl Handle {
                 self.view(move |view| Ok(state::second_copy_bytes(view.state, Transfer::Restore(&source))?));
             SizeLimit::check_second_copy(self.node(), copied_bytes.await?)?;
             let undelete = Operation::Undelete { id: entry.id, key: key.clone(), condition };
-            let about = entry.head.about.clone().unwrap_or_default();
-            let (_, media) = self.classify_media(None, &key, about, value.clone()).await?;
+            let metadata = entry.head.metadata.clone().unwrap_or_default();
+            let (_, media) = self.classify_media(None, &key, metadata, value.clone()).await?;
             match stored_meta(self.commit_with_media(undelete, media, None).await?) {
                 Ok(_) => return Ok(RestoreOutcome::At { key, is_new: true }),
                 Err(Error::ConditionFalse(_)) => {}

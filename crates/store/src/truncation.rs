@@ -8,11 +8,11 @@ use replica::Metadata;
 const HEADER: &str = "jpeg-end";
 const MISSING: &str = "missing";
 
-pub(crate) fn mark(mut about: Metadata, lacks_end: bool) -> Metadata {
-    about.set_header(HEADER, lacks_end.then(|| MISSING.to_owned()));
-    about
+pub(crate) fn mark(mut metadata: Metadata, lacks_end: bool) -> Metadata {
+    metadata.set_header(HEADER, lacks_end.then(|| MISSING.to_owned()));
+    metadata
 }
 
-pub(crate) fn is_marked(about: Option<&Metadata>) -> bool {
-    about.is_some_and(|about| about.header(HEADER) == Some(MISSING))
+pub(crate) fn is_marked(metadata: Option<&Metadata>) -> bool {
+    metadata.is_some_and(|metadata| metadata.header(HEADER) == Some(MISSING))
 }

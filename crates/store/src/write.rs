@@ -35,28 +35,29 @@ impl Handle {
         mtime_ns: Option<i64>,
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
-        let about = with_exif_time(self.node(), with_mtime(Metadata::written(now()), mtime_ns), &value);
-        let about = truncation::mark(about, rules::jpeg::lacks_end(&value));
+        let metadata = with_exif_time(self.node(), with_mtime(Metadata::written(now()), mtime_ns), &value);
+        let metadata = truncation::mark(metadata, rules::jpeg::lacks_end(&value));
         let size = value.len() as u64;
-        let operation = self.put_operation(key.clone(), Value::Inline(value), condition, about, None);
+        let operation = self.put_operation(key.clone(), Value::Inline(value), condition, metadata, None);
         let outcome = self.commit(operation, None).await?;
         self.stored_or_too_large(outcome, &key, size).await
     }
 
-    /// Stores an uploaded value, and sets the ETag and the EXIF time in `about`. After a false condition, the value
+    /// Stores an uploaded value, and sets the ETag and the EXIF time in `metadata`. After a false condition, the value
     /// can be put again.
     pub async fn put(
         &self,
         key: Key,
         uploaded: &mut UploadedValue,
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
         let received = &uploaded.received;
-        let about = truncation::mark(Metadata { etag: received.etag(), ..about }, uploaded.lacks_jpeg_end);
-        let about = uploaded.probed.mark(self.node(), &key, about);
-        let operation = self.put_operation(key.clone(), received.value.clone(), condition, about, None);
+        let metadata =
+            truncation::mark(Metadata { etag: received.etag(), ..metadata }, uploaded.lacks_jpeg_end);
+        let metadata = uploaded.probed.mark(self.node(), &key, metadata);
+        let operation = self.put_operation(key.clone(), received.value.clone(), condition, metadata, None);
         let outcome = self.commit_upload(operation, uploaded).await?;
         let size = uploaded.received.value.size();
         self.stored_or_too_large(outcome, &key, size).await
@@ -103,17 +104,17 @@ impl Handle {
         source: &Object,
         to: Key,
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
     ) -> Result<Meta> {
         self.check_put(&to, condition)?;
         let Object { key: from, record, .. } = source;
-        let old = record.about.clone().unwrap_or_default();
-        let mut about = truncation::mark(about, truncation::is_marked(Some(&old)));
+        let old = record.metadata.clone().unwrap_or_default();
+        let mut metadata = truncation::mark(metadata, truncation::is_marked(Some(&old)));
         for name in CONTENT_HEADERS {
-            about.set_header(name, old.header(name).map(Into::into));
+            metadata.set_header(name, old.header(name).map(Into::into));
         }
-        let (about, media) =
-            self.classify_media(Some((from.clone(), old)), &to, about, record.value.clone()).await?;
+        let (metadata, media) =
+            self.classify_media(Some((from.clone(), old)), &to, metadata, record.value.clone()).await?;
         SizeLimit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()
@@ -131,15 +132,20 @@ impl Handle {
                 record.value.size(),
                 is_shared,
             )?;
-            let copy =
-                Operation::Copy { from: from.clone(), revision: record.modified, key: to, condition, about };
+            let copy = Operation::Copy {
+                from: from.clone(),
+                revision: record.modified,
+                key: to,
+                condition,
+                metadata,
+            };
             return stored_meta(self.commit_with_media(copy, media, None).await?);
         }
         if let Value::Parts { .. } = record.value {
             return Err(Error::NeedsBucket);
         }
         let mut blob = objects::ConfirmedBlob::of_value(self.node(), &record.value);
-        let operation = self.put_operation(to, record.value.clone(), condition, about, record.expires);
+        let operation = self.put_operation(to, record.value.clone(), condition, metadata, record.expires);
         stored_meta(self.commit_with_media(operation, media, blob.as_mut()).await?)
     }
 
@@ -188,12 +194,13 @@ impl Handle {
             Ok(may_move.then(|| state::get(view.state, &source)).transpose()?)
         });
         let Some(source) = source.await? else { return Ok(None) };
-        let (about, value) =
-            source.map_or((None, Value::Inline(Vec::new())), |record| (record.about, record.value));
-        let about = about.unwrap_or_default();
-        let (about, media) =
-            self.classify_media(Some((from.clone(), about.clone())), to, about, value).await?;
-        let operation = Operation::Move { from: from.clone(), revision, key: to.clone(), condition, about };
+        let (metadata, value) =
+            source.map_or((None, Value::Inline(Vec::new())), |record| (record.metadata, record.value));
+        let metadata = metadata.unwrap_or_default();
+        let (metadata, media) =
+            self.classify_media(Some((from.clone(), metadata.clone())), to, metadata, value).await?;
+        let operation =
+            Operation::Move { from: from.clone(), revision, key: to.clone(), condition, metadata };
         stored_meta(self.commit_with_media(operation, media, None).await?).map(Some)
     }
 
@@ -204,7 +211,7 @@ impl Handle {
         source: &Object,
         to: Key,
         condition: Condition,
-        mut about: Metadata,
+        mut metadata: Metadata,
     ) -> Result<(Meta, bool)> {
         if let Some(meta) = self.move_in_bucket(&source.key, source.record.modified, &to, condition).await? {
             return Ok((meta, true));
@@ -212,9 +219,9 @@ impl Handle {
         if !state::is_same_bucket(source.key.as_bytes(), to.as_bytes())
             && self.node().features().level() >= levels::MOVES
         {
-            about.written = now();
+            metadata.written = now();
         }
-        Ok((self.copy(source, to, condition, about).await?, false))
+        Ok((self.copy(source, to, condition, metadata).await?, false))
     }
 
     /// Applies all writes if all conditions hold. Returns the revision, or the position of a false condition.
@@ -260,11 +267,11 @@ impl Handle {
         key: Key,
         value: Value,
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
         expires: Option<u64>,
     ) -> Operation {
-        let about = self.stores_metadata().then_some(about);
-        put_operation(key, value, condition, about, expires, self.principal().is_limited_to_buckets())
+        let metadata = self.stores_metadata().then_some(metadata);
+        put_operation(key, value, condition, metadata, expires, self.principal().is_limited_to_buckets())
     }
 }
 
@@ -277,18 +284,18 @@ pub async fn why_not_fitting(node: &Node, key: &[u8], size: u64) -> Error {
     }
 }
 
-/// `about` needs feature level 1, and together with `expires` level 3.
+/// `metadata` needs feature level 1, and together with `expires` level 3.
 pub(crate) fn put_operation(
     key: Key,
     value: Value,
     condition: Condition,
-    about: Option<Metadata>,
+    metadata: Option<Metadata>,
     expires: Option<u64>,
     in_bucket: bool,
 ) -> Operation {
-    match (about, expires) {
-        (Some(about), Some(expires)) => Operation::StoreUntil { key, value, condition, about, expires },
-        (Some(about), None) => Operation::Store { key, value, condition, about, in_bucket },
+    match (metadata, expires) {
+        (Some(metadata), Some(expires)) => Operation::StoreUntil { key, value, condition, metadata, expires },
+        (Some(metadata), None) => Operation::Store { key, value, condition, metadata, in_bucket },
         (None, expires) => Operation::Put { key, value, condition, expires },
     }
 }
@@ -326,8 +333,8 @@ mod tests {
             let key = Key::new("gate/code").unwrap();
             let value = Value::Inline(b"4711".to_vec());
             let found = match put_operation(key, value, Condition::Always, given.clone(), expires, false) {
-                Operation::StoreUntil { about, expires, .. } => (Some(about), Some(expires)),
-                Operation::Store { about, .. } => (Some(about), None),
+                Operation::StoreUntil { metadata, expires, .. } => (Some(metadata), Some(expires)),
+                Operation::Store { metadata, .. } => (Some(metadata), None),
                 Operation::Put { expires, .. } => (None, expires),
                 other => panic!("{other:?}"),
             };

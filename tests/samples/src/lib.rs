@@ -55,15 +55,15 @@ kinds! { |f|
     },
     Store: Store { .. } => {
         let (key, condition) = f.target();
-        Store { key, value: f.value(), condition, about: f.metadata(), in_bucket: f.one_in(2) }
+        Store { key, value: f.value(), condition, metadata: f.metadata(), in_bucket: f.one_in(2) }
     },
     StoreUntil: StoreUntil { .. } => {
         let (key, condition) = f.target();
-        StoreUntil { key, value: f.value(), condition, about: f.metadata(), expires: f.soon() }
+        StoreUntil { key, value: f.value(), condition, metadata: f.metadata(), expires: f.soon() }
     },
     Restore: Restore { .. } => {
         let (key, condition) = f.target();
-        Restore { key, value: f.value(), condition, about: f.metadata(), expires: f.expires() }
+        Restore { key, value: f.value(), condition, metadata: f.metadata(), expires: f.expires() }
     },
     Delete: Delete { .. } => {
         let (key, condition) = f.target();
@@ -71,11 +71,11 @@ kinds! { |f|
     },
     Copy: Copy { .. } => {
         let ((from, revision), (key, condition)) = (f.source(), f.target());
-        Copy { from, revision, key, condition, about: f.metadata() }
+        Copy { from, revision, key, condition, metadata: f.metadata() }
     },
     Move: Move { .. } => {
         let ((from, revision), (key, condition)) = (f.source(), f.target());
-        Move { from, revision, key, condition, about: f.metadata() }
+        Move { from, revision, key, condition, metadata: f.metadata() }
     },
     Undelete: Undelete { .. } => {
         let (key, condition) = f.target();
@@ -159,7 +159,7 @@ kinds! { |f|
         Access(AccessChange::ReplaceAuthority { old: f.id(), new: f.authority() })
     },
 
-    BeginUpload: Upload(UploadChange::Begin { .. }) => Upload(UploadChange::Begin { key: f.key(), about: f.metadata() }),
+    BeginUpload: Upload(UploadChange::Begin { .. }) => Upload(UploadChange::Begin { key: f.key(), metadata: f.metadata() }),
     Part: Upload(UploadChange::Part { .. }) => {
         let (upload, number, (hash, size)) = (f.upload().0, f.below(5) as u16, f.blob());
         Upload(UploadChange::Part { upload, number, hash, size, md5: f.id(), at: f.time() })

@@ -120,8 +120,8 @@ impl World {
 
     /// The hours since the first step at which messages about this board arrived.
     fn hours(&self, board: &str) -> Vec<u64> {
-        let about = self.received.iter().filter(|(_, notification)| notification.subject == board);
-        about.map(|(at_s, _)| at_s / HOUR_S - 1).collect()
+        let metadata = self.received.iter().filter(|(_, notification)| notification.subject == board);
+        metadata.map(|(at_s, _)| at_s / HOUR_S - 1).collect()
     }
 
     fn states(&self) -> Vec<bool> {

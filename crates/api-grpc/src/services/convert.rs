@@ -50,7 +50,7 @@ pub fn key(bytes: &[u8]) -> Result<Key, Error> {
 pub fn get_response(record: Option<Record>) -> wire::GetResponse {
     let Some(record) = record else { return wire::GetResponse::default() };
     let meta = Some(node::convert::meta_to_wire(&record.meta()));
-    let mtime_ns = record.about.as_ref().and_then(media_probe::mtime_ns);
+    let mtime_ns = record.metadata.as_ref().and_then(media_probe::mtime_ns);
     let value = match record.value {
         Value::Inline(bytes) => bytes.into(),
         Value::Blob { .. } | Value::Parts { .. } => Bytes::new(),

@@ -143,8 +143,8 @@ impl kv_server::Kv for Services {
         let source = source
             .filter(|source| request.revision == 0 || source.record.modified == revision)
             .ok_or_else(changed)?;
-        let about = Metadata { written: now(), ..source.record.about.clone().unwrap_or_default() };
-        let (result, meta) = match store.copy(&source, key, condition, about).await {
+        let metadata = Metadata { written: now(), ..source.record.metadata.clone().unwrap_or_default() };
+        let (result, meta) = match store.copy(&source, key, condition, metadata).await {
             Err(store::Error::SourceChanged) => Err(changed()),
             Err(store::Error::NoBucket(_)) => {
                 Err(rejected(Reason::Changed, "the bucket was deleted meanwhile; copy again"))
@@ -206,8 +206,8 @@ async fn receive(
         return Err(rejected(Reason::Truncated, message).into());
     }
     let mut uploaded = upload.finish(promised).await.map_err(refused)?;
-    let about = media_probe::with_mtime(Metadata::written(now()), header.mtime_ns);
-    let written = convert::write_result(store.put(key, &mut uploaded, condition, about).await);
+    let metadata = media_probe::with_mtime(Metadata::written(now()), header.mtime_ns);
+    let written = convert::write_result(store.put(key, &mut uploaded, condition, metadata).await);
     let (result, meta) = written.map_err(|error| refusal(&store, &header.key, error))?;
     Ok(wire::UploadResponse { result, meta })
 }

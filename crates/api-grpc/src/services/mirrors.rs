@@ -67,7 +67,7 @@ impl mirrors_server::Mirrors for Services {
             size: head.meta.size,
             hash: head.hash().to_vec().into(),
             overwritten: head.meta.created != head.meta.modified,
-            written: head.about.map(|about| time_to_wire(about.written)),
+            written: head.metadata.map(|metadata| time_to_wire(metadata.written)),
         };
         Ok(Response::new(page.map_or_else(Default::default, |page| wire::ListWrittenFilesResponse {
             revisions: Some(to_wire(page.revisions)),

@@ -143,7 +143,7 @@ fn names(key: &str) -> Vec<String> {
 
 /// The copy is written now, and keeps the time of the original in a header.
 fn metadata_of_copy(source: &Record) -> Metadata {
-    let old = source.about.clone().unwrap_or_default();
+    let old = source.metadata.clone().unwrap_or_default();
     let written_ns = i64::try_from(old.written.ms).ok().and_then(|ms| ms.checked_mul(1_000_000));
     let mtime_ns = written_ns
         .filter(|_| media_probe::is_plausible(old.written) && media_probe::mtime_ns(&old).is_none());
@@ -192,7 +192,7 @@ mod tests {
             modified: 1,
             expires: None,
             value: Value::Inline(Vec::new()),
-            about: Some(Metadata {
+            metadata: Some(Metadata {
                 headers: headers.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),
                 ..Metadata::written(WallTime { ms: 1_797_759_492_345, is_certain: false })
             }),

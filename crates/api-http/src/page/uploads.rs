@@ -44,9 +44,9 @@ pub async fn upload(
     }
     not_empty(upload.size())?;
     let mut uploaded = upload.finish(None).await?;
-    let mut about = with_mtime(Metadata::written(now()), mtime_ns);
-    about.set_header("content-type", media_type(headers));
-    let AddedFile { key, is_new, .. } = store.add(&name, &mut uploaded, about).await.map_err(refused)?;
+    let mut metadata = with_mtime(Metadata::written(now()), mtime_ns);
+    metadata.set_header("content-type", media_type(headers));
+    let AddedFile { key, is_new, .. } = store.add(&name, &mut uploaded, metadata).await.map_err(refused)?;
     Ok(UploadResponse { key, is_new })
 }
 

@@ -217,11 +217,11 @@ async fn store_under_free_name(
     file: ReceivedFile,
 ) -> Result<String, S3Error> {
     let ReceivedFile { extension, content_type, mut uploaded } = file;
-    let about = new_metadata(arrived, content_type.as_deref());
+    let metadata = new_metadata(arrived, content_type.as_deref());
     while *number < SAME_TIME_MAX {
         *number += 1;
         let name = numbered(stem, *number, &extension);
-        match store.put(key(&name)?, &mut uploaded, Condition::Absent, about.clone()).await {
+        match store.put(key(&name)?, &mut uploaded, Condition::Absent, metadata.clone()).await {
             Ok(_) => return Ok(name),
             Err(Error::ConditionFalse(_)) => {}
             Err(error) => return Err(to_s3(error)),

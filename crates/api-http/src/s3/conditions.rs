@@ -26,19 +26,19 @@ use crate::errors::to_s3;
 const LAST_MS: u64 = 253_402_300_799_999;
 
 pub fn etag(record: &Record) -> ETag {
-    stored_etag(record.about.as_ref()).unwrap_or_else(|| of_value(&record.value))
+    stored_etag(record.metadata.as_ref()).unwrap_or_else(|| of_value(&record.value))
 }
 
 /// `None` if it depends on the value, which was not read.
 pub fn listed_etag(head: &Head) -> Option<ETag> {
-    stored_etag(head.about.as_ref()).or_else(|| match &head.value {
+    stored_etag(head.metadata.as_ref()).or_else(|| match &head.value {
         HeadValue::Whole(value) => Some(of_value(value)),
         HeadValue::Hash(_) => None,
     })
 }
 
-fn stored_etag(about: Option<&Metadata>) -> Option<ETag> {
-    match about?.etag {
+fn stored_etag(metadata: Option<&Metadata>) -> Option<ETag> {
+    match metadata?.etag {
         Etag::OfValue => None,
         Etag::Md5(md5) => Some(ETag::Strong(hex::encode(md5))),
         Etag::Parts { md5, count } => Some(ETag::Strong(format!("{}-{count}", hex::encode(md5)))),
@@ -54,8 +54,8 @@ fn of_value(value: &Value) -> ETag {
 
 /// When the value was written. Of one that was written below feature level 1, nothing is known, and it is
 /// shown as of 1970.
-pub fn written(about: Option<&Metadata>) -> WallTime {
-    about.map_or(WallTime::default(), |about| about.written)
+pub fn written(metadata: Option<&Metadata>) -> WallTime {
+    metadata.map_or(WallTime::default(), |metadata| metadata.written)
 }
 
 pub fn date(time: WallTime) -> Timestamp {
@@ -197,7 +197,7 @@ impl Precondition {
             Precondition::Absent(code) => match store.existing(key).await.map_err(to_s3)? {
                 None => Ok(Condition::Absent),
                 Some(old) if *code == S3ErrorCode::AccessDenied => {
-                    let old_time = old.about.as_ref().and_then(|about| about.header(MTIME));
+                    let old_time = old.metadata.as_ref().and_then(|metadata| metadata.header(MTIME));
                     let compared = match headers.get(MTIME).map(|time| time.to_str().ok()) {
                         None => "",
                         Some(time) if time == old_time && size.is_none_or(|size| size == old.meta.size) => {
@@ -228,8 +228,8 @@ mod tests {
     const HASH: [u8; 32] = [0xab; 32];
 
     fn record(value: Value, etag: Option<Etag>) -> Record {
-        let about = etag.map(|etag| Metadata { etag, ..Metadata::default() });
-        Record { created: 1, modified: 1, expires: None, value, about, ordinal: 0 }
+        let metadata = etag.map(|etag| Metadata { etag, ..Metadata::default() });
+        Record { created: 1, modified: 1, expires: None, value, metadata, ordinal: 0 }
     }
 
     fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {

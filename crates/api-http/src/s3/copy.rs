@@ -34,13 +34,13 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
     for _ in 0..TRIES_MAX {
         let condition = precondition.condition(store, &input.bucket, &key).await?;
         let source = source(store, &from, &key, &conditions).await?;
-        let about = metadata_of_copy(&source.record, new.as_ref());
+        let metadata = metadata_of_copy(&source.record, new.as_ref());
         let result = CopyObjectResult {
             e_tag: Some(etag(&source.record)),
-            last_modified: Some(date(about.written)),
+            last_modified: Some(date(metadata.written)),
             ..Default::default()
         };
-        match store.copy(&source, key.clone(), condition, about).await {
+        match store.copy(&source, key.clone(), condition, metadata).await {
             Ok(_) => {
                 let output = CopyObjectOutput { copy_object_result: Some(result), ..Default::default() };
                 return Ok(S3Response::new(output));
@@ -55,7 +55,7 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
 /// What is known of a copy: the same as of its source, or what the client says instead. The bytes are
 /// the same, and so are their checksum and ETag.
 fn metadata_of_copy(source: &Record, new: Option<&Vec<(String, String)>>) -> Metadata {
-    let old = source.about.clone().unwrap_or_default();
+    let old = source.metadata.clone().unwrap_or_default();
     let headers = match new {
         Some(new) => new.iter().chain(checksum(&old)).cloned().collect(),
         None => old.headers.clone(),
@@ -77,7 +77,7 @@ pub fn source_key(store: &Handle, source: &CopySource) -> S3Result<Key> {
 pub async fn source(store: &Handle, from: &Key, to: &Key, conditions: &ReadConditions) -> S3Result<Object> {
     let source = optional(store.copy_source(from, to).await).map_err(to_s3)?;
     let source = source.ok_or_else(|| s3_error!(NoSuchKey, "there is no object to copy"))?;
-    match conditions.evaluate(&etag(&source.record), written(source.record.about.as_ref())) {
+    match conditions.evaluate(&etag(&source.record), written(source.record.metadata.as_ref())) {
         ConditionResult::Fine => Ok(source),
         _ => Err(s3_error!(PreconditionFailed, "the object to copy does not meet the precondition")),
     }
@@ -95,8 +95,14 @@ mod tests {
         let headers = vec![pair("content-type", "text/plain"), pair("x-amz-checksum-crc32", "AAAAAA==")];
         let known = Metadata { headers, etag: Etag::Md5([1; 16]), ..Metadata::default() };
         let value = Value::Blob { hash: [2; 32], size: 3 };
-        let source =
-            Record { created: 1, modified: 1, expires: None, value, about: Some(known.clone()), ordinal: 0 };
+        let source = Record {
+            created: 1,
+            modified: 1,
+            expires: None,
+            value,
+            metadata: Some(known.clone()),
+            ordinal: 0,
+        };
         assert_eq!(metadata_of_copy(&source, None).headers, known.headers);
         let new = vec![pair("x-amz-meta-mtime", "1.5")];
         let copy = metadata_of_copy(&source, Some(&new));

@@ -159,7 +159,7 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
     let object = store.get(&object_key(bucket, name)?).await.map_err(to_s3)?;
     let record = &object.record;
     let etag = etag(record);
-    let written = written(record.about.as_ref());
+    let written = written(record.metadata.as_ref());
     match ReadConditions::of(options.headers, "")?.evaluate(&etag, written) {
         ConditionResult::Fine => {}
         ConditionResult::NotModified => return Err(not_modified(&etag)),
@@ -175,7 +175,7 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
         Some(number) => {
             let sizes = store.part_sizes(&object).await.map_err(to_s3)?;
             let is_multipart =
-                record.about.as_ref().is_some_and(|about| matches!(about.etag, Etag::Parts { .. }));
+                record.metadata.as_ref().is_some_and(|metadata| matches!(metadata.etag, Etag::Parts { .. }));
             (part(number, &sizes)?, (is_multipart || sizes.len() > 1).then_some(sizes.len() as i32))
         }
         None => (span(range, record.meta().size)?, None),
@@ -183,7 +183,7 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
     // A checksum is one of the whole value, and clients compare it with what they get.
     let mode = options.headers.get("x-amz-checksum-mode").map(HeaderValue::as_bytes);
     let with_checksum = span.of.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
-    let headers = served(record.about.as_ref(), name, with_checksum);
+    let headers = served(record.metadata.as_ref(), name, with_checksum);
     let expiration = expiration(&object.rules, record);
     Ok(Selection { etag, date: date(written), expiration, span, parts, headers, object })
 }

@@ -46,10 +46,10 @@ pub fn kept(headers: &HeaderMap, is_signed: bool) -> S3Result<Vec<(String, Strin
 }
 
 /// The headers to send with an object. The listener adds those that protect its viewer.
-pub fn served(about: Option<&Metadata>, key: &str, with_checksum: bool) -> HeaderMap {
+pub fn served(metadata: Option<&Metadata>, key: &str, with_checksum: bool) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(type_of(key)));
-    let stored = about.into_iter().flat_map(|about| &about.headers);
+    let stored = metadata.into_iter().flat_map(|metadata| &metadata.headers);
     headers.extend(map(stored.filter(|(name, _)| match name.starts_with(CHECKSUM) {
         true => with_checksum,
         // Backups that somebody has changed may have others.
@@ -59,8 +59,8 @@ pub fn served(about: Option<&Metadata>, key: &str, with_checksum: bool) -> Heade
 }
 
 /// The checksum among the headers of an object.
-pub fn checksum(about: &Metadata) -> impl Iterator<Item = &(String, String)> {
-    about.headers.iter().filter(|(name, _)| name.starts_with(CHECKSUM))
+pub fn checksum(metadata: &Metadata) -> impl Iterator<Item = &(String, String)> {
+    metadata.headers.iter().filter(|(name, _)| name.starts_with(CHECKSUM))
 }
 
 fn type_of(key: &str) -> &'static str {
@@ -86,8 +86,8 @@ mod tests {
 
     #[test]
     fn the_type_is_the_one_stored_or_follows_from_the_name() {
-        let about = Metadata { headers: pairs(&[("content-type", "text/x-log")]), ..Metadata::default() };
-        assert_eq!(served(Some(&about), "a.txt", false)[CONTENT_TYPE], "text/x-log");
+        let metadata = Metadata { headers: pairs(&[("content-type", "text/x-log")]), ..Metadata::default() };
+        assert_eq!(served(Some(&metadata), "a.txt", false)[CONTENT_TYPE], "text/x-log");
         assert_eq!(served(None, "front/1.JPG", false)[CONTENT_TYPE], "image/jpeg");
         assert_eq!(served(None, "front/1.m4v", false)[CONTENT_TYPE], "video/mp4");
         assert_eq!(served(None, "jpg", false)[CONTENT_TYPE], UNKNOWN_TYPE);
@@ -95,15 +95,15 @@ mod tests {
 
     #[test]
     fn what_is_served_cannot_act_and_shows_its_checksum_only_if_asked() {
-        let about =
+        let metadata =
             Metadata { headers: pairs(&[("x-amz-checksum-crc32", "AAAAAA==")]), ..Metadata::default() };
-        let headers = served(Some(&about), "a.svg", false);
+        let headers = served(Some(&metadata), "a.svg", false);
         assert!(!headers.contains_key("x-amz-checksum-crc32"));
         let forged = [("content-security-policy", "default-src *"), ("set-cookie", "a=b")];
         let forged = Metadata { headers: pairs(&forged), ..Metadata::default() };
         let forged = served(Some(&forged), "a.svg", false);
         assert!(!forged.contains_key("content-security-policy"));
         assert!(!forged.contains_key("set-cookie"));
-        assert!(served(Some(&about), "a.svg", true).contains_key("x-amz-checksum-crc32"));
+        assert!(served(Some(&metadata), "a.svg", true).contains_key("x-amz-checksum-crc32"));
     }
 }

@@ -102,7 +102,7 @@ pub async fn delete(
 /// such date, or if nobody knows it: a bucket that loses its oldest objects when it is full may lose this one
 /// any time.
 pub fn expiration(rules: &BucketRules, record: &Record) -> Option<String> {
-    let written = written(record.about.as_ref());
+    let written = written(record.metadata.as_ref());
     let may_go_before = rules.when_full == WhenFull::DeleteOldest || record.expires.is_some();
     let keep_s = rules.keep_s.filter(|_| written.is_certain && !may_go_before)?;
     let ms = written.ms.saturating_add(keep_s.saturating_mul(1_000));
@@ -240,13 +240,13 @@ mod tests {
             modified: 1,
             expires: None,
             value: Value::Inline(Vec::new()),
-            about: Some(Metadata::written(WallTime { ms: 1_797_768_000_500, is_certain })),
+            metadata: Some(Metadata::written(WallTime { ms: 1_797_768_000_500, is_certain })),
             ordinal: 0,
         };
         let text = "expiry-date=\"Tue, 22 Dec 2026 12:00:00 GMT\", rule-id=\"keep\"";
         assert_eq!(expiration(&rules, &record(true)).as_deref(), Some(text));
         assert_eq!(expiration(&rules, &record(false)), None, "the clock was not synchronized");
-        assert_eq!(expiration(&rules, &Record { about: None, ..record(true) }), None);
+        assert_eq!(expiration(&rules, &Record { metadata: None, ..record(true) }), None);
         assert_eq!(expiration(&BucketRules::default(), &record(true)), None);
         let giving = BucketRules { when_full: WhenFull::DeleteOldest, ..rules };
         assert_eq!(expiration(&giving, &record(true)), None);

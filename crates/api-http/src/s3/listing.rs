@@ -90,7 +90,7 @@ fn object(view: View<'_>, key: &[u8], name: String, mut head: Head) -> store::Re
         etag = listed_etag(&head);
     }
     let size = head.meta.size;
-    let written = written(head.about.as_ref());
+    let written = written(head.metadata.as_ref());
     Ok(etag.map(|etag| Entry::Object { key: name, size, etag, written }))
 }
 

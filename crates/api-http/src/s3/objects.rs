@@ -83,10 +83,10 @@ pub async fn write(
     let upload = store.upload(&key, size).await.map_err(to_s3)?;
     let (mut uploaded, mut sums) = receive(upload, body, expected).await?;
     stored_headers.extend(sums.iter().cloned());
-    let about = Metadata { headers: stored_headers, ..Metadata::written(now()) };
-    match store.put(key.clone(), &mut uploaded, condition, about.clone()).await {
+    let metadata = Metadata { headers: stored_headers, ..Metadata::written(now()) };
+    match store.put(key.clone(), &mut uploaded, condition, metadata.clone()).await {
         Err(store::Error::ConditionFalse(_)) if may_rename && uploaded.size() > 0 => {
-            let added = store.add(&path, &mut uploaded, about).await.map_err(to_s3)?;
+            let added = store.add(&path, &mut uploaded, metadata).await.map_err(to_s3)?;
             sums.push((LOCATION.to_string(), format!("/{}", encoded(&added.key))));
         }
         Err(store::Error::ConditionFalse(_)) => {

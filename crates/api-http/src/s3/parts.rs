@@ -44,8 +44,8 @@ pub async fn begin(
     let headers = kept(&request.headers, request.credentials.is_some())?;
     precondition.condition_for(store, &input.bucket, &key, &request.headers, None).await?;
 
-    let about = Metadata { headers, ..Metadata::written(now()) };
-    let id = store.begin_multipart(key, about).await.map_err(to_s3)?;
+    let metadata = Metadata { headers, ..Metadata::written(now()) };
+    let id = store.begin_multipart(key, metadata).await.map_err(to_s3)?;
     Ok(S3Response::new(CreateMultipartUploadOutput {
         bucket: Some(input.bucket.clone()),
         key: Some(input.key.clone()),

@@ -113,7 +113,7 @@ impl OpenUpload {
         Some(OpenUpload {
             key: String::from_utf8(key.to_vec()).ok()?,
             id: upload.id,
-            began: upload.about.written,
+            began: upload.metadata.written,
         })
     }
 }

@@ -20,7 +20,7 @@ pub struct KeyToRestore {
     pub key: Key,
     /// A large value is a blob here, however it was uploaded before.
     pub value: Value,
-    pub about: Metadata,
+    pub metadata: Metadata,
     /// The key's remaining time to live; `None` if it does not expire.
     pub left_s: Option<u64>,
 }
@@ -70,9 +70,9 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
             (Bytes::new(), Bytes::copy_from_slice(&hash), size)
         }
     };
-    let written = record.about.as_ref().map(|about| crate::convert::time_to_wire(about.written));
-    let mtime_ns = record.about.as_ref().and_then(media::mtime_ns);
-    let Metadata { etag, headers, .. } = record.about.unwrap_or_default();
+    let written = record.metadata.as_ref().map(|metadata| crate::convert::time_to_wire(metadata.written));
+    let mtime_ns = record.metadata.as_ref().and_then(media::mtime_ns);
+    let Metadata { etag, headers, .. } = record.metadata.unwrap_or_default();
     let (md5, parts) = match etag {
         Etag::OfValue => (Bytes::new(), 0),
         Etag::Md5(md5) => (Bytes::copy_from_slice(&md5), 0),
@@ -126,7 +126,7 @@ impl KeyToRestore {
         let written = record.written.map_or_else(clock::now, crate::convert::time_from_wire);
         let left_s = (record.expires > 0).then(|| record.expires.saturating_sub(expiry_time).max(1));
         let key = Key::new(&record.key[..]).map_err(|size| rejected(Reason::KeySize, size.to_string()))?;
-        Ok(KeyToRestore { key, value, about: Metadata { written, etag, headers }, left_s })
+        Ok(KeyToRestore { key, value, metadata: Metadata { written, etag, headers }, left_s })
     }
 }
 
@@ -139,8 +139,8 @@ mod tests {
     fn record(value: Value, etag: Etag) -> Record {
         let headers = vec![("content-type".into(), "image/jpeg".into())];
         let written = WallTime { ms: 1_798_761_599_000, is_certain: true };
-        let about = Some(Metadata { written, etag, headers });
-        Record { created: 3, modified: 5, expires: Some(500), value, about, ordinal: 0 }
+        let metadata = Some(Metadata { written, etag, headers });
+        Record { created: 3, modified: 5, expires: Some(500), value, metadata, ordinal: 0 }
     }
 
     #[test]
@@ -150,12 +150,12 @@ mod tests {
         let travelled = to_wire(b"film".to_vec(), uploaded.clone());
         let restored = KeyToRestore::parse(travelled, 400).unwrap();
         assert_eq!(restored.value, Value::Blob { hash: [7; 32], size: 9_000_000 });
-        assert_eq!(Some(restored.about), uploaded.about);
+        assert_eq!(Some(restored.metadata), uploaded.metadata);
         assert_eq!(restored.left_s, Some(100));
 
         let small = record(Value::Inline(b"v".to_vec()), Etag::OfValue);
         let restored = KeyToRestore::parse(to_wire(b"k".to_vec(), small.clone()), 900).unwrap();
-        assert_eq!((restored.value, Some(restored.about)), (small.value, small.about));
+        assert_eq!((restored.value, Some(restored.metadata)), (small.value, small.metadata));
         assert_eq!(restored.left_s, Some(1), "its time was over, and it was still there");
     }
 

@@ -40,10 +40,10 @@ pub async fn restore(
 ) -> Result<RestoreResult, Error> {
     // Older backups lack the times of videos, so this may read the blob.
     let own = node.clone();
-    let KeyToRestore { key, value, about, .. } = restored.clone();
+    let KeyToRestore { key, value, metadata, .. } = restored.clone();
     let media = read_state(node, move |state| {
         let stored = StoredValue { state, blobs: Some(&own.blobs().files), value: &value };
-        Ok(decide(key.as_bytes(), &about, &|at, length| stored.read(at, length)).map(|media| (0, media)))
+        Ok(decide(key.as_bytes(), &metadata, &|at, length| stored.read(at, length)).map(|media| (0, media)))
     });
     let media = media.await?;
     for _ in 0..ATTEMPTS_MAX {
@@ -135,12 +135,12 @@ fn operation(
     expires: Option<u64>,
     level: u32,
 ) -> Result<Operation, Error> {
-    let KeyToRestore { key, value, about, .. } = restored.clone();
+    let KeyToRestore { key, value, metadata, .. } = restored.clone();
     Ok(match (value, expires) {
         (value, expires) if level >= levels::PICTURES => {
-            Operation::Restore { key, value, condition, about, expires }
+            Operation::Restore { key, value, condition, metadata, expires }
         }
-        (value, None) => Operation::Store { key, value, condition, about, in_bucket: false },
+        (value, None) => Operation::Store { key, value, condition, metadata, in_bucket: false },
         // Of the commands that set an expiry, only this one preserves the value's metadata.
         (Value::Inline(value), expires) => {
             let check = match condition {
@@ -148,7 +148,7 @@ fn operation(
                 Condition::Absent | Condition::Always => Check::Absent,
             };
             let write = TransactionWrite::Put { value, expires };
-            let transaction = Transaction::new(vec![(key.clone(), check)], vec![(key, write)], about);
+            let transaction = Transaction::new(vec![(key.clone(), check)], vec![(key, write)], metadata);
             Operation::Transact(transaction.map_err(|why| rejected(Reason::Malformed, why.to_string()))?)
         }
         (value, expires) => Operation::Put { key, value, condition, expires },

@@ -100,7 +100,7 @@ pub fn last_write(state: &dyn StateStore) -> Result<Option<WallTime>, replica::E
         from = [last, &[0][..]].concat();
         for (_, head) in page {
             if head.meta.modified > newest.0 {
-                newest = (head.meta.modified, head.about.map(|about| about.written));
+                newest = (head.meta.modified, head.metadata.map(|metadata| metadata.written));
             }
         }
     }

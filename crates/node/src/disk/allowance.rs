@@ -166,16 +166,28 @@ mod tests {
     fn writes(name: &str, bytes: u64) -> Vec<Operation> {
         let key = || Key::new(name).unwrap();
         let condition = Condition::Always;
-        let about = Metadata::default;
+        let metadata = Metadata::default;
         let size = bytes - name.len() as u64;
         let (small, large) = (|| vec![0; size as usize], Value::Blob { hash: [1; 32], size });
         let put = TransactionWrite::Put { value: small(), expires: None };
         vec![
             Operation::Put { key: key(), value: Value::Inline(small()), condition, expires: None },
-            Operation::Store { key: key(), value: large.clone(), condition, about: about(), in_bucket: true },
-            Operation::StoreUntil { key: key(), value: large.clone(), condition, about: about(), expires: 9 },
-            Operation::Restore { key: key(), value: large, condition, about: about(), expires: None },
-            Operation::Transact(Transaction::new(Vec::new(), vec![(key(), put)], about()).unwrap()),
+            Operation::Store {
+                key: key(),
+                value: large.clone(),
+                condition,
+                metadata: metadata(),
+                in_bucket: true,
+            },
+            Operation::StoreUntil {
+                key: key(),
+                value: large.clone(),
+                condition,
+                metadata: metadata(),
+                expires: 9,
+            },
+            Operation::Restore { key: key(), value: large, condition, metadata: metadata(), expires: None },
+            Operation::Transact(Transaction::new(Vec::new(), vec![(key(), put)], metadata()).unwrap()),
         ]
     }
 

@@ -28,23 +28,24 @@ pub const SIGNATURE: &str = "picture-signature";
 pub const SIGNATURE_BYTES: usize = 12;
 
 /// `read` is called only for what the headers lack.
-pub fn decide(key: &[u8], about: &Metadata, read: Read<'_>) -> Option<Media> {
+pub fn decide(key: &[u8], metadata: &Metadata, read: Read<'_>) -> Option<Media> {
     let key = str::from_utf8(key).ok()?;
-    let kind = kind_of(key, about, read)?;
-    let (time, is_dated) = time_of(key, about, Some(kind), read);
+    let kind = kind_of(key, metadata, read)?;
+    let (time, is_dated) = time_of(key, metadata, Some(kind), read);
     let is_video = kind == Kind::Video;
     let album_bytes = album_of(key).len() as u16;
-    Some(Media { is_video, album_bytes, time, is_dated, taken: times::taken(key, about) })
+    Some(Media { is_video, album_bytes, time, is_dated, taken: times::taken(key, metadata) })
 }
 
-fn kind_of(key: &str, about: &Metadata, read: Read<'_>) -> Option<Kind> {
+fn kind_of(key: &str, metadata: &Metadata, read: Read<'_>) -> Option<Kind> {
     let (_, name) = key.rsplit_once('/').filter(|(_, name)| !name.is_empty())?;
-    let content_type = known_type(about.header("content-type"));
+    let content_type = known_type(metadata.header("content-type"));
     let kind = match Kind::of(name, content_type) {
         Some(_) if is_ambiguous(name) && content_type.is_none() && camera_name(key).is_none() => None,
         // `rusty-kv upload holiday/beach beach.jpg` leaves nothing but the bytes to go by.
         None if content_type.is_none() && !name.contains('.') => {
-            let is_picture = about.header(SIGNATURE).is_some() || sniff(&read(0, SIGNATURE_BYTES)).is_some();
+            let is_picture =
+                metadata.header(SIGNATURE).is_some() || sniff(&read(0, SIGNATURE_BYTES)).is_some();
             is_picture.then_some(Kind::Picture)
         }
         kind => kind,
@@ -116,9 +117,9 @@ mod tests {
     #[test]
     fn kind_follows_from_name_type_or_bytes() {
         let kind = |key, content_type: Option<&str>, bytes: &[u8]| {
-            let mut about = Metadata::default();
-            about.set_header("content-type", content_type.map(Into::into));
-            kind_of(key, &about, &reader(bytes))
+            let mut metadata = Metadata::default();
+            metadata.set_header("content-type", content_type.map(Into::into));
+            kind_of(key, &metadata, &reader(bytes))
         };
         for key in ["a/1.HIF", "a/1.tiff", "a/1.NEF", "v1.5/beach"] {
             assert_eq!(kind(key, None, b"GIF89a"), Some(Kind::Picture), "{key}");

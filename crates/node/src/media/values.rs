@@ -13,19 +13,19 @@ use super::decide;
 
 /// For [`replica::Origin::media`]. It reads no disk, so `None` is returned for commands whose values are stored already.
 pub fn of_operation(operation: &Operation) -> Option<Vec<(u16, Media)>> {
-    let one = |key: &Key, value: &Value, about: &Metadata| {
+    let one = |key: &Key, value: &Value, metadata: &Metadata| {
         let bytes = if let Value::Inline(bytes) = value { &bytes[..] } else { &[] };
-        Vec::from_iter(decide(key.as_bytes(), about, &reader(bytes)).map(|media| (0, media)))
+        Vec::from_iter(decide(key.as_bytes(), metadata, &reader(bytes)).map(|media| (0, media)))
     };
     match operation {
         Operation::Put { key, value, .. } => Some(one(key, value, &Metadata::default())),
-        Operation::Store { key, value, about, .. }
-        | Operation::StoreUntil { key, value, about, .. }
-        | Operation::Restore { key, value, about, .. } => Some(one(key, value, about)),
+        Operation::Store { key, value, metadata, .. }
+        | Operation::StoreUntil { key, value, metadata, .. }
+        | Operation::Restore { key, value, metadata, .. } => Some(one(key, value, metadata)),
         Operation::Transact(transaction) => {
             let decided = (1..).zip(transaction.writes()).filter_map(|(ordinal, (key, write))| {
                 let TransactionWrite::Put { value, .. } = write else { return None };
-                Some((ordinal, decide(key.as_bytes(), transaction.about(), &reader(value))?))
+                Some((ordinal, decide(key.as_bytes(), transaction.metadata(), &reader(value))?))
             });
             Some(decided.collect())
         }
@@ -44,7 +44,7 @@ pub fn of_stored(state: &dyn StateStore, blobs: Option<&Blobs>, key: &[u8], head
         Some(value) => StoredValue { state, blobs, value }.read(at, length),
         None => Vec::new(),
     };
-    decide(key, head.about.as_ref().unwrap_or(&Metadata::default()), &read)
+    decide(key, head.metadata.as_ref().unwrap_or(&Metadata::default()), &read)
 }
 
 /// For a decision by name and headers alone.

@@ -103,7 +103,7 @@ mod tests {
     fn an_old_upload_ends_only_after_a_day_without_change() {
         let upload = |id, began, changed| {
             let key = Key::new("cams/film").unwrap();
-            Upload { id, key, about: Metadata::default(), began, changed }
+            Upload { id, key, metadata: Metadata::default(), began, changed }
         };
         let now = BEGAN + 2 * OPEN_MAX_S;
         let seen = Instant::now();

@@ -169,8 +169,8 @@ impl World {
         let blob = self.below(u64::MAX);
         let value = Value::Blob { hash: *blake3::hash(&blob.to_le_bytes()).as_bytes(), size };
         let condition = Condition::Always;
-        let about = Metadata::default();
-        let store = Operation::Store { key: key.clone(), value, condition, about, in_bucket: true };
+        let metadata = Metadata::default();
+        let store = Operation::Store { key: key.clone(), value, condition, metadata, in_bucket: true };
         if !self.has_quorum(|disk| disk.spare_bytes >= size as i64) {
             return None;
         }
@@ -232,13 +232,13 @@ impl World {
                         *self.references.entry(file.blob).or_default() += 1;
                         self.album.push(File { key: key.clone(), ..file });
                         let condition = Condition::Always;
-                        let about = Metadata::default();
+                        let metadata = Metadata::default();
                         self.leader.apply(Operation::Copy {
                             from,
                             revision: file.revision,
                             key,
                             condition,
-                            about,
+                            metadata,
                         });
                     }
                 }
@@ -270,9 +270,14 @@ impl World {
                 let key = self.new_key("cams");
                 let File { key: from, revision, .. } = self.pictures[at].clone();
                 let condition = Condition::Always;
-                let about = Metadata::default();
-                let (revision, is_moved) =
-                    self.leader.apply(Operation::Move { from, revision, key: key.clone(), condition, about });
+                let metadata = Metadata::default();
+                let (revision, is_moved) = self.leader.apply(Operation::Move {
+                    from,
+                    revision,
+                    key: key.clone(),
+                    condition,
+                    metadata,
+                });
                 self.counts.moves += u64::from(is_moved);
                 (self.pictures[at].key, self.pictures[at].revision) = (key, revision);
             }

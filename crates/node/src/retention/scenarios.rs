@@ -79,10 +79,10 @@ impl Scenario {
 
     /// `date_s`: the wall clock of the board that receives the value.
     fn write(&mut self, name: &str, bytes: usize, date_s: u64) {
-        let about = Metadata::written(WallTime { ms: date_s * 1_000, is_certain: true });
+        let metadata = Metadata::written(WallTime { ms: date_s * 1_000, is_certain: true });
         let key = Key::new(name).unwrap();
         let value = Value::Inline(vec![7; bytes]);
-        self.run(Operation::Store { key, value, condition: Condition::Always, about, in_bucket: true });
+        self.run(Operation::Store { key, value, condition: Condition::Always, metadata, in_bucket: true });
         self.written.insert(name.into(), self.now_s);
     }
 

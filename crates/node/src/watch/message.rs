@@ -35,7 +35,7 @@ pub fn present(key: Vec<u8>, record: Record) -> KeyChange {
         key: key.into(),
         revision: record.modified,
         meta: Some(crate::convert::meta_to_wire(&record.meta())),
-        written: record.about.as_ref().map(|about| crate::convert::time_to_wire(about.written)),
+        written: record.metadata.as_ref().map(|metadata| crate::convert::time_to_wire(metadata.written)),
         value: if let Value::Inline(bytes) = record.value { bytes.into() } else { Default::default() },
         ..KeyChange::default()
     }

@@ -208,9 +208,9 @@ impl ApplyBatch<'_> {
         let page = self.store.scan(&Scan { start, end, max_items: STEP_ITEMS, max_bytes: STEP_BYTES })?;
         for (key, record) in &page {
             let key = &key[1..];
-            let Head { meta, about, ordinal, .. } = Head::decode(record)?;
+            let Head { meta, metadata, ordinal, .. } = Head::decode(record)?;
             if meta.modified <= stored_rules.since {
-                let at = stored_rules.expiry_time_of(about.map(|about| about.written));
+                let at = stored_rules.expiry_time_of(metadata.map(|metadata| metadata.written));
                 let (revision, ordinal) = self.arrival(key, meta, ordinal)?;
                 self.add_age_entry(AgeEntry { revision, key: key.to_vec(), size: meta.size, at }, ordinal)?;
             }

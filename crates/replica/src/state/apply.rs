@@ -345,26 +345,28 @@ impl<'a> ApplyBatch<'a> {
             {
                 Ok(Outcome::Object(ObjectOutcome::NoBucket))
             }
-            Operation::Store { key, value, condition, about, .. } => {
-                let new = NewValue::of(id.index, value, None, Some(about));
+            Operation::Store { key, value, condition, metadata, .. } => {
+                let new = NewValue::of(id.index, value, None, Some(metadata));
                 self.put(key.borrowed(), condition, new)
             }
-            Operation::StoreUntil { key, value, condition, about, expires } => {
-                self.put(key.borrowed(), condition, NewValue::of(id.index, value, Some(expires), Some(about)))
-            }
-            Operation::Restore { key, value, condition, about, expires } => {
+            Operation::StoreUntil { key, value, condition, metadata, expires } => self.put(
+                key.borrowed(),
+                condition,
+                NewValue::of(id.index, value, Some(expires), Some(metadata)),
+            ),
+            Operation::Restore { key, value, condition, metadata, expires } => {
                 let new =
-                    NewValue { is_restored: true, ..NewValue::of(id.index, value, expires, Some(about)) };
+                    NewValue { is_restored: true, ..NewValue::of(id.index, value, expires, Some(metadata)) };
                 self.put(key.borrowed(), condition, new)
             }
             Operation::IndexAlbums(step) => self.index_older_files(step),
             Operation::IndexPictures { keys } => self.index_older_pictures(keys),
             Operation::Delete { key, condition } => self.delete(id.index, key.borrowed(), condition),
-            Operation::Copy { from, revision, key, condition, about } => {
-                self.copy(id.index, from, revision, key.borrowed(), condition, about)
+            Operation::Copy { from, revision, key, condition, metadata } => {
+                self.copy(id.index, from, revision, key.borrowed(), condition, metadata)
             }
-            Operation::Move { from, revision, key, condition, about } => {
-                self.move_value(id.index, (from, revision), key.borrowed(), condition, about)
+            Operation::Move { from, revision, key, condition, metadata } => {
+                self.move_value(id.index, (from, revision), key.borrowed(), condition, metadata)
             }
             Operation::Undelete { id: entry, key, condition } => {
                 self.undelete(id.index, entry, key.borrowed(), condition)

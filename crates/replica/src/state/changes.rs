@@ -54,7 +54,7 @@ impl ChangeKind {
     pub(super) fn written<B: AsRef<[u8]>>(record: &Record<B>, share: impl Fn(&[u8]) -> Bytes) -> ChangeKind {
         let inline =
             if let Value::Inline(bytes) = &record.value { Some(share(bytes.as_ref())) } else { None };
-        let at = record.about.as_ref().map(|about| about.written);
+        let at = record.metadata.as_ref().map(|metadata| metadata.written);
         ChangeKind::Written { meta: record.meta(), inline, expires: record.expires, at }
     }
 }

@@ -68,7 +68,7 @@ pub enum Operation<B = Vec<u8>> {
         key: Key<B>,
         value: Value<B>,
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
         /// Write only if the bucket exists that the key begins with.
         in_bucket: bool,
     },
@@ -79,7 +79,7 @@ pub enum Operation<B = Vec<u8>> {
         revision: u64,
         key: Key<B>,
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
     },
     Bucket(BucketChange),
     Access(AccessChange),
@@ -98,7 +98,7 @@ pub enum Operation<B = Vec<u8>> {
         key: Key<B>,
         value: Value<B>,
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
         expires: u64,
     },
     /// Looks at so many more of the keys from before that level, and indexes the pictures among them.
@@ -110,7 +110,7 @@ pub enum Operation<B = Vec<u8>> {
         key: Key<B>,
         value: Value<B>,
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
         expires: Option<u64>,
     },
     Camera(CameraChange),
@@ -127,7 +127,7 @@ pub enum Operation<B = Vec<u8>> {
         revision: u64,
         key: Key<B>,
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
     },
     /// Gives a key the value of this entry in the trash of its bucket.
     Undelete {
@@ -211,26 +211,26 @@ impl<'a> Command<&'a [u8]> {
             Operation::Collect => Operation::Collect,
             Operation::Trust(change) => Operation::Trust(change.clone()),
             Operation::Level(level) => Operation::Level(*level),
-            Operation::Store { key, value, condition, about, in_bucket } => Operation::Store {
+            Operation::Store { key, value, condition, metadata, in_bucket } => Operation::Store {
                 key: key.owned(),
                 value: value.owned(),
                 condition: *condition,
-                about: about.clone(),
+                metadata: metadata.clone(),
                 in_bucket: *in_bucket,
             },
-            Operation::Copy { from, revision, key, condition, about } => Operation::Copy {
+            Operation::Copy { from, revision, key, condition, metadata } => Operation::Copy {
                 from: from.owned(),
                 revision: *revision,
                 key: key.owned(),
                 condition: *condition,
-                about: about.clone(),
+                metadata: metadata.clone(),
             },
-            Operation::Move { from, revision, key, condition, about } => Operation::Move {
+            Operation::Move { from, revision, key, condition, metadata } => Operation::Move {
                 from: from.owned(),
                 revision: *revision,
                 key: key.owned(),
                 condition: *condition,
-                about: about.clone(),
+                metadata: metadata.clone(),
             },
             Operation::Undelete { id, key, condition } => {
                 Operation::Undelete { id: *id, key: key.owned(), condition: *condition }
@@ -251,20 +251,20 @@ impl<'a> Command<&'a [u8]> {
             Operation::Settings(change) => Operation::Settings(change.clone()),
             Operation::Camera(change) => Operation::Camera(change.clone()),
             Operation::Incident(change) => Operation::Incident(change.clone()),
-            Operation::StoreUntil { key, value, condition, about, expires } => Operation::StoreUntil {
+            Operation::StoreUntil { key, value, condition, metadata, expires } => Operation::StoreUntil {
                 key: key.owned(),
                 value: value.owned(),
                 condition: *condition,
-                about: about.clone(),
+                metadata: metadata.clone(),
                 expires: *expires,
             },
             Operation::IndexAlbums(step) => Operation::IndexAlbums(step.clone()),
             Operation::IndexPictures { keys } => Operation::IndexPictures { keys: *keys },
-            Operation::Restore { key, value, condition, about, expires } => Operation::Restore {
+            Operation::Restore { key, value, condition, metadata, expires } => Operation::Restore {
                 key: key.owned(),
                 value: value.owned(),
                 condition: *condition,
-                about: about.clone(),
+                metadata: metadata.clone(),
                 expires: *expires,
             },
         };

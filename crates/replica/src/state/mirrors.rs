@@ -184,7 +184,7 @@ fn waiting_since(store: &dyn StateStore, mirror: &Mirror) -> Result<Option<WallT
         return Ok((!store.scan(&moves)?.is_empty()).then_some(mirror.caught_up));
     };
     let first = head(store, &decode::<AgeEntry>(&first, "age of a value")?.key)?;
-    let written = first.and_then(|head| head.about).map(|about| about.written);
+    let written = first.and_then(|head| head.metadata).map(|metadata| metadata.written);
     Ok(Some(written.filter(|written| written.ms > mirror.caught_up.ms).unwrap_or(mirror.caught_up)))
 }
 

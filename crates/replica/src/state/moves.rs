@@ -44,7 +44,7 @@ impl<'a> ApplyBatch<'a> {
         (from, revision): (Key<&'a [u8]>, Index),
         key: &[u8],
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
     ) -> Result<Outcome, Error> {
         let header = self.header(from.as_bytes())?;
         let Some(header) = header.filter(|header| header.meta.modified == revision && from.as_bytes() != key)
@@ -63,11 +63,11 @@ impl<'a> ApplyBatch<'a> {
         let from = from.borrowed();
         let header = self.separate_moved(from, &source, header)?;
         let shared = self.share_value(from, header, key, index)?;
-        let written = source.about.map(|about| about.written);
+        let written = source.metadata.map(|metadata| metadata.written);
         let inherited = self.age_to_inherit(from, header, written)?;
         let value = self.with_own_parts(source.value, index, key)?;
         self.remove_to(index, from, header, DeleteReason::Asked, Some(key))?;
-        let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(about)) };
+        let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(metadata)) };
         let new = self.inherit_age(key, inherited, new)?;
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
     }

@@ -29,7 +29,7 @@ pub struct Record<B = Vec<u8>> {
     pub value: Value<B>,
     /// `None` for a value that was written below feature level 1.
     #[serde(skip)]
-    pub about: Option<Metadata>,
+    pub metadata: Option<Metadata>,
     /// Distinguishes the values that one transaction wrote, because all of them have its revision. It begins at 1,
     /// is [`MOVED_ORDINAL`](super::MOVED_ORDINAL) for a value that was moved, and 0 for any other value.
     #[serde(skip)]
@@ -49,7 +49,7 @@ pub struct Meta {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
     pub meta: Meta,
-    pub about: Option<Metadata>,
+    pub metadata: Option<Metadata>,
     pub value: HeadValue,
     /// See [`Record::ordinal`].
     pub ordinal: u16,
@@ -190,7 +190,7 @@ impl<B: AsRef<[u8]>> Record<B> {
         let list = if let Value::Parts { list, .. } = self.value { Some(list) } else { None };
         let is_plain = location.is_none()
             && matches!(&self.value, Value::Inline(bytes) if !has_picture_signature(bytes.as_ref()))
-            && self.about.as_ref().is_none_or(|about| about.headers.is_empty());
+            && self.metadata.as_ref().is_none_or(|metadata| metadata.headers.is_empty());
         RecordHeader {
             meta: self.meta(),
             list,
@@ -208,7 +208,7 @@ impl<B: AsRef<[u8]>> Record<B> {
             modified: self.modified,
             expires: self.expires,
             value: Value::Inline([]),
-            about: self.about.clone(),
+            metadata: self.metadata.clone(),
             ordinal: self.ordinal,
         };
         SeparateValue::of(value, shared).prepend_to(&record.encode())
@@ -223,14 +223,14 @@ impl<B: AsRef<[u8]>> Record<B> {
         const ALL_BUT_VALUE_BYTES: usize = 64;
         let value_bytes = if let Value::Inline(bytes) = &self.value { bytes.as_ref().len() } else { 0 };
         bytes.reserve_exact(ALL_BUT_VALUE_BYTES + value_bytes);
-        bytes.push(match (&self.about, self.ordinal) {
+        bytes.push(match (&self.metadata, self.ordinal) {
             (None, _) => RECORD_FORMAT,
             (Some(_), 0) => OBJECT_FORMAT,
             (Some(_), _) => TRANSACTION_FORMAT,
         });
         let mut bytes = postcard::to_extend(self, bytes).expect("a record always has a form");
-        if let Some(about) = &self.about {
-            bytes = postcard::to_extend(about, bytes).expect("a record always has a form");
+        if let Some(metadata) = &self.metadata {
+            bytes = postcard::to_extend(metadata, bytes).expect("a record always has a form");
             if self.ordinal > 0 {
                 bytes.extend(self.ordinal.to_be_bytes());
             }
@@ -258,7 +258,7 @@ impl<'a> Record<&'a [u8]> {
         let (mut record, rest) = Record::first_part(bytes)?;
         if bytes[0] != RECORD_FORMAT {
             match postcard::take_from_bytes(rest) {
-                Ok((about, [])) => record.about = Some(about),
+                Ok((metadata, [])) => record.metadata = Some(metadata),
                 _ => return Err(Malformed("record")),
             }
         }
@@ -288,12 +288,12 @@ impl<'a> Record<&'a [u8]> {
     /// What a write has to know of the value that it replaces.
     pub(super) fn decode_header(bytes: &'a [u8]) -> Result<RecordHeader, Malformed> {
         let (separate, bytes) = SeparateValue::split(bytes)?;
-        let (record, about) = Record::first_part(bytes)?;
+        let (record, metadata) = Record::first_part(bytes)?;
         match (separate, &record.value) {
             (None, _) => {
                 // The beginning of a `Metadata`, up to the number of its headers.
                 let has_headers =
-                    matches!(postcard::from_bytes::<(WallTime, Etag, u64)>(about), Ok((_, _, 1..)));
+                    matches!(postcard::from_bytes::<(WallTime, Etag, u64)>(metadata), Ok((_, _, 1..)));
                 let header = record.to_header(None);
                 Ok(RecordHeader { is_plain: header.is_plain && !has_headers, ..header })
             }
@@ -311,7 +311,7 @@ impl<'a> Record<&'a [u8]> {
             modified: self.modified,
             expires: self.expires,
             value: self.value.owned(),
-            about: self.about.clone(),
+            metadata: self.metadata.clone(),
             ordinal: self.ordinal,
         }
     }
@@ -333,14 +333,24 @@ impl Head {
         let Some(separate) = separate else { return Ok(Record::decode(record)?.owned().into()) };
         let meta = Record::decode_header(bytes)?.meta;
         let record = Record::decode_unprefixed(record)?;
-        Ok(Head { meta, about: record.about, value: HeadValue::Hash(separate.hash), ordinal: record.ordinal })
+        Ok(Head {
+            meta,
+            metadata: record.metadata,
+            value: HeadValue::Hash(separate.hash),
+            ordinal: record.ordinal,
+        })
     }
 }
 
 impl From<Record> for Head {
     fn from(record: Record) -> Head {
         let meta = record.meta();
-        Head { meta, about: record.about, value: HeadValue::Whole(record.value), ordinal: record.ordinal }
+        Head {
+            meta,
+            metadata: record.metadata,
+            value: HeadValue::Whole(record.value),
+            ordinal: record.ordinal,
+        }
     }
 }
 

@@ -24,7 +24,7 @@ pub struct Transaction {
     conditions: Vec<(Key, Check)>,
     writes: Vec<(Key, TransactionWrite)>,
     /// The metadata of all values that it writes.
-    about: Metadata,
+    metadata: Metadata,
 }
 
 /// What must hold of a key.
@@ -73,14 +73,14 @@ pub enum InvalidTransaction {
 struct UncheckedTransaction {
     conditions: Vec<(Key, Check)>,
     writes: Vec<(Key, TransactionWrite)>,
-    about: Metadata,
+    metadata: Metadata,
 }
 
 impl TryFrom<UncheckedTransaction> for Transaction {
     type Error = InvalidTransaction;
 
     fn try_from(unchecked: UncheckedTransaction) -> Result<Transaction, InvalidTransaction> {
-        Transaction::new(unchecked.conditions, unchecked.writes, unchecked.about)
+        Transaction::new(unchecked.conditions, unchecked.writes, unchecked.metadata)
     }
 }
 
@@ -88,7 +88,7 @@ impl Transaction {
     pub fn new(
         conditions: Vec<(Key, Check)>,
         writes: Vec<(Key, TransactionWrite)>,
-        about: Metadata,
+        metadata: Metadata,
     ) -> Result<Transaction, InvalidTransaction> {
         if writes.is_empty() {
             return Err(InvalidTransaction::Empty);
@@ -101,11 +101,11 @@ impl Transaction {
         if keys.windows(2).any(|pair| pair[0] == pair[1]) {
             return Err(InvalidTransaction::KeyTwice);
         }
-        let transaction = Transaction { conditions, writes, about };
+        let transaction = Transaction { conditions, writes, metadata };
         if transaction.values().any(|value| value.len() > INLINE_VALUE_MAX_BYTES) {
             return Err(InvalidTransaction::ValueTooLarge);
         }
-        let headers = transaction.about.headers_bytes().saturating_mul(transaction.writes.len());
+        let headers = transaction.metadata.headers_bytes().saturating_mul(transaction.writes.len());
         if transaction.bytes().saturating_add(headers) > TRANSACTION_MAX_BYTES {
             return Err(InvalidTransaction::TooLarge);
         }
@@ -128,8 +128,8 @@ impl Transaction {
         &self.conditions
     }
 
-    pub fn about(&self) -> &Metadata {
-        &self.about
+    pub fn metadata(&self) -> &Metadata {
+        &self.metadata
     }
 
     pub(crate) fn adds_data(&self) -> bool {
@@ -180,11 +180,11 @@ impl ApplyBatch<'_> {
             match write {
                 TransactionWrite::Put { value, expires } => {
                     let value = Value::Inline(value);
-                    let about = Some(transaction.about.clone());
+                    let metadata = Some(transaction.metadata.clone());
                     self.replace(
                         key.as_bytes(),
                         old,
-                        NewValue { ordinal, ..NewValue::of(index, value, expires, about) },
+                        NewValue { ordinal, ..NewValue::of(index, value, expires, metadata) },
                     )?;
                 }
                 TransactionWrite::Delete => {

@@ -34,7 +34,7 @@ const PAGE_ITEMS: usize = 1_024;
 pub enum UploadChange {
     Begin {
         key: Key,
-        about: Metadata,
+        metadata: Metadata,
     },
     Part {
         upload: u64,
@@ -91,7 +91,7 @@ impl PartSet {
 pub struct Upload {
     pub id: u64,
     pub key: Key,
-    pub about: Metadata,
+    pub metadata: Metadata,
     /// Expiry time when it began.
     pub began: u64,
     /// Index of the entry that changed it last.
@@ -138,7 +138,7 @@ impl ApplyBatch<'_> {
     pub(super) fn change_uploads(&mut self, index: Index, change: UploadChange) -> Result<Outcome, Error> {
         let missing = Ok(Outcome::Object(ObjectOutcome::NoUpload));
         match change {
-            UploadChange::Begin { key, about } => {
+            UploadChange::Begin { key, metadata } => {
                 if !buckets::has_bucket(self.store, key.as_bytes())? {
                     return Ok(Outcome::Object(ObjectOutcome::NoBucket));
                 }
@@ -147,7 +147,7 @@ impl ApplyBatch<'_> {
                 }
                 self.writes.push(Write::Put(list_key(index), key.as_bytes().to_vec()));
                 let began = self.time_of_beginning()?;
-                self.save_upload(&Upload { id: index, key, about, began, changed: index });
+                self.save_upload(&Upload { id: index, key, metadata, began, changed: index });
                 Ok(Outcome::Object(ObjectOutcome::Begun { upload: index }))
             }
             UploadChange::Part { upload: id, number, hash, size, md5, at } => {
@@ -164,7 +164,7 @@ impl ApplyBatch<'_> {
             }
             UploadChange::Header { upload: id, name, value } => {
                 let Some(mut existing) = upload(self.store, id)? else { return missing };
-                existing.about.set_header(&name, value);
+                existing.metadata.set_header(&name, value);
                 self.save_upload(&existing);
                 Ok(Outcome::Object(ObjectOutcome::Changed))
             }
@@ -198,9 +198,9 @@ impl ApplyBatch<'_> {
                         batch.writes.push(Write::Delete(reference_key(&part.hash, id, part.number)));
                     }
                 })?;
-                let about = Metadata { written: at, etag, ..existing.about };
+                let metadata = Metadata { written: at, etag, ..existing.metadata };
                 let value = Value::<Vec<u8>>::Parts { hash, size, list: id };
-                let new = NewValue::of(index, value, None, Some(about));
+                let new = NewValue::of(index, value, None, Some(metadata));
                 let header = self.replace(key, old, new)?;
                 self.touch(header)?;
                 Ok(Outcome::Done(Some(header.meta)))

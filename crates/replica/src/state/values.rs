@@ -24,10 +24,10 @@ pub(super) struct NewValue<B> {
     pub index: Index,
     pub value: Value<B>,
     pub expires: Option<u64>,
-    pub about: Option<Metadata>,
+    pub metadata: Option<Metadata>,
     /// See [`Record::ordinal`].
     pub ordinal: u16,
-    /// It comes from a backup, and `about` has the time of its first write.
+    /// It comes from a backup, and `metadata` has the time of its first write.
     pub is_restored: bool,
     /// Present if it is moved from another key.
     pub inherited: Option<moves::InheritedAge>,
@@ -36,12 +36,17 @@ pub(super) struct NewValue<B> {
 }
 
 impl<B> NewValue<B> {
-    pub fn of(index: Index, value: Value<B>, expires: Option<u64>, about: Option<Metadata>) -> NewValue<B> {
+    pub fn of(
+        index: Index,
+        value: Value<B>,
+        expires: Option<u64>,
+        metadata: Option<Metadata>,
+    ) -> NewValue<B> {
         NewValue {
             index,
             value,
             expires,
-            about,
+            metadata,
             ordinal: 0,
             inherited: None,
             shared: None,
@@ -138,7 +143,7 @@ impl<'a> ApplyBatch<'a> {
         revision: u64,
         key: &'a [u8],
         condition: Condition,
-        about: Metadata,
+        metadata: Metadata,
     ) -> Result<Outcome, Error> {
         let source = get(self.store, &from.owned())?.filter(|source| source.modified == revision);
         let Some(source) = source else { return Ok(Outcome::Object(ObjectOutcome::SourceChanged)) };
@@ -155,7 +160,7 @@ impl<'a> ApplyBatch<'a> {
         let value = self.with_own_parts(source.value, index, key)?;
         let header = self.header(from.as_bytes())?.ok_or(Malformed("record"))?;
         let shared = self.share_value(from.as_bytes(), header, key, index)?;
-        let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(about)) };
+        let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(metadata)) };
         let meta = self.replace(key, old, new)?.meta;
         if is_planted(Bug::CopyWithoutReference) {
             self.writes.retain(|write| !matches!(write, Write::Put(key, _) if key[0] == REFERENCES));
@@ -170,7 +175,7 @@ impl<'a> ApplyBatch<'a> {
         old: Option<RecordHeader>,
         new: NewValue<B>,
     ) -> Result<RecordHeader, Error> {
-        let NewValue { index, value, expires, about, ordinal, inherited, shared, is_restored } = new;
+        let NewValue { index, value, expires, metadata, ordinal, inherited, shared, is_restored } = new;
         if let Some(header) = old {
             self.release(index, key, header, DeleteReason::Asked, None)?;
         }
@@ -179,21 +184,21 @@ impl<'a> ApplyBatch<'a> {
             self.blobs.push(BlobRef { hash, size });
         }
         let created = old.map_or(index, |header| header.meta.created);
-        let record = Record { created, modified: index, expires, value, about, ordinal };
+        let record = Record { created, modified: index, expires, value, metadata, ordinal };
         let location = self.store_record(key, &record, shared)?;
         let header = record.to_header(location);
         self.index_by_age(key, header.meta, ordinal, inherited)?;
         self.index_by_expiry(key, expires)?;
         let bytes = if let Value::Inline(value) = &record.value { Some(value.as_ref()) } else { None };
         let size = header.meta.size;
-        let about = record.about.as_ref();
+        let metadata = record.metadata.as_ref();
         self.index_picture(&IndexCandidate {
             key,
             revision: index,
             ordinal,
             size,
             bytes,
-            about,
+            metadata,
             is_plain: header.is_plain,
             is_old: is_restored,
             arrival_ms: inherited.and_then(|inherited| inherited.arrival_ms),

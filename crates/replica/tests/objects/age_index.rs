@@ -75,7 +75,7 @@ fn age_of_an_older_value_comes_from_its_date() {
         key: key(name),
         value: inline("x"),
         condition: Condition::Always,
-        about: Metadata::written(written),
+        metadata: Metadata::written(written),
         in_bucket: true,
     };
     run(&db, write("cams/dated", at(9_000)));

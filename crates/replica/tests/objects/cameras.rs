@@ -11,7 +11,7 @@ use replica::{
 };
 use storage::MemState;
 
-use super::fixture::{self, about, audit, delete, inline, make, pairs, put, run};
+use super::fixture::{self, audit, delete, inline, make, metadata, pairs, put, run};
 
 fn empty() -> MemState {
     let store = MemState::new();
@@ -150,7 +150,7 @@ fn add_beyond_a_limit_writes_nothing() {
 
 fn send(store: &MemState, name: &str, ms: u64) {
     let (key, value, condition) = (fixture::key(name), inline("picture"), Condition::Always);
-    run(store, Operation::Store { key, value, condition, about: about(ms), in_bucket: true });
+    run(store, Operation::Store { key, value, condition, metadata: metadata(ms), in_bucket: true });
 }
 
 fn last_arrival_ms(store: &MemState) -> Option<u64> {
@@ -169,11 +169,11 @@ fn last_arrival_depends_on_neither_folders_nor_files() {
     let from = fixture::key(&names[0]);
     let revision = state::get(&store, &from).unwrap().unwrap().modified;
     let (key, condition) = (fixture::key("cams/yi/moved.jpg"), Condition::Always);
-    let moved = run(&store, Operation::Move { from, revision, key, condition, about: about(1) });
+    let moved = run(&store, Operation::Move { from, revision, key, condition, metadata: metadata(1) });
     assert!(matches!(moved, Outcome::Done(_)), "{moved:?}");
     names.iter().for_each(|name| _ = run(&store, delete(name)));
     let (key, value, condition) = (fixture::key("cams/yi/old.jpg"), inline("picture"), Condition::Always);
-    run(&store, Operation::Restore { key, value, condition, about: about(7), expires: None });
+    run(&store, Operation::Restore { key, value, condition, metadata: metadata(7), expires: None });
     assert_eq!(last_arrival_ms(&store), Some(1_010));
     remove(&store, "yi");
     assert!(pairs(&store).iter().all(|(key, _)| !key.starts_with(b"aarrivals")));

@@ -18,10 +18,10 @@ fn plain_write_costs_one_read_and_one_write() {
         let db = CountingState::new(fixture());
         run(&db.state, Operation::Level(LEVEL));
         let command = |number| {
-            let (key, value, about) =
+            let (key, value, metadata) =
                 (key(&format!("{prefix}{number}")), inline("21.5"), Metadata::default());
             let operation =
-                Operation::Store { key, value, condition: Condition::Always, about, in_bucket: false };
+                Operation::Store { key, value, condition: Condition::Always, metadata, in_bucket: false };
             Command { session: None, operation, origin: origin.clone() }
         };
         for round in ["new", "replaced"] {

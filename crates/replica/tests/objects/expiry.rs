@@ -7,8 +7,8 @@ use replica::{
 use storage::{MemState, StateStore};
 
 use super::fixture::{
-    about, audit, blob, changes, copy, delete, entries, inline, key, pairs, put, put_until, run, sets, store,
-    transact, upload,
+    audit, blob, changes, copy, delete, entries, inline, key, metadata, pairs, put, put_until, run, sets,
+    store, transact, upload,
 };
 
 /// A state of feature level 3. Below it, a time to live has no effect.
@@ -134,13 +134,13 @@ fn a_key_with_headers_can_have_a_time_to_live() {
         key: key("a"),
         value: inline("1"),
         condition: Condition::Absent,
-        about: about(4),
+        metadata: metadata(4),
         expires: 7,
     };
     assert!(matches!(run(&db, stored.clone()), Outcome::Done(Some(_))));
     assert!(matches!(run(&db, stored), Outcome::ConditionFalse(Some(_))));
     let record = state::get(&db, &key("a")).unwrap().unwrap();
-    assert_eq!((record.about, record.expires), (Some(about(4)), Some(7)));
+    assert_eq!((record.metadata, record.expires), (Some(metadata(4)), Some(7)));
     audit(&db);
     assert_eq!(changes(&db, clock(6)), []);
     assert_eq!(changes(&db, clock(7)).len(), 1);

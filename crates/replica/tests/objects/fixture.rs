@@ -70,7 +70,7 @@ pub fn inline(text: &str) -> Value {
     Value::Inline(text.as_bytes().to_vec())
 }
 
-pub fn about(ms: u64) -> Metadata {
+pub fn metadata(ms: u64) -> Metadata {
     let headers =
         vec![("content-type".into(), "image/jpeg".into()), ("x-amz-meta-ms".into(), ms.to_string())];
     Metadata {
@@ -100,7 +100,7 @@ pub fn put_until(name: &str, value: Value, expires: u64) -> Operation {
 pub fn transact(conditions: &[(&str, Check)], writes: &[(&str, TransactionWrite)]) -> Operation {
     let conditions = conditions.iter().map(|(name, check)| (key(name), check.clone())).collect();
     let writes = writes.iter().map(|(name, write)| (key(name), write.clone())).collect();
-    Operation::Transact(Transaction::new(conditions, writes, about(8)).unwrap())
+    Operation::Transact(Transaction::new(conditions, writes, metadata(8)).unwrap())
 }
 
 /// Writes a text in a transaction.
@@ -109,7 +109,7 @@ pub fn sets(text: &str) -> TransactionWrite {
 }
 
 pub fn store_if(name: &str, value: Value, condition: Condition) -> Operation {
-    Operation::Store { key: key(name), value, condition, about: about(1), in_bucket: true }
+    Operation::Store { key: key(name), value, condition, metadata: metadata(1), in_bucket: true }
 }
 
 pub fn store(name: &str, value: Value) -> Operation {
@@ -128,7 +128,7 @@ pub fn copy(store: &MemState, from: &str, name: &str) -> Operation {
         revision,
         key: key(name),
         condition: Condition::Always,
-        about: about(2),
+        metadata: metadata(2),
     }
 }
 
@@ -140,7 +140,7 @@ pub fn purge(store: &MemState, name: &str, cause: PurgeCause) -> Operation {
 
 /// Begins an upload and returns its number.
 pub fn begin(store: &MemState, name: &str) -> u64 {
-    match run(store, Operation::Upload(UploadChange::Begin { key: key(name), about: about(3) })) {
+    match run(store, Operation::Upload(UploadChange::Begin { key: key(name), metadata: metadata(3) })) {
         Outcome::Object(ObjectOutcome::Begun { upload }) => upload,
         other => panic!("{other:?}"),
     }

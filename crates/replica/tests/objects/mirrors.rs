@@ -12,7 +12,7 @@ use replica::{
 use samples::Draw;
 use storage::{MemState, StateStore};
 
-use super::fixture::{about, delete, fixture, inline, key, run, sets, store as put, transact};
+use super::fixture::{delete, fixture, inline, key, metadata, run, sets, store as put, transact};
 
 const PREFIX: &[u8] = b"cams/a/";
 
@@ -61,7 +61,7 @@ fn pages_name_each_file_once_and_the_newest_first() {
                     revision,
                     key: key(&name),
                     condition: Condition::Always,
-                    about: about(1),
+                    metadata: metadata(1),
                 },
                 _ => put(&name, inline("v")),
             };

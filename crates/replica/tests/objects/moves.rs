@@ -7,7 +7,9 @@ use replica::{
 use samples::Draw;
 use storage::{MemState, StateStore};
 
-use super::fixture::{about, audit, blob, delete, fixture, inline, key, run, sets, store, transact, upload};
+use super::fixture::{
+    audit, blob, delete, fixture, inline, key, metadata, run, sets, store, transact, upload,
+};
 
 const SEEDS: u64 = 20;
 const STEPS: u64 = 120;
@@ -15,8 +17,8 @@ const NAMES: usize = 12;
 
 fn move_if(db: &MemState, from: &str, to: &str, condition: Condition) -> Operation {
     let source = state::get(db, &key(from)).unwrap().unwrap();
-    let (revision, about) = (source.modified, source.about.unwrap_or_default());
-    Operation::Move { from: key(from), revision, key: key(to), condition, about }
+    let (revision, metadata) = (source.modified, source.metadata.unwrap_or_default());
+    Operation::Move { from: key(from), revision, key: key(to), condition, metadata }
 }
 
 fn list_older(db: &MemState) -> bool {
@@ -54,8 +56,14 @@ fn moves_change_no_age_and_no_order() {
                 1 => both.iter().for_each(|db| _ = upload(db, &name, &[1, 2])),
                 2 | 3 => {
                     let value = if step % 2 == 0 { blob(step as u8) } else { inline(&"x".repeat(5_000)) };
-                    let (condition, about) = (Condition::Always, Metadata::written(now));
-                    run_both(Operation::Store { key: key(&name), value, condition, about, in_bucket: true });
+                    let (condition, metadata) = (Condition::Always, Metadata::written(now));
+                    run_both(Operation::Store {
+                        key: key(&name),
+                        value,
+                        condition,
+                        metadata,
+                        in_bucket: true,
+                    });
                 }
                 4 => {
                     both.iter().for_each(|db| _ = list_older(db));
@@ -123,7 +131,10 @@ fn moved_pictures_keep_their_order_of_arrival() {
     // The clock goes back before the last one.
     for (name, ms) in [("c", 1_000), ("b", 5_000), ("d", 2_000), ("a", 3_000)] {
         let (key, condition) = (key(&format!("cams/yard/{name}.jpg")), Condition::Always);
-        run(&db, Operation::Store { key, value: blob(1), condition, about: about(ms), in_bucket: true });
+        run(
+            &db,
+            Operation::Store { key, value: blob(1), condition, metadata: metadata(ms), in_bucket: true },
+        );
     }
     let arrivals = |camera: &str| -> Vec<(u8, u64)> {
         let listed = state::pictures(&db, camera.as_bytes(), PictureList::Undated, None, 9).unwrap();

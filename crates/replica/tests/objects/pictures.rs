@@ -20,7 +20,8 @@ pub fn audit(state: &MemState) {
     let heads = state::heads(state, b"", b"", usize::MAX, usize::MAX).unwrap();
     let (mut expected, mut videos, mut in_albums) = (Vec::new(), Vec::new(), Vec::new());
     for (key, head) in heads {
-        let is_typed = head.about.is_some_and(|about| about.header("content-type") == Some("image/jpeg"));
+        let is_typed =
+            head.metadata.is_some_and(|metadata| metadata.header("content-type") == Some("image/jpeg"));
         if indexed.contains(&key) {
             bytes += head.meta.size;
             let media = state::media(state, &key).unwrap();
@@ -87,10 +88,10 @@ fn only_pictures_and_videos_are_indexed() {
     run(&state, Operation::Level(LEVEL));
     assert!(state::has_picture_index(&state).unwrap(), "a state without keys needs no build");
     let typed = |name, content_type: &str| {
-        let about =
+        let metadata =
             Metadata { headers: vec![("content-type".into(), content_type.into())], ..Metadata::default() };
         let (value, condition) = (inline("x"), Condition::Always);
-        Operation::Store { key: key(name), value, condition, about, in_bucket: false }
+        Operation::Store { key: key(name), value, condition, metadata, in_bucket: false }
     };
     for operation in [
         put("app/config", inline("x")),

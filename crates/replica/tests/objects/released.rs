@@ -9,8 +9,8 @@ use samples::{Draw, Kind};
 use storage::{MemState, StateStore};
 
 use super::fixture::{
-    abort, about, blob, complete_at, copy, delete, entries, inline, key, make, part, put, put_until, remove,
-    store, store_if,
+    abort, blob, complete_at, copy, delete, entries, inline, key, make, metadata, part, put, put_until,
+    remove, store, store_if,
 };
 
 const KEYS: [&str; 5] = ["cams/a", "cams/b", "cams/b/c", "docs/a", "k"];
@@ -35,7 +35,7 @@ fn command(state: &MemState, draw: &mut Draw) -> Command {
         (11, Some((id, _))) => abort(id),
         (12 | 13, Some((id, changed))) => complete_at(id, changed, &[1, 2, 3], Condition::Always),
         (8..18, Some((id, _))) => part(id, 1 + draw.below(4) as u16, draw.below(5) as u8),
-        (8..18, None) => Operation::Upload(UploadChange::Begin { key: key(name), about: about(6) }),
+        (8..18, None) => Operation::Upload(UploadChange::Begin { key: key(name), metadata: metadata(6) }),
         (18, _) => make(["cams", "docs"][draw.below(2)]),
         (19, _) => {
             let when_full = [WhenFull::Refuse, WhenFull::DeleteOldest][draw.below(2)];

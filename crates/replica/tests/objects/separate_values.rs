@@ -6,7 +6,7 @@ use replica::{
 };
 use storage::MemState;
 
-use super::fixture::{about, audit, copy, delete, fixture, key, pairs, run, store};
+use super::fixture::{audit, copy, delete, fixture, key, metadata, pairs, run, store};
 
 /// Longer than all other records together.
 const LARGE_BYTES: usize = 20_000;
@@ -36,7 +36,7 @@ fn listing_does_not_read_large_values() {
     assert_eq!((&whole.value, whole.meta().size), (&large(7), LARGE_BYTES as u64));
 
     let (name, head) = state::heads(&db, b"", b"", 9, usize::MAX).unwrap().remove(0);
-    assert_eq!((&name[..], head.meta, head.about), (&b"cams/a"[..], whole.meta(), Some(about(1))));
+    assert_eq!((&name[..], head.meta, head.metadata), (&b"cams/a"[..], whole.meta(), Some(metadata(1))));
     assert_eq!(head.value, HeadValue::Hash(*blake3::hash(&[7; LARGE_BYTES]).as_bytes()));
     assert_eq!(state::list(&db, b"", b"", 9, usize::MAX).unwrap(), [(name.clone(), head.meta)]);
     assert_eq!(state::records(&db, b"", b"", 9, usize::MAX).unwrap(), [(name, whole)]);

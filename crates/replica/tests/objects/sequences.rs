@@ -111,7 +111,7 @@ impl Effects {
         }
         let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
         let expected = records.into_iter().map(|(key, record)| {
-            let (meta, at) = (record.meta(), record.about.map(|about| about.written));
+            let (meta, at) = (record.meta(), record.metadata.map(|metadata| metadata.written));
             let inline =
                 if let replica::Value::Inline(value) = record.value { Some(value.into()) } else { None };
             (key.into(), ChangeKind::Written { meta, inline, expires: record.expires, at })
@@ -234,10 +234,10 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
 fn the_limit_of_uploads_holds_within_a_batch() {
     let store = fixture();
     (1..UPLOADS_MAX).for_each(|_| _ = begin(&store, "cams/a"));
-    let (key, about) = (super::fixture::key("cams/a"), replica::Metadata::default());
+    let (key, metadata) = (super::fixture::key("cams/a"), replica::Metadata::default());
     let command = Command {
         session: None,
-        operation: Operation::Upload(state::UploadChange::Begin { key, about }),
+        operation: Operation::Upload(state::UploadChange::Begin { key, metadata }),
         origin: None,
     };
     let applied = state::apply(&store, &entries(&store, [command.clone(), command])).unwrap();

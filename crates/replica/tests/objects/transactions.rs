@@ -10,7 +10,7 @@ use replica::{
 use storage::{MemState, Pair, StateStore};
 
 use super::fixture::{
-    about, apply_as, audit, blob, changes, copy, fixture, inline, key, pairs, put, put_until, run, sets,
+    apply_as, audit, blob, changes, copy, fixture, inline, key, metadata, pairs, put, put_until, run, sets,
     store, transact,
 };
 
@@ -75,7 +75,7 @@ fn all_that_it_writes_has_its_revision_and_changes_once() {
             meta: state::Meta { created, modified: 5, size: text.len() as u64, blob: None },
             inline: Some(text.to_owned().into()),
             expires: None,
-            at: Some(about(8).written),
+            at: Some(metadata(8).written),
         },
     };
     let deleted = Change {
@@ -87,7 +87,7 @@ fn all_that_it_writes_has_its_revision_and_changes_once() {
     audit(&db);
 
     let record = state::get(&db, &key("cams/c")).unwrap().unwrap();
-    assert_eq!((record.about, record.ordinal), (Some(about(8)), 4));
+    assert_eq!((record.metadata, record.ordinal), (Some(metadata(8)), 4));
     run(&db, copy(&db, "cams/c", "cams/d"));
     assert_eq!(state::get(&db, &key("cams/d")).unwrap().unwrap().ordinal, 0, "a copy is written alone");
 }
@@ -180,9 +180,9 @@ fn later_rules_cover_values_of_a_transaction() {
 fn what_is_no_transaction_cannot_be_made_and_not_be_decoded() {
     let key = |number: usize| Key::new(number.to_string()).unwrap();
     let set = |bytes| TransactionWrite::Put { value: vec![7; bytes], expires: None };
-    let about = |bytes| Metadata { headers: vec![("a".into(), "b".repeat(bytes))], ..Metadata::default() };
+    let metadata = |bytes| Metadata { headers: vec![("a".into(), "b".repeat(bytes))], ..Metadata::default() };
     let new = |conditions: Vec<_>, writes: Vec<_>, headers| {
-        Transaction::new(conditions, writes, about(headers)).map(drop)
+        Transaction::new(conditions, writes, metadata(headers)).map(drop)
     };
     let sets = |keys, bytes| (0..keys).map(|number| (key(number), set(bytes))).collect::<Vec<_>>();
     let most = TRANSACTION_KEYS_MAX;

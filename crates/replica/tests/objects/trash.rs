@@ -10,8 +10,8 @@ use replica::{
 use storage::MemState;
 
 use super::fixture::{
-    about, audit, begin, blob, blob_of, complete, copy, delete, entries, fixture, inline, key, make, pairs,
-    part, parts_of, purge, put, put_until, remove, run, sets, store, transact, trashed, upload,
+    audit, begin, blob, blob_of, complete, copy, delete, entries, fixture, inline, key, make, metadata,
+    pairs, part, parts_of, purge, put, put_until, remove, run, sets, store, transact, trashed, upload,
 };
 
 mod sharing;
@@ -90,7 +90,7 @@ fn undelete(entry: &TrashEntry, name: &str) -> Operation {
 
 fn rename(db: &MemState, from: &str, to: &str) -> Operation {
     let (revision, condition) = (record(db, from).modified, Condition::Always);
-    Operation::Move { from: key(from), revision, key: key(to), condition, about: about(2) }
+    Operation::Move { from: key(from), revision, key: key(to), condition, metadata: metadata(2) }
 }
 
 fn record(db: &MemState, name: &str) -> Record {
@@ -104,8 +104,20 @@ fn every_deletion_and_overwrite_enters() {
         &|_| delete(a),
         &|_| put(a, inline("new")),
         &|_| store(a, blob(1)),
-        &|_| Operation::StoreUntil { key: key(a), value: blob(3), condition, about: about(2), expires: 9 },
-        &|_| Operation::Restore { key: key(a), value: blob(3), condition, about: about(2), expires: None },
+        &|_| Operation::StoreUntil {
+            key: key(a),
+            value: blob(3),
+            condition,
+            metadata: metadata(2),
+            expires: 9,
+        },
+        &|_| Operation::Restore {
+            key: key(a),
+            value: blob(3),
+            condition,
+            metadata: metadata(2),
+            expires: None,
+        },
         &|db| copy(db, "cams/b", a),
         &|db| rename(db, "cams/b", a),
         &|db| rename(db, a, "cams/c"),
@@ -252,10 +264,12 @@ fn a_restore_keeps_bytes_headers_times_and_age() {
         write(&db);
         run_all(&db, [Operation::Clock { at: 3 }, store("cams/b", blob(9))]);
         let contents = |name| {
-            let Record { value, about, .. } = record(&db, name);
+            let Record { value, metadata, .. } = record(&db, name);
             match value {
-                Value::Parts { hash, size, .. } => (Value::Blob { hash, size }, parts_of(&db, name), about),
-                value => (value, Vec::new(), about),
+                Value::Parts { hash, size, .. } => {
+                    (Value::Blob { hash, size }, parts_of(&db, name), metadata)
+                }
+                value => (value, Vec::new(), metadata),
             }
         };
         let ages = || state::age_entries(&db, "cams", 0, usize::MAX).unwrap();

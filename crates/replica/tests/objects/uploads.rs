@@ -7,8 +7,8 @@ use replica::{
 use storage::{MemState, StateStore, Write};
 
 use super::fixture::{
-    WHOLE, abort, about, audit, begin, blob, blob_of, complete, complete_at, copy, delete, entries, fixture,
-    inline, key, make, pairs, part, parts_of, put, remove, run, run_as, store, upload,
+    WHOLE, abort, audit, begin, blob, blob_of, complete, complete_at, copy, delete, entries, fixture, inline,
+    key, make, metadata, pairs, part, parts_of, put, remove, run, run_as, store, upload,
 };
 
 fn object_outcome(why: ObjectOutcome) -> Outcome {
@@ -25,7 +25,7 @@ fn the_chosen_parts_become_the_value_and_the_others_are_forgotten() {
         audit(&db);
     }
     let open = state::upload(&db, id).unwrap().unwrap();
-    assert_eq!((open.key, open.about, open.changed), (key("cams/film"), about(3), 7));
+    assert_eq!((open.key, open.metadata, open.changed), (key("cams/film"), metadata(3), 7));
     let numbers = |after| -> Vec<u16> {
         state::parts(&db, id, after, 9).unwrap().iter().map(|part| part.number).collect()
     };
@@ -35,13 +35,14 @@ fn the_chosen_parts_become_the_value_and_the_others_are_forgotten() {
 
     let meta = Meta { created: 8, modified: 8, size: WHOLE.size, blob: Some(WHOLE.hash) };
     assert_eq!(run(&db, complete(&db, id, &[2, 7, PARTS_MAX])), Outcome::Done(Some(meta)));
-    let about = Metadata {
+    let metadata = Metadata {
         written: WallTime { ms: 99, is_certain: false },
         etag: Etag::Parts { md5: [7; 16], count: 3 },
-        ..about(3)
+        ..metadata(3)
     };
     let value = Value::Parts { hash: WHOLE.hash, size: WHOLE.size, list: id };
-    let record = Record { created: 8, modified: 8, expires: None, value, about: Some(about), ordinal: 0 };
+    let record =
+        Record { created: 8, modified: 8, expires: None, value, metadata: Some(metadata), ordinal: 0 };
     assert_eq!(state::get(&db, &key("cams/film")).unwrap(), Some(record));
     assert_eq!(parts_of(&db, "cams/film"), [2, 1, 3].map(blob_of));
     assert_eq!(state::uploads(&db).unwrap(), []);
@@ -56,13 +57,13 @@ fn headers_of_an_open_upload_can_change() {
         let change = UploadChange::Header { upload: id, name: "late".into(), value: value.map(Into::into) };
         run(&db, Operation::Upload(change))
     };
-    let stored = || state::upload(&db, id).unwrap().unwrap().about;
+    let stored = || state::upload(&db, id).unwrap().unwrap().metadata;
     for unset in [None, Some(&*"x".repeat(replica::HEADERS_MAX_BYTES))] {
         assert_eq!(set(Some("first")), object_outcome(ObjectOutcome::Changed));
         set(Some("second"));
         assert_eq!(stored().header("late"), Some("second"));
         set(unset);
-        assert_eq!(stored(), about(3));
+        assert_eq!(stored(), metadata(3));
     }
     run(&db, abort(id));
     assert_eq!(set(Some("third")), object_outcome(ObjectOutcome::NoUpload));
@@ -116,7 +117,7 @@ fn an_upload_is_completed_only_with_the_parts_that_were_read() {
 #[test]
 fn what_concerns_no_open_upload_says_so() {
     let db = fixture();
-    let begin_in = |name| Operation::Upload(UploadChange::Begin { key: key(name), about: about(1) });
+    let begin_in = |name| Operation::Upload(UploadChange::Begin { key: key(name), metadata: metadata(1) });
     for name in ["film", "other/film"] {
         assert_eq!(run(&db, begin_in(name)), object_outcome(ObjectOutcome::NoBucket));
     }
@@ -227,7 +228,7 @@ fn whatever_replaces_a_value_in_parts_leaves_none_of_them() {
 fn a_completion_that_is_repeated_takes_effect_once() {
     let db = fixture();
     let stamp = |serial| Some(Stamp { session: 5, opened: 2, serial });
-    let begun = Operation::Upload(UploadChange::Begin { key: key("cams/film"), about: about(1) });
+    let begun = Operation::Upload(UploadChange::Begin { key: key("cams/film"), metadata: metadata(1) });
     let first = run_as(&db, stamp(1), begun.clone());
     assert_eq!(first, object_outcome(ObjectOutcome::Begun { upload: 3 }));
     assert_eq!(run_as(&db, stamp(1), begun), first, "the same upload, not another");
@@ -272,7 +273,7 @@ fn a_thousand_uploads_are_open_at_a_time() {
     let ids: Vec<u64> = (0..UPLOADS_MAX).map(|_| begin(&db, "cams/film")).collect();
     let open: Vec<u64> = state::uploads(&db).unwrap().iter().map(|upload| upload.id).collect();
     assert_eq!(open, ids, "the oldest first");
-    let one_more = Operation::Upload(UploadChange::Begin { key: key("cams/film"), about: about(1) });
+    let one_more = Operation::Upload(UploadChange::Begin { key: key("cams/film"), metadata: metadata(1) });
     assert_eq!(run(&db, one_more), object_outcome(ObjectOutcome::TooMany));
     run(&db, abort(ids[500]));
     begin(&db, "cams/film");

@@ -7,7 +7,7 @@ use replica::{
 use storage::{MemState, StateStore};
 
 use super::fixture::{
-    WHOLE, about, audit, blob, blob_of, copy, delete, fixture, inline, key, parts_of, put, run, store,
+    WHOLE, audit, blob, blob_of, copy, delete, fixture, inline, key, metadata, parts_of, put, run, store,
     store_if, upload,
 };
 
@@ -26,16 +26,16 @@ fn metadata_round_trips() {
     let certain = WallTime { ms: u64::MAX, is_certain: true };
     let abouts = [
         Metadata::default(),
-        about(7),
+        metadata(7),
         Metadata { written: certain, etag: Etag::Parts { md5: [9; 16], count: 10_000 }, headers: many },
     ];
-    for about in abouts {
+    for metadata in abouts {
         for value in [inline(""), inline("text"), blob(1)] {
             let written = Operation::Store {
                 key: key("cams/a"),
                 value: value.clone(),
                 condition: Condition::Always,
-                about: about.clone(),
+                metadata: metadata.clone(),
                 in_bucket: true,
             };
             let Outcome::Done(Some(meta)) = run(&db, written) else { panic!("it was not written") };
@@ -44,7 +44,7 @@ fn metadata_round_trips() {
                 modified: db.applied().unwrap().index,
                 expires: None,
                 value,
-                about: Some(about.clone()),
+                metadata: Some(metadata.clone()),
                 ordinal: 0,
             };
             assert_eq!(record(&db, "cams/a"), expected);
@@ -54,7 +54,7 @@ fn metadata_round_trips() {
             assert_eq!(all, [(b"cams/a".to_vec(), expected)]);
         }
     }
-    assert_eq!(record(&db, "cams/a").about.unwrap().header("x-amz-meta-2"), Some("\u{e9}\u{e9}"));
+    assert_eq!(record(&db, "cams/a").metadata.unwrap().header("x-amz-meta-2"), Some("\u{e9}\u{e9}"));
     audit(&db);
 }
 
@@ -63,7 +63,7 @@ fn plain_put_drops_old_metadata() {
     let db = fixture();
     run(&db, store("cams/a", blob(1)));
     run(&db, put("cams/a", blob(2)));
-    assert_eq!((record(&db, "cams/a").created, record(&db, "cams/a").about), (3, None));
+    assert_eq!((record(&db, "cams/a").created, record(&db, "cams/a").metadata), (3, None));
     assert_eq!(state::blobs(&db, None, 9).unwrap(), [blob_of(2)]);
 }
 
@@ -76,7 +76,7 @@ fn who_asks_for_a_bucket_writes_only_into_one() {
             key: key(name),
             value: inline("x"),
             condition: Condition::Always,
-            about: about(1),
+            metadata: metadata(1),
             in_bucket: false,
         };
         assert!(matches!(run(&db, anywhere), Outcome::Done(Some(_))), "{name}");
@@ -114,8 +114,14 @@ fn copy_has_the_source_value_and_its_own_metadata() {
     for (name, created) in [("cams/new", 5), ("cams/old", 4)] {
         assert!(matches!(run(&db, copy(&db, "a", name)), Outcome::Done(Some(_))));
         let modified = db.applied().unwrap().index;
-        let copied =
-            Record { created, modified, expires: Some(9), value: blob(1), about: Some(about(2)), ordinal: 0 };
+        let copied = Record {
+            created,
+            modified,
+            expires: Some(9),
+            value: blob(1),
+            metadata: Some(metadata(2)),
+            ordinal: 0,
+        };
         assert_eq!(record(&db, name), copied);
     }
     assert_eq!(state::blobs(&db, None, 9).unwrap(), [blob_of(1)], "the replaced value is let go");
@@ -138,10 +144,10 @@ fn a_copy_is_made_only_of_the_value_that_was_seen() {
     assert_eq!(record(&db, "cams/b").value, inline("2"));
 
     run(&db, store("cams/a", blob(3)));
-    let Operation::Copy { from, revision, key, about, .. } = copy(&db, "cams/a", "cams/b") else {
+    let Operation::Copy { from, revision, key, metadata, .. } = copy(&db, "cams/a", "cams/b") else {
         unreachable!("it is a copy")
     };
-    let if_absent = Operation::Copy { from, revision, key, about, condition: Condition::Absent };
+    let if_absent = Operation::Copy { from, revision, key, metadata, condition: Condition::Absent };
     let there = record(&db, "cams/b").meta();
     assert_eq!(run(&db, if_absent), Outcome::ConditionFalse(Some(there)));
     audit(&db);
@@ -157,7 +163,7 @@ fn copy_onto_itself_changes_only_metadata() {
         let before = record(&db, name);
         let Outcome::Done(Some(meta)) = run(&db, copy(&db, name, name)) else { panic!("{name}") };
         let after = record(&db, name);
-        assert_eq!((after.about.clone(), after.meta()), (Some(about(2)), meta));
+        assert_eq!((after.metadata.clone(), after.meta()), (Some(metadata(2)), meta));
         assert_eq!(meta, Meta { modified: db.applied().unwrap().index, ..before.meta() });
         audit(&db);
     }

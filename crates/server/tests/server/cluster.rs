@@ -147,8 +147,8 @@ impl Cluster {
             let mut upload = handle.upload(&key(name), Some(value.len() as u64)).await?;
             upload.write(value.to_vec().into()).await?;
             let mut uploaded = upload.finish(None).await?;
-            let about = Metadata::written(store::now());
-            handle.put(key(name), &mut uploaded, Condition::Always, about).await.map(drop)
+            let metadata = Metadata::written(store::now());
+            handle.put(key(name), &mut uploaded, Condition::Always, metadata).await.map(drop)
         })
         .await
     }

@@ -147,7 +147,9 @@ async fn move_needs_both_keys_and_its_retry_gets_the_first_outcome() {
     let first = retry(attempt).await.unwrap().unwrap();
     assert_eq!(retry(attempt).await.unwrap(), Some(first));
     let found = retry(async || cluster.admin(at).get(&to).await).await.unwrap().record;
-    assert!(found.modified > source.modified && (found.value, found.about) == (source.value, source.about));
+    assert!(
+        found.modified > source.modified && (found.value, found.metadata) == (source.value, source.metadata)
+    );
     assert!(matches!(cluster.read(at, "cams/front/a").await, Err(Error::NotFound)));
 }
 

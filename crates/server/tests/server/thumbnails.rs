@@ -57,8 +57,8 @@ fn decoder_is_small_and_sandboxed() {
         .map(|number| fs::read_link(format!("/proc/self/fd/{number}")).unwrap());
     let mut process = decoder().stdout(input).spawn().unwrap();
     process.stdin.take().unwrap().write_all(&photo).unwrap();
-    let about = format!("/proc/{}", process.id());
-    let read = |name: &str| fs::read_to_string(format!("{about}/{name}")).unwrap();
+    let metadata = format!("/proc/{}", process.id());
+    let read = |name: &str| fs::read_to_string(format!("{metadata}/{name}")).unwrap();
     let field = |text: &str, name: &str| {
         let line =
             text.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("{name} in {text}"));
@@ -81,7 +81,7 @@ fn decoder_is_small_and_sandboxed() {
     assert!(field(&limits, "Max data size").parse::<u64>().unwrap() < 200 << 20);
     assert_eq!(read("oom_score_adj").trim(), "1000");
     let mut open =
-        fs::read_dir(format!("{about}/fd")).unwrap().map(|file| fs::read_link(file.unwrap().path()));
+        fs::read_dir(format!("{metadata}/fd")).unwrap().map(|file| fs::read_link(file.unwrap().path()));
     assert!(open.all(|file| !own_files.contains(&file.unwrap())), "it has inherited a file or a socket");
     let nice = read("stat").rsplit(") ").next().unwrap().split(' ').nth(16).unwrap().to_owned();
     assert_eq!(nice, "19");

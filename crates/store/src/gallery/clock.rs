@@ -103,16 +103,16 @@ mod tests {
     }
 
     fn write(fixture: &Fixture, name: String, written_s: i64, exif: Option<String>) {
-        let mut about =
+        let mut metadata =
             Metadata::written(WallTime { ms: (NOW_S + written_s) as u64 * 1_000, is_certain: true });
-        about.set_header(EXIF_TIME, exif);
+        metadata.set_header(EXIF_TIME, exif);
         let key = Key::new(name).unwrap();
         let value = Value::Inline(b"GIF89a".to_vec());
         fixture.apply([Operation::Store {
             key,
             value,
             condition: Condition::Always,
-            about,
+            metadata,
             in_bucket: false,
         }]);
     }

@@ -43,7 +43,7 @@ impl GalleryFile {
         let size = head.meta.size;
         let revision = head.meta.modified;
         let unknown = Metadata::default();
-        let about = head.about.as_ref().unwrap_or(&unknown);
+        let metadata = head.metadata.as_ref().unwrap_or(&unknown);
         let media = match state::media(view.state, key)? {
             // Only the bytes tell whether a file without an extension is a picture.
             None if !state::has_albums(view.state)?
@@ -51,13 +51,13 @@ impl GalleryFile {
             {
                 media::of_stored(view.state, view.blobs, key, head)
             }
-            None => media::decide(key, about, &media::unread),
+            None => media::decide(key, metadata, &media::unread),
             decided => decided,
         };
         Ok(Some(match media {
             Some(media) => GalleryFile::of_media(name.to_owned(), size, revision, &media),
             None => {
-                let (time, is_dated) = media::time_of(name, about, None, &media::unread);
+                let (time, is_dated) = media::time_of(name, metadata, None, &media::unread);
                 let time = DisplayTime::of(time);
                 let album_bytes = media::album_of(name).len();
                 GalleryFile {

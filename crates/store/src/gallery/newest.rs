@@ -60,7 +60,7 @@ pub(super) fn unless_truncated(
 ) -> Result<Option<GalleryFile>> {
     let Some(last) = last else { return Ok(None) };
     let head = |file: &GalleryFile| state::head(view.state, file.key.as_bytes());
-    let is_truncated = |head: &Head| truncation::is_marked(head.about.as_ref());
+    let is_truncated = |head: &Head| truncation::is_marked(head.metadata.as_ref());
     let Some(Head { meta, .. }) = head(&last)?.filter(is_truncated) else { return Ok(Some(last)) };
     let Some(earlier) = before(&last)? else { return Ok(Some(last)) };
     // Of a camera that keeps overwriting one key, the picture before is gone.

@@ -47,7 +47,8 @@ fn by_reading(
     now: WallTime,
     mut summary: FolderSummary,
 ) -> Result<FolderSummary> {
-    let written = |head: &state::Head| head.about.as_ref().map(|about| about.written).unwrap_or_default();
+    let written =
+        |head: &state::Head| head.metadata.as_ref().map(|metadata| metadata.written).unwrap_or_default();
     // The keys that are read may all be old ones.
     if let Some(newest) = &summary.newest
         && let Some(head) = state::head(view.state, newest.key.as_bytes())?

@@ -26,8 +26,8 @@ fn key(name: &str) -> Key {
 
 fn store_bytes(name: &str, written_s: i64, bytes: &[u8]) -> Operation {
     let value = Value::Inline(bytes.to_vec());
-    let about = Metadata::written(at(written_s));
-    Operation::Store { key: key(name), value, condition: Condition::Always, about, in_bucket: false }
+    let metadata = Metadata::written(at(written_s));
+    Operation::Store { key: key(name), value, condition: Condition::Always, metadata, in_bucket: false }
 }
 
 fn store(name: &str, written_s: i64) -> Operation {
@@ -36,8 +36,8 @@ fn store(name: &str, written_s: i64) -> Operation {
 
 fn store_truncated(name: &str, written_s: i64) -> Operation {
     let value = Value::Inline(JPEG.to_vec());
-    let about = truncation::mark(Metadata::written(at(written_s)), true);
-    Operation::Store { key: key(name), value, condition: Condition::Always, about, in_bucket: false }
+    let metadata = truncation::mark(Metadata::written(at(written_s)), true);
+    Operation::Store { key: key(name), value, condition: Condition::Always, metadata, in_bucket: false }
 }
 
 fn delete(name: &str) -> Operation {
@@ -127,19 +127,19 @@ fn newest_is_the_picture_taken_last() {
                 _ => None,
             };
             let gone = gone.map(|(name, _)| name.clone()).filter(|gone| *gone != new);
-            let about = Metadata::written(at(now_s));
+            let metadata = Metadata::written(at(now_s));
             match (random.u64(..4), &gone) {
                 (0, Some(gone)) => {
                     let put = TransactionWrite::Put { value: JPEG.to_vec(), expires: None };
                     let writes = vec![(key(&new), put), (key(gone), TransactionWrite::Delete)];
-                    batch.push(Operation::Transact(Transaction::new(Vec::new(), writes, about).unwrap()));
+                    batch.push(Operation::Transact(Transaction::new(Vec::new(), writes, metadata).unwrap()));
                 }
                 (1, Some(gone)) => {
                     let revision = fixture.view().head(&key(gone)).unwrap().meta.modified;
                     let from = key(gone);
                     let condition = Condition::Always;
                     batch.extend([
-                        Operation::Copy { from, revision, key: key(&new), condition, about },
+                        Operation::Copy { from, revision, key: key(&new), condition, metadata },
                         delete(gone),
                     ]);
                 }
@@ -167,7 +167,7 @@ fn newest_is_the_picture_taken_last() {
             key: key(name),
             value: Value::Inline(JPEG.to_vec()),
             condition: Condition::Absent,
-            about: Metadata::written(at(*written_s)),
+            metadata: Metadata::written(at(*written_s)),
             expires: None,
         }));
         assert_agrees(&restored, &model, seed);

@@ -44,7 +44,7 @@ fn write(random: &mut Rng, number: u64, days: u64, model: &mut Model) -> Operati
     let (y, month, d) = clock.to_calendar_date();
     let m = u8::from(month);
     let (h, minute, _) = clock.as_hms();
-    let mut about = Metadata::written(WallTime { ms: NOW_S as u64 * 1_000, is_certain: true });
+    let mut metadata = Metadata::written(WallTime { ms: NOW_S as u64 * 1_000, is_certain: true });
     let mut bytes = b"GIF89a".to_vec();
     let (name, time) = match random.u64(..10) {
         0 => (format!("{y}-{m:02}-{d:02}T{h:02}-{minute:02}-00Z-{number}.jpg"), Some((at, true))),
@@ -56,15 +56,15 @@ fn write(random: &mut Rng, number: u64, days: u64, model: &mut Model) -> Operati
             (format!("DSC{number}.JPG"), Some((at, false)))
         }
         5 => {
-            about = media::with_mtime(about, Some(at * 1_000_000_000));
+            metadata = media::with_mtime(metadata, Some(at * 1_000_000_000));
             (format!("scan {number}.heif"), Some((at, true)))
         }
         6 => {
-            about.written.ms = at as u64 * 1_000;
+            metadata.written.ms = at as u64 * 1_000;
             (format!("{number}.jpg"), Some((at, true)))
         }
         7 => {
-            about.written = WallTime { ms: 5_000, is_certain: false };
+            metadata.written = WallTime { ms: 5_000, is_certain: false };
             (format!("unset{number}.png"), None)
         }
         8 => (format!("._{number}.jpg"), None),
@@ -75,7 +75,7 @@ fn write(random: &mut Rng, number: u64, days: u64, model: &mut Model) -> Operati
     }
     let key = key(&format!("{folder}{name}"));
     let value = Value::Inline(bytes);
-    Operation::Store { key, value, condition: Condition::Always, about, in_bucket: true }
+    Operation::Store { key, value, condition: Condition::Always, metadata, in_bucket: true }
 }
 
 /// Deletes a file, or moves it to a name without a time.
@@ -88,13 +88,13 @@ fn change(random: &mut Rng, number: u64, fixture: &Fixture, model: &mut Model) -
     if !state::is_same_bucket(from.as_bytes(), to.as_bytes()) {
         return Some(Operation::Delete { key: key(&from), condition: Condition::Always });
     }
-    let old = head.about.unwrap();
+    let old = head.metadata.unwrap();
     let Value::Inline(bytes) = fixture.view().get(&key(&from)).unwrap().value else { unreachable!() };
-    let about = media::keep_time((&from, &old), &to, old.clone(), &media::reader(&bytes));
+    let metadata = media::keep_time((&from, &old), &to, old.clone(), &media::reader(&bytes));
     model.insert(to.clone(), (album, time));
     let revision = head.meta.modified;
     let condition = Condition::Absent;
-    Some(Operation::Move { from: key(&from), revision, key: key(&to), condition, about })
+    Some(Operation::Move { from: key(&from), revision, key: key(&to), condition, metadata })
 }
 
 /// What the page does, for a viewer whose clock was `then_s` ahead of UTC, and is `now_s` ahead now.

@@ -49,7 +49,7 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
     let key = |name: &str| Key::new(name).unwrap();
     let at = WallTime { ms: 1_800_000_000_000, is_certain: true };
     let headers = vec![("content-type".into(), "image/jpeg".into())];
-    let about = Metadata { written: at, etag: Etag::Md5([5; 16]), headers };
+    let metadata = Metadata { written: at, etag: Etag::Md5([5; 16]), headers };
     let part =
         |number, hash| UploadChange::Part { upload: 4, number, hash: [hash; 32], size: 7, md5: [1; 16], at };
     let mut chosen = PartSet::default();
@@ -77,20 +77,23 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
         key: key("c"),
         value: Value::Blob { hash: [1; 32], size: 7 },
         condition: Condition::Absent,
-        about: about.clone(),
+        metadata: metadata.clone(),
         in_bucket: false,
     };
     let operations = [
         ("level", Operation::Level(1)),
         ("make_bucket", Operation::Bucket(BucketChange::Make { name: "a".into(), at })),
         ("store", store),
-        ("begin_upload", Operation::Upload(UploadChange::Begin { key: key("a/"), about: about.clone() })),
+        (
+            "begin_upload",
+            Operation::Upload(UploadChange::Begin { key: key("a/"), metadata: metadata.clone() }),
+        ),
         ("part", Operation::Upload(part(1, 0))),
         ("last_part", Operation::Upload(part(2, 1))),
         ("complete_upload", Operation::Upload(completed)),
         (
             "begin_another",
-            Operation::Upload(UploadChange::Begin { key: key("a/"), about: Metadata::default() }),
+            Operation::Upload(UploadChange::Begin { key: key("a/"), metadata: Metadata::default() }),
         ),
         ("add_access_key", Operation::Access(AccessChange::Add(access_key))),
     ];

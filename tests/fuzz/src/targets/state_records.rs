@@ -188,7 +188,7 @@ fn one_of_few(choice: u8) -> Key {
 }
 
 fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut Script<'_>) -> Operation {
-    let (at, about) = (WallTime::default(), Metadata::default());
+    let (at, metadata) = (WallTime::default(), Metadata::default());
     match kind % 12 {
         0 => Operation::Level(script.below(u64::from(LEVEL) + 1) as u32),
         1 => Operation::Clock { at: script.near(9) },
@@ -197,17 +197,17 @@ fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
         4 => Operation::Access(AccessChange::Revoke { id: bucket(script) }),
         5 => {
             let value = Value::Blob { hash: [script.below(3) as u8; 32], size: 7 };
-            Operation::Store { key, value, condition, about, in_bucket: script.flag() }
+            Operation::Store { key, value, condition, metadata, in_bucket: script.flag() }
         }
         6 => {
             let (from, revision) = (one_of_few(script.byte()), script.near(index));
             if kind >= 12 {
-                Operation::Move { from, revision, key, condition, about }
+                Operation::Move { from, revision, key, condition, metadata }
             } else {
-                Operation::Copy { from, revision, key, condition, about }
+                Operation::Copy { from, revision, key, condition, metadata }
             }
         }
-        7 => Operation::Upload(UploadChange::Begin { key, about }),
+        7 => Operation::Upload(UploadChange::Begin { key, metadata }),
         8 => Operation::Upload(UploadChange::Abort { upload: script.near(index) }),
         9 => {
             let mut chosen = PartSet::default();

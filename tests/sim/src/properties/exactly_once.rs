@@ -159,7 +159,7 @@ impl ExactlyOnce {
                         None
                     },
                     expires: record.expires,
-                    at: record.about.as_ref().map(|about| about.written),
+                    at: record.metadata.as_ref().map(|metadata| metadata.written),
                 },
                 None => ChangeKind::Deleted(self.reasons.get(&index).copied().unwrap_or(DeleteReason::Asked)),
             };
@@ -332,12 +332,12 @@ impl ExactlyOnce {
         let created = old.as_ref().map_or(index, |record| record.created);
         let new = self.new_value(index, operation);
         let ordinal = self.take_over(index, operation);
-        let new = new.map(|(value, expires, about)| Record {
+        let new = new.map(|(value, expires, metadata)| Record {
             created,
             modified: index,
             expires,
             value,
-            about,
+            metadata,
             ordinal,
         });
         if new.is_none() && old.is_none() {
@@ -387,8 +387,8 @@ impl ExactlyOnce {
             let created = then.remove(key.as_bytes()).map_or(index, |old| old.created);
             if let TransactionWrite::Put { value, expires } = write {
                 let value = Value::Inline(value.clone());
-                let about = Some(transaction.about().clone());
-                let record = Record { created, modified: index, expires: *expires, value, about, ordinal };
+                let metadata = Some(transaction.metadata().clone());
+                let record = Record { created, modified: index, expires: *expires, value, metadata, ordinal };
                 then.insert(key.as_bytes().to_vec(), record);
             }
         }
@@ -483,27 +483,27 @@ impl ExactlyOnce {
     ) -> Option<(Value, Option<u64>, Option<Metadata>)> {
         match operation {
             Operation::Put { value, expires, .. } => Some((value.clone(), *expires, None)),
-            Operation::Store { value, about, .. } => Some((value.clone(), None, Some(about.clone()))),
-            Operation::StoreUntil { value, about, expires, .. } => {
-                Some((value.clone(), Some(*expires), Some(about.clone())))
+            Operation::Store { value, metadata, .. } => Some((value.clone(), None, Some(metadata.clone()))),
+            Operation::StoreUntil { value, metadata, expires, .. } => {
+                Some((value.clone(), Some(*expires), Some(metadata.clone())))
             }
-            Operation::Restore { value, about, expires, .. } => {
-                Some((value.clone(), *expires, Some(about.clone())))
+            Operation::Restore { value, metadata, expires, .. } => {
+                Some((value.clone(), *expires, Some(metadata.clone())))
             }
-            Operation::Copy { from, about, .. } | Operation::Move { from, about, .. } => {
+            Operation::Copy { from, metadata, .. } | Operation::Move { from, metadata, .. } => {
                 let source = self.now.get(from.as_bytes())?;
-                Some((self.uploads.copy(&source.value, index), source.expires, Some(about.clone())))
+                Some((self.uploads.copy(&source.value, index), source.expires, Some(metadata.clone())))
             }
             Operation::Undelete { id, .. } => {
                 let source = &self.trash.get(*id)?.record;
-                let about = source.about.clone().unwrap_or_default();
-                Some((self.uploads.copy(&source.value, index), source.expires, Some(about)))
+                let metadata = source.metadata.clone().unwrap_or_default();
+                Some((self.uploads.copy(&source.value, index), source.expires, Some(metadata)))
             }
             Operation::Upload(UploadChange::Complete { upload, chosen, hash, size, etag, at, .. }) => {
-                let about =
-                    Metadata { written: *at, etag: *etag, ..self.uploads.get(*upload)?.about.clone() };
+                let metadata =
+                    Metadata { written: *at, etag: *etag, ..self.uploads.get(*upload)?.metadata.clone() };
                 self.uploads.complete(*upload, index, chosen);
-                Some((Value::Parts { hash: *hash, size: *size, list: *upload }, None, Some(about)))
+                Some((Value::Parts { hash: *hash, size: *size, list: *upload }, None, Some(metadata)))
             }
             _ => None,
         }

@@ -172,7 +172,7 @@ impl Trash {
         let versions: Vec<u64> =
             self.at(u64::MAX).filter(|(_, other)| other.key == entry.key).map(|(id, _)| *id).collect();
         let is_between = versions.first() != Some(&id) && versions.last() != Some(&id);
-        let written_ms = entry.record.about.as_ref().map_or(0, |about| about.written.ms);
+        let written_ms = entry.record.metadata.as_ref().map_or(0, |metadata| metadata.written.ms);
         let replaced_ms = entry.origin.at.ms;
         is_between && written_ms > 0 && replaced_ms > 0 && replaced_ms.abs_diff(written_ms) < HOUR_MS
     }

@@ -25,7 +25,7 @@ pub struct Uploads {
 #[derive(Clone, Debug)]
 pub struct OpenUpload {
     pub key: Key,
-    pub about: Metadata,
+    pub metadata: Metadata,
     /// Index of the entry that changed it last.
     pub changed: u64,
 }
@@ -55,9 +55,11 @@ impl Uploads {
     /// Everything but the completion, which is a write to a key.
     pub(super) fn change(&mut self, index: u64, change: &UploadChange) -> ObjectOutcome {
         match change {
-            UploadChange::Begin { key, about } => {
-                self.open
-                    .insert(index, OpenUpload { key: key.clone(), about: about.clone(), changed: index });
+            UploadChange::Begin { key, metadata } => {
+                self.open.insert(
+                    index,
+                    OpenUpload { key: key.clone(), metadata: metadata.clone(), changed: index },
+                );
                 self.set(index, index, List::new());
                 ObjectOutcome::Begun { upload: index }
             }
@@ -81,7 +83,7 @@ impl Uploads {
             }
             UploadChange::Header { upload, name, value } => {
                 let Some(open) = self.open.get_mut(upload) else { return ObjectOutcome::NoUpload };
-                open.about.set_header(name, value.clone());
+                open.metadata.set_header(name, value.clone());
                 ObjectOutcome::Changed
             }
             UploadChange::Complete { .. } => unreachable!("a write to a key"),

@@ -218,7 +218,7 @@ impl PendingCall {
     fn operation(&self) -> Option<Operation> {
         let key = Key::new(KEYS[self.key]).expect("a short key");
         let at = WallTime { ms: self.value, is_certain: true };
-        let about = Metadata::written(at);
+        let metadata = Metadata::written(at);
         Some(match self.kind {
             CallKind::Read => return None,
             CallKind::Put { condition, blob, bytes, expires } => {
@@ -229,24 +229,24 @@ impl PendingCall {
                 match expires {
                     _ if !self.is_object => Operation::Put { key, value, condition, expires },
                     _ if self.value.is_multiple_of(4) => {
-                        Operation::Restore { key, value, condition, about, expires }
+                        Operation::Restore { key, value, condition, metadata, expires }
                     }
-                    Some(expires) => Operation::StoreUntil { key, value, condition, about, expires },
-                    None => Operation::Store { key, value, condition, about, in_bucket: false },
+                    Some(expires) => Operation::StoreUntil { key, value, condition, metadata, expires },
+                    None => Operation::Store { key, value, condition, metadata, in_bucket: false },
                 }
             }
             CallKind::Delete { condition } => Operation::Delete { key, condition },
             CallKind::Copy { is_move, from, revision, condition } => {
                 let from = Key::new(KEYS[from]).expect("a short key");
                 if is_move {
-                    Operation::Move { from, revision, key, condition, about }
+                    Operation::Move { from, revision, key, condition, metadata }
                 } else {
-                    Operation::Copy { from, revision, key, condition, about }
+                    Operation::Copy { from, revision, key, condition, metadata }
                 }
             }
             CallKind::BeginUpload => {
                 let key = Key::new(KEYS[UPLOADED]).expect("a short key");
-                Operation::Upload(UploadChange::Begin { key, about })
+                Operation::Upload(UploadChange::Begin { key, metadata })
             }
             CallKind::Part { upload, number, content } => {
                 let hash = content.map_or_else(|| self.unique(), |content| [content; 32]);

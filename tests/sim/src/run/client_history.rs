@@ -285,8 +285,8 @@ fn number(model: &ExactlyOnce, record: &Record) -> u64 {
     if let Some(ms) = model.restored_ms(record.modified) {
         return ms;
     }
-    if let Some(about) = &record.about {
-        return about.written.ms;
+    if let Some(metadata) = &record.metadata {
+        return metadata.written.ms;
     }
     let bytes = match &record.value {
         Value::Inline(bytes) => &bytes[..],

@@ -78,8 +78,8 @@ impl World {
             };
             writes.push((Key::new(KEYS[(first + offset) % keys]).expect("a short key"), write));
         }
-        let about = Metadata::written(WallTime { ms: number, is_certain: true });
-        Transaction::new(conditions, writes, about).expect("a small transaction")
+        let metadata = Metadata::written(WallTime { ms: number, is_certain: true });
+        Transaction::new(conditions, writes, metadata).expect("a small transaction")
     }
 
     /// A leader that lags, or is deposed and does not know it yet, proposes a time in the past.

@@ -67,7 +67,7 @@ fn item(key: Vec<u8>, head: &Head, has_hash: bool) -> wire::list_response::Item 
     wire::list_response::Item {
         key: key.into(),
         meta: Some(node::convert::meta_to_wire(&head.meta)),
-        written: head.about.as_ref().map(|about| node::convert::time_to_wire(about.written)),
+        written: head.metadata.as_ref().map(|metadata| node::convert::time_to_wire(metadata.written)),
         hash,
     }
 }
@@ -79,8 +79,8 @@ mod tests {
     use super::*;
 
     fn head(value: Value, written: Option<WallTime>) -> Head {
-        let about = written.map(Metadata::written);
-        Record { created: 3, modified: 5, expires: None, value, about, ordinal: 0 }.into()
+        let metadata = written.map(Metadata::written);
+        Record { created: 3, modified: 5, expires: None, value, metadata, ordinal: 0 }.into()
     }
 
     #[test]

@@ -44,35 +44,35 @@ const UNSET_DAYS: [std::ops::Range<i64>; 3] = [0..365, 3_652..3_653, 10_957..10_
 
 /// The first of: its own time, that under its former name, of its last modification, of its write. Also returns whether
 /// the name has the time of day.
-pub fn time_of(key: &str, about: &Metadata, kind: Option<Kind>, read: Read<'_>) -> (FileTime, bool) {
-    let time = own_time(key, about, kind, read).unwrap_or_else(|| fallback_time(about));
-    (time, named(key, about).is_some_and(|time| !is_day(&time)))
+pub fn time_of(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) -> (FileTime, bool) {
+    let time = own_time(key, metadata, kind, read).unwrap_or_else(|| fallback_time(metadata));
+    (time, named(key, metadata).is_some_and(|time| !is_day(&time)))
 }
 
-/// `about` for a copy under another name. The copy keeps its own time, unless the new path states another one. Any other
+/// `metadata` for a copy under another name. The copy keeps its own time, unless the new path states another one. Any other
 /// time also gives way to a day in the new path. A new modification time under the same name replaces what was kept.
-pub fn keep_time(from: (&str, &Metadata), key: &str, mut about: Metadata, read: Read<'_>) -> Metadata {
+pub fn keep_time(from: (&str, &Metadata), key: &str, mut metadata: Metadata, read: Read<'_>) -> Metadata {
     let (old_key, old) = from;
-    let kind = kind_of(key, &about, read);
-    let is_modified = mtime_ns(&about).is_some() && mtime_ns(&about) != mtime_ns(old) && old_key == key;
-    about.set_header(FORMER_TIME, None);
-    about.set_header(FORMER_OWN_TIME, None);
+    let kind = kind_of(key, &metadata, read);
+    let is_modified = mtime_ns(&metadata).is_some() && mtime_ns(&metadata) != mtime_ns(old) && old_key == key;
+    metadata.set_header(FORMER_TIME, None);
+    metadata.set_header(FORMER_OWN_TIME, None);
     if kind.is_none() || is_modified || adds_time_of_day(from, key) {
-        return about;
+        return metadata;
     }
-    let newly_stated = stated_time(key, &about).filter(|time| Some(*time) != stated_time(old_key, old));
+    let newly_stated = stated_time(key, &metadata).filter(|time| Some(*time) != stated_time(old_key, old));
     let own = newly_stated.or_else(|| own_time(old_key, old, kind, read));
     let time = own.unwrap_or_else(|| fallback_time(old));
     let is_lost = match own {
-        Some(_) => own_time(key, &about, kind, read) != own,
-        None => time != FileTime::Unknown && time_of(key, &about, kind, read).0 != time,
+        Some(_) => own_time(key, &metadata, kind, read) != own,
+        None => time != FileTime::Unknown && time_of(key, &metadata, kind, read).0 != time,
     };
     if is_lost {
         let text = format!("{}{}", time.ms(), if time.is_utc() { "Z" } else { "" });
-        about.set_header(FORMER_TIME, Some(text.clone()));
-        about.set_header(FORMER_OWN_TIME, own.map(|_| text));
+        metadata.set_header(FORMER_TIME, Some(text.clone()));
+        metadata.set_header(FORMER_OWN_TIME, own.map(|_| text));
     }
-    about
+    metadata
 }
 
 /// Whether a file had only a day, and its new path has a time on that day. Uploads under a temporary name end that way.
@@ -84,51 +84,55 @@ fn adds_time_of_day((old_key, old): (&str, &Metadata), key: &str) -> bool {
 }
 
 /// The time from its contents, or from its present or a former name.
-fn own_time(key: &str, about: &Metadata, kind: Option<Kind>, read: Read<'_>) -> Option<FileTime> {
-    let named = named(key, about);
+fn own_time(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) -> Option<FileTime> {
+    let named = named(key, metadata);
     let is_dated = named.is_some_and(|time| !is_day(&time));
-    let by_name = match (former_own_time(about), named) {
-        (Some(former), _) => stated_time(key, about).or(Some(former)),
-        (None, Some(NameTime::Day(midnight))) => minute_in_name(key, about).or(Some(on_day(midnight, about))),
+    let by_name = match (former_own_time(metadata), named) {
+        (Some(former), _) => stated_time(key, metadata).or(Some(former)),
+        (None, Some(NameTime::Day(midnight))) => {
+            minute_in_name(key, metadata).or(Some(on_day(midnight, metadata)))
+        }
         (None, Some(named)) => with_time_of_day(named),
-        (None, None) => minute_in_name(key, about),
+        (None, None) => minute_in_name(key, metadata),
     };
     let by_contents = if kind == Some(Kind::Video) {
         // Many cameras write local time into the movie header. A former time has won over it before.
-        let is_overruled = is_dated && camera_name(key).is_some() || former_time(about).is_some();
-        recording_time(about, read).or_else(|| if is_overruled { None } else { video_time(about, read) })
+        let is_overruled = is_dated && camera_name(key).is_some() || former_time(metadata).is_some();
+        recording_time(metadata, read)
+            .or_else(|| if is_overruled { None } else { video_time(metadata, read) })
     } else {
         // Reading the pictures of cameras would take days on a card, and their names are as good.
         let is_worth_reading =
             !is_dated || type_of(key).is_some_and(|known| LATE_EXIF_TYPES.contains(&known));
-        let exact = by_name.filter(|_| is_dated || former_own_time(about).is_some());
-        exif_time(about, (kind.is_some() && is_worth_reading).then_some(read), exact)
+        let exact = by_name.filter(|_| is_dated || former_own_time(metadata).is_some());
+        exif_time(metadata, (kind.is_some() && is_worth_reading).then_some(read), exact)
     };
     by_contents.or(by_name)
 }
 
-fn fallback_time(about: &Metadata) -> FileTime {
-    former_time(about).or_else(|| modified(about)).unwrap_or_else(|| written(about))
+fn fallback_time(metadata: &Metadata) -> FileTime {
+    former_time(metadata).or_else(|| modified(metadata)).unwrap_or_else(|| written(metadata))
 }
 
-fn named(key: &str, about: &Metadata) -> Option<NameTime> {
-    in_name(key).filter(|time| !is_ahead(name_ms(*time), about)).min_by_key(is_day)
+fn named(key: &str, metadata: &Metadata) -> Option<NameTime> {
+    in_name(key).filter(|time| !is_ahead(name_ms(*time), metadata)).min_by_key(is_day)
 }
 
 /// Four digits after a date may be a counter, so a modification time on that day wins. The time of the write does not:
 /// a webcam's pictures may all be uploaded in the evening.
-fn minute_in_name(key: &str, about: &Metadata) -> Option<FileTime> {
-    let minute = with_time_of_day(NameTime::find_minute(key)?).filter(|time| !is_ahead(time.ms(), about))?;
+fn minute_in_name(key: &str, metadata: &Metadata) -> Option<FileTime> {
+    let minute =
+        with_time_of_day(NameTime::find_minute(key)?).filter(|time| !is_ahead(time.ms(), metadata))?;
     let midnight = minute.ms() - minute.ms() % DAY_MS;
-    Some(modified(about).filter(|time| is_on_day(*time, midnight)).unwrap_or(minute))
+    Some(modified(metadata).filter(|time| is_on_day(*time, midnight)).unwrap_or(minute))
 }
 
 /// A date and a time of day that belong together: in one name, or from a date folder on. In
 /// `Burglary 2026-11-21/23-30-05.jpg` they meet by chance.
-fn stated_time(key: &str, about: &Metadata) -> Option<FileTime> {
+fn stated_time(key: &str, metadata: &Metadata) -> Option<FileTime> {
     let texts = key.rsplit('/').chain(from_date_folder(key));
     let mut times = texts.filter_map(|text| with_time_of_day(NameTime::find(text, NAME_YEARS)?));
-    times.find(|time| !is_ahead(time.ms(), about))
+    times.find(|time| !is_ahead(time.ms(), metadata))
 }
 
 fn with_time_of_day(time: NameTime) -> Option<FileTime> {
@@ -141,11 +145,12 @@ fn with_time_of_day(time: NameTime) -> Option<FileTime> {
 
 /// For the order of `latest`: the time in the name, the EXIF time, or the day in the name. It believes an uncertain clock
 /// of a board unless that was never set: if it lags, pictures merely count in the order of their writes.
-pub(super) fn taken(key: &str, about: &Metadata) -> CaptureTime {
-    let exif = about.header(EXIF_TIME).and_then(|text| NameTime::find(text, NAME_YEARS));
+pub(super) fn taken(key: &str, metadata: &Metadata) -> CaptureTime {
+    let exif = metadata.header(EXIF_TIME).and_then(|text| NameTime::find(text, NAME_YEARS));
     let is_possible = |time: &NameTime| {
         let earliest_ms = name_ms(*time) - if matches!(time, NameTime::Utc(_)) { 0 } else { AHEAD_MAX_MS };
-        about.written.ms < CLOCK_SET_FROM_MS || earliest_ms <= written_ms(about).saturating_add(MINUTE_MS)
+        metadata.written.ms < CLOCK_SET_FROM_MS
+            || earliest_ms <= written_ms(metadata).saturating_add(MINUTE_MS)
     };
     let found = in_name(&key[camera_of(key.as_bytes()).len()..]).chain(exif).filter(is_possible);
     match found.min_by_key(is_day) {
@@ -162,18 +167,18 @@ pub fn is_plausible(time: WallTime) -> bool {
 }
 
 /// The modification time in nanoseconds since 1970.
-pub fn mtime_ns(about: &Metadata) -> Option<i64> {
-    mtime::parse_ns(about.header(MTIME)?)
+pub fn mtime_ns(metadata: &Metadata) -> Option<i64> {
+    mtime::parse_ns(metadata.header(MTIME)?)
 }
 
-pub fn with_mtime(mut about: Metadata, mtime_ns: Option<i64>) -> Metadata {
+pub fn with_mtime(mut metadata: Metadata, mtime_ns: Option<i64>) -> Metadata {
     if let Some(ns) = mtime_ns {
         let sign = if ns < 0 { "-" } else { "" };
         let ns = ns.unsigned_abs();
         let text = format!("{sign}{}.{:09}", ns / SECOND_NS, ns % SECOND_NS);
-        about.set_header(MTIME, Some(text.trim_end_matches('0').trim_end_matches('.').to_owned()));
+        metadata.set_header(MTIME, Some(text.trim_end_matches('0').trim_end_matches('.').to_owned()));
     }
-    about
+    metadata
 }
 
 /// The file's own name comes before its folders.
@@ -192,8 +197,8 @@ fn name_ms((NameTime::Day(ms) | NameTime::Local(ms) | NameTime::Utc(ms)): NameTi
 
 /// A name in UTC that has the same time is better. A Pi camera that is set to another zone than its viewer would
 /// otherwise seem hours behind.
-fn exif_time(about: &Metadata, read: Option<Read<'_>>, named: Option<FileTime>) -> Option<FileTime> {
-    let ms = match about.header(EXIF_TIME) {
+fn exif_time(metadata: &Metadata, read: Option<Read<'_>>, named: Option<FileTime>) -> Option<FileTime> {
+    let ms = match metadata.header(EXIF_TIME) {
         Some(text) => name_ms(NameTime::find(text, 1_000..=9_999)?),
         None => exif::read_taken(read?)?.assume_utc().unix_timestamp() * 1_000,
     };
@@ -201,27 +206,29 @@ fn exif_time(about: &Metadata, read: Option<Read<'_>>, named: Option<FileTime>) 
         let apart = (ms - named).abs() + MINUTE_MS;
         apart < AHEAD_MAX_MS + ZONE_STEP_MS && apart % ZONE_STEP_MS <= 2 * MINUTE_MS
     });
-    (is_from_set_clock(ms, about) && !is_same).then_some(FileTime::Local(ms))
+    (is_from_set_clock(ms, metadata) && !is_same).then_some(FileTime::Local(ms))
 }
 
 /// In the local time of the recording, like EXIF, so that a journey's videos stay among its photographs.
-fn recording_time(about: &Metadata, read: Read<'_>) -> Option<FileTime> {
-    let text = about.header(RECORDING_TIME).map(String::from).or_else(|| video::recording_time(read))?;
-    with_time_of_day(NameTime::find(&text, 1_000..=9_999)?).filter(|time| is_from_set_clock(time.ms(), about))
+fn recording_time(metadata: &Metadata, read: Read<'_>) -> Option<FileTime> {
+    let text = metadata.header(RECORDING_TIME).map(String::from).or_else(|| video::recording_time(read))?;
+    with_time_of_day(NameTime::find(&text, 1_000..=9_999)?)
+        .filter(|time| is_from_set_clock(time.ms(), metadata))
 }
 
 /// Some cameras write their local time there. That shows when it is after the write.
-fn video_time(about: &Metadata, read: Read<'_>) -> Option<FileTime> {
+fn video_time(metadata: &Metadata, read: Read<'_>) -> Option<FileTime> {
     let ms =
-        about.header(VIDEO_TIME).map_or_else(|| video::header_time_ms(read), |text| text.parse().ok())?;
-    let is_after_write = about.written.is_certain && ms > written_ms(about).saturating_add(ZONE_STEP_MS);
-    (is_from_set_clock(ms, about) && !is_after_write).then_some(FileTime::Utc(ms))
+        metadata.header(VIDEO_TIME).map_or_else(|| video::header_time_ms(read), |text| text.parse().ok())?;
+    let is_after_write =
+        metadata.written.is_certain && ms > written_ms(metadata).saturating_add(ZONE_STEP_MS);
+    (is_from_set_clock(ms, metadata) && !is_after_write).then_some(FileTime::Utc(ms))
 }
 
 /// A camera writes on the day in its names, in whatever time zone that is. A copy that was made the morning after cannot
 /// be told from that.
-fn on_day(midnight: i64, about: &Metadata) -> FileTime {
-    let time = fallback_time(about);
+fn on_day(midnight: i64, metadata: &Metadata) -> FileTime {
+    let time = fallback_time(metadata);
     if is_on_day(time, midnight) { time } else { FileTime::Local(midnight) }
 }
 
@@ -231,40 +238,40 @@ fn is_on_day(time: FileTime, midnight: i64) -> bool {
     day.contains(&time.ms())
 }
 
-fn former_time(about: &Metadata) -> Option<FileTime> {
-    let text = about.header(FORMER_TIME)?;
+fn former_time(metadata: &Metadata) -> Option<FileTime> {
+    let text = metadata.header(FORMER_TIME)?;
     let ms = text.trim_end_matches('Z').parse().ok().filter(|ms| SHOWN_MS.contains(ms))?;
     Some(if text.ends_with('Z') { FileTime::Utc(ms) } else { FileTime::Local(ms) })
 }
 
 /// Version 0.4.0 left no mark, but only names and contents give a local time of day.
-fn former_own_time(about: &Metadata) -> Option<FileTime> {
-    let is_marked = about.header(FORMER_OWN_TIME) == about.header(FORMER_TIME);
-    former_time(about).filter(|time| is_marked || matches!(time, FileTime::Local(ms) if ms % DAY_MS != 0))
+fn former_own_time(metadata: &Metadata) -> Option<FileTime> {
+    let is_marked = metadata.header(FORMER_OWN_TIME) == metadata.header(FORMER_TIME);
+    former_time(metadata).filter(|time| is_marked || matches!(time, FileTime::Local(ms) if ms % DAY_MS != 0))
 }
 
 /// In whole seconds, so that files that were copied together are in the order of their names.
-fn modified(about: &Metadata) -> Option<FileTime> {
-    let ms = mtime_ns(about)?.div_euclid(SECOND_NS.cast_signed()) * 1_000;
-    is_from_set_clock(ms, about).then_some(FileTime::Utc(ms))
+fn modified(metadata: &Metadata) -> Option<FileTime> {
+    let ms = mtime_ns(metadata)?.div_euclid(SECOND_NS.cast_signed()) * 1_000;
+    is_from_set_clock(ms, metadata).then_some(FileTime::Utc(ms))
 }
 
-fn written(about: &Metadata) -> FileTime {
-    let is_known = is_plausible(about.written) && SHOWN_MS.contains(&written_ms(about));
-    if is_known { FileTime::Utc(written_ms(about)) } else { FileTime::Unknown }
+fn written(metadata: &Metadata) -> FileTime {
+    let is_known = is_plausible(metadata.written) && SHOWN_MS.contains(&written_ms(metadata));
+    if is_known { FileTime::Utc(written_ms(metadata)) } else { FileTime::Unknown }
 }
 
-fn written_ms(about: &Metadata) -> i64 {
-    about.written.ms.try_into().unwrap_or(i64::MAX)
+fn written_ms(metadata: &Metadata) -> i64 {
+    metadata.written.ms.try_into().unwrap_or(i64::MAX)
 }
 
-fn is_ahead(ms: i64, about: &Metadata) -> bool {
-    about.written.is_certain && ms > written_ms(about).saturating_add(DAY_MS)
+fn is_ahead(ms: i64, metadata: &Metadata) -> bool {
+    metadata.written.is_certain && ms > written_ms(metadata).saturating_add(DAY_MS)
 }
 
-fn is_from_set_clock(ms: i64, about: &Metadata) -> bool {
+fn is_from_set_clock(ms: i64, metadata: &Metadata) -> bool {
     let is_unset = UNSET_DAYS.iter().any(|days| days.contains(&ms.div_euclid(DAY_MS)));
-    SHOWN_MS.contains(&ms) && !is_unset && !is_ahead(ms, about)
+    SHOWN_MS.contains(&ms) && !is_unset && !is_ahead(ms, metadata)
 }
 
 #[cfg(test)]

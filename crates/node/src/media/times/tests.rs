@@ -9,23 +9,23 @@ use crate::media::{decide, unread};
 const NOW: i64 = 1_797_759_492_000;
 const MIDNIGHT: i64 = NOW / DAY_MS * DAY_MS;
 
-fn about(ms: i64, headers: &[(&str, &str)]) -> Metadata {
+fn metadata(ms: i64, headers: &[(&str, &str)]) -> Metadata {
     let headers = headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     Metadata { headers, ..Metadata::written(WallTime { ms: ms as u64, is_certain: true }) }
 }
 
-fn time(name: &str, about: &Metadata) -> FileTime {
-    decide(format!("cams/a/{name}").as_bytes(), about, &unread).unwrap().time
+fn time(name: &str, metadata: &Metadata) -> FileTime {
+    decide(format!("cams/a/{name}").as_bytes(), metadata, &unread).unwrap().time
 }
 
 #[test]
 fn sources_count_in_their_order() {
     let all = [(EXIF_TIME, "1969-12-31T23:59:59"), (VIDEO_TIME, "1752401700000"), (MTIME, "1797759400.75")];
-    assert_eq!(time("20261220_000001.jpg", &about(NOW, &all)), Local(-1_000));
-    assert_eq!(time("20261220/1.mov", &about(NOW, &all)), Utc(1_752_401_700_000));
-    assert_eq!(time("20261220_000001.jpg", &about(NOW, &all[2..])), Local(MIDNIGHT + 1_000));
-    assert_eq!(time("1.jpg", &about(NOW, &all[2..])), Utc(1_797_759_400_000));
-    assert_eq!(time("1.jpg", &about(NOW, &[])), Utc(NOW));
+    assert_eq!(time("20261220_000001.jpg", &metadata(NOW, &all)), Local(-1_000));
+    assert_eq!(time("20261220/1.mov", &metadata(NOW, &all)), Utc(1_752_401_700_000));
+    assert_eq!(time("20261220_000001.jpg", &metadata(NOW, &all[2..])), Local(MIDNIGHT + 1_000));
+    assert_eq!(time("1.jpg", &metadata(NOW, &all[2..])), Utc(1_797_759_400_000));
+    assert_eq!(time("1.jpg", &metadata(NOW, &[])), Utc(NOW));
     assert_eq!(time("1.jpg", &Metadata::default()), Unknown);
 }
 
@@ -34,20 +34,20 @@ fn times_of_wrong_clocks_are_ignored() {
     let next_week = (EXIF_TIME, "2026-12-27T00:00:00");
     let unset = [(EXIF_TIME, "2000-01-01T00:03:00"), (MTIME, "0"), (MTIME, "315532800"), (EXIF_TIME, "soon")];
     for header in unset.into_iter().chain([next_week, (MTIME, "1897759400")]) {
-        assert_eq!(time("1.jpg", &about(NOW, &[header])), Utc(NOW), "{header:?}");
+        assert_eq!(time("1.jpg", &metadata(NOW, &[header])), Utc(NOW), "{header:?}");
     }
     for name in ["20000101_000007.jpg", "20360207_062816.jpg"] {
-        assert_eq!(time(name, &about(NOW, &[])), Utc(NOW), "{name}");
+        assert_eq!(time(name, &metadata(NOW, &[])), Utc(NOW), "{name}");
     }
-    assert_eq!(time("1.mp4", &about(NOW, &[(VIDEO_TIME, &(NOW + HOUR_MS).to_string())])), Utc(NOW));
-    let mut uncertain = about(NOW, &[next_week]);
+    assert_eq!(time("1.mp4", &metadata(NOW, &[(VIDEO_TIME, &(NOW + HOUR_MS).to_string())])), Utc(NOW));
+    let mut uncertain = metadata(NOW, &[next_week]);
     uncertain.written.is_certain = false;
     assert_eq!(time("1.jpg", &uncertain), Local(MIDNIGHT + 7 * DAY_MS), "the board may be the wrong one");
 }
 
 #[test]
 fn utc_name_gives_exif_its_time_zone() {
-    let time = |exif| time("2026-12-20T09-38-12Z.jpg", &about(NOW, &[(EXIF_TIME, exif)]));
+    let time = |exif| time("2026-12-20T09-38-12Z.jpg", &metadata(NOW, &[(EXIF_TIME, exif)]));
     assert_eq!(
         ["2026-12-20T09:38:10", "2026-12-20T15:23:09", "2026-12-20T01:38:01"].map(time),
         [Utc(NOW); 3]
@@ -57,26 +57,29 @@ fn utc_name_gives_exif_its_time_zone() {
 
 #[test]
 fn day_in_a_name_gets_a_time_only_from_that_day() {
-    assert_eq!(time("2026-12-20/7.jpg", &about(NOW, &[])), Utc(NOW));
-    assert_eq!(time("2026-12-20/7.jpg", &about(NOW + 2 * DAY_MS, &[])), Local(MIDNIGHT));
+    assert_eq!(time("2026-12-20/7.jpg", &metadata(NOW, &[])), Utc(NOW));
+    assert_eq!(time("2026-12-20/7.jpg", &metadata(NOW + 2 * DAY_MS, &[])), Local(MIDNIGHT));
     for (hour, is_on_that_day) in [(-15, false), (-14, true), (9, true), (35, true), (36, false)] {
         let ms = MIDNIGHT + hour * HOUR_MS;
-        let about = about(NOW + 9 * DAY_MS, &[(MTIME, &(ms / 1_000).to_string())]);
-        assert_eq!(time("2026-12-20/7.jpg", &about), if is_on_that_day { Utc(ms) } else { Local(MIDNIGHT) });
+        let metadata = metadata(NOW + 9 * DAY_MS, &[(MTIME, &(ms / 1_000).to_string())]);
+        assert_eq!(
+            time("2026-12-20/7.jpg", &metadata),
+            if is_on_that_day { Utc(ms) } else { Local(MIDNIGHT) }
+        );
     }
 }
 
 #[test]
 fn four_digits_are_a_time_only_after_the_date_in_the_own_name_and_ten_never() {
-    let about = about(NOW, &[]);
+    let metadata = metadata(NOW, &[]);
     for name in ["2026-12-20_1930.jpg", "202612201930.jpg", "2026-12-19/a 2026-12-20 19.30.jpg"] {
-        assert_eq!(time(name, &about), Local(MIDNIGHT + 19 * HOUR_MS + 30 * MINUTE_MS), "{name}");
+        assert_eq!(time(name, &metadata), Local(MIDNIGHT + 19 * HOUR_MS + 30 * MINUTE_MS), "{name}");
     }
     for rest in ["/1930", "_1930/7", "_19301", "_2430", "_1920x1080", "/1797759492", "_1797759492000"] {
-        assert_eq!(time(&format!("2026-12-20{rest}.jpg"), &about), Utc(NOW), "{rest}");
+        assert_eq!(time(&format!("2026-12-20{rest}.jpg"), &metadata), Utc(NOW), "{rest}");
     }
-    assert!((0..2_400).map(|count| time(&format!("2026-12-20_{count:04}.jpg"), &about).ms()).is_sorted());
-    let latest_order = taken("cams/a/2026-12-20_1930.jpg", &about);
+    assert!((0..2_400).map(|count| time(&format!("2026-12-20_{count:04}.jpg"), &metadata).ms()).is_sorted());
+    let latest_order = taken("cams/a/2026-12-20_1930.jpg", &metadata);
     assert_eq!(latest_order, CaptureTime::Day(MIDNIGHT as u64), "a counter goes on after 2359");
 }
 
@@ -85,35 +88,35 @@ fn four_digits_give_way_to_a_modification_time_on_that_day() {
     for name in ["2026-12-20_0042.jpg", "202612200042.jpg", "2026-12-01/a202612200042.jpg"] {
         for (hour, is_on_that_day) in [(-15, false), (-14, true), (9, true), (35, true), (36, false)] {
             let ms = MIDNIGHT + hour * HOUR_MS;
-            let about = about(NOW + 9 * DAY_MS, &[(MTIME, &(ms / 1_000).to_string())]);
+            let metadata = metadata(NOW + 9 * DAY_MS, &[(MTIME, &(ms / 1_000).to_string())]);
             let expected = if is_on_that_day { Utc(ms) } else { Local(MIDNIGHT + 42 * MINUTE_MS) };
-            assert_eq!(time(name, &about), expected, "{name} at {hour}");
+            assert_eq!(time(name, &metadata), expected, "{name} at {hour}");
         }
     }
 }
 
 #[test]
 fn rename_keeps_the_time_unless_the_new_name_has_one() {
-    let mut file = ("cams/a/20261219_093812.jpg".to_owned(), about(NOW, &[]));
+    let mut file = ("cams/a/20261219_093812.jpg".to_owned(), metadata(NOW, &[]));
     let first = Local(NOW - DAY_MS);
     let second = Local(NOW);
     for (name, expected) in
         [("b.jpg", first), ("2026-12-19/c.jpg", first), ("20261220_093812.jpg", second), ("d.jpg", second)]
     {
         let key = format!("cams/a/{name}");
-        let about = keep_time((&file.0, &file.1), &key, about(NOW + 9 * DAY_MS, &[]), &unread);
-        assert_eq!(time(name, &about), expected, "{name}");
-        file = (key, about);
+        let metadata = keep_time((&file.0, &file.1), &key, metadata(NOW + 9 * DAY_MS, &[]), &unread);
+        assert_eq!(time(name, &metadata), expected, "{name}");
+        file = (key, metadata);
     }
-    let touched = keep_time((&file.0, &file.1), &file.0, about(NOW, &[(MTIME, "1797759400")]), &unread);
+    let touched = keep_time((&file.0, &file.1), &file.0, metadata(NOW, &[(MTIME, "1797759400")]), &unread);
     assert_eq!(time("d.jpg", &touched), Utc(1_797_759_400_000));
 }
 
 /// The time of a file that is stored under the first key, and copied to each of the others days later.
 fn time_after(keys: &[&str], headers: &[(&str, &str)]) -> FileTime {
-    let mut current = about(NOW, headers);
+    let mut current = metadata(NOW, headers);
     for step in keys.windows(2) {
-        let copy = Metadata { written: about(NOW + 9 * DAY_MS, &[]).written, ..current.clone() };
+        let copy = Metadata { written: metadata(NOW + 9 * DAY_MS, &[]).written, ..current.clone() };
         current = keep_time((step[0], &current), step[1], copy, &unread);
     }
     decide(keys.last().unwrap().as_bytes(), &current, &unread).unwrap().time
@@ -212,12 +215,12 @@ fn mtime_has_the_format_of_rclone() {
         (-500_000_000, "-0.5"),
         (i64::MIN, "-9223372036.854775808"),
     ] {
-        let about = with_mtime(Metadata::default(), Some(ns));
-        assert_eq!((about.header(MTIME), mtime_ns(&about)), (Some(text), Some(ns)));
+        let metadata = with_mtime(Metadata::default(), Some(ns));
+        assert_eq!((metadata.header(MTIME), mtime_ns(&metadata)), (Some(text), Some(ns)));
     }
-    assert_eq!(mtime_ns(&about(NOW, &[(MTIME, "1.0000000019")])), Some(1_000_000_001));
+    assert_eq!(mtime_ns(&metadata(NOW, &[(MTIME, "1.0000000019")])), Some(1_000_000_001));
     for wrong in ["", "-", ".", "NaN", "1e9", "1.2.3", "1.-5", "1.ä", "99999999999", "2025-07-13T10:15:00Z"]
     {
-        assert_eq!(mtime_ns(&about(NOW, &[(MTIME, wrong)])), None, "{wrong}");
+        assert_eq!(mtime_ns(&metadata(NOW, &[(MTIME, wrong)])), None, "{wrong}");
     }
 }

@@ -185,9 +185,14 @@ impl World {
         } else {
             Value::Inline([&hash[..], &vec![0; size as usize - hash.len()]].concat())
         };
-        let about = Metadata::written(self.leader.wall_time);
-        let store =
-            Operation::Store { key: key(name), value, condition: Condition::Always, about, in_bucket: true };
+        let metadata = Metadata::written(self.leader.wall_time);
+        let store = Operation::Store {
+            key: key(name),
+            value,
+            condition: Condition::Always,
+            metadata,
+            in_bucket: true,
+        };
         if self.disk().spare_bytes < 0 {
             let would_fit = name.starts_with("cams/") && self.model.clone().put(name, SLACK_BYTES);
             return if would_fit { Err(Broken::CameraRefused) } else { Ok(false) };
@@ -207,28 +212,28 @@ impl World {
         if !allowance.admits_copy(from.as_bytes(), to.as_bytes(), head.meta.size, true, self.now.into_std()) {
             return false;
         }
-        let about = Metadata::written(self.leader.wall_time);
+        let metadata = Metadata::written(self.leader.wall_time);
         let revision = head.meta.modified;
         self.leader.apply(Operation::Copy {
             from: key(from),
             revision,
             key: key(to),
             condition: Condition::Always,
-            about,
+            metadata,
         });
         self.model.copy(from, to);
         true
     }
 
     fn rename(&mut self, from: &str, head: &Head, to: &str) {
-        let about = head.about.clone().unwrap();
+        let metadata = head.metadata.clone().unwrap();
         let revision = head.meta.modified;
         self.leader.apply(Operation::Move {
             from: key(from),
             revision,
             key: key(to),
             condition: Condition::Always,
-            about,
+            metadata,
         });
         self.model.rename(from, to);
     }

@@ -73,7 +73,7 @@ fn what_an_earlier_version_has_stored_twice_goes_before_any_picture() {
             revision,
             key,
             condition: Condition::Always,
-            about: Metadata::default(),
+            metadata: Metadata::default(),
         });
     }
     scenario.delete("photos/deleted");

@@ -84,11 +84,11 @@ impl Media {
     pub(super) fn by_frozen_rules(file: &IndexCandidate<'_>) -> Option<Media> {
         let kind = MediaKind::of(file)?;
         let camera = camera_of(file.key);
-        let taken = CaptureTime::of(&file.key[camera.len()..], file.about);
-        let time = match (taken, file.about) {
+        let taken = CaptureTime::of(&file.key[camera.len()..], file.metadata);
+        let time = match (taken, file.metadata) {
             (CaptureTime::Day(ms) | CaptureTime::Local(ms), _) => FileTime::Local(ms.cast_signed()),
             (CaptureTime::Utc(ms), _) => FileTime::Utc(ms.cast_signed()),
-            (CaptureTime::Unknown, Some(about)) => FileTime::Utc(about.written.ms.cast_signed()),
+            (CaptureTime::Unknown, Some(metadata)) => FileTime::Utc(metadata.written.ms.cast_signed()),
             (CaptureTime::Unknown, None) => FileTime::Unknown,
         };
         Some(Media {
@@ -200,17 +200,18 @@ impl ApplyBatch<'_> {
                 header.meta.modified == *revision && kind::may_be_indexed(key, header.is_plain)
             });
             let Some(header) = header else { continue };
-            let about = head(self.store, key)?.and_then(|head| head.about);
+            let metadata = head(self.store, key)?.and_then(|head| head.metadata);
             let file = IndexCandidate {
                 key,
                 revision: *revision,
                 ordinal: header.ordinal,
                 size: header.meta.size,
                 bytes: None,
-                about: about.as_ref(),
+                metadata: metadata.as_ref(),
                 is_plain: header.is_plain,
                 is_old: true,
-                arrival_ms: self.picture_arrival_ms(key, about.as_ref().map(|about| about.written))?,
+                arrival_ms: self
+                    .picture_arrival_ms(key, metadata.as_ref().map(|metadata| metadata.written))?,
             };
             self.unindex_picture(key, header)?;
             if let Some(media) = media {

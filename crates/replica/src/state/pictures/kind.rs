@@ -18,7 +18,7 @@ impl MediaKind {
     pub fn of(file: &IndexCandidate<'_>) -> Option<MediaKind> {
         // Some cameras create an empty file before they send the picture.
         let name = file_name(file.key).filter(|_| file.size > 0)?;
-        let given = file.about.and_then(|about| about.header("content-type")).unwrap_or_default();
+        let given = file.metadata.and_then(|metadata| metadata.header("content-type")).unwrap_or_default();
         let given = given.split(';').next().unwrap_or_default().trim_ascii();
         let is_typed = !is_among(given.as_bytes(), &UNKNOWN_TYPES);
         let has_type = |wanted: &str| given.get(..6).is_some_and(|start| start.eq_ignore_ascii_case(wanted));

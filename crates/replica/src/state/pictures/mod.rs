@@ -228,7 +228,7 @@ pub(super) struct IndexCandidate<'a> {
     pub size: u64,
     /// `None` if apply cannot see them.
     pub bytes: Option<&'a [u8]>,
-    pub about: Option<&'a Metadata>,
+    pub metadata: Option<&'a Metadata>,
     /// See [`RecordHeader::is_plain`].
     pub is_plain: bool,
     /// It was first written before this entry.
@@ -306,19 +306,19 @@ impl ApplyBatch<'_> {
     pub(super) fn build_index(&mut self, keys: u16) -> Result<(), Error> {
         let BuildProgress::From(mut from) = build(self.store, INDEX_BUILD)? else { return Ok(()) };
         for (key, head) in heads(self.store, b"", &from, keys.into(), STEP_BYTES)? {
-            let Head { meta, about, value, ordinal } = &head;
+            let Head { meta, metadata, value, ordinal } = &head;
             let bytes =
                 if let HeadValue::Whole(Value::Inline(bytes)) = value { Some(&bytes[..]) } else { None };
             let revision = meta.modified;
             let size = meta.size;
-            let about = about.as_ref();
+            let metadata = metadata.as_ref();
             let file = IndexCandidate {
                 key: &key,
                 revision,
                 ordinal: *ordinal,
                 size,
                 bytes,
-                about,
+                metadata,
                 is_plain: false,
                 is_old: true,
                 arrival_ms: None,
@@ -342,7 +342,7 @@ impl ApplyBatch<'_> {
             return Ok(());
         }
         let camera = camera_of(file.key);
-        let written = file.about.map(|about| about.written).unwrap_or_default();
+        let written = file.metadata.map(|metadata| metadata.written).unwrap_or_default();
         let totals_key = [INDEX_CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
         // A file that only becomes a picture by its new name, as after an upload under a temporary one, arrives now.

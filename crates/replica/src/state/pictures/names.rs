@@ -41,10 +41,10 @@ pub enum CaptureTime {
 impl CaptureTime {
     /// The first plausible one of: the time in the name, the EXIF time, the day in the name. `name` is the part
     /// of the key after its camera.
-    pub(super) fn of(name: &[u8], about: Option<&Metadata>) -> CaptureTime {
+    pub(super) fn of(name: &[u8], metadata: Option<&Metadata>) -> CaptureTime {
         let file_name = name.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
-        let exif = about.and_then(|about| about.header(EXIF_TIME)).unwrap_or_default();
-        let written = about.map(|about| about.written).unwrap_or_default();
+        let exif = metadata.and_then(|metadata| metadata.header(EXIF_TIME)).unwrap_or_default();
+        let written = metadata.map(|metadata| metadata.written).unwrap_or_default();
         let found = [file_name, name, exif.as_bytes()].into_iter().filter_map(first_date);
         let plausible = found.filter(|taken| !taken.is_after(written));
         plausible.min_by_key(|taken| matches!(taken, CaptureTime::Day(_))).unwrap_or(CaptureTime::Unknown)

@@ -68,7 +68,11 @@ impl ApplyBatch<'_> {
             gap_until: None,
             shares_value: moved_to.is_some() && self.is_shared(header)?,
             expiry_time: self.now()?,
-            inherited: self.age_to_inherit(key, header, head.about.as_ref().map(|about| about.written))?,
+            inherited: self.age_to_inherit(
+                key,
+                header,
+                head.metadata.as_ref().map(|metadata| metadata.written),
+            )?,
             head,
             record,
         };
@@ -139,9 +143,12 @@ impl ApplyBatch<'_> {
         }
         let shared = self.share_value(&entry.key, entry.header()?, key, index)?;
         let value = self.with_own_parts(source.value, index, key)?;
-        let about = source.about.unwrap_or_default();
-        let mut new =
-            NewValue { is_restored: true, shared, ..NewValue::of(index, value, source.expires, Some(about)) };
+        let metadata = source.metadata.unwrap_or_default();
+        let mut new = NewValue {
+            is_restored: true,
+            shared,
+            ..NewValue::of(index, value, source.expires, Some(metadata))
+        };
         // It keeps its position in the order of age, unless another value has that or the rules have evicted past it.
         if entry.departure.is_none() && !trash.has_evicted_past(&entry) {
             new = self.inherit_age(key, entry.inherited, new)?;

@@ -92,7 +92,7 @@ pub fn trash_entry(store: &dyn StateStore, name: &str, id: u64) -> Result<Option
     let mut entry = entry_of(store, &key, id)?.ok_or(Malformed("list of a trash"))?;
     // The bucket may have got its first rules since.
     if entry.inherited.at.is_none() {
-        let written = entry.head.about.as_ref().map(|about| about.written);
+        let written = entry.head.metadata.as_ref().map(|metadata| metadata.written);
         entry.inherited.at = buckets::read_rules(store, name.as_bytes())?
             .map(|stored_rules| stored_rules.expiry_time_of(written));
     }

@@ -28,14 +28,14 @@ pub fn is_short_lived(store: &dyn StateStore, entry: &TrashEntry) -> Result<bool
 }
 
 fn is_continued(store: &dyn StateStore, entry: &TrashEntry) -> Result<bool, Error> {
-    let live = head(store, &entry.key)?.and_then(|live| live.about);
-    Ok(live.is_some_and(|about| about.continues(entry.head.hash())))
+    let live = head(store, &entry.key)?.and_then(|live| live.metadata);
+    Ok(live.is_some_and(|metadata| metadata.continues(entry.head.hash())))
 }
 
 /// Only the boards' clocks are exact enough. A life counts as long if a time is unknown, or if the expiry time shows
 /// that the clocks were set back.
 fn had_short_life(entry: &TrashEntry) -> bool {
-    let written_ms = entry.head.about.as_ref().map_or(0, |about| about.written.ms);
+    let written_ms = entry.head.metadata.as_ref().map_or(0, |metadata| metadata.written.ms);
     let are_known = written_ms > 0 && entry.at.ms > 0;
     // The two times may come from different boards.
     let life_s = entry.at.ms.abs_diff(written_ms) / 1_000;

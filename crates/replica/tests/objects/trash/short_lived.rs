@@ -5,11 +5,11 @@ use super::*;
 const HOUR_MS: u64 = 3_600_000;
 
 fn overwrite_at(db: &MemState, ms: u64) {
-    overwrite(db, about(ms));
+    overwrite(db, metadata(ms));
 }
 
-fn overwrite(db: &MemState, about: replica::Metadata) {
-    let origin = Origin { at: about.written, ..WRITER };
+fn overwrite(db: &MemState, metadata: replica::Metadata) {
+    let origin = Origin { at: metadata.written, ..WRITER };
     run_by(
         db,
         origin,
@@ -17,7 +17,7 @@ fn overwrite(db: &MemState, about: replica::Metadata) {
             key: key("cams/a"),
             value: blob(1),
             condition: Condition::Always,
-            about,
+            metadata,
             in_bucket: true,
         },
     );
@@ -45,7 +45,7 @@ fn the_newest_goes_only_if_the_live_file_continues_it() {
         let db = with_trash();
         overwrite_at(&db, 1);
         overwrite_at(&db, 2);
-        let mut appended = about(ms);
+        let mut appended = metadata(ms);
         appended.set_continues(if is_continued { trashed(&db)[0].head.hash() } else { [0xee; 32] });
         overwrite(&db, appended);
         assert_eq!(left(&db).len(), entries, "{is_continued} {ms}");
