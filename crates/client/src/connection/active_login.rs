@@ -15,6 +15,8 @@ use proto::v1::{RenewRequest, StatusResponse};
 use tokio::time::timeout;
 use trust::KeyPair;
 
+use crate::error::Kind;
+use crate::fault::NodeError;
 use crate::login::admission::log_in_locally;
 use crate::login::file::Login;
 
@@ -34,14 +36,22 @@ impl ActiveLogin {
         self.login.lock().unwrap().clone()
     }
 
-    /// Replaces root's login after a node has refused it. Returns the new one.
-    pub async fn replace_local(&self) -> Option<Login> {
+    /// Replaces root's login after a node has refused it. Returns `None` if the refusal is final.
+    pub async fn replace_local(&self) -> Result<Option<Login>, NodeError> {
         let old = self.current();
-        let new = log_in_locally(old.socket.as_ref()?, RENEWAL_TIMEOUT).await;
-        // The board may have joined another cluster.
-        let new = new.ok().filter(|new| new.cluster_id == old.cluster_id)?;
-        *self.login.lock().unwrap() = new.clone();
-        Some(new)
+        let Some(socket) = &old.socket else { return Ok(None) };
+        match log_in_locally(socket, RENEWAL_TIMEOUT).await {
+            Ok(new) if new.cluster_id == old.cluster_id => {
+                *self.login.lock().unwrap() = new.clone();
+                Ok(Some(new))
+            }
+            // This board's node may be restarting.
+            Err(error) if error.kind == Kind::NotExecuted => {
+                Err(NodeError::Unreachable(format!("it needs a new login, and {}", error.message)))
+            }
+            // The board was removed, or has joined another cluster.
+            Ok(_) | Err(_) => Ok(None),
+        }
     }
 
     /// Renews the login at this node if the node's status shows that it is due.

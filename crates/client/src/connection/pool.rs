@@ -435,7 +435,7 @@ impl Pool {
         // program may use its port.
         let mut connected = connect_and_identify(peer, login.as_ref()).await;
         if let (Err(NodeError::LockedOut(_)), Some(login)) = (&connected, &self.login)
-            && let Some(new) = Box::pin(login.replace_local()).await
+            && let Some(new) = Box::pin(login.replace_local()).await?
         {
             connected = connect_and_identify(peer, Some(&new)).await;
         }
