@@ -11,7 +11,7 @@
 mod tests;
 
 use std::{
-    io,
+    io, iter,
     ops::Range,
     sync::{
         Arc,
@@ -29,6 +29,8 @@ use super::{
     reader::{BlobFile, VerifyingReader, damaged},
 };
 
+/// A whole blob that fits into the queue anyway is verified in memory, and needs no checksums.
+const READ_ONCE_MAX_BYTES: u64 = CHUNKS_QUEUED as u64 * storage::BLOB_BLOCK_BYTES;
 /// With a larger blob, clients would time out while they wait for the first byte of a whole download.
 const VERIFIED_FIRST_MAX_BYTES: u64 = 32 << 20;
 const _: () =
@@ -45,6 +47,8 @@ struct RangeRequest {
 }
 
 enum OpenedBlob {
+    /// All of its chunks, which have its hash.
+    Verified(Vec<Bytes>),
     Ready(Box<VerifyingReader>),
     NeedsFullRead(BlobFile),
 }
@@ -88,6 +92,12 @@ impl RangeRequest {
     async fn send(&self, chunks: &Chunks) -> Result<(), Error> {
         let request = self.clone();
         let mut reader = match on_disk(self.hash, move || request.open()).await? {
+            OpenedBlob::Verified(verified) => {
+                for chunk in verified {
+                    let _receiver_gone = chunks.send(Ok(chunk)).await;
+                }
+                return Ok(());
+            }
             OpenedBlob::Ready(reader) => *reader,
             OpenedBlob::NeedsFullRead(file) => {
                 let Some(checksums) = self.wait_for_checksums(&file, chunks).await? else { return Ok(()) };
@@ -112,10 +122,15 @@ impl RangeRequest {
         let file = BlobFile::open(&self.local_blobs.files, self.hash)?;
         let file = file.ok_or_else(|| damaged(self.hash, "it is not on this disk"))?;
         let is_whole = self.is_whole(&file);
+        if is_whole && file.size() <= READ_ONCE_MAX_BYTES {
+            let mut reader = VerifyingReader::whole(file, None);
+            let chunks: Result<_, _> = iter::from_fn(|| reader.next().transpose()).collect();
+            return chunks.map(OpenedBlob::Verified);
+        }
         let reader = match self.local_blobs.files.checksums(&self.hash, file.size()) {
             Some(checksums) if is_whole => VerifyingReader::whole(file, Some(checksums)),
             Some(checksums) => VerifyingReader::range(file, self.range.clone(), checksums),
-            None if is_whole && is_sent_while_hashed(file.size()) => VerifyingReader::whole(file, None),
+            None if is_whole && file.size() > VERIFIED_FIRST_MAX_BYTES => VerifyingReader::whole(file, None),
             None if file.size() > SMALL_BLOB_MAX_BYTES => return Ok(OpenedBlob::NeedsFullRead(file)),
             None => {
                 let mut full = VerifyingReader::whole(file.clone(), None);
@@ -197,11 +212,6 @@ impl RangeRequest {
     fn is_whole(&self, file: &BlobFile) -> bool {
         self.range.start == 0 && self.range.end >= file.size()
     }
-}
-
-/// A blob of one block needs no read in advance, because its only chunk is the last one.
-fn is_sent_while_hashed(size: u64) -> bool {
-    size <= storage::BLOB_BLOCK_BYTES || size > VERIFIED_FIRST_MAX_BYTES
 }
 
 /// Records that the blob is damaged or missing, as the error says, and returns the error.
