@@ -85,7 +85,7 @@ impl StateFacts {
                 continue;
             };
             state_facts.evictable_bytes = state_facts.evictable_bytes.saturating_add(usage.bytes);
-            let Some(keep_s) = bucket.rules.keep_s.filter(|_| !bucket.is_being_listed) else { continue };
+            let Some(keep_s) = bucket.rules.keep_s.filter(|_| !bucket.is_being_indexed) else { continue };
             let after = oldest.get(&bucket.name).map_or(0, |revision| revision.saturating_sub(1));
             if let Some(first) = state::age_entries(state, &bucket.name, after, 1)?.first() {
                 state_facts.buckets.push(StoredBucket {

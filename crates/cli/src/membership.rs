@@ -36,13 +36,13 @@ impl MembershipGoal {
         if view.leader().is_none() {
             return ChangeProgress::Running("no leader answers".into());
         }
-        let arrived = match self {
+        let is_reached = match self {
             MembershipGoal::Member(id) => view.member(id).is_some(),
             MembershipGoal::Voter(id) => votes(view, id) && !view.is_joint(),
             MembershipGoal::Replaced { old, new } => votes(view, new) && view.member(old).is_none(),
             MembershipGoal::Gone(id) => view.member(id).is_none(),
         };
-        if arrived {
+        if is_reached {
             return ChangeProgress::Done;
         }
         let learner = match self {
@@ -53,7 +53,7 @@ impl MembershipGoal {
             MembershipGoal::Member(_) | MembershipGoal::Gone(_) => None,
         };
         match learner {
-            Some(learner) => ChangeProgress::Running(catching_up(learner)),
+            Some(learner) => ChangeProgress::Running(describe_catch_up(learner)),
             None if view.is_joint() => {
                 ChangeProgress::Running("old and new voters agree on the change".into())
             }
@@ -63,7 +63,7 @@ impl MembershipGoal {
 }
 
 /// `pi4 catches up (120 entries to go)`.
-pub fn catching_up(learner: &MemberView) -> String {
+pub fn describe_catch_up(learner: &MemberView) -> String {
     let label = &learner.label;
     // While cameras upload, it always lacks a few entries too, but the files take the time.
     let is_refilling = learner.status.as_ref().is_some_and(|status| status.refill.is_some());
@@ -80,8 +80,8 @@ pub fn catching_up(learner: &MemberView) -> String {
     }
 }
 
-/// The ways out, if the leader has found that a learner's disk cannot hold all files.
-pub fn unfit_learner(view: &ClusterView, node_id: u64) -> Option<String> {
+/// What the user can do, if the leader has found that a learner's disk cannot hold all files.
+pub fn small_disk_advice(view: &ClusterView, node_id: u64) -> Option<String> {
     let learner = view.member(node_id).filter(|member| matches!(member.standing, Standing::Learner(_)))?;
     let findings = view.leader()?.status.as_ref()?.space.as_ref()?;
     let disk = findings.unfit_disks.iter().find(|disk| disk.node_id == node_id)?;
@@ -224,7 +224,10 @@ mod tests {
             let refill = Some(Refill { fetched: 1_200, total: 3_000, left_s });
             learner.status =
                 Some(StatusResponse { blobs_missing: 1_800, refill, ..StatusResponse::default() });
-            assert_eq!(catching_up(&learner), format!("pi4 has yet to fetch 1800 files (40 % done{left})"));
+            assert_eq!(
+                describe_catch_up(&learner),
+                format!("pi4 has yet to fetch 1800 files (40 % done{left})")
+            );
         }
     }
 
@@ -233,7 +236,7 @@ mod tests {
         let text = |change: fn(&mut Member)| {
             let mut learner = learner(4, LearnerIntent::Promote, 0);
             change(&mut learner);
-            catching_up(view(vec![voter(1), learner]).member(4).unwrap())
+            describe_catch_up(view(vec![voter(1), learner]).member(4).unwrap())
         };
         assert_eq!(text(|learner| learner.snapshot_under_way = true), "pi4 fetches a snapshot");
         assert_eq!(text(|learner| learner.lag = Some(0)), "pi4 has all entries and is fetching files");

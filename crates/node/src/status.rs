@@ -216,7 +216,7 @@ fn bucket(bucket: Bucket) -> Option<wire::BucketStatus> {
         deletes_oldest: bucket.rules.when_full == WhenFull::DeleteOldest,
         deleted_objects: usage.retired_values,
         deleted_bytes: usage.retired_bytes,
-        counting: bucket.is_being_listed,
+        counting: bucket.is_being_indexed,
     })
 }
 

@@ -33,7 +33,7 @@ impl View<'_> {
     pub fn written_files(self, prefix: &[u8], revisions: Revisions) -> Result<Option<WrittenFiles>> {
         self.principal.check(Access::Read, prefix)?;
         match self.listed_bucket(prefix)? {
-            Some(bucket) if bucket.is_being_listed => Ok(None),
+            Some(bucket) if bucket.is_being_indexed => Ok(None),
             Some(_) => Ok(Some(state::written_files(self.state, prefix, revisions)?)),
             None => Err(Error::SourceChanged),
         }

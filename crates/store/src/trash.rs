@@ -182,7 +182,7 @@ impl View<'_> {
     /// Whether apply could accept so many bytes although they exceed the bucket's limit. Just after a bucket's first
     /// rules, it does not know the size of the older files, and `delete-oldest` would then evict them.
     fn may_overfill_unnoticed(self, bucket: &Bucket, added_bytes: u64) -> Result<bool> {
-        let Some(max_bytes) = bucket.rules.max_bytes.filter(|_| bucket.is_being_listed) else {
+        let Some(max_bytes) = bucket.rules.max_bytes.filter(|_| bucket.is_being_indexed) else {
             return Ok(false);
         };
         let prefix = format!("{}/", bucket.name);

@@ -39,7 +39,7 @@ pub struct Authority {
 impl Authority {
     /// Creates an authority with a new key.
     pub fn make(cluster_id: [u8; 16], cluster_name: &str, now: UnixSecs) -> Result<Authority, Error> {
-        Error::unless_within("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
+        Error::check_size("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
         let key = KeyPair::make()?;
         let serial = certificate::new_serial(now)?;
         // The serial gives two authorities of one cluster different names, so that only one of them has to be
@@ -102,7 +102,7 @@ impl Authority {
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
             ),
             Principal::Client { id, grant } => {
-                Error::unless_within("prefix", grant.prefix.len(), PREFIX_MAX_BYTES)?;
+                Error::check_size("prefix", grant.prefix.len(), PREFIX_MAX_BYTES)?;
                 (format!("client {id:016x}"), vec![ExtendedKeyUsagePurpose::ClientAuth])
             }
         };

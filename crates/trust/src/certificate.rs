@@ -31,7 +31,7 @@ pub fn subject_of(cert_der: &[u8]) -> Result<Subject, Error> {
 }
 
 pub(crate) fn read<T>(der: &[u8], then: impl FnOnce(&EndEntityCert) -> Result<T, Error>) -> Result<T, Error> {
-    Error::unless_within("certificate", der.len(), CERTIFICATE_MAX_BYTES)?;
+    Error::check_size("certificate", der.len(), CERTIFICATE_MAX_BYTES)?;
     let der = CertificateDer::from(der);
     let cert = EndEntityCert::try_from(&der).map_err(|why| Error::malformed("certificate", why))?;
     then(&cert)
@@ -61,7 +61,7 @@ pub(crate) fn labelled_pem(label: &str, der: &[u8]) -> String {
 
 /// The last second in which the certificate is valid.
 pub fn expires(der: &[u8]) -> Result<UnixSecs, Error> {
-    Error::unless_within("certificate", der.len(), CERTIFICATE_MAX_BYTES)?;
+    Error::check_size("certificate", der.len(), CERTIFICATE_MAX_BYTES)?;
     let (rest, cert) =
         x509_parser::parse_x509_certificate(der).map_err(|why| Error::malformed("certificate", why))?;
     if !rest.is_empty() {

@@ -31,8 +31,8 @@ pub struct CustomCertificate {
 impl CustomCertificate {
     /// `chain_pem` begins with the server's certificate. Both texts may be the same.
     pub fn from_pem(chain_pem: &[u8], key_pem: &[u8]) -> Result<CustomCertificate, Error> {
-        Error::unless_within("certificate", chain_pem.len(), PEM_FILE_MAX_BYTES)?;
-        Error::unless_within("private key", key_pem.len(), PEM_FILE_MAX_BYTES)?;
+        Error::check_size("certificate", chain_pem.len(), PEM_FILE_MAX_BYTES)?;
+        Error::check_size("private key", key_pem.len(), PEM_FILE_MAX_BYTES)?;
         // A key in OpenSSL's traditional format names its cipher in headers, which the parser takes for damage.
         if String::from_utf8_lossy(key_pem).contains("ENCRYPTED") {
             return Err(Error::malformed("private key", "it has a passphrase; `openssl pkey` removes that"));

@@ -33,7 +33,7 @@ impl Error {
     }
 
     /// Returns an error if the data is too long to be parsed.
-    pub(crate) fn unless_within(what: &'static str, bytes: usize, most: usize) -> Result<(), Error> {
+    pub(crate) fn check_size(what: &'static str, bytes: usize, most: usize) -> Result<(), Error> {
         if bytes > most { Err(Error::TooLong { what, bytes, most }) } else { Ok(()) }
     }
 }

@@ -25,7 +25,7 @@ impl KeyPair {
     }
 
     pub fn from_pkcs8(der: &[u8]) -> Result<KeyPair, Error> {
-        Error::unless_within("private key", der.len(), KEY_MAX_BYTES)?;
+        Error::check_size("private key", der.len(), KEY_MAX_BYTES)?;
         let der = PrivatePkcs8KeyDer::from(der);
         let read = rcgen::KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ECDSA_P256_SHA256);
         read.map(KeyPair).map_err(|why| Error::malformed("private key", why))
@@ -61,7 +61,7 @@ impl fmt::Debug for KeyPair {
 /// The public key of a request, after checking that the sender holds the private key. Everything else in the
 /// request is ignored.
 pub(crate) fn requested_key(csr_der: &[u8]) -> Result<rcgen::SubjectPublicKeyInfo, Error> {
-    Error::unless_within("request", csr_der.len(), REQUEST_MAX_BYTES)?;
+    Error::check_size("request", csr_der.len(), REQUEST_MAX_BYTES)?;
     let (rest, csr) =
         X509CertificationRequest::from_der(csr_der).map_err(|why| Error::malformed("request", why))?;
     if !rest.is_empty() {

@@ -41,7 +41,7 @@ impl FromStr for Subject {
     type Err = Error;
 
     fn from_str(uri: &str) -> Result<Subject, Error> {
-        Error::unless_within("subject", uri.len(), URI_MAX_BYTES)?;
+        Error::check_size("subject", uri.len(), URI_MAX_BYTES)?;
         let rest = uri.strip_prefix(SCHEME).ok_or_else(|| malformed("it does not begin with rusty-kv://"))?;
         let (cluster, who) = rest.split_at_checked(CLUSTER_DIGITS).ok_or_else(|| malformed(CLUSTER_FORM))?;
         let cluster_id = decode_hex(cluster).ok_or_else(|| malformed(CLUSTER_FORM))?;
@@ -69,7 +69,7 @@ const URI_MAX_BYTES: usize = 128 + 2 * PREFIX_MAX_BYTES;
 fn read_client(text: &str) -> Result<Principal, Error> {
     let (id, rest) = text.split_once(ROLE).ok_or_else(|| malformed("it names no role"))?;
     let (role, prefix) = rest.split_once(PREFIX).ok_or_else(|| malformed("it names no prefix"))?;
-    Error::unless_within("prefix", prefix.len() / 2, PREFIX_MAX_BYTES)?;
+    Error::check_size("prefix", prefix.len() / 2, PREFIX_MAX_BYTES)?;
     let prefix = decode_hex(prefix).ok_or_else(|| malformed("the prefix is not lower-case hex"))?;
     Ok(Principal::Client { id: read_id(id)?, grant: Grant { role: role.parse()?, prefix } })
 }

@@ -100,7 +100,7 @@ impl WebAuthority {
 
     /// Loads an existing authority of either kind from [`chain_der`](Self::chain_der) and its key.
     pub fn from_der(chain_der: &[u8], key_pkcs8_der: &[u8]) -> Result<WebAuthority, Error> {
-        Error::unless_within("authority", chain_der.len(), CERTIFICATE_MAX_BYTES)?;
+        Error::check_size("authority", chain_der.len(), CERTIFICATE_MAX_BYTES)?;
         let key = KeyPair::from_pkcs8(key_pkcs8_der)?.into_inner();
         let (root, cert) =
             parse_x509_certificate(chain_der).map_err(|why| Error::malformed("authority", why))?;
@@ -248,7 +248,7 @@ fn authority_params(
     depth: u8,
     now: UnixSecs,
 ) -> Result<CertificateParams, Error> {
-    Error::unless_within("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
+    Error::check_size("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
     let serial = certificate::new_serial(now)?;
     // Distinguishes it from its predecessor and from that of another cluster with the same name, also for people
     // who look at the list of authorities on their phone.

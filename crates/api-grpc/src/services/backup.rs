@@ -31,7 +31,7 @@ pub const VALUES_MAX: usize = 16;
 const RECORDS_MAX: usize = 64;
 
 impl Services {
-    async fn admit_backup<T>(&self, request: &Request<T>) -> Result<(), Error> {
+    async fn require_admin_and_backup_level<T>(&self, request: &Request<T>) -> Result<(), Error> {
         Caller::of(request).may(Role::Admin, None)?;
         require_level(&self.node, levels::BACKUPS).await
     }
@@ -44,13 +44,13 @@ impl backup_server::Backup for Services {
     type ReadValueStream = ResponseStream<wire::ReadValueResponse>;
 
     async fn freeze(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStream> {
-        self.admit_backup(&request).await?;
+        self.require_admin_and_backup_level(&request).await?;
         Ok(Response::new(backup::freeze(&self.node, &self.backup_snapshots).await?))
     }
 
     async fn freeze_stale(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStaleStream> {
         // Without a quorum, the node cannot know whether a login has been revoked.
-        Caller::of(&request).is_local()?;
+        Caller::of(&request).require_local()?;
         Ok(Response::new(backup::freeze_stale(&self.node, &self.backup_snapshots).await?))
     }
 
@@ -81,7 +81,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::CompleteBackupRequest>,
     ) -> Reply<wire::CompleteBackupResponse> {
-        self.admit_backup(&request).await?;
+        self.require_admin_and_backup_level(&request).await?;
         let wire::CompleteBackupRequest { revision, keys, bytes } = request.into_inner();
         backup::complete(&self.node, revision, keys, bytes).await?;
         Ok(Response::new(wire::CompleteBackupResponse {}))
@@ -91,7 +91,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::ReportProtectedRequest>,
     ) -> Reply<wire::ReportProtectedResponse> {
-        self.admit_backup(&request).await?;
+        self.require_admin_and_backup_level(&request).await?;
         let recorded = backup::report_protected(&self.node, request.into_inner()).await?;
         Ok(Response::new(wire::ReportProtectedResponse { recorded }))
     }
@@ -100,7 +100,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::RestoreKeysRequest>,
     ) -> Reply<wire::RestoreKeysResponse> {
-        self.admit_backup(&request).await?;
+        self.require_admin_and_backup_level(&request).await?;
         let wire::RestoreKeysRequest { records, expiry_time, overwrite } = request.into_inner();
         if records.len() > RECORDS_MAX {
             let message = format!("{} records in one request; at most {RECORDS_MAX}", records.len());
@@ -128,7 +128,7 @@ impl backup_server::Backup for Services {
         request: Request<Streaming<wire::RestoreValueRequest>>,
     ) -> Reply<wire::RestoreValueResponse> {
         use wire::restore_value_request::Part;
-        self.admit_backup(&request).await?;
+        self.require_admin_and_backup_level(&request).await?;
         let out_of_order =
             || rejected(Reason::Malformed, "unexpected message: a value must be one header, then chunks");
         let mut parts = request.into_inner();
@@ -139,16 +139,16 @@ impl backup_server::Backup for Services {
         let Value::Blob { hash, size } = record.value else { return Err(out_of_order().into()) };
         require_leader_for_expiry(&self.node, std::slice::from_ref(&record)).await?;
         let limit = retention::SizeLimit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
-        let mut intake = IncomingValue::new(&self.node, limit);
+        let mut incoming = IncomingValue::new(&self.node, limit);
         while let Some(message) = parts.message().await? {
             let Some(Part::Chunk(chunk)) = message.part else { return Err(out_of_order().into()) };
             if chunk.len() > CHUNK_BYTES {
                 let message = format!("a chunk of {} bytes; at most {CHUNK_BYTES}", chunk.len());
                 return Err(rejected(Reason::Malformed, message).into());
             }
-            intake.write(chunk).await?;
+            incoming.write(chunk).await?;
         }
-        let received = intake.finish().await?;
+        let received = incoming.finish().await?;
         if (hash_of(&received.value), received.size) != (hash, size) {
             return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent").into());
         }
@@ -161,7 +161,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::RestoreAccessKeysRequest>,
     ) -> Reply<wire::RestoreAccessKeysResponse> {
-        self.admit_backup(&request).await?;
+        self.require_admin_and_backup_level(&request).await?;
         let mut results = Vec::new();
         for key in request.into_inner().keys {
             results.push(restore_access_key(&self.node, access_key(key)?).await?.into());
@@ -173,7 +173,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::RestoreCorsRequest>,
     ) -> Reply<wire::RestoreCorsResponse> {
-        self.admit_backup(&request).await?;
+        self.require_admin_and_backup_level(&request).await?;
         let store = self.handle(&request);
         let wire::RestoreCorsRequest { cors, overwrite } = request.into_inner();
         let wire::BucketCors { bucket, rules } = cors.unwrap_or_default();
@@ -200,7 +200,7 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<wire::RaiseFenceRequest>,
     ) -> Reply<wire::RaiseFenceResponse> {
-        self.admit_backup(&request).await?;
+        self.require_admin_and_backup_level(&request).await?;
         let raise = Operation::Lock(LockChange::RaiseFence { floor: request.into_inner().floor });
         require_level(&self.node, raise.spec().level).await?;
         match objects::write(&self.node, raise, None).await? {
@@ -214,7 +214,7 @@ impl backup_server::Backup for Services {
 /// anything: the client sends it again, and would count what is there by then as unchanged.
 async fn require_leader_for_expiry(node: &Node, records: &[KeyToRestore]) -> Result<(), Error> {
     if records.iter().any(|record| record.left_s.is_some()) {
-        objects::date(node).await?;
+        objects::expiry_clock_now(node).await?;
     }
     Ok(())
 }
@@ -222,19 +222,19 @@ async fn require_leader_for_expiry(node: &Node, records: &[KeyToRestore]) -> Res
 fn access_key(sent: wire::SecretAccessKey) -> Result<AccessKey, Error> {
     let malformed =
         || rejected(Reason::Malformed, "`keys` has an access key that this node does not understand");
-    let wire::SecretAccessKey { key: Some(known), secret } = sent else { return Err(malformed()) };
-    let role = match known.role() {
+    let wire::SecretAccessKey { key: Some(metadata), secret } = sent else { return Err(malformed()) };
+    let role = match metadata.role() {
         wire::AccessRole::Read => AccessRole::Read,
         wire::AccessRole::Add => AccessRole::Add,
         wire::AccessRole::Write => AccessRole::Write,
         // An unknown role from a later version must not become one with more rights.
         wire::AccessRole::Unspecified => return Err(malformed()),
     };
-    if known.id.is_empty() || secret.is_empty() {
+    if metadata.id.is_empty() || secret.is_empty() {
         return Err(malformed());
     }
-    let made = known.created.map(node::convert::time_from_wire).unwrap_or_default();
-    let prefix = known.prefix.to_vec();
-    let allow_http = known.allow_http;
-    Ok(AccessKey { id: known.id, secret, name: known.name, role, prefix, allow_http, made })
+    let made = metadata.created.map(node::convert::time_from_wire).unwrap_or_default();
+    let prefix = metadata.prefix.to_vec();
+    let allow_http = metadata.allow_http;
+    Ok(AccessKey { id: metadata.id, secret, name: metadata.name, role, prefix, allow_http, made })
 }

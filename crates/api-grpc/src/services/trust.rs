@@ -25,7 +25,7 @@ impl trust_server::Trust for Services {
         &self,
         request: Request<wire::CreateClusterRequest>,
     ) -> Reply<wire::CreateClusterResponse> {
-        Caller::of(&request).is_local()?;
+        Caller::of(&request).require_local()?;
         Ok(Response::new(auth::create(&self.node, request.into_inner().voters, None).await?))
     }
 
@@ -40,7 +40,7 @@ impl trust_server::Trust for Services {
         &self,
         request: Request<wire::SaveAuthorityRequest>,
     ) -> Reply<wire::SavedAuthority> {
-        Caller::of(&request).is_local()?;
+        Caller::of(&request).require_local()?;
         Ok(Response::new(auth::save_authority(&self.node).await?))
     }
 
@@ -48,12 +48,12 @@ impl trust_server::Trust for Services {
         &self,
         request: Request<wire::JoinClusterRequest>,
     ) -> Reply<wire::JoinClusterResponse> {
-        Caller::of(&request).is_local()?;
+        Caller::of(&request).require_local()?;
         Ok(Response::new(auth::join(&self.node, request.into_inner()).await?))
     }
 
     async fn local_login(&self, request: Request<wire::RenewRequest>) -> Reply<wire::AdmitResponse> {
-        Caller::of(&request).is_local()?;
+        Caller::of(&request).require_local()?;
         Ok(Response::new(auth::local_login(&self.node, &request.into_inner().csr).await?))
     }
 
@@ -91,7 +91,7 @@ pub(super) async fn recreate(
     node: &Arc<Node>,
     request: Request<wire::RecreateClusterRequest>,
 ) -> Reply<wire::CreateClusterResponse> {
-    Caller::of(&request).is_local()?;
+    Caller::of(&request).require_local()?;
     let wire::RecreateClusterRequest { voters, authority } = request.into_inner();
     let earlier = auth::SavedAuthority::parse(authority.unwrap_or_default())?;
     Ok(Response::new(auth::create(node, voters, Some(earlier)).await?))

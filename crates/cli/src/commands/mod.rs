@@ -2,7 +2,7 @@
 //! `args.rs` and `json.rs` in its folder.
 //!
 //! This file lists the commands, and runs the one that was chosen. `parsing` makes a parser of the list. A new
-//! command also needs a group in `grammar/help.rs`.
+//! command also needs a group in `parsing/help.rs`.
 
 mod alerts;
 mod backup;

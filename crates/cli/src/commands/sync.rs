@@ -76,7 +76,7 @@ pub struct Sync {
 pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let folder = &args.folder;
     let prefix = as_folder(args.prefix.0);
-    check(folder, &prefix)?;
+    check_operands(folder, &prefix)?;
     local_path::warn_of_destination(&prefix, console);
     let history = &SyncHistory::begin();
     let exclude = &Exclude::new(&args.exclude);
@@ -92,7 +92,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             has_hinted: AtomicBool::new(false),
             console,
         };
-        // This is the normal end of it.
+        // Ctrl+C is the normal way to end a watch, so it counts as success.
         return match unless_interrupted(watch.run()).await? {
             Some(Err(error)) => Err(error),
             Some(Ok(())) | None => Ok(Exit::Done),
@@ -105,7 +105,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         count(Walk::within(folder, Vec::new(), exclude), bar.clone());
     }
     let mut report = TransferReport::default();
-    let to = FileSender {
+    let sender = FileSender {
         client: &client,
         prefix: &prefix,
         is_only_new: false,
@@ -130,34 +130,35 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         bar: &bar,
     };
     let evidence = if args.yes { DeletionEvidence::Confirmed } else { DeletionEvidence::None };
-    let ended = unless_interrupted(async {
+    let result = unless_interrupted(async {
         history.survey(folder).await;
         let mut inventory = None;
         if args.delete {
             let walk = Walk::within(folder, Vec::new(), exclude).unordered();
             inventory = Some(spawn_blocking(|| Inventory::take(walk)).await.expect("a walk does not panic"));
         }
-        let to = FileSender { inventory: inventory.as_ref(), ..to };
-        to.send(Walk::within(folder, Vec::new(), exclude), &mut report).await?;
+        let sender = FileSender { inventory: inventory.as_ref(), ..sender };
+        sender.send(Walk::within(folder, Vec::new(), exclude), &mut report).await?;
         // An upload can take hours, in which folders are emptied and disks are mounted.
         history.survey(folder).await;
         let Some(inventory) = inventory else { return Ok(()) };
         pruner.prune_all(evidence, Some(&inventory.finish()), &mut report).await?;
         roots.check()
     });
-    let mut ended = ended.await?;
+    let mut result = result.await?;
     bar.clear();
     let action = TransferAction::stored(&prefix, args.dry_run);
     let changes = std::mem::take(&mut report.changes);
     let has_media = report.has_media;
-    // Keys were held back, or the folder has gone. Only repeating the command would not help.
+    // A file error means that --delete refused to delete keys, or that the folder has gone. Running the same
+    // command again would not help.
     let exit = if let Some(Err(refusal)) =
-        ended.take_if(|ended| ended.as_ref().is_err_and(|error| error.kind == Kind::File))
+        result.take_if(|result| result.as_ref().is_err_and(|error| error.kind == Kind::File))
     {
         console.message(&report.summary(&action));
         report.ended_by(refusal, console)
     } else {
-        conclude(ended, report, &action, console)
+        conclude(result, report, &action, console)
     };
     changes.report(&client, console).await;
     if has_media {
@@ -182,7 +183,7 @@ async fn connect_when_available(settings: &Settings, console: &Console) -> Resul
     }
 }
 
-fn check(folder: &Path, prefix: &[u8]) -> Result<(), Error> {
+fn check_operands(folder: &Path, prefix: &[u8]) -> Result<(), Error> {
     if prefix.is_empty() {
         return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example photos/"));
     }

@@ -71,13 +71,13 @@ pub async fn restore(
         }
         // Only the leader knows the exact time; other nodes respond with a redirect.
         let expires = match restored.left_s {
-            Some(left_s) => Some(objects::date(node).await?.saturating_add(left_s)),
+            Some(left_s) => Some(objects::expiry_clock_now(node).await?.saturating_add(left_s)),
             None => None,
         };
         let operation = operation(&restored, condition, expires, node.features.level())?;
         let origin = node.features.origin(Actor::Backup, true);
         let origin = origin.map(|origin| Origin { media: Some(Vec::from_iter(media)), ..origin });
-        let proposal = objects::Proposal::dated(Command { session: None, operation, origin });
+        let proposal = objects::Proposal::with_absolute_expiry(Command { session: None, operation, origin });
         match objects::write_proposal(node, proposal, blob.take().as_mut()).await? {
             Outcome::Done(_) | Outcome::Committed { .. } => {
                 if let Some(at) = expires {

@@ -75,7 +75,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
         cors: cors_of(state)?,
         receivers: state::receivers(state)?.into_iter().map(receivers::to_wire).collect(),
         logins: logins::saved(state)?,
-        settings: Some(settings::saved(&state::settings(state)?)),
+        settings: Some(settings::for_backup(&state::settings(state)?)),
         ..wire::FreezeResponse::default()
     })
 }

@@ -392,7 +392,7 @@ fn disk_space_from_wire(space: i32) -> DiskSpace {
 }
 
 pub fn bucket_to_wire(bucket: Bucket) -> wire::Bucket {
-    let counting = bucket.is_being_listed;
+    let counting = bucket.is_being_indexed;
     let rules = rules_to_wire(bucket.rules);
     let usage = bucket.usage.map(|usage| wire::BucketUsage {
         objects: usage.values,

@@ -24,8 +24,9 @@ pub fn from_wire(settings: SharedSettings) -> SettingValues {
     all.into_iter().filter_map(|(setting, value)| Some((setting, value?))).collect()
 }
 
-/// For a backup, which must also outlive the boards' files.
-pub fn saved(settings: &Settings) -> SharedSettings {
+/// The cluster's settings, with unset ones taken from the boards' own. A backup needs both, because the boards'
+/// configuration files may be lost too.
+pub fn for_backup(settings: &Settings) -> SharedSettings {
     let of_boards = settings.boards.iter().map(|(_, values)| to_wire(values));
     of_boards.fold(to_wire(&settings.cluster), SharedSettings::or)
 }

@@ -15,7 +15,7 @@ mod threshold;
 pub use abandoned_uploads::expire_uploads;
 pub use incoming::{ConfirmedBlob, IncomingValue, ReceivedValue};
 pub use outgoing::{OutgoingValue, is_lost, outgoing, outgoing_blobs};
-pub use proposal::{Proposal, date};
+pub use proposal::{Proposal, expiry_clock_now};
 pub use relay::{write, write_for_plain_client, write_here, write_proposal};
 
 /// The bucket for what users want to keep. No rule deletes anything there.

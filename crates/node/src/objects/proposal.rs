@@ -1,7 +1,7 @@
 //! A command on its way to the leader, and one attempt to write it there.
 //!
-//! Only the leader knows the exact expiry time. It dates a time to live at each attempt, so the time that earlier attempts
-//! took does not count against it.
+//! Only the leader can read the expiry clock exactly. It converts a time to live into an expiry time at each attempt,
+//! so the time that earlier attempts took does not count against it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,8 +16,8 @@ use crate::{
 };
 
 /// How long a write waits for the entry that starts the expiry clock.
-const DATE_TIMEOUT: Duration = Duration::from_secs(5);
-const DATE_POLL_PERIOD: Duration = Duration::from_millis(10);
+const CLOCK_START_TIMEOUT: Duration = Duration::from_secs(5);
+const CLOCK_START_POLL_PERIOD: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Debug)]
 pub struct Proposal {
@@ -34,7 +34,7 @@ impl Proposal {
     }
 
     /// For a command whose expiry times are final.
-    pub(crate) fn dated(command: Command) -> Proposal {
+    pub(crate) fn with_absolute_expiry(command: Command) -> Proposal {
         Proposal { command, has_ttl: false }
     }
 
@@ -46,7 +46,7 @@ impl Proposal {
     /// Writes once, if this node leads.
     pub(crate) async fn write(mut self, node: &Arc<Node>, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
         if self.has_ttl {
-            let now = date(node).await?;
+            let now = expiry_clock_now(node).await?;
             for expires in expiries(&mut self.command) {
                 *expires = now.saturating_add(*expires);
             }
@@ -68,10 +68,10 @@ fn expiries(command: &mut Command) -> impl Iterator<Item = &mut u64> {
     expiries.into_iter().flatten()
 }
 
-/// The expiry time now, rounded up to a second, for values that are written now. Only the leader knows it.
-pub async fn date(node: &Node) -> Result<u64, Error> {
+/// The current time on the expiry clock, rounded up to a second. Only the leader knows it.
+pub async fn expiry_clock_now(node: &Node) -> Result<u64, Error> {
     let engine = &member(node)?.engine;
-    let deadline = Instant::now() + DATE_TIMEOUT;
+    let deadline = Instant::now() + CLOCK_START_TIMEOUT;
     loop {
         let status = engine.status();
         if status.leader != Some(node.id) {
@@ -86,6 +86,6 @@ pub async fn date(node: &Node) -> Result<u64, Error> {
             return Err(not_executed(Reason::TimedOut, message));
         }
         node.timekeeper.wake.notify_one();
-        sleep(DATE_POLL_PERIOD).await;
+        sleep(CLOCK_START_POLL_PERIOD).await;
     }
 }

@@ -4,7 +4,7 @@ use replica::state::{Bucket, WhenFull};
 
 /// The buckets that can currently evict values for disk space.
 pub fn evicting_buckets(buckets: &[Bucket]) -> impl Iterator<Item = &Bucket> {
-    buckets.iter().filter(|bucket| evicts_oldest(bucket) && !bucket.is_being_listed)
+    buckets.iter().filter(|bucket| evicts_oldest(bucket) && !bucket.is_being_indexed)
 }
 
 pub fn evicting_bucket_bytes(buckets: &[Bucket]) -> u64 {

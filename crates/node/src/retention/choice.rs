@@ -63,7 +63,7 @@ impl Chooser {
         clock: &ExpiryClock,
         quota: Quota,
     ) -> Result<Option<Choice>, Error> {
-        let listed = || view.buckets.iter().filter(|bucket| !bucket.is_being_listed && holds_values(bucket));
+        let listed = || view.buckets.iter().filter(|bucket| !bucket.is_being_indexed && holds_values(bucket));
         self.buckets.retain(|name, _| listed().any(|bucket| bucket.name == *name));
         if let Some(choice) = self.trashes.next_due(state, view, clock)? {
             return Ok(Some(choice));
@@ -81,7 +81,7 @@ impl Chooser {
                 return Ok(Some(choice));
             }
         }
-        let Some(unlisted) = view.buckets.iter().find(|bucket| bucket.is_being_listed) else {
+        let Some(unlisted) = view.buckets.iter().find(|bucket| bucket.is_being_indexed) else {
             return Ok(None);
         };
         let changes = vec![BucketChange::ListOlder { name: unlisted.name.clone() }];

@@ -26,7 +26,7 @@ pub struct SizeLimit {
     other_parts_bytes: u64,
     /// A bucket that refuses new data still lets a value shrink.
     replaced_bytes: u64,
-    /// The allowance when the value began to arrive, if it applies.
+    /// What was left of `disk::allowance` when the value began to arrive; `None` if that does not limit it.
     allowed_bytes: Option<i64>,
 }
 
@@ -109,7 +109,8 @@ impl SizeLimit {
         Ok(limit)
     }
 
-    /// `bytes`: how much of the value has arrived. The leader checks small values, which do not touch a disk before.
+    /// Fails if the `bytes` received so far exceed the allowance. Small values pass: the leader checks them
+    /// before they reach a disk.
     pub fn check_allowance(&self, node: &Node, bytes: u64) -> Result<(), Error> {
         let Some(allowed) = self.allowed_bytes.filter(|_| bytes > INLINE_VALUE_MAX_BYTES as u64) else {
             return Ok(());
@@ -123,7 +124,7 @@ impl SizeLimit {
         }
     }
 
-    /// `bytes`: how much of the value has arrived.
+    /// Fails if the `bytes` received so far exceed the bucket's maximum size.
     pub fn check(&self, bytes: u64) -> Result<(), Error> {
         let bytes = bytes.saturating_add(self.other_parts_bytes);
         // `replaced_bytes` lets a value shrink in a bucket that refuses, and is 0 in others.
@@ -136,7 +137,7 @@ impl SizeLimit {
     }
 }
 
-/// A disk that is full for everybody is the better explanation.
+/// The error for an exceeded allowance. If the disk is full as well, it reports that instead.
 fn allowance_error(node: &Node) -> Error {
     refused(node, if node.disk.is_full() { Failure::NoSpace } else { Failure::SpaceReserved })
 }
@@ -164,7 +165,10 @@ async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     Err(not_executed(Reason::NoRoom, message))
 }
 
-/// The buckets have held twice the protected bytes, so that much may be about to become free space again.
+/// Whether `size` fits into the spare space plus what may be deleted. `protected_bytes` are never evicted.
+///
+/// A value of up to `protected_bytes` always passes: the buckets once held twice that, and the space of what
+/// they have deleted may not be free yet.
 fn fits(size: u64, spare_bytes: i64, held_bytes: u64, protected_bytes: u64) -> bool {
     size <= (held_bytes - protected_bytes).saturating_add_signed(spare_bytes).max(protected_bytes)
 }

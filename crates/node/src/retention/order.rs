@@ -85,7 +85,7 @@ impl EvictionOrder {
     ) -> Result<Option<Choice>, Error> {
         for step in STEPS {
             // The files that are not listed yet come before the rest of the trash.
-            if step > Step::Oldest && view.buckets.iter().any(|bucket| bucket.is_being_listed) {
+            if step > Step::Oldest && view.buckets.iter().any(|bucket| bucket.is_being_indexed) {
                 return Ok(None);
             }
             if step == Step::Records && quota.urgent_bytes == 0 {

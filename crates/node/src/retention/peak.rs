@@ -178,7 +178,7 @@ mod tests {
             made: Default::default(),
             rules: BucketRules { max_bytes, when_full: WhenFull::DeleteOldest, keep_s: None },
             usage: Some(BucketUsage { bytes, retired_bytes, ..BucketUsage::default() }),
-            is_being_listed: false,
+            is_being_indexed: false,
             trash: None,
         }];
         let view = StateView { held: StoredBytes::nominal(&buckets, &[]), buckets, ..StateView::default() };

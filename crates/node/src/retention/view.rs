@@ -59,7 +59,7 @@ impl StateView {
 
     /// The interval at which the expiry clock has to advance.
     pub fn pause_s(&self) -> Option<u64> {
-        let non_empty = self.buckets.iter().filter(|bucket| bucket.is_being_listed || holds_values(bucket));
+        let non_empty = self.buckets.iter().filter(|bucket| bucket.is_being_indexed || holds_values(bucket));
         let bucket_keep_s = non_empty.map(|bucket| bucket.rules.keep_s);
         let trash_keep_s = self
             .filled_trashes()

@@ -126,7 +126,7 @@ impl Caller {
     }
 
     /// Checks that the caller is on this board and could read the node's files anyway.
-    pub fn is_local(&self) -> Result<(), Error> {
+    pub fn require_local(&self) -> Result<(), Error> {
         match self.proven {
             ProvenIdentity::Local => Ok(()),
             _ => Err(rejected(

@@ -75,7 +75,7 @@ pub struct Bucket {
     /// Known only of buckets that have, or had, rules.
     pub usage: Option<BucketUsage>,
     /// Values from before the rules are still missing in `usage`, and in the age index.
-    pub is_being_listed: bool,
+    pub is_being_indexed: bool,
     pub trash: Option<Trash>,
 }
 
@@ -328,12 +328,12 @@ fn read_bucket(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Buc
             made: stored_rules.made,
             rules: stored_rules.rules,
             usage: Some(age_index::usage(store, name)?),
-            is_being_listed: stored_rules.indexed_through.is_some(),
+            is_being_indexed: stored_rules.indexed_through.is_some(),
             trash,
         },
         Err(made) => {
             let rules = BucketRules::default();
-            Bucket { name: text, made, rules, usage: None, is_being_listed: false, trash }
+            Bucket { name: text, made, rules, usage: None, is_being_indexed: false, trash }
         }
     })
 }

@@ -25,7 +25,7 @@ use crate::{Error, Malformed};
 const PAGE_ITEMS: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// The contents whose hashes begin with the same bits. With a million files, each has about 60.
+/// A group of contents whose hashes begin with the same bits. With a million files, a shard has about 60.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Shard(pub u16);
 
@@ -45,6 +45,7 @@ enum ContentAddress {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holder {
     Key(Vec<u8>),
+    /// An entry of a trash.
     Entry {
         key: Vec<u8>,
         id: u64,
@@ -62,7 +63,7 @@ impl Shard {
         Shard(u16::from_be_bytes([hash[0], hash[1]]) >> (u16::BITS - Shard::BITS))
     }
 
-    /// Where it begins among the records of this kind.
+    /// The first database key of this shard among the records with the prefix `kind`.
     fn start(self, kind: u8) -> Vec<u8> {
         if self.0 >= Shard::COUNT {
             return vec![kind + 1];
@@ -100,7 +101,7 @@ pub fn contents_of_entry(store: &dyn StateStore, entry: &TrashEntry) -> Result<V
     contents(store, entry.header()?)
 }
 
-/// Stops after `max_items`. Of a blob, the keys come first.
+/// Up to `max_items` holders of `content`. For a blob, keys come before other holders.
 pub fn holders(store: &dyn StateStore, content: Content, max_items: usize) -> Result<Vec<Holder>, Error> {
     let mut found = Vec::new();
     match content.address {
@@ -114,7 +115,7 @@ pub fn holders(store: &dyn StateStore, content: Content, max_items: usize) -> Re
                 let start = [&[kind], &hash[..]].concat();
                 let end = end_of_prefix(&start);
                 each_record(store, start, end, |key, size| {
-                    found.extend(reference(store, key, size)?.1);
+                    found.extend(decode_reference(store, key, size)?.1);
                     Ok(if found.len() < max_items {
                         ControlFlow::Continue(())
                     } else {
@@ -138,7 +139,7 @@ pub fn visit_holders(
     let next = Shard(last.0 + 1);
     for kind in KINDS {
         each_record(store, first.start(kind), Some(next.start(kind)), |key, size| {
-            if let (content, Some(holder)) = reference(store, key, size)? {
+            if let (content, Some(holder)) = decode_reference(store, key, size)? {
                 visit(content, holder);
             }
             Ok(ControlFlow::Continue(()))
@@ -153,7 +154,7 @@ pub fn visit_holders(
 }
 
 impl ApplyBatch<'_> {
-    /// Reports a value whose holder changes while its references stay.
+    /// Marks a value's shards as changed. Needed when its holder changes but its references do not.
     pub(super) fn touch(&mut self, header: RecordHeader) -> Result<(), Error> {
         self.touched.extend(contents(self.store, header)?.iter().map(Content::shard));
         Ok(())
@@ -183,7 +184,11 @@ fn holders_of_value(store: &dyn StateStore, sharers: Sharers) -> Result<Vec<Hold
 }
 
 /// Decodes a reference to a blob.
-fn reference(store: &dyn StateStore, key: &[u8], size: &[u8]) -> Result<(Content, Option<Holder>), Error> {
+fn decode_reference(
+    store: &dyn StateStore,
+    key: &[u8],
+    size: &[u8],
+) -> Result<(Content, Option<Holder>), Error> {
     const MALFORMED: Malformed = Malformed("blob reference");
     let (hash, rest) = key[1..].split_first_chunk().ok_or(MALFORMED)?;
     let content = Content::blob(*hash, u64::from_be_bytes(size.try_into().map_err(|_| MALFORMED)?));

@@ -61,7 +61,7 @@ fn older_values_are_indexed_in_steps() {
     assert_eq!(steps, 3);
     audit(&db);
     assert_eq!(usage(&db), BucketUsage { values: 2_499, bytes: 2_496 * 3 + 3 * 5, ..BucketUsage::default() });
-    assert!(!state::bucket(&db, "cams").unwrap().unwrap().is_being_listed);
+    assert!(!state::bucket(&db, "cams").unwrap().unwrap().is_being_indexed);
 }
 
 #[test]

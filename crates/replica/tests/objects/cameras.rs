@@ -83,7 +83,7 @@ fn only_a_new_empty_bucket_deletes_oldest() {
         assert_eq!(add(&store, camera("front", "1")), Changed);
         run(&store, put("cams/front/1.jpg", inline("picture")));
         let bucket = state::bucket(&store, "cams").unwrap().unwrap();
-        assert_eq!((bucket.rules.when_full, bucket.is_being_listed), (when_full, false));
+        assert_eq!((bucket.rules.when_full, bucket.is_being_indexed), (when_full, false));
         audit(&store);
     }
 }

@@ -361,7 +361,7 @@ fn audit_ages(store: &MemState) {
             expected = state::records(store, prefix.as_bytes(), b"", usize::MAX, usize::MAX).unwrap();
             expected.sort_by_key(|(_, record)| arrival(&bucket.name, record));
         }
-        if !bucket.is_being_listed {
+        if !bucket.is_being_indexed {
             let found = listed.iter().map(|aged| (&aged.key, aged.revision, aged.size));
             let expected: Vec<_> = expected
                 .iter()

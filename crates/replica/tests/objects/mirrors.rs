@@ -28,7 +28,7 @@ fn start(store: &MemState, name: &str, fingerprint: u64) -> Outcome {
 }
 
 fn list_older(store: &MemState) {
-    while state::bucket(store, "cams").unwrap().unwrap().is_being_listed {
+    while state::bucket(store, "cams").unwrap().unwrap().is_being_indexed {
         run(store, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }));
     }
 }

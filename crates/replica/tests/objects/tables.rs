@@ -48,7 +48,7 @@ fn plain(name: &str, made: WallTime) -> Bucket {
         made,
         rules: BucketRules::default(),
         usage: None,
-        is_being_listed: false,
+        is_being_indexed: false,
         trash: None,
     }
 }

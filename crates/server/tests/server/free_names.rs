@@ -284,14 +284,17 @@ async fn delete_between_pictures_loses_none_in_a_full_bucket() {
 
 #[tokio::test]
 async fn jpeg_without_end_marker_is_stored_if_it_has_all_pixels() {
-    const UNMARKED_MAX_BYTES: usize = 16 << 20;
+    const WITHOUT_EOI_MAX_BYTES: usize = 16 << 20;
     let cluster = start().await;
     let mut ftp = Ftp::log_in(&cluster).await;
     let file = thumbnails::encode(64, &[[200, 100, 50]; 64 * 64]);
     let whole = file.len() - 2;
-    for (length, code) in
-        [(whole - 1, "426"), (whole, "226"), (UNMARKED_MAX_BYTES, "226"), (UNMARKED_MAX_BYTES + 1, "426")]
-    {
+    for (length, code) in [
+        (whole - 1, "426"),
+        (whole, "226"),
+        (WITHOUT_EOI_MAX_BYTES, "226"),
+        (WITHOUT_EOI_MAX_BYTES + 1, "426"),
+    ] {
         let name = format!("cams/{length}.jpg");
         let mut sent = file[..whole].to_vec();
         sent.resize(length, 0);

@@ -61,7 +61,7 @@ fn by_reading(
         let page = view.list(folder.readable, &from, READ_ITEMS, SCAN_BYTES)?;
         let Some((last, _)) = page.last() else { return Ok(FolderSummary { is_complete: true, ..summary }) };
         from = successor(last);
-        read = read + page.len();
+        read += page.len();
         for (key, head) in &page {
             let kind = GalleryFile::of(view, key, head)?.map_or(FileType::Other, |file| file.kind);
             if kind != FileType::Other && head.meta.size > 0 {
@@ -76,7 +76,7 @@ fn by_reading(
 
 impl FolderSummary {
     fn add(&mut self, files: u64, bytes: u64, written: WallTime) {
-        self.files = self.files + files;
+        self.files += files;
         self.bytes = self.bytes.saturating_add(bytes);
         // Values from before feature level 1 have no time.
         self.last_write = self.last_write.max(Some(written).filter(|written| written.ms > 0));

@@ -19,7 +19,7 @@ use crate::{
     connect::connect,
     exit::{Exit, rejected},
     json_output,
-    membership::{ChangeProgress, MembershipGoal, unfit_learner},
+    membership::{ChangeProgress, MembershipGoal, small_disk_advice},
     operands::node_name::{self, NodeCandidate, find_node, report_unknown_node},
     settings::Settings,
     survey::{POLL_INTERVAL, time_until, wait_for_leader},
@@ -359,7 +359,7 @@ impl<'a> MembershipChange<'a> {
                     "the leader does not show the change yet".into()
                 }
             };
-            match unfit_learner(&self.view, node_id) {
+            match small_disk_advice(&self.view, node_id) {
                 Some(message) if past || last_fit.elapsed() >= UNFIT_TIME => {
                     return Err(does_not_fit(message));
                 }

@@ -13,7 +13,7 @@ use crate::{
     commands::member::list::{contact, state_of},
     exit::Exit,
     failover, json_output, lost_blobs,
-    membership::{catching_up, future_role},
+    membership::{describe_catch_up, future_role},
     settings::Settings,
     shown_address,
     survey::{SurveyResult, survey_all_or_local},
@@ -120,8 +120,11 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
     }
     for member in &view.members {
         let Some(becomes) = future_role(member, view) else { continue };
-        let now =
-            if member.lag == Some(0) { String::new() } else { format!("; {}", clean(&catching_up(member))) };
+        let now = if member.lag == Some(0) {
+            String::new()
+        } else {
+            format!("; {}", clean(&describe_catch_up(member)))
+        };
         text += &format!("{} {becomes}{now}\n", clean(&member.label));
     }
     let pending = |node_id| view.pending.iter().any(|node| node.node_id == node_id);

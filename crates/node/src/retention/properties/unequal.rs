@@ -162,7 +162,7 @@ impl World {
                 retired_bytes: self.retired_bytes,
                 ..BucketUsage::default()
             }),
-            is_being_listed: false,
+            is_being_indexed: false,
             trash: None,
         }];
         let view = StateView { held: StoredBytes::nominal(&buckets, &[]), buckets, ..StateView::default() };
