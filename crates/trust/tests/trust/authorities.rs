@@ -43,7 +43,7 @@ fn an_authority_signs_for_its_own_cluster_only() {
 #[test]
 fn a_request_decides_nothing_but_its_own_key() {
     let garden = Cluster::new(1);
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut wish = CertificateParams::default();
     wish.distinguished_name.push(DnType::CommonName, "node 0000000000000001");
     wish.subject_alt_names.push(SanType::URI(node_uri(&garden, 1).try_into().unwrap()));
@@ -66,7 +66,10 @@ fn a_request_decides_nothing_but_its_own_key() {
 fn a_request_for_a_key_that_its_sender_does_not_hold_is_refused() {
     let garden = Cluster::new(1);
     let subject = garden.client(5).subject().unwrap();
-    let (mine, theirs) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let (mine, theirs) = (
+        rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    );
     let mut csr = CertificateParams::default().serialize_request(&mine).unwrap().der().to_vec();
     garden.authority.sign(&csr, &subject, NOW, LIFE_S).unwrap();
     let point = mine.public_key_raw();

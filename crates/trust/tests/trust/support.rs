@@ -83,7 +83,7 @@ pub fn forge(
     let signing_key =
         rcgen::KeyPair::from_pkcs8_der_and_sign_algo(&signing_key, &PKCS_ECDSA_P256_SHA256).unwrap();
     let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(authority.cert_der()), signing_key).unwrap();
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.not_before = rcgen::date_time_ymd(1970, 1, 1);
