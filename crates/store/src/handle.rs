@@ -133,12 +133,23 @@ impl Handle {
     }
 
     /// For a gRPC write. A client with a session [finds the leader](Handle::at_leader); any node serves the others.
-    pub fn for_call(self, stamp: Option<Stamp>, deadline: Option<Instant>) -> Handle {
-        // Below that level, the leader may be of the first release, which accepts no relayed writes.
-        if stamp.is_some() || self.node().features().level() < levels::OBJECTS {
+    pub async fn for_call(self, stamp: Option<Stamp>, deadline: Option<Instant>) -> Handle {
+        if stamp.is_some() || !self.may_relay().await {
             return self.at_leader(stamp);
         }
         Handle { route: WriteRoute::Plain(deadline), ..self }
+    }
+
+    /// A leader of the first release accepts no relayed writes.
+    async fn may_relay(&self) -> bool {
+        let node = self.node();
+        if node.features().level() >= levels::OBJECTS {
+            return true;
+        }
+        // A follower that has just started may not know the level yet.
+        let leader = node.member().and_then(|member| member.engine.status().leader);
+        leader.is_some_and(|leader| leader != node.id())
+            && is_active(node, levels::OBJECTS).await.unwrap_or(false)
     }
 
     /// Lets a principal that may only add keys replace, copy and delete a value that it has just stored itself,

@@ -35,7 +35,7 @@ impl kv_server::Kv for Services {
         let deadline = deadline_of(&request);
         let mtime_ns = request.get_ref().mtime_ns;
         let (WriteTarget { key, condition, session }, value) = convert::set(request.into_inner())?;
-        let store = store.for_call(session, deadline);
+        let store = store.for_call(session, deadline).await;
         let written = convert::write_result(store.set_file(key.clone(), value, condition, mtime_ns).await);
         let (result, meta) = written.map_err(|error| refusal(&store, key.as_bytes(), error))?;
         Ok(Response::new(wire::SetResponse { result, meta }))
@@ -54,7 +54,7 @@ impl kv_server::Kv for Services {
         let deadline = deadline_of(&request);
         let WriteTarget { key, condition, session } = convert::delete(request.into_inner())?;
         let (result, meta) =
-            convert::write_result(store.for_call(session, deadline).delete(key, condition).await)?;
+            convert::write_result(store.for_call(session, deadline).await.delete(key, condition).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
     }
 
@@ -112,7 +112,7 @@ impl kv_server::Kv for Services {
         let from = convert::key(&request.from).map_err(|error| error.in_field("from"))?;
         let key = convert::key(&request.to).map_err(|error| error.in_field("to"))?;
         let condition = node::convert::condition(request.condition).map_err(malformed)?;
-        let store = store.for_call(node::convert::stamp(request.session), deadline);
+        let store = store.for_call(node::convert::stamp(request.session), deadline).await;
         let mut revision = request.revision;
         // A missing source is reported below, where a repeated move gets the outcome of its first attempt.
         if revision == 0
@@ -186,7 +186,7 @@ async fn receive(
     let Part::Header(header) = next_part(&mut parts).await? else { return Err(out_of_order().into()) };
     let WriteTarget { key, condition, session } =
         WriteTarget::parse(&header.key, header.condition, header.session)?;
-    let store = store.for_call(session, deadline);
+    let store = store.for_call(session, deadline).await;
     let refused = |error| refusal(&store, &header.key, failure(error));
     let mut upload = store.upload(&key, header.size).await.map_err(refused)?;
     let promised = loop {

@@ -27,8 +27,6 @@ async fn writes_take_effect_at_every_node() {
     cluster.cli(&["--timeout", "60s", "bucket", "create", "docs"], 0);
     for node in 0..3 {
         let kv = cluster.kv(node);
-        // After a read, the node knows the feature level that lets it relay.
-        assert_eq!(kv.get(b"a").await.unwrap(), None);
         let set = v1::SetRequest { key: "a".into(), value: "1".into(), session: ZEROS, ..Default::default() };
         kv.service().set(set).await.unwrap();
         assert_eq!(kv.get(b"a").await.unwrap().unwrap(), "1");
