@@ -237,10 +237,11 @@ async fn video_in_pieces_evicts_nothing_if_it_fits() {
     for number in 0..PICTURES {
         Noise::new(number, MB).store(&client, &format!("cams/{number:03}.jpg")).await;
     }
-    // A restart ends the burst of the pictures.
+    // A restart ends the burst of the pictures, for which some may have been evicted in advance.
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
     cluster.start();
     cluster.settled().await;
+    let pictures = keys(&cluster).len() as u64;
     // The video has 5 MB, and all its beginnings have 120 MB.
     let low_mark_bytes = cluster.kv(0).status().await.unwrap().low_mark_bytes;
     card.fill_but(low_mark_bytes * 3 / 2 + 60 * MB);
@@ -251,13 +252,13 @@ async fn video_in_pieces_evicts_nothing_if_it_fits() {
     }
     let entries = async || cluster.command(&["trash", "list", "cams/"]).stdout.lines().count();
     eventually(LIMIT_S, "beginnings are purged", entries, |entries| *entries < 40).await;
-    assert_eq!(keys(&cluster).len() as u64, PICTURES + 1);
+    assert_eq!(keys(&cluster).len() as u64, pictures + 1);
 
     let squeeze = async || {
         card.fill_but(low_mark_bytes + MB);
         keys(&cluster).len() as u64
     };
-    eventually(LIMIT_S, "pictures are evicted", squeeze, |left| *left < PICTURES).await;
+    eventually(LIMIT_S, "pictures are evicted", squeeze, |left| *left < pictures).await;
     assert_eq!(entries().await, 1, "only the first piece outlasts a picture");
     cluster.assert_no_panics();
 }
