@@ -1,4 +1,5 @@
-//! What this node has seen change, timed by its monotonic clock, which wrong wall clocks do not affect. Pure.
+//! Records when this node saw members, the leader, cameras, buckets and mirrors change.
+//! Times come from its monotonic clock, so a wrong wall clock does not affect them. Does no I/O.
 
 use std::{
     collections::BTreeMap,
@@ -27,11 +28,12 @@ pub struct ChangeHistory {
     mirrors: BTreeMap<String, EventTimer<MirrorStatus>>,
 }
 
-/// Something that is watched for an event.
+/// The latest observation of a camera, bucket or mirror, and the time of its last event: a new file, an
+/// early deletion, or progress, respectively.
 #[derive(Debug)]
 struct EventTimer<T> {
     last: T,
-    /// The last event, or the start of the watching.
+    /// The time of the last event, or of the first observation if there was no event yet.
     since: Instant,
     saw_event: bool,
 }
@@ -69,18 +71,18 @@ impl ChangeHistory {
     }
 
     pub fn observe_state(&mut self, state_facts: &StateFacts, now: Instant) {
-        let is_live = self.serving(now) >= CATCH_UP;
+        let is_caught_up = self.serving(now) >= CATCH_UP;
         let mut cameras = std::mem::take(&mut self.cameras);
         for camera in &state_facts.cameras {
             let name = &camera.camera.name;
             let writes = &camera.watch.last_writes;
-            // A folder whose files are all deleted loses its time, which is no arrival.
+            // Emptying a folder removes its time from the list. Only a new time means that a file arrived.
             let has_arrived = |before: &Vec<WallTime>| {
                 before != writes && writes.iter().any(|write| !before.contains(write))
             };
-            let mut watched = EventTimer::next(cameras.remove(name), writes.clone(), now, has_arrived);
-            watched.saw_event &= is_live;
-            self.cameras.insert(name.clone(), watched);
+            let mut timer = EventTimer::next(cameras.remove(name), writes.clone(), now, has_arrived);
+            timer.saw_event &= is_caught_up;
+            self.cameras.insert(name.clone(), timer);
         }
         let mut buckets = std::mem::take(&mut self.buckets);
         for bucket in &state_facts.buckets {
@@ -89,20 +91,20 @@ impl ChangeHistory {
                 bucket.deleted_values > before.deleted_values
                     && is_short(age_s(state_facts, before), bucket.keep_s.min(before.keep_s))
             };
-            let watched = EventTimer::next(buckets.remove(&bucket.name), bucket.clone(), now, is_early);
-            self.buckets.insert(bucket.name.clone(), watched);
+            let timer = EventTimer::next(buckets.remove(&bucket.name), bucket.clone(), now, is_early);
+            self.buckets.insert(bucket.name.clone(), timer);
         }
         let mut mirrors = std::mem::take(&mut self.mirrors);
         for status in &state_facts.mirrors {
             let name = &status.mirror.settings.name;
             let complete = status.mirror.position.complete();
-            let was_well = |before: &MirrorStatus| {
+            let was_idle_or_advanced = |before: &MirrorStatus| {
                 before.worker.is_some() && before.waiting_since.is_none()
                     || before.mirror.position.complete() < complete
             };
-            let mut watched = EventTimer::next(mirrors.remove(name), status.clone(), now, was_well);
-            watched.saw_event &= is_live;
-            self.mirrors.insert(name.clone(), watched);
+            let mut timer = EventTimer::next(mirrors.remove(name), status.clone(), now, was_idle_or_advanced);
+            timer.saw_event &= is_caught_up;
+            self.mirrors.insert(name.clone(), timer);
         }
     }
 
@@ -118,36 +120,36 @@ impl ChangeHistory {
         self.serving_since.map_or(Duration::ZERO, |since| now - since)
     }
 
-    /// `state_facts`: what was observed last.
+    /// `state_facts` must be the value that was last passed to `observe_state`.
     pub fn data(&self, state_facts: &StateFacts, now: Instant) -> DataFacts {
         let cameras = state_facts.cameras.iter().map(|entry| {
-            let watched = &self.cameras[&entry.camera.name];
+            let timer = &self.cameras[&entry.camera.name];
             CameraFacts {
                 name: entry.camera.name.clone(),
                 limit_s: rules::silence_limit_s(entry.watch.limit_s),
                 is_limit_set: entry.camera.silent_after_s.is_some(),
                 added: entry.camera.added,
                 last_write: entry.watch.last_writes.iter().max().copied(),
-                quiet: now - watched.since,
-                saw_arrival: watched.saw_event,
+                quiet: now - timer.since,
+                saw_arrival: timer.saw_event,
                 clock: entry.clock,
             }
         });
-        let buckets = self.buckets.values().map(|watched| BucketFacts {
-            name: watched.last.name.clone(),
-            keep_s: watched.last.keep_s,
-            oldest_s: age_s(state_facts, &watched.last),
-            quiet: now - watched.since,
-            saw_early_deletion: watched.saw_event,
+        let buckets = self.buckets.values().map(|timer| BucketFacts {
+            name: timer.last.name.clone(),
+            keep_s: timer.last.keep_s,
+            oldest_s: age_s(state_facts, &timer.last),
+            quiet: now - timer.since,
+            saw_early_deletion: timer.saw_event,
         });
-        let mirrors = self.mirrors.iter().map(|(name, watched)| MirrorFacts {
+        let mirrors = self.mirrors.iter().map(|(name, timer)| MirrorFacts {
             name: name.clone(),
-            limit_s: watched.last.mirror.settings.alert_after_s,
-            has_worker: watched.last.worker.is_some(),
-            is_waiting: watched.last.waiting_since.is_some(),
-            stuck: now - watched.since,
-            saw_progress: watched.saw_event,
-            proof: watched.last.mirror.proof.clone(),
+            limit_s: timer.last.mirror.settings.alert_after_s,
+            has_worker: timer.last.worker.is_some(),
+            is_waiting: timer.last.waiting_since.is_some(),
+            stuck: now - timer.since,
+            saw_progress: timer.saw_event,
+            proof: timer.last.mirror.proof.clone(),
         });
         DataFacts {
             mirrors: mirrors.collect(),
@@ -227,8 +229,11 @@ mod tests {
             history.observe_leader(has_leader, start + SECOND * at_s);
             history.serving(start + SECOND * at_s).as_secs()
         };
-        let notes =
+        let observations =
             [(0, true), (100, false), (105, true), (200, false), (220, false), (230, true), (240, true)];
-        assert_eq!(notes.map(|(at_s, has_leader)| serving(at_s, has_leader)), [0, 100, 105, 200, 0, 0, 10]);
+        assert_eq!(
+            observations.map(|(at_s, has_leader)| serving(at_s, has_leader)),
+            [0, 100, 105, 200, 0, 0, 10]
+        );
     }
 }

@@ -218,7 +218,7 @@ pub static MDNS: Key = Key {
     doc: "Announce this node by mDNS, and find others. Required by expect; always off with peers.",
 };
 
-/// Where to listen, or nowhere.
+/// A listen address. An empty one disables the listener.
 const ADDRESS: Rule = Rule {
     says: "an IP address and a port, or nothing",
     holds: |text| text.is_empty() || text.parse::<SocketAddr>().is_ok_and(|address| address.port() > 0),
@@ -273,7 +273,7 @@ pub static HTTPS_KEY: Key = Key {
 
 pub static FTP: Key = Key {
     path: "network.ftp",
-    // To a client of IPv4, a socket for all addresses of IPv6 cannot say where to send files.
+    // A socket bound to [::] cannot tell an IPv4 client the address for its data connection.
     kind: Kind::Text(Rule {
         says: "an IP address other than [::], and a port; or nothing",
         holds: |text| {
@@ -561,7 +561,7 @@ pub fn find(path: &str) -> Option<&'static Key> {
     KEYS.iter().copied().find(|key| key.path == path)
 }
 
-/// The keys that a flag sets: one, or two with one text.
+/// The keys that a flag sets: usually one, but two for a flag such as `--election-ms MIN-MAX`.
 pub fn keys_of_flag(long: &str) -> impl Iterator<Item = &'static Key> {
     KEYS.iter().copied().filter(move |key| key.flag.is_some_and(|flag| flag.long == long))
 }
@@ -591,7 +591,7 @@ pub fn is_shared_address(text: &str) -> bool {
     text.parse::<Ipv4Addr>().is_ok_and(|ip| (1..224).contains(&ip.octets()[0]) && !ip.is_loopback())
 }
 
-/// The ports of `FIRST-LAST`, if everybody may listen there.
+/// The ports of `FIRST-LAST`, if the range is valid and contains no privileged port.
 pub fn ports(text: &str) -> Option<RangeInclusive<u16>> {
     const UNPRIVILEGED: u16 = 1_024;
     let (first, last) = text.split_once('-')?;

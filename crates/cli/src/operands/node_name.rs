@@ -1,9 +1,9 @@
-//! Finds the node that is meant, by its name or by a prefix of its id.
+//! Finds the node that an argument refers to, by its name or by a prefix of its id.
 //!
 //! - A name takes precedence over an id that begins the same way, because people choose names and nobody
 //!   chooses ids.
 //! - A removed node is found by its name only if no other node has that name: its board may have been wiped
-//!   since, and may wait under the same name.
+//!   since, and may be pending under the same name.
 //! - Two nodes with the same name are ambiguous, even if one of them is pending: a wiped board keeps its name
 //!   and gets a new id.
 
@@ -14,23 +14,23 @@ use client::{
 };
 
 /// Shortest beginning of an id that is accepted.
-const PREFIX_DIGITS: usize = 4;
+const PREFIX_MIN_DIGITS: usize = 4;
 const FULL_DIGITS: usize = 16;
 
-/// What a node is that was removed from the cluster.
+/// The role shown for a node that was removed from the cluster.
 pub const REMOVED: &str = "removed";
 
-/// A node that may be meant.
+/// A node that a name or an id prefix is matched against.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeCandidate {
     pub node_id: u64,
     pub name: String,
-    /// What it is: `voter`, `learner`, `pending`, [`REMOVED`].
+    /// Its role: `voter`, `learner`, `pending`, [`REMOVED`].
     pub what: &'static str,
     pub address: Option<String>,
 }
 
-/// No node is meant, or more than one.
+/// No node matches, or several do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum ResolveError {
     Unknown,
@@ -45,19 +45,19 @@ fn resolve(wanted: &str, among: &[NodeCandidate]) -> Result<NodeCandidate, Resol
         named.retain(|candidate| candidate.what != REMOVED);
     }
     let digits = wanted.to_ascii_lowercase();
-    let long_enough = digits.len() >= PREFIX_DIGITS;
+    let long_enough = digits.len() >= PREFIX_MIN_DIGITS;
     let by_id = among
         .iter()
         .filter(|candidate| long_enough && format!("{:016x}", candidate.node_id).starts_with(&digits));
-    let meant = if named.is_empty() { by_id.collect() } else { named };
-    match meant[..] {
+    let matching = if named.is_empty() { by_id.collect() } else { named };
+    match matching[..] {
         [] => Err(ResolveError::Unknown),
         [one] => Ok(one.clone()),
-        _ => Err(ResolveError::Ambiguous(meant.into_iter().cloned().collect())),
+        _ => Err(ResolveError::Ambiguous(matching.into_iter().cloned().collect())),
     }
 }
 
-/// Every member, with what it is.
+/// Every member, as a voter or a learner.
 pub fn members(view: &ClusterView) -> Vec<NodeCandidate> {
     let candidate = |member: &client::view::MemberView| NodeCandidate {
         node_id: member.node_id,
@@ -84,7 +84,7 @@ pub fn list(candidates: &[NodeCandidate]) -> String {
     let shown = candidates.iter().map(|candidate| {
         let id = distinct_id(candidate.node_id, candidates.iter().map(|other| other.node_id));
         match &candidate.name {
-            none if none.is_empty() => format!("{id} ({})", candidate.what),
+            name if name.is_empty() => format!("{id} ({})", candidate.what),
             name => format!("{name} ({id}, {})", candidate.what),
         }
     });
@@ -99,8 +99,9 @@ pub fn is_full_id(text: &str) -> bool {
 
 /// The beginning of an id, or all of it if another node's id begins the same way.
 pub fn distinct_id(node_id: u64, among: impl IntoIterator<Item = u64>) -> String {
-    let alike = among.into_iter().any(|other| other != node_id && short_id(other) == short_id(node_id));
-    if alike { format!("{node_id:016x}") } else { short_id(node_id) }
+    let shares_prefix =
+        among.into_iter().any(|other| other != node_id && short_id(other) == short_id(node_id));
+    if shares_prefix { format!("{node_id:016x}") } else { short_id(node_id) }
 }
 
 /// The node that `wanted` refers to; `None` if there is none.
@@ -141,22 +142,22 @@ mod tests {
         ]
     }
 
-    fn meant(wanted: &str) -> Result<u64, ResolveError> {
+    fn resolved_id(wanted: &str) -> Result<u64, ResolveError> {
         resolve(wanted, &board()).map(|candidate| candidate.node_id & 0xf)
     }
 
     #[test]
     fn a_node_is_meant_by_name_or_by_the_beginning_of_its_id() {
         for (wanted, node) in [("pi1", 1), ("7777", 4), ("ABCD000000000002", 2), ("12345", 3)] {
-            assert_eq!(meant(wanted), Ok(node), "{wanted}");
+            assert_eq!(resolved_id(wanted), Ok(node), "{wanted}");
         }
-        assert_eq!(meant("1234"), Ok(4), "a name wins over an id");
+        assert_eq!(resolved_id("1234"), Ok(4), "a name wins over an id");
     }
 
     #[test]
     fn unknown_names_are_not_guessed() {
         for wanted in ["", "pi", "PI1", "777", "77770000000000040", "pi3"] {
-            assert_eq!(meant(wanted), Err(ResolveError::Unknown), "{wanted}");
+            assert_eq!(resolved_id(wanted), Err(ResolveError::Unknown), "{wanted}");
         }
     }
 
@@ -164,13 +165,13 @@ mod tests {
     fn removed_node_yields_its_name() {
         let mut board = board();
         board[1].what = REMOVED;
-        let meant = |wanted: &str, board: &[NodeCandidate]| {
+        let resolved_id = |wanted: &str, board: &[NodeCandidate]| {
             resolve(wanted, board).map(|candidate| candidate.node_id & 0xf)
         };
-        assert_eq!(meant("pi2", &board), Ok(3), "the board was wiped and waits");
-        assert_eq!(meant("abcd000000000002", &board), Ok(2));
+        assert_eq!(resolved_id("pi2", &board), Ok(3), "the board was wiped and waits");
+        assert_eq!(resolved_id("abcd000000000002", &board), Ok(2));
         board.remove(2);
-        assert_eq!(meant("pi2", &board), Ok(2), "nobody else has the name");
+        assert_eq!(resolved_id("pi2", &board), Ok(2), "nobody else has the name");
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Detects a running copy of this node's card. It only reports: the alert says which board the owner may stop.
 //!
-//! The proof is a response with this node's id and another boot nonce. A moved card and a restarted node leave nobody
-//! to respond, and a second interface leads back to this process.
+//! A clone is confirmed when a probe is answered with this node's id but a different boot nonce. Moving the
+//! card or restarting the node raises no false alarm, because the old process no longer answers. Nor does a
+//! second network interface: this process answers there, with its own nonce.
 
 use std::{
     net::SocketAddr,

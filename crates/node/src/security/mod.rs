@@ -1,4 +1,5 @@
-//! Who this node is, and who its callers are. [`auth`](crate::auth) builds on this, and has all that needs the log.
+//! Who this node is, and who its callers are. [`auth`](crate::auth) builds on this, and contains the
+//! operations that need the Raft log.
 //!
 //! - This node: its [`credentials`], the [`tls`] configurations made from them, and the owner's
 //!   [`custom_certificate`] for https.

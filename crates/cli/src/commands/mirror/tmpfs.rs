@@ -6,11 +6,12 @@ use tempfile::TempDir;
 
 use client::Error;
 
-/// Below `/run` in a service or a session.
+/// Creates a private folder in the runtime directory of the systemd service or the login session (below
+/// `/run`), or in `/dev/shm` if there is none.
 pub fn temp_dir_in_memory() -> Result<TempDir, Error> {
-    let named =
+    let runtime_dirs =
         ["RUNTIME_DIRECTORY", "XDG_RUNTIME_DIR"].into_iter().filter_map(env::var_os).map(PathBuf::from);
-    let parent = named.into_iter().find(|path| path.is_dir()).unwrap_or_else(|| "/dev/shm".into());
+    let parent = runtime_dirs.into_iter().find(|path| path.is_dir()).unwrap_or_else(|| "/dev/shm".into());
     let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
     tempfile::Builder::new()
         .prefix("rusty-kv-mirror-")

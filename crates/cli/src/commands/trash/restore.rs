@@ -43,7 +43,7 @@ struct TrashRestorer<'a> {
     eviction_guard: EvictionGuard,
     /// The buckets that a restore would create again, with their last rules if these are known.
     deleted_buckets: BTreeMap<String, Option<BucketRules>>,
-    /// All in one bucket.
+    /// The entries for the next request, which all belong to one bucket.
     batch: Vec<TrashEntry>,
     tally: TrashRestoreTally,
 }
@@ -61,13 +61,13 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
     let entries = TrashListing::named(client, args.prefix.0.clone()).await?;
     let scope = entries.again();
     let since_ms = args.since.map(|since| since.ms(entries.now_ms));
-    let wanted = match since_ms {
+    let selector = match since_ms {
         None => VersionSelector::Last,
         Some(ms) if args.overwrite => VersionSelector::AsAt(ms),
         Some(ms) => VersionSelector::FirstSince(ms),
     };
     let mut restorer = TrashRestorer::new(client, &args, console).await?;
-    let result = restorer.run(entries, wanted).await;
+    let result = restorer.run(entries, selector).await;
     let TrashRestorer { spinner, tally, .. } = restorer;
     drop(spinner);
     // Read only now, because files may have been purged during the restore.
@@ -75,15 +75,15 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
     let covered = trashes.iter().filter(|trash| scope.covers(&trash.bucket));
     let purged = covered.filter_map(|trash| purged_warning(trash, since_ms.unwrap_or(0), scope.now_ms));
     purged.chain(tally.gaps.warning()).for_each(|warning| console.warn(&warning));
-    let seen = match result {
-        Ok(seen) => seen,
+    let pass_summary = match result {
+        Ok(pass_summary) => pass_summary,
         Err(error) if args.dry_run => return Err(error),
         Err(error) => return Err(disk_space::stopped_halfway_error(error, &tally.summary("restored"))),
     };
     if tally.restored + tally.unchanged + tally.failed > 0 {
         return tally.report(args.dry_run, console);
     }
-    if seen.has_restored {
+    if pass_summary.has_restored {
         console.message("nothing is left to restore; --since TIME chooses earlier versions");
         return Ok(Exit::Done);
     }
@@ -150,46 +150,48 @@ impl<'a> TrashRestorer<'a> {
         })
     }
 
-    /// Restoring a file under its last name hides the entries of its moves, and replacing it there shows them.
+    /// Leaves the entries that moves created to a second pass, because the first changes which are hidden:
+    /// restoring a file under its last name hides them, and overwriting that file reveals them.
     async fn run(
         &mut self,
         entries: TrashListing<'_>,
-        wanted: VersionSelector,
+        selector: VersionSelector,
     ) -> Result<PassSummary, Error> {
         let again = entries.again();
-        let seen = self.pass(entries, wanted, false).await?;
-        if seen.has_moved {
-            self.pass(again, wanted, true).await?;
+        let pass_summary = self.pass(entries, selector, false).await?;
+        if pass_summary.has_moved {
+            self.pass(again, selector, true).await?;
         }
-        Ok(seen)
+        Ok(pass_summary)
     }
 
-    /// Restores the chosen entries that moves have made, or all others.
+    /// Chooses one entry per key. With `is_move_pass`, restores the chosen entries that a move created;
+    /// otherwise, restores the other chosen entries.
     async fn pass(
         &mut self,
         mut entries: TrashListing<'_>,
-        wanted: VersionSelector,
-        takes_moved: bool,
+        selector: VersionSelector,
+        is_move_pass: bool,
     ) -> Result<PassSummary, Error> {
-        let mut seen = PassSummary::default();
+        let mut pass_summary = PassSummary::default();
         let mut key = None;
         let mut choice = VersionChoice::default();
         loop {
             let entry = entries.next().await?;
             if entry.as_ref().map(|entry| &entry.key) != key.as_ref()
                 && let Some(chosen) = std::mem::take(&mut choice).chosen()
-                && chosen.moved == takes_moved
+                && chosen.moved == is_move_pass
             {
                 self.push(chosen).await?;
             }
             let Some(mut entry) = entry else { break };
             entry.hidden |= self.dry_run.as_ref().is_some_and(|dry_run| dry_run.hides(&entry));
-            seen.has_moved |= entry.moved;
-            seen.has_restored |= entry.hidden && entry.restored;
+            pass_summary.has_moved |= entry.moved;
+            pass_summary.has_restored |= entry.hidden && entry.restored;
             key = Some(entry.key.clone());
-            choice.consider(entry, wanted);
+            choice.consider(entry, selector);
         }
-        self.flush().await.map(|()| seen)
+        self.flush().await.map(|()| pass_summary)
     }
 
     async fn push(&mut self, entry: TrashEntry) -> Result<(), Error> {
@@ -234,7 +236,8 @@ impl<'a> TrashRestorer<'a> {
         self.client.restore_trash_entries(bucket, ids, self.args.overwrite).await
     }
 
-    /// Says it at once, and also after a failed request, because the next run would find the bucket and say nothing.
+    /// Warns if the restore has recreated a deleted bucket. It warns at once, even after a failed request,
+    /// because the next run would find that the bucket exists, and would not warn.
     async fn report_created(&mut self, name: &str, results: &[RestoredEntry]) {
         let Some(&last_rules) = self.deleted_buckets.get(name) else { return };
         let is_created = results.iter().any(|result| result.changed)

@@ -1,4 +1,4 @@
-//! The name and the address that the boards share.
+//! Checks the name and the address that the boards share.
 
 use std::collections::BTreeMap;
 
@@ -26,11 +26,15 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
             (facts.cluster.has_cameras == Some(true) && view.members.len() > 1).then(suggestion),
         );
     };
-    let mut problems = unable_boards(&view);
+    let mut problems = check_takeover(&view);
     if problems.is_empty() {
-        problems.extend(differences(&view));
+        problems.extend(check_settings_match(&view));
     }
-    problems.extend([holders(&shared), certificate(&shared), name(&shared, &view)].into_iter().flatten());
+    problems.extend(
+        [check_holders(&shared), check_address_is_private(&shared), check_name(&shared, &view)]
+            .into_iter()
+            .flatten(),
+    );
     if problems.is_empty() {
         return vec![ClusterFinding::ok(CHECK, describe(&shared).join("; "))];
     }
@@ -49,7 +53,7 @@ fn suggestion() -> ClusterFinding {
 }
 
 /// One finding for each voter that could not take the cameras over.
-fn unable_boards(view: &ClusterView) -> Vec<ClusterFinding> {
+fn check_takeover(view: &ClusterView) -> Vec<ClusterFinding> {
     let failover = Failover::of(view.members.iter().filter_map(|member| member.status.as_ref()));
     let bad_values = failover.bad_values();
     let finding = |board: BoardProblem| {
@@ -69,10 +73,13 @@ fn unable_boards(view: &ClusterView) -> Vec<ClusterFinding> {
     failover.unable().into_iter().map(finding).collect()
 }
 
-fn differences(view: &ClusterView) -> Option<ClusterFinding> {
+fn check_settings_match(view: &ClusterView) -> Option<ClusterFinding> {
     let mut boards: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (label, report) in FailoverStatus::reports(view) {
-        boards.entry(report.map_or_else(|| "an older version".into(), settings)).or_default().push(label);
+        boards
+            .entry(report.map_or_else(|| "an older version".into(), describe_settings))
+            .or_default()
+            .push(label);
     }
     let groups: Vec<String> =
         boards.iter().map(|(settings, boards)| format!("{}: {settings}", boards.join(", "))).collect();
@@ -87,7 +94,7 @@ fn differences(view: &ClusterView) -> Option<ClusterFinding> {
     })
 }
 
-fn settings(report: &SharedEndpoint) -> String {
+fn describe_settings(report: &SharedEndpoint) -> String {
     let text =
         |what, text: &str| if text.is_empty() { format!("no {what}") } else { format!("{what} {text}") };
     let port = |what, port: u32| if port == 0 { format!("no {what}") } else { format!("{what} port {port}") };
@@ -100,7 +107,7 @@ fn settings(report: &SharedEndpoint) -> String {
     .join(", ")
 }
 
-fn holders(shared: &FailoverStatus) -> Option<ClusterFinding> {
+fn check_holders(shared: &FailoverStatus) -> Option<ClusterFinding> {
     let address = shared.address.as_ref()?;
     match &shared.holders[..] {
         [_] => None,
@@ -122,7 +129,7 @@ fn holders(shared: &FailoverStatus) -> Option<ClusterFinding> {
     }
 }
 
-fn certificate(shared: &FailoverStatus) -> Option<ClusterFinding> {
+fn check_address_is_private(shared: &FailoverStatus) -> Option<ClusterFinding> {
     let address = shared.address.as_ref()?;
     address.parse().is_ok_and(|ip| !trust::is_private_address(ip)).then(|| {
         Finding::attention(
@@ -135,7 +142,7 @@ fn certificate(shared: &FailoverStatus) -> Option<ClusterFinding> {
     })
 }
 
-fn name(shared: &FailoverStatus, view: &ClusterView) -> Option<ClusterFinding> {
+fn check_name(shared: &FailoverStatus, view: &ClusterView) -> Option<ClusterFinding> {
     let name = shared.name.as_ref()?;
     if let Some(host) = &shared.name_conflict {
         return Some(

@@ -14,7 +14,7 @@ use crate::commands::doctor::{
 const CHECK: &str = "firewall";
 
 pub fn run_checks(facts: &Facts) -> Vec<Finding> {
-    let mut findings = of_this_board(facts).unwrap_or_default();
+    let mut findings = check_this_board(facts).unwrap_or_default();
     for (board, port) in &facts.cluster.filtered_ports {
         findings.push(Finding {
             advice: "If a firewall drops the cameras' connections too, they stop while that board has the shared address."
@@ -30,7 +30,7 @@ pub fn has_closed_ports(findings: &[Finding]) -> bool {
     findings.iter().any(|finding| finding.check == CHECK && !finding.advice.is_empty())
 }
 
-fn of_this_board(facts: &Facts) -> Option<Vec<Finding>> {
+fn check_this_board(facts: &Facts) -> Option<Vec<Finding>> {
     let machine = facts.machine.as_ref().filter(|machine| machine.has_firewall)?;
     let node = facts.node.as_ref()?;
     let Some(rules) = &machine.firewall_rules else {
@@ -41,7 +41,7 @@ fn of_this_board(facts: &Facts) -> Option<Vec<Finding>> {
     let config = node.config.clone().and_then(Result::ok).unwrap_or_default();
     let listeners = Listeners::of(status, &config);
     let mut findings: Vec<_> =
-        machine.subnets.iter().map(|subnet| of_subnet(rules, subnet, &listeners)).collect();
+        machine.subnets.iter().map(|subnet| check_subnet(rules, subnet, &listeners)).collect();
     // A cable and the Wi-Fi often lead to one network.
     findings.dedup();
     Some(findings)
@@ -73,7 +73,7 @@ impl Listeners {
     }
 }
 
-fn of_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -> Finding {
+fn check_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -> Finding {
     let network = subnet.network;
     let shared_address = listeners.shared_address.filter(|address| network.contains(*address));
     let destinations = [subnet.own, shared_address.unwrap_or(subnet.own)];
@@ -94,14 +94,14 @@ fn of_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -> F
     if !closed_ports.is_empty() {
         commands.push(format!(
             "{} from {network} to any port {} proto tcp",
-            allow(worst),
+            allow_command(worst),
             closed_ports.join(",")
         ));
     }
     let vrrp = rules.verdict(subnet, Packet::Vrrp);
     if (shared_address.is_some() || listeners.is_blank) && vrrp != PacketVerdict::Allowed {
         closed.push("VRRP (the shared address)".into());
-        commands.push(format!("{} from {network} to {VRRP_GROUP}", allow(vrrp)));
+        commands.push(format!("{} from {network} to {VRRP_GROUP}", allow_command(vrrp)));
     }
     if closed.is_empty() {
         return Finding::ok(CHECK, format!("ufw lets {network} reach the node"));
@@ -115,7 +115,7 @@ fn of_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -> F
 }
 
 /// The first matching rule decides, so a new one must precede one that denies.
-fn allow(verdict: PacketVerdict) -> &'static str {
+fn allow_command(verdict: PacketVerdict) -> &'static str {
     if verdict == PacketVerdict::DeniedByRule { "sudo ufw prepend allow" } else { "sudo ufw allow" }
 }
 
@@ -141,7 +141,7 @@ mod tests {
         let config = Config { ftp_passive_ports: Some((50100, 50199)), ..Config::default() };
         let rules = FirewallRules::parse("", &format!("### tuple ### {tuple} any 0.0.0.0/0 in"));
         let subnet = Subnet::new("eth0".into(), Ipv4Addr::new(10, 0, 0, 11), 24);
-        of_subnet(&rules, &subnet, &Listeners::of(&status, &config))
+        check_subnet(&rules, &subnet, &Listeners::of(&status, &config))
     }
 
     #[test]
