@@ -148,7 +148,7 @@ impl ReleaseBuild {
     }
 
     fn compile(&self, mut cargo: Command) -> Result<(), String> {
-        cargo.args(["build", "--release", "--locked", "--target", self.arch.triple()]);
+        cargo.args(["build", "--release", "--locked", "--timings", "--target", self.arch.triple()]);
         cargo.args(PROGRAMS.iter().flat_map(|program| ["--package", program]));
         cargo.arg("--jobs").arg(jobs::for_compiling());
         shell::run(cargo.env("CARGO_TARGET_DIR", self.target_dir()).env("CARGO_NET_OFFLINE", "true"))
