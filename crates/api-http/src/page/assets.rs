@@ -49,6 +49,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("share.js", SCRIPT, include_str!("files/share.js")),
     ("start.js", SCRIPT, include_str!("files/start.js")),
     ("status-line.js", SCRIPT, include_str!("files/status-line.js")),
+    ("text.js", SCRIPT, include_str!("files/text.js")),
     ("times.js", SCRIPT, include_str!("files/times.js")),
     ("trash.js", SCRIPT, include_str!("files/trash.js")),
     ("upload-queue.js", SCRIPT, include_str!("files/upload-queue.js")),

@@ -1,4 +1,4 @@
-//! The web page in a real browser: pictures and videos that the node or the browser cannot decode.
+//! The web page in a real browser: text values, and pictures and videos that the node or the browser cannot decode.
 
 use std::fs;
 use std::process::Command;
@@ -13,6 +13,11 @@ use crate::pictures::png::view;
 /// Only the beginning of such a file. Chromium cannot show a whole one either.
 const HEIC: &[u8] = b"\0\0\0\x18ftypheic\0\0\0\0mif1heic";
 const HAS_FRAME: &str = "return document.querySelector('figure video')?.readyState >= 2;";
+/// As in text.js.
+const TEXT_MAX_BYTES: usize = 64 << 10;
+const SHOWS_ONLY_TEXT: &str = "const block = document.querySelector('figure pre');
+    return block?.textContent === arguments[0] && block.childElementCount === 0
+        && block.scrollWidth <= innerWidth && !document.querySelector('.player').checkVisibility();";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
@@ -66,6 +71,60 @@ async fn says_what_cannot_be_shown() {
     open("new.webm").await;
     browser.wait_until("it can be played", HAS_FRAME, &[]).await;
     assert_eq!(browser.run(COUNTS, &[json!("figure p"), json!(0)]).await, json!(true));
+    assert_eq!(browser.errors().await, [""; 0]);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn small_text_is_shown_as_text() {
+    let cluster = Cluster::new("page-text", 1, Discovery::Alone).serving_http().formed().await;
+    cluster.bucket("home").await;
+    let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
+    let browser = Browser::open(cluster.path(), PHONE).await;
+    logged_in(&browser, &endpoint).await;
+    let open = async |key: &str| browser.go(&format!("http://{}/?file={key}", endpoint.address)).await;
+
+    let longest = "x".repeat(TEXT_MAX_BYTES);
+    for (key, text) in [
+        ("home/temperature", "21.5"),
+        ("home/temperature", "22.0 °C"),
+        ("home/state.json", "{\n  \"id\": 12345678901234567890, \"level\": 1.0\n}"),
+        ("home/page.html", "<b>bold</b> &amp; <script>document.title = 'struck'</script>"),
+        ("home/longest", longest.as_str()),
+    ] {
+        cluster.cli(&["set", key, text], 0);
+        open(key).await;
+        browser.wait_until(&format!("{key} is shown as text"), SHOWS_ONLY_TEXT, &[json!(text)]).await;
+    }
+
+    // The node takes this one for a picture.
+    cluster.cli(&["set", "home/note", "GIF89a is a format"], 0);
+    open("home/note").await;
+    browser.has("figure pre", "GIF89a is a format").await;
+
+    let too_long = vec![b'x'; TEXT_MAX_BYTES + 1];
+    for (key, bytes, notice) in [
+        ("home/empty", Vec::new(), "This file is empty."),
+        ("home/too-long", too_long.clone(), "no preview"),
+        ("home/counter", vec![0, 0, 0, 7], "no preview"),
+        ("home/not-utf-8", vec![0xff, 0xfe], "no preview"),
+    ] {
+        endpoint.put(key, bytes).await.unwrap().expect("200");
+        open(key).await;
+        browser.has("figure p", notice).await;
+    }
+    let large_url = format!("http://{}/home/too-long", endpoint.address);
+    assert!(!browser.asked().await.contains(&large_url), "a large file is not fetched");
+
+    // The limit also holds for a value that is small only until the browser decompresses it.
+    let path = cluster.path().join("too-long");
+    fs::write(&path, too_long).unwrap();
+    let compressed = Command::new("gzip").arg("--stdout").arg(path).output().unwrap().stdout;
+    let upload = endpoint.request("PUT", "home/log").header("content-encoding", "gzip").body(compressed);
+    endpoint.send(upload).await.unwrap().expect("200");
+    open("home/log").await;
+    browser.has("figure p", "no preview").await;
     assert_eq!(browser.errors().await, [""; 0]);
     cluster.assert_no_panics();
 }

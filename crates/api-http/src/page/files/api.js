@@ -3,7 +3,7 @@
 
 import { buildUrl } from './dom.js';
 
-const TIMEOUT_MS = 15_000;
+export const TIMEOUT_MS = 15_000;
 const PAUSES_MS = [500, 1_000, 2_000, 4_000];
 // The node has said that the browser is not logged in, or must not be.
 /** @type {(Why | undefined)[]} */

@@ -1,15 +1,16 @@
-// One file large: a sharp picture, a video, or the reason why the browser cannot show it.
+// One file large: a sharp picture, a video, a text, or the reason why the browser cannot show it.
 
 import { checkUnchanged, diagnoseUrl, nextSuccess, toApiError } from './api.js';
 import { baseName, buildUrl, el, rawUrl } from './dom.js';
 import { formatOf, icon, isDamaged, isOutage, scaledUrl, thumbnailUrl, windowSide } from './items.js';
+import { textPreview } from './text.js';
 
 // `placeholder`: the URL of a smaller copy that the browser has already.
 /** @type {(file: StoredFile, alt: string, caption: HTMLElement, options: { placeholder?: string, isZoomed: boolean }) =>
  *   HTMLElement} */
 export function largePreview(file, alt, caption, { placeholder, isZoomed }) {
   if (file.kind === 'video') return video(file, alt);
-  if (file.kind !== 'picture') return downloadFallback(file, 'other', 'There is no preview of this file.');
+  if (file.kind !== 'picture') return textPreview(file, downloadFallback(file, 'other', 'There is no preview of this file.'));
   const image = el('img', { alt });
   const showOriginal = async () => {
     if (originalButton.ariaDisabled) return;
@@ -49,7 +50,9 @@ export function largePreview(file, alt, caption, { placeholder, isZoomed }) {
     } else {
       const isBroken = isDamaged(await diagnoseUrl(thumbnailUrl(file)));
       const reason = isBroken ? 'This picture is damaged.' : `This browser cannot show this ${formatOf(file)} picture.`;
-      image.replaceWith(downloadFallback(file, isBroken ? 'broken' : 'picture', reason));
+      const fallback = downloadFallback(file, isBroken ? 'broken' : 'picture', reason);
+      // Without an extension, the node has gone by the first bytes, and a text can begin like a GIF.
+      image.replaceWith(formatOf(file) ? fallback : textPreview(file, fallback));
       originalButton.remove();
     }
   });

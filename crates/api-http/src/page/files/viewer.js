@@ -227,6 +227,7 @@ class Viewer {
 
   #toggle() {
     const player = this.#player;
+    if (player.file.kind === 'other') return;
     const wasPlaying = player.mode === 'playing';
     if (wasPlaying || player.file.kind === 'video') player.rest();
     if (wasPlaying) return;
@@ -253,6 +254,7 @@ class Viewer {
     setText(this.#album, baseName(this.#folder));
     setText(this.#title, titleOf(file));
     setText(this.#omissions, omissionsText(this.#player));
+    this.#controls.root.hidden = file.kind === 'other';
     this.#controls.update();
     this.#hours.mark(file.time ? hourOfFile(file) : undefined);
     this.#actions.update(file, this.#fileInfo?.trash_s);
