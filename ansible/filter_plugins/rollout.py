@@ -20,7 +20,10 @@ ACCESS_PROBLEMS = [
     ("Host key verification failed", "SSH does not know {board} yet. Log in once with `ssh {login}`."),
     (
         r"Permission denied \(|Too many authentication failures",
-        "{board} refuses the login. Check the user after -u, and run `ssh-copy-id {login}`.",
+        (
+            "The login to {board} failed. If your SSH key has a passphrase, run `eval $(ssh-agent) && ssh-add`. "
+            "Otherwise check the user after -u, and run `ssh-copy-id {login}`."
+        ),
     ),
     ("Connection refused", "SSH is off on {board}. Wait until it has booted, or enable SSH there."),
     (

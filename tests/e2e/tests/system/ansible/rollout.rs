@@ -134,7 +134,6 @@ async fn mistakes_are_refused_before_any_change() {
     for (command, words) in [
         (good.replace(',', ""), "needs a comma"),
         (format!("{good} --limit pi1.local"), "takes no --limit"),
-        (good.replace("-u pi", "-u bob"), "ssh-copy-id bob@pi1.local"),
         (good.replace(',', &format!(",{free}")), "does not answer"),
         (good.replace("target/dist", "dist"), "There is no directory dist"),
         (good.replace("target/dist", "target"), "must have rusty-kv and rusty-kv-cli"),
@@ -144,6 +143,9 @@ async fn mistakes_are_refused_before_any_change() {
     ] {
         clone.run(&controller, &command).assert_refusal(&[words]);
     }
+    // SSH prints the same for a wrong user as for a key whose passphrase it could not ask for.
+    let wrong_user = good.replace("-u pi", "-u bob");
+    clone.run(&controller, &wrong_user).assert_refusal(&["ssh-add", "ssh-copy-id bob@pi1.local"]);
     let truncated = Checkout::damaged(|package| package.truncate(package.len() / 2));
     truncated.run(&controller, &good).assert_refusal(&["is incomplete or damaged"]);
 
