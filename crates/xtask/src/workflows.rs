@@ -74,6 +74,20 @@ fn pushes_run_the_default_stages() {
 }
 
 #[test]
+fn forks_can_build_the_packages() {
+    let workflow = read("packages.yml");
+    for setting in ["secrets.", "vars.", "environment:", ": write"] {
+        assert!(!workflow.contains(setting), "a fork would have to set up `{setting}`");
+    }
+    let packages = job("packages.yml", "packages");
+    assert!(packages.contains("arch: [arm64, amd64]"));
+    // Docker ignores an argument that the Dockerfile does not declare.
+    assert!(packages.contains("--build-arg ARCH=${{ matrix.arch }}"));
+    let dockerfile = fs::read_to_string(workspace::root().join("Dockerfile")).unwrap();
+    assert!(dockerfile.contains("\nARG ARCH="));
+}
+
+#[test]
 fn tags_and_weekly_runs_have_every_stage() {
     let mut all = stages(&[Command::parse_from(["xtask", "test", "all", "--no-skips"])]);
     all.sort_unstable();
