@@ -1,10 +1,15 @@
-//! Runs exactly the commands that docs/installing.md gives to a new user: three nodes with a list of peers
-//! in one working directory, a key, a picture, and a restart.
+//! What a new user runs first: the manual's examples for one machine, and three nodes with nothing but a list of peers,
+//! with a key, a picture, and a restart.
 
-use e2e::{Node, Scratch, client, client_ok, eventually, free_ports, with_fixed_ports};
+use e2e::{
+    Node, Scratch, binary, client, client_ok, eventually, expect_exit, free_ports, network_reserving,
+    with_fixed_ports,
+};
 use rustix::process::Signal;
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::fs::symlink;
+use std::process::Command;
 use std::time::{Duration, Instant};
 use tokio::net::TcpSocket;
 
@@ -12,6 +17,36 @@ const PORTS: [u16; 3] = [50051, 50052, 50053];
 const STOP_LIMIT: Duration = Duration::from_secs(15);
 /// Longer than a node waits for its port, for machines on which the ports cannot be reserved.
 const FORM_LIMIT: Duration = Duration::from_secs(120);
+const PAGES: [&str; 2] =
+    [include_str!("../../../../README.md"), include_str!("../../../../docs/installing.md")];
+const LAST_HTTP_PORT: u16 = 50083;
+
+#[test]
+#[ignore = "end-to-end"]
+fn examples_can_be_pasted_again() {
+    let network = network_reserving(PORTS[0]..=LAST_HTTP_PORT);
+    let scratch = Scratch::new("pasted");
+    let home = scratch.path();
+    let programs = home.join("target/debug");
+    fs::create_dir_all(&programs).unwrap();
+    for name in ["server", "client"] {
+        symlink(binary(name), programs.join(name)).unwrap();
+    }
+    symlink(concat!(env!("CARGO_MANIFEST_DIR"), "/.."), home.join("tests")).unwrap();
+
+    let blocks = PAGES.iter().flat_map(|page| page.split("```")).filter_map(|text| text.strip_prefix("sh\n"));
+    let examples: Vec<&str> = blocks.filter(|block| block.contains("target/debug/server ")).collect();
+    assert_eq!(examples.len(), 4);
+    let there_and_back: String = examples.iter().chain(examples.iter().rev()).copied().collect();
+    let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{there_and_back}");
+    let mut shell = Command::new("bash");
+    shell.args(["-ec", &script]).current_dir(home).env_clear().env("HOME", home).env("TMPDIR", home);
+    expect_exit(&network.run(|| shell.output()).unwrap(), 0);
+    assert!(
+        !home.join(".local/state/rusty-kv/50051").exists(),
+        "an example has used the default data directory"
+    );
+}
 
 #[test]
 #[ignore = "end-to-end"]
@@ -99,7 +134,7 @@ fn scenario(test: &str, end: impl Fn(&mut Node)) {
     nodes.iter().for_each(Node::assert_no_panic);
 }
 
-/// Uses exactly the arguments of docs/installing.md. The default data directory depends on the port.
+/// Gives only `--port` and `--peers`. The default data directory depends on the port.
 fn start(scratch: &Scratch) -> Vec<Node> {
     PORTS.map(|port| started(Node::new(scratch.path(), &format!("port{port}"), port))).into()
 }
