@@ -56,12 +56,13 @@ fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
     }
 }
 
-/// A size in bytes: `20GiB`, `500MB`, `100B`. It needs a unit, for the same reason.
+/// A size in bytes: `20GiB`, `1.5TB`, `100B`. It needs a unit, for the same reason. A part of a byte is dropped.
 pub fn parse_size(text: &str) -> Result<u64, String> {
-    let (number, unit) = split(text);
-    let bytes_each: u64 = match unit.to_ascii_lowercase().as_str() {
+    let (whole, rest) = split(text);
+    let (decimals, unit) = rest.strip_prefix('.').map_or(("0", rest), split);
+    let bytes_each: u128 = match unit.to_ascii_lowercase().as_str() {
         "b" => 1,
-        "" => return Err("add a unit, for example 500MB or 20GiB".into()),
+        "" => return Err("add a unit, for example 500MB or 1.5GiB".into()),
         "kb" => 1_000,
         "mb" => 1_000_000,
         "gb" => 1_000_000_000,
@@ -70,13 +71,17 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
         "m" | "mib" => 1 << 20,
         "g" | "gib" => 1 << 30,
         "t" | "tib" => 1 << 40,
-        _ => return Err(format!("`{unit}` is not a unit; use for example 500MB or 20GiB")),
+        _ => return Err(format!("`{unit}` is not a unit; use for example 500MB or 1.5GiB")),
     };
-    let number: u64 = number.parse().map_err(|_| "use for example 500MB or 20GiB".to_string())?;
-    match number.checked_mul(bytes_each) {
-        None => Err("the size is too large".into()),
-        Some(0) => Err("it must be greater than zero".into()),
-        Some(bytes) => Ok(bytes),
+    let parse = |digits: &str| digits.parse::<u64>().map_err(|_| "use for example 500MB or 1.5GiB");
+    // In integers, because a float has no exact 4.35.
+    let divisor = 10_u128.saturating_pow(decimals.len() as u32);
+    let whole_bytes = u128::from(parse(whole)?) * bytes_each;
+    let fraction_bytes = u128::from(parse(decimals)?) * bytes_each / divisor;
+    match u64::try_from(whole_bytes + fraction_bytes) {
+        Err(_) => Err("the size is too large".into()),
+        Ok(0) => Err("it must be greater than zero".into()),
+        Ok(bytes) => Ok(bytes),
     }
 }
 
@@ -123,7 +128,20 @@ mod tests {
         {
             assert_eq!(parse_size(text), Ok(bytes), "{text}");
         }
-        for bad in ["", "7", "GiB", "-1", "1.5GiB", "10x", "0", "0MB", "99999999999TiB"] {
+        for bad in ["", "7", "GiB", "-1", "10x", "0", "0MB", "99999999999TiB"] {
+            assert!(parse_size(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn sizes_may_have_decimals() {
+        for (text, bytes) in
+            [("1.5GiB", 3 << 29), ("4.35GB", 4_350_000_000), ("1.05kb", 1_050), ("0.1KiB", 102)]
+        {
+            assert_eq!(parse_size(text), Ok(bytes), "{text}");
+        }
+        let tiny = format!("0.{}1TiB", "0".repeat(50));
+        for bad in ["1.5", "1.GiB", ".5GiB", "1,5GiB", "1.2.3GiB", "0.0GiB", "0.5B", "16777216.5TiB", &tiny] {
             assert!(parse_size(bad).is_err(), "{bad}");
         }
     }
