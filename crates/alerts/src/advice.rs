@@ -3,16 +3,17 @@
 use raft::NodeId;
 use rules::health::Condition;
 
-/// Commands name a board by its id, because its name may be ambiguous.
+/// Commands name a board by its id, because its name may be ambiguous. They have `sudo`, because on a board
+/// only root is logged in.
 pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
     let old = node.map_or_else(|| "OLD".into(), |id| id.to_string());
     let advice = match condition {
         Condition::NoQuorum => {
             "Check the power and the network of the boards. If most of them are gone for good, see \
-             `rusty-kv cluster recover --help`."
+             `sudo rusty-kv cluster recover --help`."
         }
         Condition::UploadsFailing => {
-            "Fix what `rusty-kv status` names, or run `sudo rusty-kv doctor` on that board. The alert ends when \
+            "Fix what `sudo rusty-kv status` names, or run `sudo rusty-kv doctor` on that board. The alert ends when \
              uploads are stored again."
         }
         Condition::AddressUnheld => {
@@ -28,7 +29,7 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
             "Fix that before another board fails, because the cameras store nothing while only such boards are up."
         }
         Condition::SettingUnusable => {
-            "Choose another value with `rusty-kv cluster set`, or in that board's own configuration if it is set there."
+            "Choose another value with `sudo rusty-kv cluster set`, or in that board's own configuration if it is set there."
         }
         Condition::AddressContested => {
             "The boards do not hear each other's VRRP packets. Allow IP protocol 112 to 224.0.0.18 in firewalls and \
@@ -52,9 +53,9 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              probably too slow: use a cable."
         }
         Condition::DataLost => {
-            "`rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them. \
-             A lost version in a trash counts too: `rusty-kv trash empty KEY` deletes all that \
-             `rusty-kv trash list KEY` shows, also intact versions."
+            "`sudo rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them. \
+             A lost version in a trash counts too: `sudo rusty-kv trash empty KEY` deletes all that \
+             `sudo rusty-kv trash list KEY` shows, also intact versions."
         }
         Condition::StatesDiffer => {
             "Stop writing, keep every data directory as it is, and report this: it is a bug, or faulty memory."
@@ -62,10 +63,10 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
         Condition::MemberSuspect => &format!(
             "Replace its card, unless you restored it from an image, and keep the old one until the cluster is \
              healthy. The board returns as a new node, which \
-             `rusty-kv member list` shows: `rusty-kv member replace {old} NEW`."
+             `sudo rusty-kv member list` shows: `sudo rusty-kv member replace {old} NEW`."
         ),
         Condition::DiskFull | Condition::DiskNearlyFull => {
-            "Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board \
+            "Delete files, or limit a bucket with `sudo rusty-kv bucket set`. `sudo rusty-kv doctor` on that board \
              shows what fills a full disk. If that board also has `disk-crowded`, read that alert first."
         }
         Condition::DataInMemory => {
@@ -80,7 +81,7 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
         Condition::SnapshotNoSpace => {
             "It cannot stand in for another board, so switch all others on. If it has `disk-crowded` too, follow that. \
              Otherwise, delete other programs' files there, but nothing in its data directory, and restart its node. If that \
-             is not enough, replace its card with a blank one. Keep the old card until `rusty-kv status` is \
+             is not enough, replace its card with a blank one. Keep the old card until `sudo rusty-kv status` is \
              healthy."
         }
         Condition::SnapshotTooSlow => {
@@ -98,7 +99,7 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
         }
         Condition::BoardDown => &format!(
             "Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, \
-             or was wiped: `rusty-kv member replace {old} NEW`."
+             or was wiped: `sudo rusty-kv member replace {old} NEW`."
         ),
         Condition::DiskDamaged => {
             "The node fetches intact copies from the other boards. Make a backup, and replace its card before it \
@@ -113,12 +114,12 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
             "Check the camera's power and network, and the address and password that it uploads with."
         }
         Condition::RetentionShort => {
-            "Raise `--max` with `rusty-kv bucket set`, store less, or use larger disks. Or lower `--keep`, which \
+            "Raise `--max` with `sudo rusty-kv bucket set`, store less, or use larger disks. Or lower `--keep`, which \
              deletes the bucket's files above that age."
         }
         Condition::TrashPurged => {
-            "Restore what you need now: `rusty-kv trash list`. Then store less, or use larger disks. Setting the \
-             same time again with `rusty-kv bucket set BUCKET --trash TIME` ends this alert, and deletes nothing."
+            "Restore what you need now: `sudo rusty-kv trash list`. Then store less, or use larger disks. Setting the \
+             same time again with `sudo rusty-kv bucket set BUCKET --trash TIME` ends this alert, and deletes nothing."
         }
         Condition::BackupProtected => {
             "If that was a mistake, `sudo rusty-kv restore DIR --number N --prefix FOLDER/` brings the deleted files \
@@ -132,7 +133,7 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              successful `sudo rusty-kv backup --verify DIR`."
         }
         Condition::BackupOld => {
-            "Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` \
+            "Run `sudo rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` \
              on the board with the disk."
         }
         Condition::MirrorBroken => {
@@ -142,8 +143,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              files again, which albums need."
         }
         Condition::MirrorBehind => {
-            "`journalctl -u 'rusty-kv-mirror@*'` on a board says why. If you no longer want this mirror: \
-             `rusty-kv mirror remove NAME`."
+            "`sudo journalctl -u 'rusty-kv-mirror@*'` on a board says why. If you no longer want this mirror: \
+             `sudo rusty-kv mirror remove NAME`."
         }
         Condition::CertificateInvalid => {
             "Fix the files that network.https_certificate and network.https_key name on that board. The user \
@@ -154,4 +155,16 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
         }
     };
     advice.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_that_need_root_have_sudo() {
+        for text in Condition::ALL.iter().map(|condition| advice(*condition, None)) {
+            assert!(!text.contains("`rusty-kv ") && !text.contains("`journalctl "), "{text}");
+        }
+    }
 }

@@ -26,7 +26,7 @@ pub fn describe(shared: &FailoverStatus) -> Vec<String> {
 pub fn no_holder_warning(view: &ClusterView) -> Option<String> {
     let address = FailoverStatus::of(view).filter(|shared| shared.holders.is_empty())?.address?;
     Some(format!(
-        "warning: no board that answers holds the shared address {}; see `rusty-kv doctor`",
+        "warning: no board that answers holds the shared address {}; see `sudo rusty-kv doctor`",
         clean(&address)
     ))
 }

@@ -146,7 +146,7 @@ fn report_changes(old: &SharedSettings, requested: &SharedSettings, console: &Co
 fn report_holder(view: &ClusterView, address: &str, console: &Console) {
     match holder(view, address) {
         Some(board) => console.message(&clean(&format!("{board} holds {address}"))),
-        None => console.warn(&clean(&format!("no board holds {address} yet; see `rusty-kv doctor`"))),
+        None => console.warn(&clean(&format!("no board holds {address} yet; see `sudo rusty-kv doctor`"))),
     }
 }
 

@@ -44,6 +44,6 @@ pub fn prefix_finding(sentence: &str) -> Finding {
         CHECK,
         sentence,
         "The mirror copies nothing. Unless the first file is still to come, correct PREFIX in /etc/rusty-kv/mirror.",
-        "rusty-kv mirror list",
+        "sudo rusty-kv mirror list",
     )
 }

@@ -135,7 +135,7 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
         if let Some(usage) = member.status.as_ref().and_then(|status| status.disk_usage) {
             let label = clean(&member.label);
             text += &format!(
-                "on the disk of {label}, {}; `rusty-kv doctor` there says more\n",
+                "on the disk of {label}, {}; `sudo rusty-kv doctor` there says more\n",
                 disk_usage(usage)
             );
         }

@@ -82,7 +82,7 @@ fn no_node_answers(facts: &Facts) -> ClusterFinding {
 
 fn cluster(facts: &Facts, view: &ClusterView) -> ClusterFinding {
     const CHECK: &str = "cluster";
-    const NEXT: &str = "rusty-kv status";
+    const NEXT: &str = "sudo rusty-kv status";
     let caveat = facts.cluster.caveat.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
     let describe = |state: &str| format!("\"{}\" is {state}{caveat}", view.name);
     match &view.verdict {
@@ -144,14 +144,14 @@ fn backup(facts: &Facts, survey: &Survey) -> Option<ClusterFinding> {
                 CHECK,
                 "the cluster has data, and no backup is recorded",
                 "Replication does not protect against deletion, theft or fire.",
-                "rusty-kv backup DIR",
+                "sudo rusty-kv backup DIR",
             )
         });
     };
     let found = format!("the last one is {} old", age(age_s.saturating_mul(1_000)));
     Some(if facts.cluster.listed().is_none() && age_s > BACKUP_OLD_S {
         let advice = "What was written since then would be lost with the boards.";
-        Finding::attention(CHECK, found, advice, "rusty-kv backup DIR")
+        Finding::attention(CHECK, found, advice, "sudo rusty-kv backup DIR")
             .because(AlertMapping::Alert(Condition::BackupOld))
     } else {
         ClusterFinding::ok(CHECK, found)
@@ -308,7 +308,7 @@ fn certificates(members: &[&MemberView]) -> Option<ClusterFinding> {
             CHECK,
             format!("the certificate of {label} expires in {}", counted(days, "day")),
             advice,
-            format!("on {label}: journalctl -xeu rusty-kv"),
+            format!("on {label}: sudo journalctl -xeu rusty-kv"),
         )
         .because(AlertMapping::Advice(Advice::NodeCertificate)),
     )
@@ -364,7 +364,7 @@ mod tests {
     #[test]
     fn data_without_a_backup_is_mentioned() {
         let none = one("backup", |facts| facts.cluster.has_data = true);
-        assert_eq!((none.state, none.next.as_str()), (CheckState::Ok, "rusty-kv backup DIR"));
+        assert_eq!((none.state, none.next.as_str()), (CheckState::Ok, "sudo rusty-kv backup DIR"));
     }
 
     #[test]

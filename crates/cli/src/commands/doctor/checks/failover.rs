@@ -117,7 +117,7 @@ fn check_holders(shared: &FailoverStatus) -> Option<ClusterFinding> {
                 "Cameras that use it store nothing. Its service may be off, the address may be outside the boards' \
              subnet, or another device may have it.",
                 "after a change of the subnet: sudo rusty-kv cluster set --shared-address IP; otherwise, \
-                 on every board: sudo systemctl enable --now rusty-kv-address; journalctl -u rusty-kv-address",
+                 on every board: sudo systemctl enable --now rusty-kv-address; sudo journalctl -u rusty-kv-address",
             ).repeating_its_alert().because(AlertMapping::Alert(Condition::AddressUnheld))),
         several => Some(Finding::attention(
             CHECK,

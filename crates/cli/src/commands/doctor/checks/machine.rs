@@ -31,7 +31,7 @@ pub fn run_checks(facts: &Facts) -> Vec<Finding> {
         return vec![Finding::unknown(
             "machine",
             "the system does not answer in time",
-            "rusty-kv doctor --timeout 60s",
+            "sudo rusty-kv doctor --timeout 60s",
         )];
     };
     let is_for_a_node = facts.node.is_some() || machine.board.is_some();

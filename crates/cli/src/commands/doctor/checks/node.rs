@@ -15,7 +15,7 @@ use crate::{
     terminal::text::size,
 };
 
-const LOG: &str = "journalctl -xeu rusty-kv";
+const LOG: &str = "sudo journalctl -xeu rusty-kv";
 const ABSENT: &str = "The cluster keeps working without this board, as long as a majority is up.";
 /// A node needs a few hundred inodes for its folders and its database, and one for each large value.
 const FREE_INODES_MIN: u64 = 1_000;
@@ -154,7 +154,7 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
     Some(if !status.suspect.is_empty() {
         let advice = "Its disk has lost data that the cluster relies on, so its id is permanently excluded. \
                       The member list shows the command that adds it again.";
-        Finding::broken(CHECK, format!("suspect: {}", status.suspect), advice, "rusty-kv member list")
+        Finding::broken(CHECK, format!("suspect: {}", status.suspect), advice, "sudo rusty-kv member list")
     } else if status.cluster_id.is_empty() {
         let next = "sudo rusty-kv cluster join TOKEN (sudo rusty-kv token new, on a member, makes one); sudo \
                     rusty-kv cluster create only for a \
@@ -167,7 +167,7 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
         )
     } else if status.leader_id == 0 {
         let advice = "Nothing is read or written here meanwhile.";
-        Finding::broken(CHECK, format!("it waits for {}", waits("a leader")), advice, "rusty-kv status")
+        Finding::broken(CHECK, format!("it waits for {}", waits("a leader")), advice, "sudo rusty-kv status")
     } else {
         Finding::ok(CHECK, format!("{} in \"{}\"", position(status), status.cluster_name))
     })
@@ -243,7 +243,7 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
         return Some(Finding::ok(CHECK, format!("{}; the node needs {}{cache}", size(free), size(low))));
     }
     let advice = "The node accepts no new data, and once a majority is this full the cluster rejects it. \
-                  Deletes still work, and free the space of files within ten minutes. rusty-kv list --long \
+                  Deletes still work, and free the space of files within ten minutes. sudo rusty-kv list --long \
                   shows what the store holds; the command shows what else uses the disk.";
     let next = "sudo du -xh --max-depth=3 / | sort -h | tail -n 20";
     let mut found = format!("{}, and the node needs {}", size(free), size(low));

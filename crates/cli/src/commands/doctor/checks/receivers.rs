@@ -9,7 +9,7 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
             "notify",
             format!("deliveries to receiver {id} fail: {error}"),
             "You are not told of alerts there.",
-            format!("rusty-kv notify list; rusty-kv notify test {id}"),
+            format!("sudo rusty-kv notify list; sudo rusty-kv notify test {id}"),
         )
         .because(AlertMapping::Advice(Advice::FailingReceiver))
     };
