@@ -148,7 +148,7 @@ fn follow_page(sender: &str, reader: &str, passwords: [&str; 3]) {
     let [sender, reader] = [sender, reader].map(|rclone| fetched(rclone, "keys"));
     in_sandbox(async || {
         let cluster = super::cluster("manual-mirror", 1).await;
-        let page = Page::read("mirror.md");
+        let page = Page::read("mirror.md").with_section("upgrading.md", "Replace a weak key");
         let board = Terminal::on_board(&page, &cluster.nodes[0]);
         board.run("rusty-kv camera add front");
         let pictures = board.store("cams/", 0);

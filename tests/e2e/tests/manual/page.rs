@@ -18,7 +18,19 @@ struct Command {
 
 impl Page {
     pub fn read(name: &str) -> Page {
-        let text = repository_file(&format!("docs/{name}")).replace("\\\n", "");
+        Page::parse(&repository_file(&format!("docs/{name}")))
+    }
+
+    /// Adds the commands of a section of another page, to which this one sends its reader.
+    pub fn with_section(mut self, name: &str, heading: &str) -> Page {
+        let text = repository_file(&format!("docs/{name}"));
+        let section = text.split("\n## ").find(|section| section.starts_with(heading));
+        self.commands.extend(Page::parse(section.expect("the page has this heading")).commands);
+        self
+    }
+
+    fn parse(text: &str) -> Page {
+        let text = text.replace("\\\n", "");
         let mut found = Vec::new();
         for (index, part) in text.split("```").enumerate() {
             if index % 2 == 0 {

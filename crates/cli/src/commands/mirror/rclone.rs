@@ -104,7 +104,7 @@ impl Rclone {
         if let Some(name) = &destination.weak_remote {
             console.warn(&format!(
                 "rusty-kv: warning: the remote {} has a weak key, so others may be able to read the copy: its password \
-                 is short, or was stored without --obscure. See docs/mirror.md#replace-a-weak-key",
+                 is short, or was stored without --obscure. See docs/upgrading.md#replace-a-weak-key",
                 clean(name)
             ));
         }
