@@ -9,7 +9,7 @@ use rules::media;
 
 use crate::{
     folders::{bucket_of, buckets_for_hint},
-    terminal::{console::Console, text::span},
+    terminal::{console::Console, program::program, text::span},
 };
 
 /// `name`: a key or a path. Other values need no bucket, so they get no hint.
@@ -57,7 +57,8 @@ fn no_bucket_hint(key: &str) -> String {
         && folder.chars().all(|c| is_plain(c) || ".-".contains(c));
     if is_name {
         format!(
-            "{folder}/ has no trash and is not on the web page until you make it a bucket: rusty-kv bucket create {folder}"
+            "{folder}/ has no trash and is not on the web page until you make it a bucket: {} bucket create {folder}",
+            program()
         )
     } else {
         "only buckets have a trash and are on the web page; they are top-level folders such as photos/, \
@@ -77,7 +78,7 @@ mod tests {
 
     #[test]
     fn hint_names_the_missing_bucket() {
-        assert!(no_bucket_hint("holiday/rome/").ends_with(": rusty-kv bucket create holiday"));
+        assert!(no_bucket_hint("holiday/rome/").ends_with(" rusty-kv bucket create holiday"));
         for key in ["beach.jpg", "Holiday/", "a b c/", "--max/", "$(id)/1.jpg"] {
             assert!(!no_bucket_hint(key).contains("create"), "{key}");
         }

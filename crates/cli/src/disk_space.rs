@@ -7,7 +7,7 @@ use proto::v1::{Bucket, StatusResponse};
 
 use crate::{
     bucket_rules::deletes_oldest,
-    terminal::{escape::escape, quote::quote, text::size},
+    terminal::{escape::escape, program::program, quote::quote, text::size},
 };
 
 /// A disk is nearly full below this share of its low mark. Eviction keeps a camera's card at 150 to 200 percent.
@@ -38,8 +38,9 @@ pub fn trash_remark(bucket: &Bucket, buckets: &[Bucket], prefix: &[u8], free_byt
     };
     format!(
         "a disk is nearly full ({} free), and the deleted files still take their space in the trash\n  {outlook}\n  \
-         to free the space now, for good: rusty-kv trash empty {}",
+         to free the space now, for good: {} trash empty {}",
         size(free_bytes),
+        program(),
         quote(&escape(prefix))
     )
 }

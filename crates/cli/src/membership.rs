@@ -3,7 +3,7 @@
 //! Only a leader that answers is believed: its list is the current configuration, while the lists of other
 //! nodes may be old.
 
-use crate::terminal::text::clean;
+use crate::terminal::{program::program, text::clean};
 use client::view::{ClusterView, Intent, MemberView, Standing, predecessor, short_id};
 use rules::cli_values::unfit_disk_message;
 
@@ -98,15 +98,17 @@ pub fn future_role(member: &MemberView, view: &ClusterView) -> Option<String> {
         Standing::Outgoing => Some("stops voting once the change is done".into()),
         // A board that was wiped while it was joining leaves such a learner behind.
         Standing::Learner(Intent::Stay) if member.is_silent() => Some(format!(
-            "stays a learner; if it is gone for good: rusty-kv member remove {}",
-            short_id(member.node_id)
+            "stays a learner; if it is gone for good: {program} member remove {}",
+            short_id(member.node_id),
+            program = program()
         )),
         Standing::Learner(Intent::Stay) => predecessor(&member.name, &view.members).map(|old| {
             let old = short_id(old.node_id);
             let new = short_id(member.node_id);
             format!(
                 "replaces {old} automatically once that has been unreachable for ten minutes; to do it \
-                 now: rusty-kv member replace {old} {new}"
+                 now: {program} member replace {old} {new}",
+                program = program()
             )
         }),
         Standing::Voter => None,

@@ -17,6 +17,7 @@ use crate::{
     terminal::{
         console::Console,
         escape::escape,
+        program::program,
         prompt::ask_yes_no,
         quote::quote,
         text::{counted, timestamp},
@@ -204,7 +205,7 @@ impl ChangedKeys {
         // A script may have written the same key earlier in that second.
         let ms = self.since?.ms;
         let since = timestamp(ms).replace('Z', &format!(".{:03}Z", ms % 1_000));
-        Some(format!("rusty-kv trash restore {} --since {since}", quote(&escape(prefix))))
+        Some(format!("{} trash restore {} --since {since}", program(), quote(&escape(prefix))))
     }
 }
 
@@ -218,7 +219,7 @@ pub async fn must_ask(client: &Client, target: &[u8]) -> Result<bool, Error> {
 
 /// The command that gives a bucket the default trash.
 pub fn trash_command(bucket: &str) -> String {
-    format!("rusty-kv bucket set {} --trash 7d", quote(bucket))
+    format!("{} bucket set {} --trash 7d", program(), quote(bucket))
 }
 
 fn no_trash(bucket: &Bucket) -> String {
@@ -271,7 +272,9 @@ mod tests {
         let buckets = [bucket("b", 60), bucket("c", 0)];
         let advice =
             |source: &[u8]| changes(&[b"b/anna/1"]).moved_from(Some(source)).replaced(Some(&buckets));
-        assert!(advice(b"b/ben/").contains("--overwrite && rusty-kv trash restore b/ben/ --since"));
+        assert!(
+            advice(b"b/ben/").contains(&format!("--overwrite && {} trash restore b/ben/ --since", program()))
+        );
         assert!(advice(b"c/ben/").contains("restore b/anna/1") && !advice(b"c/ben/").contains("--overwrite"));
     }
 

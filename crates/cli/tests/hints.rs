@@ -200,3 +200,54 @@ fn commands_of_other_programs_get_one_tip() {
         assert!(!said.contains("secret"), "{said}");
     }
 }
+
+#[test]
+fn copy_with_a_local_name_suggests_download_or_upload() {
+    let user = User::new("copy-local");
+    let node = Fake::start();
+    node.insert(b"holiday/1.jpg", b"image");
+    let said = stderr_of(&user, &node, "rusty-kv cp holiday/1.jpg out.jpg", 0);
+    assert!(said.starts_with("copied holiday/1.jpg to the key out.jpg\n"), "{said}");
+    stderr_of(&user, &node, line_of(&said, "this machine: ").lines().next().unwrap(), 0);
+    assert_eq!(fs::read(user.home.join("out.jpg")).unwrap(), b"image");
+    assert!(!stderr_of(&user, &node, "rusty-kv cp holiday/1.jpg holiday/2.jpg", 0).contains("download"));
+
+    stderr_of(&user, &node, "mkdir sea; echo image | tee beach.jpg sea/1.jpg", 0);
+    for (words, key) in
+        [("beach.jpg a/", "a/beach.jpg"), ("beach.jpg b/1.jpg", "b/1.jpg"), ("sea/ c/", "c/1.jpg")]
+    {
+        let said = stderr_of(&user, &node, &format!("rusty-kv cp {words}"), 1);
+        stderr_of(&user, &node, line_of(&said, "this machine: "), 0);
+        assert!(node.value(key.as_bytes()).is_some(), "{words}: {:?}", keys(&node));
+    }
+    assert!(!stderr_of(&user, &node, "rusty-kv cp nothing.jpg a/", 1).contains("upload"));
+}
+
+#[test]
+fn upload_hint_keeps_the_destination() {
+    let user = User::new("upload-destination");
+    let node = Fake::start();
+    stderr_of(&user, &node, "touch 1.JPG 2.JPG; mkdir a b c", 0);
+    for (words, code, meant) in [
+        ("*.JPG holiday/", 2, "1.JPG 2.JPG --to holiday/"),
+        ("*.JPG holiday", 2, "1.JPG 2.JPG --to holiday"),
+        ("holiday/ *.JPG", 2, "1.JPG 2.JPG --to holiday/"),
+        ("*.JPG a/", 2, "1.JPG 2.JPG --to a/"),
+        ("1.JPG a/", 7, "1.JPG --to a/"),
+        ("a/ b/ c/", 2, "a/ b/ c/ --to photos/"),
+        ("*.JPG 3.JPG", 2, "1.JPG 2.JPG 3.JPG --to photos/"),
+    ] {
+        let said = stderr_of(&user, &node, &format!("rusty-kv upload {words}"), code);
+        assert_eq!(line_of(&said, "destination: "), format!("rusty-kv upload {meant}"));
+    }
+}
+
+#[test]
+fn suggested_command_keeps_sudo() {
+    let user = User::new("sudo-hint");
+    let node = Fake::start();
+    let said = stderr_of(&user, &node, "touch 1.jpg; SUDO_USER=pi rusty-kv upload 1.jpg", 2);
+    // For another user, this was `sudo -u`, which a plain `sudo` would not repeat.
+    let is_root = rustix::process::geteuid().is_root();
+    assert_eq!(said.contains(": sudo rusty-kv upload"), is_root, "{said}");
+}

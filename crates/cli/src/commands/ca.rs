@@ -162,8 +162,8 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
     report_done(console, begun.changed, &begun)?;
     console.message(match begun.changed {
         true => {
-            "a new authority is trusted in addition to the old one. Each login picks it up the next time \
-             it is used. Once all logins that you need have been used: `rusty-kv ca rotate --finish`"
+            "a new authority is trusted in addition to the old one; each login picks it up at its next use\n\
+             when you have used all that you need: `rusty-kv ca rotate --finish`"
         }
         false => {
             "a new authority is already trusted in addition to the old one; `rusty-kv ca rotate --finish` \
@@ -195,8 +195,8 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
         wait_for_members(client, force, timeout, |status| status.authorities == dropped.authorities).await;
     report_done(console, dropped.changed, &dropped)?;
     console.message(
-        "the old authority is no longer trusted. Earlier tokens are invalid (`rusty-kv token new`); a \
-         login that was not used meanwhile needs a new token",
+        "the old authority is no longer trusted; earlier tokens, and logins that were not used meanwhile, are invalid\n\
+         `rusty-kv token new` makes a new token",
     );
     Ok(Exit::Done)
 }

@@ -136,7 +136,7 @@ pub async fn copy(
         let to = if to.ends_with(b"/") { [&to[..], last_part(&from)].concat() } else { to };
         return copy_prefix(&folder, &as_folder(to), options, settings, console).await;
     }
-    let upload_hint = local_path::upload_hint(&from, &to).filter(|_| args.recursive);
+    let upload_hint = local_path::upload_hint(&from, &to);
     let from = resolve_key(&client, from).await?;
     let name = last_part(&from);
     let (to, name) = if to.ends_with(b"/") { ([&to[..], name].concat(), None) } else { (to, Some(name)) };
@@ -184,7 +184,8 @@ async fn copy_single(
         CopyOutcome::Gone => Ok(None),
         CopyOutcome::Kept(_) => console.answer(Exit::No, printed).map(Some),
         CopyOutcome::Written { replaced, .. } => {
-            console.message(&format!("{} {from} to {}", options.action.done(), escape(to)));
+            let hint = local_path::download_hint(to).unwrap_or_default();
+            console.message(&format!("{} {from} to the key {}{hint}", options.action.done(), escape(to)));
             if replaced {
                 let source = (options.action == CopyAction::Move).then_some(&source.key[..]);
                 target.changes().moved_from(source).report_replaced(client, console).await;
@@ -264,7 +265,8 @@ async fn copy_prefix(
             Ok(Exit::No)
         }
         Ok(()) if tally.done == 0 => {
-            Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(from))))
+            let hint = local_path::upload_hint(from, to).unwrap_or_default();
+            Ok(console.no("absent", &format!("no key begins with \"{}\"{hint}", escape(from))))
         }
         Ok(()) => {
             console.message(&summary);

@@ -13,6 +13,7 @@ use crate::{
     settings::Settings,
     terminal::{
         console::Console,
+        program::program,
         qr,
         quote::quote,
         text::{age, clean},
@@ -69,8 +70,10 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
     console.data(format!("{}\n", clean(link)).as_bytes())?;
     let end = args.device.as_deref().map_or(format!("rotate {id}"), |name| format!("revoke {}", quote(name)));
     console.message(&format!(
-        "open it within {}; the browser then stays logged in for 90 days after each visit, or until `rusty-kv key {end}`",
-        age(made.valid_s.saturating_mul(1_000))
+        "open it within {}; the browser then stays logged in for 90 days after each visit\n\
+         `{program} key {end}` logs it out",
+        age(made.valid_s.saturating_mul(1_000)),
+        program = program()
     ));
     for other in others {
         console.message(&format!("the same at another board: {}", clean(other)));

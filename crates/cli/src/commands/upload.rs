@@ -27,7 +27,7 @@ use crate::{
     interrupt::unless_interrupted,
     operands::{local_path, target::TargetKey, wildcard},
     settings::Settings,
-    terminal::{console::Console, files_bar::FilesBar, quote::quote, spinner::Spinner},
+    terminal::{console::Console, files_bar::FilesBar, program::program, quote::quote, spinner::Spinner},
     undo::{ChangedKeys, must_ask},
 };
 use client::{Client, Error, Kind, Ready, Source};
@@ -123,6 +123,10 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
 fn open_single_file(key: &Path, file: &Path) -> Result<Source, Error> {
     if file.is_dir() {
         let message = format!("cannot read {}: it is a directory", file.display());
+        if wildcard::is_destination(file, &[key]) {
+            let line = wildcard::upload_files_command(&[key], &file.to_string_lossy());
+            return Err(Error::new(Kind::File, message, format!("if that is the destination: {line}")));
+        }
         let prefix = key.to_string_lossy();
         let prefix = if prefix.ends_with('/') { &prefix } else { "PREFIX/" };
         let next = format!("to store what is in it: {}", wildcard::upload_contents_command(file, prefix));
@@ -150,8 +154,8 @@ fn no_folder_hint(key: &Path, file: &Path) -> String {
         false => wildcard::upload_files_command(&[file], &prefix),
     };
     format!(
-        "{name} is a key, not a folder; to store the file below it instead:\n  {line} && rusty-kv delete \
-         {name}"
+        "{name} is a key, not a folder; to store the file below it instead:\n  {line} && {} delete {name}",
+        program()
     )
 }
 

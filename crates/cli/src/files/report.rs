@@ -132,8 +132,7 @@ impl TransferReport {
     /// One warning for all that were skipped, which may be years of pictures.
     pub fn warn_of_old(&self, console: &Console) {
         console.warn(&format!(
-            "skipped {}, such as {}: the bucket is full, and its rule delete-oldest would delete newer ones \
-             in exchange; {}",
+            "skipped {}, such as {}: the bucket is full, and delete-oldest would delete newer ones\n  {}",
             counted(self.too_old, "old file"),
             escape(&self.too_old_last),
             eviction::NEXT

@@ -44,7 +44,7 @@ impl ReadSource {
         let snapshot = Snapshot::stale(&socket::path(None)?, settings.options()).await?;
         let head = &snapshot.head;
         console.warn(&format!(
-            "stale read: {} has the data as of revision {}{}; what the cluster stored later is missing",
+            "stale read: {} has the data as of revision {}{}; later writes are missing",
             clean(head.stale.as_ref().map_or("this board", |stale| &stale.node_name)),
             head.revision,
             head.time.map_or(String::new(), |time| format!(", last written {}", timestamp(time.ms))),

@@ -9,6 +9,7 @@ use super::wildcard;
 use crate::terminal::{
     console::Console,
     escape::{escape, unescape},
+    program::program,
     quote::quote,
 };
 use client::{Error, Kind};
@@ -47,13 +48,7 @@ pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
                 (true, true) => format!("{download} && rusty-kv delete --prefix={source}"),
             }
         }
-        (true, false) if to.ends_with(b"/") || path(from).is_dir() => {
-            format!(
-                "to store it: {}",
-                wildcard::upload_files_command(&[path(from)], &String::from_utf8_lossy(to))
-            )
-        }
-        (true, false) => format!("to store it: {}", wildcard::upload_file_command(path(to), path(from))),
+        (true, false) => format!("to store it: {}", upload_command(from, to)),
     };
     if is_relative(from) {
         let key = quote(&format!("{DOT}{}", String::from_utf8_lossy(&from[1..]).replace('\\', r"\\")));
@@ -65,10 +60,29 @@ pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
     Err(Error::new(Kind::Usage, message, next))
 }
 
-/// The end of the message for a source that is no key, if it is a folder on this machine.
+/// The end of the message for a source that is no key, if it is a file or a folder on this machine.
 pub fn upload_hint(from: &[u8], to: &[u8]) -> Option<String> {
-    let line = || wildcard::upload_files_command(&[path(from)], &String::from_utf8_lossy(to));
-    path(from).is_dir().then(|| format!("\n  to store the folder on this machine: {}", line()))
+    let kind = if path(from).metadata().ok()?.is_dir() { "folder" } else { "file" };
+    Some(format!("\n  to store the {kind} from this machine: {}", upload_command(from, to)))
+}
+
+/// The upload that does what `cp` would do with a local source.
+fn upload_command(from: &[u8], to: &[u8]) -> String {
+    if to.ends_with(b"/") || path(from).is_dir() {
+        wildcard::upload_files_command(&[path(from)], &String::from_utf8_lossy(to))
+    } else {
+        wildcard::upload_file_command(path(to), path(from))
+    }
+}
+
+/// The end of the message for a new key that looks like a file in the current directory, such as `out.jpg`.
+pub fn download_hint(key: &[u8]) -> Option<String> {
+    if key.contains(&b'/') || path(key).extension().is_none() {
+        return None;
+    }
+    let dashes = if key.starts_with(b"-") { " --" } else { "" };
+    let name = typed(key);
+    Some(format!("\n  for a file on this machine: {} download{dashes} {name} {name}", program()))
 }
 
 /// The prefix that `word` stands for: one that looks like a path is written with [`DOT`].

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use crate::terminal::quote::quote;
+use crate::terminal::{program::program, quote::quote};
 use client::{Error, Kind};
 
 /// Maximum number of names in an example.
@@ -31,7 +31,8 @@ pub fn check(key: &[u8], file: &Path) -> Result<(), Error> {
     let message = format!("{key} is a file, too; nothing was stored, as {file} would get its name");
     let next = format!(
         "each under its own name: {each}\n  \
-         {file} under the key {key}: rusty-kv upload{dashes} {key} - < {file}"
+         {file} under the key {key}: {} upload{dashes} {key} - < {file}",
+        program()
     );
     Err(Error::new(Kind::Usage, message, next))
 }
@@ -53,17 +54,31 @@ pub fn no_prefix_error(words: &[&Path]) -> Error {
         [_] => "upload needs the key to store the file under, or a prefix",
         _ => "several files are stored below a prefix, each under its own name",
     };
-    Error::new(
-        Kind::Usage,
-        message,
-        format!("give a destination: {}", upload_files_command(words, SOME_PREFIX)),
-    )
+    let line = match words {
+        [files @ .., to] | [to, files @ ..] if is_destination(to, files) => {
+            upload_files_command(files, &to.to_string_lossy())
+        }
+        _ => upload_files_command(words, SOME_PREFIX),
+    };
+    Error::new(Kind::Usage, message, format!("give a destination: {line}"))
+}
+
+/// Whether `word` is meant as the folder for the `others`, as in `upload *.jpg holiday/`.
+pub fn is_destination(word: &Path, others: &[&Path]) -> bool {
+    let has_slash = word.as_os_str().as_bytes().ends_with(b"/");
+    if word.exists() {
+        // Beside other folders, it is one more match of `*/`.
+        has_slash && others.iter().all(|other| other.is_file())
+    } else {
+        // With an extension, it is a mistyped file or a wildcard without a match.
+        has_slash || word.extension().is_none()
+    }
 }
 
 /// The line that stores a file under this key.
 pub fn upload_file_command(key: &Path, file: &Path) -> String {
     let dashes = if [key, file].iter().any(|path| starts_with_dash(path)) { " --" } else { "" };
-    format!("rusty-kv upload{dashes} {} {}", word(key), word(file))
+    format!("{} upload{dashes} {} {}", program(), word(key), word(file))
 }
 
 /// The line that stores these files below a prefix.
@@ -73,8 +88,8 @@ pub fn upload_files_command(words: &[&Path], prefix: &str) -> String {
     let more = if words.len() > NAMES_MAX { " ..." } else { "" };
     match words.iter().any(|path| starts_with_dash(path)) {
         // Such a name would be taken for an option.
-        true => format!("rusty-kv upload --to {prefix} -- {shown}{more}"),
-        false => format!("rusty-kv upload {shown}{more} --to {prefix}"),
+        true => format!("{} upload --to {prefix} -- {shown}{more}", program()),
+        false => format!("{} upload {shown}{more} --to {prefix}", program()),
     }
 }
 

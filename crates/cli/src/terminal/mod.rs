@@ -5,6 +5,7 @@ pub mod bar;
 pub mod console;
 pub mod files_bar;
 pub mod fit;
+pub mod program;
 pub mod prompt;
 pub mod qr;
 pub mod spinner;

@@ -42,7 +42,7 @@ impl User {
         let lines = format!("rusty-kv() {{ '{client}' --addr {addr} \"$@\"; }}\n{line}");
         let mut command = Command::new("bash");
         command.args(["-c", &lines]).env("HOME", &self.home).current_dir(&self.home).stdin(Stdio::null());
-        command.output().unwrap()
+        command.env_remove("SUDO_USER").output().unwrap()
     }
 
     /// Runs `rusty-kv` with these words on a pseudo-terminal of 80 columns, at which the user types `typed`.
@@ -52,6 +52,7 @@ impl User {
         let line = format!("stty cols 80; '{}' --addr {addr} {words}", env!("CARGO_BIN_EXE_rusty-kv"));
         let mut command = Command::new("script");
         command.args(["-qec", &line, "/dev/null"]).env("HOME", &self.home).env("TERM", "dumb");
+        command.env_remove("SUDO_USER");
         let mut child = self.spawn(command.current_dir(&self.home).stdin(Stdio::piped()));
         child.stdin.take().unwrap().write_all(typed.as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();

@@ -28,6 +28,7 @@ use crate::{
         console::Console,
         escape::escape,
         files_bar::FilesBar,
+        program::program,
         text::{counted, rate, size},
     },
 };
@@ -127,7 +128,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         let written = spawn_blocking(move || authority::write(&repository, &authority)).await;
         let path = written.expect("writing a file does not panic")?;
         console.message(&format!(
-            "{} has the private keys of the cluster: whoever can read it can read and change everything",
+            "{} has the cluster's private keys\n  whoever has this file can read and change everything",
             path.display()
         ));
     }
@@ -151,8 +152,9 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     if repository.damaged_files() > 0 {
         console.warn(&format!(
             "the last --verify found damaged or missing files; those that this backup needs are intact now. Check the \
-             disk and its cable, and then: `rusty-kv backup --verify {}`",
-            repository.quoted()
+             disk and its cable, and then: `{program} backup --verify {}`",
+            repository.quoted(),
+            program = program()
         ));
     }
     console.json(&to_json(&saved, &pruned.after(freed)))?;
@@ -203,6 +205,7 @@ fn describe_backups(backups: &[BackupSummary]) -> String {
 
 /// Says which backups stay beyond `--keep`, and why.
 fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console) {
+    let program = program();
     let dir = repository.quoted();
     if pruned.others > 0 {
         let others = counted(pruned.others, "backup");
@@ -217,8 +220,9 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
             None => "",
         };
         console.warn(&format!(
-            "backup {number} from {} has {}, and {}, so it is protected\n  if keys were lost: `rusty-kv restore \
-             {dir} --number {number}`{overwrite}; to release it: `rusty-kv backup {dir} --release {number}`",
+            "backup {number} from {} has {}, and is protected:\n  {}\n  \
+             if keys were lost: `{program} restore {dir} --number {number}`{overwrite}\n  \
+             to release it: `{program} backup {dir} --release {number}`",
             backup.time,
             counted(backup.keys, "key"),
             why_protected(losses),
@@ -228,7 +232,7 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
     let Some(blocker) = pruned.blocker else { return };
     console.warn(&match blocker {
         PruneBlocker::DamagedBackup => format!(
-            "an older backup in {dir} is damaged, so nothing is deleted there; `rusty-kv backup --verify \
+            "an older backup in {dir} is damaged, so nothing is deleted there; `{program} backup --verify \
              {dir}` lists the damage"
         ),
         PruneBlocker::DamagedPolicy => format!(
@@ -237,7 +241,7 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
         ),
         PruneBlocker::UnknownKeep => format!(
             "{dir} has more backups than the default and does not remember how many to keep, so all are \
-             kept; set the number once: `rusty-kv backup {dir} --keep N`"
+             kept; set the number once: `{program} backup {dir} --keep N`"
         ),
     });
 }

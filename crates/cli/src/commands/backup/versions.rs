@@ -10,6 +10,7 @@ use crate::{
     terminal::{
         console::Console,
         escape::escape,
+        program::program,
         quote::quote,
         text::{clean, size, table, timestamp},
     },
@@ -43,9 +44,10 @@ pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit,
         ));
     }
     console.message(&format!(
-        "to get a version back: `rusty-kv restore {shown_dir} --number NUMBER --prefix {}`; --overwrite replaces \
+        "to get a version back: `{program} restore {shown_dir} --number NUMBER --prefix {}`; --overwrite replaces \
          the present one",
-        quote(&shown_key)
+        quote(&shown_key),
+        program = program()
     ));
     Ok(Exit::Done)
 }

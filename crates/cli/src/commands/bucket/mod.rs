@@ -74,17 +74,13 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
     let result = if is_new || has_changed { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "name": name}))?;
     console.message(&match is_new {
-        true => format!(
-            "created {name}; its objects are the keys that begin with {name}/, and `rusty-kv key new NAME \
-             --prefix {name}/` gives access to them over HTTP"
-        ),
+        true => format!("created {name}; its objects are the keys that begin with {name}/"),
         false if has_changed => format!("{name} already exists; its rules were updated"),
         false => format!("{name} already exists"),
     });
     if is_new && trash_s > 0 {
         console.message(&format!(
-            "what is deleted or replaced there stays in the trash for up to {}; `rusty-kv bucket set {name} --trash TIME|off` \
-             changes that",
+            "what is deleted or replaced there stays in the trash for up to {}; --trash changes that",
             span(trash_s)
         ));
     }

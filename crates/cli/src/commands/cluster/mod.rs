@@ -125,20 +125,20 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
     }
     console.message(&if made.created {
         format!(
-            "cluster \"{}\" was created with this board as its only member. Run the line above on the \
-             others within a day, as root",
+            "cluster \"{}\" was created with this board as its only member\n\
+             run the line above on the others within a day, as root",
             made.cluster_name
         )
     } else {
         format!(
-            "this board belongs to cluster \"{}\" already; `rusty-kv token new` creates a token for other \
+            "this board belongs to cluster \"{}\" already; `sudo rusty-kv token new` creates a token for other \
              boards",
             made.cluster_name
         )
     });
     if let (true, Some(time)) = (made.created, saved_at) {
         console.message(&format!(
-            "the logins of {time} are valid here. Later revocations are unknown: see `rusty-kv login list`, and \
+            "the logins of {time} are valid here. Later revocations are unknown: see `sudo rusty-kv login list`, and \
              repeat them, and any `ca rotate`. Keep all old boards off: logins could take them for this cluster"
         ));
     }

@@ -1,6 +1,8 @@
 //! `get --prefix`: prints the keys as they were at one revision, or warns that it could not.
 //!
 //! A watch delivers the keys, and then what has changed while they were listed. They wait in memory for those changes.
+//! The command warns and prints current values if a large value was replaced meanwhile, if a key changes after it has
+//! left the full buffer, or if the login may read only a part of the prefix.
 
 use std::collections::BTreeMap;
 

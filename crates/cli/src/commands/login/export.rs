@@ -25,8 +25,8 @@ pub async fn run(dir: &Path, settings: &Settings, console: &Console) -> Result<E
         console.data(text.as_bytes())?;
     }
     console.message(&format!(
-        "wrote ca.pem, cert.pem, key.pem and server-name into {} ({}); export them again before they expire, and \
-         after `rusty-kv ca rotate`",
+        "wrote ca.pem, cert.pem, key.pem and server-name into {} ({})\n\
+         export them again before they expire, and after `rusty-kv ca rotate`",
         dir.display(),
         login.grant()
     ));

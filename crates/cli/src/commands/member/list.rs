@@ -13,6 +13,7 @@ use crate::{
     survey::{SURVEY_TIMEOUT, survey_all},
     terminal::{
         console::Console,
+        program::program,
         text::{age, clean, name_or_id, natural_order, table, timestamp},
     },
 };
@@ -76,14 +77,15 @@ fn add_commands(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> Stri
         return String::new();
     }
     if view.closed {
-        return "  to add it, run there what `rusty-kv token new` prints: rusty-kv cluster join TOKEN\n"
+        return "  to add it, run there what `sudo rusty-kv token new` prints: sudo rusty-kv cluster join TOKEN\n"
             .into();
     }
+    let program = program();
     let new = id(node.node_id);
     if let Some(old) = node.earlier {
-        return format!("  rusty-kv member replace {} {new}\n", id(old));
+        return format!("  {program} member replace {} {new}\n", id(old));
     }
-    let add = format!("rusty-kv member add {new}\n");
+    let add = format!("{program} member add {new}\n");
     let dead: Vec<&MemberView> = view.voters().filter(|voter| voter.is_silent()).collect();
     // A small cluster refuses a further voter while one is off, so replacing comes first.
     let (whose, old, when) = match dead[..] {
@@ -92,7 +94,7 @@ fn add_commands(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> Stri
         _ => ("a dead voter".into(), "OLD".into(), "all are back".into()),
     };
     format!(
-        "  to replace {whose}: rusty-kv member replace {old} {new}\n  or, to add a voter once {when}: {add}"
+        "  to replace {whose}: {program} member replace {old} {new}\n  or, to add a voter once {when}: {add}"
     )
 }
 

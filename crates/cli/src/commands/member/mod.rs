@@ -23,7 +23,7 @@ use crate::{
     operands::node_name::{self, NodeCandidate, find_node, report_unknown_node},
     settings::Settings,
     survey::{POLL_INTERVAL, time_until, wait_for_leader},
-    terminal::{console::Console, prompt::confirm, spinner::Spinner},
+    terminal::{console::Console, program::program, prompt::confirm, spinner::Spinner},
 };
 use client::{
     Change, Client, Error, Kind, Stage,
@@ -262,8 +262,10 @@ impl<'a> MembershipChange<'a> {
             format!("the card of {} still holds the key of the cluster's authority", self.label(node_id));
         self.view.closed.then(|| {
             format!(
-                "{card}. If you no longer have it: `rusty-kv ca rotate`, and `rusty-kv ca rotate \
-                 --finish` immediately, then `rusty-kv ca rotate --https`; otherwise erase it"
+                "{card}, so erase it\n  \
+                 if it is lost: `{program} ca rotate`, at once `{program} ca rotate --finish`,\n  \
+                 and then `{program} ca rotate --https`",
+                program = program()
             )
         })
     }

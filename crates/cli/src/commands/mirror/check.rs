@@ -197,7 +197,7 @@ impl CopyCheck<'_> {
         }
         Ok(self
             .console
-            .no("absent", &format!("{summary}; to send what is missing: {}", self.audit.repair_command())))
+            .no("absent", &format!("{summary}\n  to send what is missing: {}", self.audit.repair_command())))
     }
 
     async fn record(&self, before: &Mirror) -> Result<(), Error> {

@@ -8,6 +8,7 @@ use crate::{
     exit::Exit,
     terminal::{
         escape::escape,
+        program::program,
         quote::quote,
         text::{counted, rate, size},
     },
@@ -16,7 +17,7 @@ use crate::{
 impl RestoreRun<'_> {
     /// `ended` is `None` if the command was interrupted.
     pub(super) fn conclude(mut self, ended: Option<Result<RestoreEnd, Error>>) -> Result<Exit, Error> {
-        let unfinished = format!("{}; run the same command again to resume", self.summary());
+        let unfinished = format!("{}\nrun the same command again to resume", self.summary());
         match ended {
             Some(Ok(RestoreEnd::Finished)) => self.finish(),
             Some(Ok(RestoreEnd::Declined)) => Ok(Exit::Done),
@@ -104,10 +105,10 @@ impl RestoreRun<'_> {
             .map(|(count, noun)| counted(count as u64, noun))
             .collect();
         if !args.access_keys && self.is_whole_cluster() && !secrets.is_empty() {
-            text.push_str(&format!("; --access-keys also restores {}", secrets.join(" and ")));
+            text.push_str(&format!("\n--access-keys also restores {}", secrets.join(" and ")));
         }
         if args.dry_run {
-            text.push_str("; this dry run changed nothing, and compared only keys and buckets");
+            text.push_str("\nthis dry run changed nothing, and compared only keys and buckets");
         }
         text
     }
@@ -165,11 +166,12 @@ impl RestoreRun<'_> {
 /// How to get keys that the chosen backup lacks.
 fn hint(older: &OlderBackup, chosen: u64, repository: &Repository, scope: &str) -> String {
     format!(
-        "backup {} from {} has {} that backup {chosen} lacks: `rusty-kv restore {} --number {}{scope}`",
+        "backup {} from {} has {} that backup {chosen} lacks: `{program} restore {} --number {}{scope}`",
         older.number,
         older.time,
         counted(older.keys, "key"),
         repository.quoted(),
         older.number,
+        program = program()
     )
 }

@@ -110,8 +110,8 @@ async fn for_blank_card(
         console.message(&format!("the board will trust the key at {url}/rusty-kv.asc; --repo-key pins one"));
     }
     console.message(&format!(
-        "the token admits one board within {}, and lies on the card until it expires; `rusty-kv token revoke \
-         {id}` revokes it",
+        "the token admits one board within {}, and lies on the card until it expires\n\
+         `rusty-kv token revoke {id}` revokes it",
         span(ttl_s)
     ));
     Ok(Exit::Done)

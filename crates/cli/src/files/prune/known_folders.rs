@@ -4,7 +4,8 @@
 //! Each synced folder has a record in the user's state directory, which is a list of hashes. A hash covers the path of
 //! a subfolder, the mount point that it lay under, and when it was created, so that the same path on another disk
 //! does not match. It covers no device number, because these change with a reboot.
-//! - A record that is missing or damaged matches nothing.
+//! - A record that is missing or damaged matches nothing. Nor does a folder on a file system without creation times.
+//! - A dry run writes the record too.
 //! - Every run drops the folders that are gone or have become mount points. So a record that cannot be written may be
 //!   stale, and is not used.
 //! - A folder that any run has seen as a mount point, or around one, is never ordinary again: a stray file in it would

@@ -32,7 +32,9 @@ use crate::{
         unstored::UnstoredFiles,
     },
     json_output,
-    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, text::counted},
+    terminal::{
+        console::Console, escape::escape, files_bar::FilesBar, program::program, quote::quote, text::counted,
+    },
 };
 use client::{Client, Condition, Deleted, Error, Item, Kind, home};
 pub use decision::DeletionEvidence;
@@ -339,8 +341,9 @@ impl WithheldKeys {
         let next = match readable.map(|(_, keys)| keys).sum() {
             0 => "check the disk and the permissions; keys stay while their files cannot be looked up".into(),
             keys => format!(
-                "if the files are really gone, this deletes {}: rusty-kv sync {} {}{} --delete --yes",
+                "if the files are really gone, this deletes {}: {} sync {} {}{} --delete --yes",
                 counted(keys, "key"),
+                program(),
                 quote(&folder.to_string_lossy()),
                 quote(&String::from_utf8_lossy(prefix)),
                 exclude.options()
