@@ -5,6 +5,8 @@
 //! - the cluster has come back without that board, and none of the others has reported the outage;
 //! - that board is removed while it is down. Usually its card has died and it has sent nothing, so people get this
 //!   message only if the other boards had lost the quorum too.
+//!
+//! A receiver may therefore get `resolved` without `firing`, or with another `since`.
 
 use std::time::Duration;
 

@@ -27,6 +27,8 @@ fn pictures_come_back_on_new_boards() {
         get_a_file_back(&mut board);
         undo_a_loss(&mut board);
         repair_the_backup(&board);
+        board.follow("--keep 30");
+        assert!(board.follow("backup --list").contains("keeps 30"));
         board.follow("backup --authority");
         old.nodes[0].kill();
 
@@ -68,7 +70,7 @@ fn undo_a_loss(board: &mut Terminal) {
 
     board.run("rusty-kv rm -r docs/scans/ --yes");
     assert!(board.follow("backup /mnt/usb/home").contains("--release 2"));
-    board.substitute("NUMBER", "2");
+    board.substitute("--release 13", "--release 2");
     board.follow("--release");
     assert!(!board.follow("backup /mnt/usb/home").contains("--release"));
 }
