@@ -25,6 +25,8 @@ const SKIPPED: &[&str] = &[
     "apt install rclone",
     "journalctl ",
     "grep 'weak key'",
+    // A variant of step 1 that needs a mounted disk.
+    "create away alias",
     // The page quotes the unit, whose own command is run.
     "rusty-kv mirror cams/ --to",
     // `three_boards_deliver_behind_ufw_limit` runs these.
