@@ -165,6 +165,13 @@ pub async fn read_barrier(node: &Arc<Node>) -> Result<(), Error> {
     }
 }
 
+/// Catches up, and fails if the running request's login has been revoked. Other requests pass at once.
+pub async fn confirm_login(node: &Arc<Node>) -> Result<(), Error> {
+    let Some(login) = current_login::get() else { return Ok(()) };
+    read_barrier(node).await?;
+    if node.revocations.contains(login) { Err(revoked()) } else { Ok(()) }
+}
+
 /// The cluster refused a request.
 pub fn refused(node: &Node, failure: Failure) -> Error {
     match failure {

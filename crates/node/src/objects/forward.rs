@@ -20,8 +20,8 @@ use crate::{
         relay_stream::{RelayStream, no_response},
     },
     peers::dial_known,
-    requests::{WRITE_TIMEOUT, member, not_leader, read_barrier},
-    security::{caller::revoked, current_login},
+    requests::{WRITE_TIMEOUT, confirm_login, member, not_leader},
+    security::current_login,
 };
 
 /// A leader that works responds sooner, if only with a timeout.
@@ -97,12 +97,7 @@ async fn call_older_leader(
     if request.has_ttl {
         return Err(not_leader(node, Some(connection.leader)));
     }
-    if let Some(login) = request.login {
-        read_barrier(node).await?;
-        if node.revocations.contains(login) {
-            return Err(revoked());
-        }
-    }
+    confirm_login(node).await?;
     let request = wire::ProposeRequest {
         cluster_id: member(node)?.cluster_id.to_vec().into(),
         from: node.id.0,

@@ -24,7 +24,7 @@ use crate::{
     blobs::{Upload, UploadError, is_here, upload_failed},
     error::{not_executed, rejected},
     local_blobs::CHUNK_BYTES,
-    requests::{member, refused, try_permit},
+    requests::{confirm_login, member, refused, try_permit},
     retention::SizeLimit,
 };
 
@@ -179,6 +179,10 @@ impl IncomingValue {
             self.permit = Some(permit);
         }
         if self.large.is_none() {
+            // The leader checks the login only after the last byte. By then, full disks have evicted pictures for it.
+            if !self.is_at_leader() {
+                confirm_login(&self.node).await?;
+            }
             let member = member(&self.node)?;
             let status = member.engine.status();
             self.large =

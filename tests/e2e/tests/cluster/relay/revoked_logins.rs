@@ -17,6 +17,7 @@ use trust::KeyPair;
 use super::{await_level, make_leader, transact, upload};
 
 const LAGGING: usize = 2;
+const SMALL_BYTES: u64 = 900;
 const LARGE_BYTES: u64 = 200_000;
 /// Lets requests arrive before the board catches up. Those that are later must have the same result.
 const HEAD_START: Duration = Duration::from_millis(500);
@@ -85,8 +86,7 @@ fn blind_writes(kv: &Kv) -> Requests {
     requests.start("Delete", |kv| async move { kv.delete(b"kept").await });
     requests.start("Transact", |kv| async move { transact(&kv, "transacted", 0).await });
     requests.start("Transact with a TTL", |kv| async move { transact(&kv, "expiring", 600).await });
-    let hash = Noise::new(1, LARGE_BYTES).hash();
-    requests.start("Upload", |kv| async move { upload(&kv, LARGE_BYTES, hash).await });
+    requests.start("small Upload", |kv| upload_of(kv, SMALL_BYTES));
     requests
 }
 
@@ -98,6 +98,7 @@ fn other_requests(kv: &Kv, targets: &Targets) -> Requests {
     requests.call("/rustykv.v1.Kv/List", v1::ListRequest::default());
     requests.start("Get in Calls", |kv| async move { Calls::open(&kv).await?.get(b"source").await });
     requests.start("Set in Calls", set_in_calls);
+    requests.start("large Upload", |kv| upload_of(kv, LARGE_BYTES));
     let revision = targets.source_revision;
     let copy = v1::CopyRequest { from: "source".into(), revision, to: "copy".into(), ..Default::default() };
     requests.call("/rustykv.v1.Kv/Copy", copy);
@@ -121,6 +122,10 @@ fn other_requests(kv: &Kv, targets: &Targets) -> Requests {
     let csr = KeyPair::make().and_then(|key| key.csr()).unwrap().into();
     requests.call("/rustykv.v1.Trust/Renew", v1::RenewRequest { csr });
     requests
+}
+
+async fn upload_of(kv: Kv, bytes: u64) -> Result<v1::UploadResponse, Failure> {
+    upload(&kv, bytes, Noise::new(1, bytes).hash()).await
 }
 
 async fn set_in_calls(kv: Kv) -> Result<(), Failure> {
@@ -182,13 +187,13 @@ async fn lagging_follower_serves_only_other_logins() {
     log.begin();
     cli_at_first_node(&cluster, &["login", "revoke", "laptop"]);
 
-    // This comes first: a refused upload leads to a collection, which a board must apply before it can upload again.
     blind_writes(&cluster.kv(LAGGING)).assert_all(Result::is_ok).await;
     cluster.kv(LAGGING).set(b"kept", "1").await.unwrap();
 
     let before = contents(&cluster);
     blind_writes(&laptop).assert_all(is_revoked).await;
     other_requests(&laptop, &targets).assert_all(is_refused).await;
+    assert!(cluster.nodes.iter().all(|node| node.blobs().is_empty()), "the upload has taken space");
     laptop.status().await.expect("the board still does not know of the revocation");
 
     // These requests were accepted before the board caught up, and some continue in tasks of their own.
@@ -225,6 +230,7 @@ async fn new_leader_applies_its_log_before_it_accepts_a_login() {
     laptop.status().await.expect("the leader does not know of the revocation");
 
     let mut revoked = blind_writes(&laptop);
+    revoked.start("large Upload", |kv| upload_of(kv, LARGE_BYTES));
     revoked.start("Set in Calls", set_in_calls);
     let mut allowed = Requests::at(&nodes[LAGGING]);
     allowed.start("Set", |kv| async move { kv.set(b"owner", "1").await });
