@@ -98,10 +98,10 @@ async fn small_text_is_shown_as_text() {
         browser.wait_until(&format!("{key} is shown as text"), SHOWS_ONLY_TEXT, &[json!(text)]).await;
     }
 
-    // The node takes this one for a picture, which the browser cannot decode.
-    cluster.cli(&["set", "home/note", "GIF8 starts a GIF."], 0);
+    // The node takes this one for a picture.
+    cluster.cli(&["set", "home/note", "GIF89a is a format"], 0);
     open("home/note").await;
-    browser.has("figure pre", "GIF8 starts a GIF.").await;
+    browser.has("figure pre", "GIF89a is a format").await;
 
     let too_long = vec![b'x'; TEXT_MAX_BYTES + 1];
     for (key, bytes, notice) in [

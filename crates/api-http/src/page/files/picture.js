@@ -3,7 +3,7 @@
 import { checkUnchanged, diagnoseUrl, nextSuccess, toApiError } from './api.js';
 import { baseName, buildUrl, el, rawUrl } from './dom.js';
 import { formatOf, icon, isDamaged, isOutage, scaledUrl, thumbnailUrl, windowSide } from './items.js';
-import { textPreview } from './text.js';
+import { loadText, textPreview } from './text.js';
 
 // `placeholder`: the URL of a smaller copy that the browser has already.
 /** @type {(file: StoredFile, alt: string, caption: HTMLElement, options: { placeholder?: string, isZoomed: boolean }) =>
@@ -21,6 +21,13 @@ export function largePreview(file, alt, caption, { placeholder, isZoomed }) {
     else if (refused?.why === 'changed') originalButton.textContent = 'Replaced since';
     // For the same URL, the browser would reuse the picture that this one has replaced.
     else image.src = buildUrl(rawUrl(file.key), { revision: file.revision });
+  };
+  // Without an extension, the node has gone by the first bytes, and a text can begin like a GIF.
+  const showTextOrOriginal = async () => {
+    const text = formatOf(file) ? null : await loadText(file.key).catch(() => null);
+    if (!text) return showOriginal();
+    originalButton.remove();
+    image.replaceWith(text);
   };
   const originalButton = el('button', { type: 'button', class: 'original', onclick: showOriginal }, 'Show original');
   caption.append(originalButton);
@@ -42,7 +49,7 @@ export function largePreview(file, alt, caption, { placeholder, isZoomed }) {
         originalButton.remove();
         return image.replaceWith(el('p', { class: 'other' }, icon('broken'), 'This picture was deleted or replaced.'));
       }
-      if (!isOutage(failure)) return showOriginal();
+      if (!isOutage(failure)) return showTextOrOriginal();
       await nextSuccess();
       if (image.src === src) image.src = src;
     } else if (await outlastsOutage(src)) {
@@ -50,9 +57,7 @@ export function largePreview(file, alt, caption, { placeholder, isZoomed }) {
     } else {
       const isBroken = isDamaged(await diagnoseUrl(thumbnailUrl(file)));
       const reason = isBroken ? 'This picture is damaged.' : `This browser cannot show this ${formatOf(file)} picture.`;
-      const fallback = downloadFallback(file, isBroken ? 'broken' : 'picture', reason);
-      // Without an extension, the node has gone by the first bytes, and a text can begin like a GIF.
-      image.replaceWith(formatOf(file) ? fallback : textPreview(file, fallback));
+      image.replaceWith(downloadFallback(file, isBroken ? 'broken' : 'picture', reason));
       originalButton.remove();
     }
   });

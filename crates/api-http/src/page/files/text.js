@@ -22,14 +22,20 @@ export function textPreview(file, fallback) {
 async function replaceWithText(note, key, fallback) {
   do {
     try {
-      const bytes = await readSmallValue(key);
-      const text = bytes && decodeText(bytes);
-      return note.replaceWith(text === null ? fallback : textBlock(text));
+      return note.replaceWith((await loadText(key)) ?? fallback);
     } catch {
       note.textContent = 'This file cannot be read at the moment.';
       await nextSuccess();
     }
   } while (note.isConnected);
+}
+
+// Resolves to the element that shows the value, or to null if it is large or binary.
+/** @param {string} key */
+export async function loadText(key) {
+  const bytes = await readSmallValue(key);
+  const text = bytes && decodeText(bytes);
+  return text === null ? null : textBlock(text);
 }
 
 // Resolves to null above the limit: the value may have been replaced, or be stored with a `Content-Encoding`.
