@@ -342,7 +342,7 @@ groups:
         annotations:
           summary: "The mirror {{ $labels.subject }} is behind, or no board runs it"
           description: >-
-            `journalctl -u 'rusty-kv-mirror@*'` on a board says why.
+            `sudo journalctl -u 'rusty-kv-mirror@*'` on a board says why.
 
       # The remaining rules exist only here. All other alerts are silent about a node whose metrics do not arrive.
       - alert: RustyKvScrapeFails
@@ -363,7 +363,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} belongs to no cluster"
           description: >-
-            `rusty-kv status` on it says what it waits for. `rusty-kv cluster join TOKEN` there takes it into a cluster, `rusty-kv token new` on a
+            `rusty-kv status` on it says what it waits for. `sudo rusty-kv cluster join TOKEN` there takes it into a cluster, `rusty-kv token new` on a
             member makes the token.
 
       - alert: RustyKvLeaderUnstable
@@ -391,5 +391,5 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}; the node then drops out of the cluster"
           description: >-
-            Nodes renew theirs by themselves when a third of its lifetime is left, so renewal is failing: `journalctl -u rusty-kv` on the board
+            Nodes renew theirs by themselves when a third of its lifetime is left, so renewal is failing: `sudo journalctl -u rusty-kv` on the board
             shows the cause.

@@ -241,7 +241,7 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
         Reason::Overloaded => "try again with fewer requests at a time",
         Reason::TooSlow => "try again over a faster connection",
         Reason::BlobMissing => "start the nodes that are down: one of them may hold the value",
-        Reason::Unreadable => "try again, and look at the disk of that node: `rusty-kv doctor` there",
+        Reason::Unreadable => "try again, and look at the disk of that node: `sudo rusty-kv doctor` there",
         Reason::KeySize => "a key must have 1 to 4096 bytes",
         Reason::ProtocolVersion => "install the same version on client and nodes",
         Reason::Busy => "wait until it is done (`rusty-kv member list` shows it), then try again",

@@ -76,7 +76,7 @@ impl AgeFilter {
             (keys > 0).then(|| format!("{} {was} left out: {why}\n  ", counted(keys, "key")))
         };
         let lines: String = reasons.into_iter().filter_map(line).collect();
-        (!lines.is_empty()).then(|| lines + "`rusty-kv doctor` on each board checks its clock")
+        (!lines.is_empty()).then(|| lines + "`sudo rusty-kv doctor` on each board checks its clock")
     }
 }
 

@@ -239,7 +239,7 @@ pub(crate) async fn with_local_timeout<T>(
             socket.display(),
             time.as_secs_f32()
         );
-        Err(Error::new(Kind::NotExecuted, message, "journalctl -xeu rusty-kv"))
+        Err(Error::new(Kind::NotExecuted, message, "sudo journalctl -xeu rusty-kv"))
     })
 }
 

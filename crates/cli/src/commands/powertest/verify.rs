@@ -53,7 +53,7 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
         let count = format!("{} of {}", wrong.len(), counted(keys as u64, "key"));
         let lines: Vec<String> = wrong.iter().map(|wrong| format!("\n  {wrong}")).collect();
         let next = "write nothing more, keep the ledger, and look at `rusty-kv status` and at the logs of \
-                    the boards (journalctl -u rusty-kv)";
+                    the boards (sudo journalctl -u rusty-kv)";
         let unread = unread
             .map(|error| format!("\n  and not all could be read: {}", error.message))
             .unwrap_or_default();
