@@ -73,6 +73,10 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
         "t" | "tib" => 1 << 40,
         _ => return Err(format!("`{unit}` is not a unit; use for example 500MB or 1.5GiB")),
     };
+    // Many countries write three thousand as 3.000. A limit that is so much too small would evict pictures.
+    if decimals.len() == 3 && whole != "0" {
+        return Err(format!("the point is ambiguous; write {whole}{decimals}{unit}, or use fewer decimals"));
+    }
     let parse = |digits: &str| digits.parse::<u64>().map_err(|_| "use for example 500MB or 1.5GiB");
     // In integers, because a float has no exact 4.35.
     let divisor = 10_u128.saturating_pow(decimals.len() as u32);
@@ -131,6 +135,12 @@ mod tests {
         for bad in ["", "7", "GiB", "-1", "10x", "0", "0MB", "99999999999TiB"] {
             assert!(parse_size(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_point_that_may_separate_thousands_is_refused() {
+        assert!(parse_size("3.000MB").unwrap_err().contains("write 3000MB"));
+        assert_eq!(parse_size("0.125MB"), Ok(125_000));
     }
 
     #[test]
