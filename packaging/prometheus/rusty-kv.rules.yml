@@ -13,7 +13,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no quorum: nothing can be read or written there"
           description: >-
-            More than half of the voters must be up and reach each other. `rusty-kv alerts` names those that do not answer: check
+            More than half of the voters must be up and reach each other. `sudo rusty-kv alerts` names those that do not answer: check
             their power and their network. If a majority is gone for good, follow docs/recovery.md.
 
       - alert: RustyKvUploadsFailing
@@ -23,7 +23,7 @@ groups:
         annotations:
           summary: "Uploads to {{ $labels.subject }} keep failing or hanging"
           description: >-
-            `rusty-kv alerts` names the board and the cause. Run `sudo rusty-kv doctor` on that board.
+            `sudo rusty-kv alerts` names the board and the cause. Run `sudo rusty-kv doctor` on that board.
 
       - alert: RustyKvAddressUnheld
         expr: max by (subject) (rusty_kv_alert{alert="address-unheld"})
@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: "Some values of {{ $labels.subject }} have no intact copy on any board"
           description: >-
-            `rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them.
+            `sudo rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them.
 
       - alert: RustyKvStatesDiffer
         expr: max by (subject) (rusty_kv_alert{alert="states-differ"})
@@ -50,7 +50,7 @@ groups:
         annotations:
           summary: "The boards of {{ $labels.subject }} have different data, and no majority agrees on what is right"
           description: >-
-            Stop writing, and keep every data directory as it is. `rusty-kv status` says from which entry on they differ. Report
+            Stop writing, and keep every data directory as it is. `sudo rusty-kv status` says from which entry on they differ. Report
             this: it is a bug, or faulty memory.
 
       - alert: RustyKvMemberSuspect
@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.subject }} has lost data, so the board no longer counts"
           description: >-
-            Replace its card, unless you restored it from an image. The board returns as a new node, which `rusty-kv member list`
+            Replace its card, unless you restored it from an image. The board returns as a new node, which `sudo rusty-kv member list`
             shows, with the command that replaces the old one.
 
       - alert: RustyKvDiskFull
@@ -70,7 +70,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.subject }} is full, and accepts no new data"
           description: >-
-            Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board shows what fills a full
+            Delete files, or limit a bucket with `sudo rusty-kv bucket set`. `sudo rusty-kv doctor` on that board shows what fills a full
             disk.
 
       - alert: RustyKvDataInMemory
@@ -101,7 +101,7 @@ groups:
           description: >-
             It cannot stand in for another board, so switch all others on. If it has RustyKvDiskCrowded too, follow that.
             Otherwise, delete other programs' files there, but nothing in its data directory, and restart its node. If that
-            is not enough, replace its card with a blank one. Keep the old card until `rusty-kv status` is healthy.
+            is not enough, replace its card with a blank one. Keep the old card until `sudo rusty-kv status` is healthy.
 
       - alert: RustyKvSnapshotTooSlow
         expr: max by (subject) (rusty_kv_alert{alert="snapshot-too-slow"})
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} is down: the cluster can lose fewer boards"
           description: >-
-            Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, `rusty-kv alerts` shows
+            Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, `sudo rusty-kv alerts` shows
             the command that replaces it.
 
       - alert: RustyKvMemberBehind
@@ -168,7 +168,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.subject }} is nearly full"
           description: >-
-            Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board shows what fills a full
+            Delete files, or limit a bucket with `sudo rusty-kv bucket set`. `sudo rusty-kv doctor` on that board shows what fills a full
             disk.
 
       - alert: RustyKvSyncSlow
@@ -197,7 +197,7 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} cannot use the files of its HTTPS certificate"
           description: >-
-            `rusty-kv alerts` says why. Fix the files that network.https_certificate and network.https_key name on that board.
+            `sudo rusty-kv alerts` says why. Fix the files that network.https_certificate and network.https_key name on that board.
 
       - alert: RustyKvHttpsCertificateExpiring
         expr: max by (subject) (rusty_kv_alert{alert="certificate-expiring"})
@@ -215,7 +215,7 @@ groups:
         annotations:
           summary: "The boards of {{ $labels.subject }} have lost settings that cameras rely on"
           description: >-
-            `rusty-kv alerts` shows the `rusty-kv cluster set` command that brings them back.
+            `sudo rusty-kv alerts` shows the `sudo rusty-kv cluster set` command that brings them back.
 
       - alert: RustyKvCannotTakeOver
         expr: max by (subject) (rusty_kv_alert{alert="cannot-take-over"})
@@ -224,7 +224,7 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} could not take the cameras over"
           description: >-
-            `rusty-kv alerts` says whether it lacks keepalived or the address service, or has other settings.
+            `sudo rusty-kv alerts` says whether it lacks keepalived or the address service, or has other settings.
 
       - alert: RustyKvSettingUnusable
         expr: max by (subject) (rusty_kv_alert{alert="setting-unusable"})
@@ -233,7 +233,7 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} cannot use the shared address, the shared name or the FTP port"
           description: >-
-            `rusty-kv alerts` says why. Choose another value with `rusty-kv cluster set`.
+            `sudo rusty-kv alerts` says why. Choose another value with `sudo rusty-kv cluster set`.
 
       - alert: RustyKvAddressContested
         expr: max by (subject) (rusty_kv_alert{alert="address-contested"})
@@ -260,7 +260,7 @@ groups:
         annotations:
           summary: "Cameras whose uploads are refused: {{ $value }}"
           description: >-
-            `rusty-kv alerts` names them, and the cause.
+            `sudo rusty-kv alerts` names them, and the cause.
 
       - alert: RustyKvCameraSilent
         expr: max (rusty_kv_alert{alert="camera-silent"})
@@ -269,7 +269,7 @@ groups:
         annotations:
           summary: "Silent cameras: {{ $value }}"
           description: >-
-            `rusty-kv alerts` names them. Check their power and network, and the address and password that they upload with.
+            `sudo rusty-kv alerts` names them. Check their power and network, and the address and password that they upload with.
 
       - alert: RustyKvCameraClockWrong
         expr: max (rusty_kv_alert{alert="camera-clock-wrong"})
@@ -278,7 +278,7 @@ groups:
         annotations:
           summary: "Cameras with a wrong clock: {{ $value }}"
           description: >-
-            `rusty-kv alerts` names them. Set their date and time, and give them a time server.
+            `sudo rusty-kv alerts` names them. Set their date and time, and give them a time server.
 
       - alert: RustyKvRetentionShort
         expr: max by (subject) (rusty_kv_alert{alert="retention-short"})
@@ -287,7 +287,7 @@ groups:
         annotations:
           summary: "The bucket {{ $labels.subject }} deletes files sooner than its --keep promises"
           description: >-
-            Raise `--max` or lower `--keep` with `rusty-kv bucket set`, store less, or use larger disks.
+            Raise `--max` or lower `--keep` with `sudo rusty-kv bucket set`, store less, or use larger disks.
 
       - alert: RustyKvTrashPurged
         expr: max by (subject) (rusty_kv_alert{alert="trash-purged"})
@@ -296,7 +296,7 @@ groups:
         annotations:
           summary: "The trash of {{ $labels.subject }} has lost files before their time, because the disks are nearly full"
           description: >-
-            Restore what you need now: `rusty-kv trash list`. Then store less, or use larger disks.
+            Restore what you need now: `sudo rusty-kv trash list`. Then store less, or use larger disks.
 
       - alert: RustyKvBackupDamaged
         expr: max by (subject) (rusty_kv_alert{alert="backup-damaged"})
@@ -305,7 +305,7 @@ groups:
         annotations:
           summary: "A backup of {{ $labels.subject }} had damaged files"
           description: >-
-            `rusty-kv alerts` names the directory. Check the disk and its cable, and replace it if this recurs.
+            `sudo rusty-kv alerts` names the directory. Check the disk and its cable, and replace it if this recurs.
 
       - alert: RustyKvBackupProtected
         expr: max by (subject) (rusty_kv_alert{alert="backup-protected"})
@@ -314,7 +314,7 @@ groups:
         annotations:
           summary: "Many files were deleted or overwritten after {{ $labels.subject }}"
           description: >-
-            `rusty-kv alerts` names the directory. Restore what you need, and then run `rusty-kv backup DIR --release N`.
+            `sudo rusty-kv alerts` names the directory. Restore what you need, and then run `sudo rusty-kv backup DIR --release N`.
 
       - alert: RustyKvBackupOld
         expr: max by (subject) (rusty_kv_alert{alert="backup-old"})
@@ -323,7 +323,7 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.subject }} is more than 3 days old"
           description: >-
-            Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` on the board with the
+            Run `sudo rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` on the board with the
             disk.
 
       - alert: RustyKvMirrorBroken
@@ -333,7 +333,7 @@ groups:
         annotations:
           summary: "The copy of the mirror {{ $labels.subject }} lacks files, or a board cannot find it"
           description: >-
-            `rusty-kv alerts` says which, and what to do.
+            `sudo rusty-kv alerts` says which, and what to do.
 
       - alert: RustyKvMirrorBehind
         expr: max by (subject) (rusty_kv_alert{alert="mirror-behind"})
@@ -363,7 +363,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} belongs to no cluster"
           description: >-
-            `rusty-kv status` on it says what it waits for. `sudo rusty-kv cluster join TOKEN` there takes it into a cluster, `rusty-kv token new` on a
+            `sudo rusty-kv status` on it says what it waits for. `sudo rusty-kv cluster join TOKEN` there takes it into a cluster, `sudo rusty-kv token new` on a
             member makes the token.
 
       - alert: RustyKvLeaderUnstable
@@ -382,7 +382,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} large values and cannot fetch them"
           description: >-
-            It fetches them from other nodes while it has disk space and they are up. `rusty-kv status` shows both.
+            It fetches them from other nodes while it has disk space and they are up. `sudo rusty-kv status` shows both.
 
       - alert: RustyKvCertificateEnds
         expr: rusty_kv_certificate_left_seconds < 30 * 86400

@@ -121,7 +121,7 @@ tests:
             exp_annotations:
               summary: "pi2 is down: the cluster can lose fewer boards"
               description: >-
-                Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, `rusty-kv alerts` shows the
+                Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, `sudo rusty-kv alerts` shows the
                 command that replaces it.
       - alertname: RustyKvMemberBehind
         eval_time: 1h

@@ -75,7 +75,7 @@
         node_was_started: "{{ ansible_failed_task.name not in ['Finish an installation that was interrupted', 'Install the package', 'Write the configuration',
           'Install keepalived', 'Enable the shared address'] }}"
         node_way_back: >-
-          `journalctl -u rusty-kv -n 50` on {{ inventory_hostname }} says more. To go back to the previous version:
+          `sudo journalctl -u rusty-kv -n 50` on {{ inventory_hostname }} says more. To go back to the previous version:
           -e node_version={{ node_seen.installed | default('VERSION', true) }}
         node_failure: "{{ ansible_failed_result.stderr | default('', true) or ansible_failed_result.changes | default([]) | join('; ')
           or ansible_failed_result.msg | default('it makes no progress', true) }}"

@@ -22,4 +22,4 @@
         msg: >-
           No board has taken {{ node_shared_address }}, so cameras cannot reach the cluster there.
           {{ inventory_hostname }} says: {{ node_address_service.status.StatusText | default('nothing', true) }}.
-          `journalctl -u rusty-kv-address -n 50` on it says more. Fix the problem and run the playbook again.
+          `sudo journalctl -u rusty-kv-address -n 50` on it says more. Fix the problem and run the playbook again.
