@@ -222,6 +222,14 @@ impl PowerTest {
             self.churn.propose(&self.power.cluster, &statuses, leader);
             self.count.in_change += usize::from(is_changing(leader));
         }
+        // Every change may end before the next look. So the cut waits for the response, until one has met a change.
+        if self.count.in_change == 0 {
+            self.churn.settle().await;
+            let statuses = self.power.cluster.statuses().await;
+            let leader =
+                self.power.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref());
+            self.count.in_change += usize::from(leader.is_some_and(is_changing));
+        }
         Ok(())
     }
 
