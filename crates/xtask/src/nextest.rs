@@ -12,6 +12,7 @@ use crate::docker::DockerEngine;
 use crate::packages;
 use crate::selection::{self, HostCapabilities, Selection};
 use crate::shell;
+use crate::step::DIST_VARIABLE;
 use crate::workspace::{self, Profile};
 
 const PROGRAM: &str = "cargo-nextest";
@@ -28,7 +29,7 @@ pub fn command(profile: Profile) -> Command {
         }
     }
     run.env("RUSTY_KV_TEST_TARGET", workspace::target_dir());
-    run.env("RUSTY_KV_TEST_DIST", dist::test_dir(profile));
+    run.env(DIST_VARIABLE, dist::test_dir(profile));
     if env::var_os("NEXTEST_TEST_THREADS").is_none() {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let threads = if has_namespaces() { TESTS_PER_CORE * cores } else { 1 };

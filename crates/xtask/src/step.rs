@@ -6,6 +6,8 @@ use crate::selection::Selection;
 
 /// Passes the directory of `--from` to the steps of a stage.
 pub const RELEASE_VARIABLE: &str = "RUSTY_KV_TEST_RELEASE";
+/// Names the directory of the packages, images and archives that the end-to-end tests install.
+pub const DIST_VARIABLE: &str = "RUSTY_KV_TEST_DIST";
 
 pub struct Step {
     pub name: &'static str,

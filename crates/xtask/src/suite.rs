@@ -6,6 +6,7 @@
 //!   The very last line contains only the totals: `N passed, N failed, N skipped`.
 
 use std::io::{self, BufRead, BufReader, Read};
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,7 +17,7 @@ use crate::packages;
 use crate::reaper::Reaper;
 use crate::shell;
 use crate::stage::Stage;
-use crate::step::{RELEASE_VARIABLE, Step, StepKind};
+use crate::step::{DIST_VARIABLE, RELEASE_VARIABLE, Step, StepKind};
 use crate::totals::TestTotals;
 
 const POLL: Duration = Duration::from_millis(50);
@@ -84,12 +85,8 @@ fn run_stage(stage: &Stage, args: &TestArgs, deadline: Option<Instant>) -> Stage
         println!("{message}");
         result.notes.push(format!("install: {message}"));
     }
-    for mut step in stage.steps(args.profile()) {
-        match &args.from {
-            Some(_) if step.kind == StepKind::Packaging => continue,
-            Some(release) => step.command.env(RELEASE_VARIABLE, release),
-            None => step.command.env_remove(RELEASE_VARIABLE),
-        };
+    for step in stage.steps(args.profile()) {
+        let Some(step) = with_release(step, args.from.as_deref()) else { continue };
         let name = step.name;
         if let Err(reason) = run_step(step, args, deadline, &mut result) {
             result.fail(name, &reason);
@@ -97,6 +94,16 @@ fn run_stage(stage: &Stage, args: &TestArgs, deadline: Option<Instant>) -> Stage
         }
     }
     result
+}
+
+/// Makes the step use the files of `--from`. Returns `None` for a step that would make such files.
+fn with_release(mut step: Step, release: Option<&Path>) -> Option<Step> {
+    match release {
+        Some(_) if step.kind == StepKind::Packaging => return None,
+        Some(release) => step.command.env(RELEASE_VARIABLE, release).env(DIST_VARIABLE, release),
+        None => step.command.env_remove(RELEASE_VARIABLE),
+    };
+    Some(step)
 }
 
 /// Returns an error if the steps after this one cannot succeed.
@@ -199,6 +206,18 @@ mod tests {
         let mut result = StageResult::default();
         run_step(Step { name: "test", command, kind: StepKind::Tests }, &args, deadline, &mut result)?;
         Ok(result.totals.failed)
+    }
+
+    #[test]
+    fn a_release_replaces_the_packages_of_an_earlier_run() {
+        let packages_with = |release| {
+            let mut command = Command::new("printenv");
+            command.arg(DIST_VARIABLE).env(DIST_VARIABLE, "debug/dist");
+            let step = Step { name: "test", command, kind: StepKind::Tests };
+            watch(with_release(step, release).unwrap().command, None).unwrap().1
+        };
+        assert_eq!(packages_with(None), "debug/dist\n");
+        assert_eq!(packages_with(Some(Path::new("releases/1.0.0"))), "releases/1.0.0\n");
     }
 
     #[test]
