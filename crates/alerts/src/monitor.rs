@@ -34,7 +34,7 @@ use crate::{
 };
 
 const PERIOD: Duration = Duration::from_secs(5);
-/// Callers share a report for this long.
+/// Callers share a report for this long, unless the leader changes.
 const REPORT_MAX_AGE: Duration = Duration::from_secs(2);
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const SAME_TIME_MS: u64 = 500;
@@ -62,6 +62,8 @@ struct MonitorState {
     reported: Option<Instant>,
     /// The best clock at that time.
     reported_ms: u64,
+    /// The leader that the report saw, or 0 for none, as in a status.
+    reported_leader_id: u64,
     /// When a report last had an alert that explains why cameras are refused.
     outage_reported: Option<Instant>,
     /// The alerts of the report that are not in the state.
@@ -86,7 +88,9 @@ impl Monitor {
             Some(member) => member,
         };
         let mut inner = self.inner.lock().await;
-        if inner.reported.is_none_or(|reported| reported.elapsed() >= REPORT_MAX_AGE) {
+        let is_old = inner.reported.is_none_or(|reported| reported.elapsed() >= REPORT_MAX_AGE);
+        let leader_id = member.engine.status().leader.map_or(0, |id| id.0);
+        if is_old || inner.reported_leader_id != leader_id {
             inner.refresh(&self.node, member).await;
             self.reports_no_quorum.store(!inner.report.has_quorum, Ordering::Relaxed);
         }
@@ -222,6 +226,7 @@ impl MonitorState {
             .retain(|saved_outage| report.is_unknown(saved_outage.condition, &saved_outage.subject));
         node.alerts().publish(report.published());
         self.reported_ms = facts.now().unwrap_or_else(clock::now).ms;
+        self.reported_leader_id = facts.own_status().leader_id;
         self.report = Arc::new(report);
         self.reported = Some(now);
     }

@@ -76,6 +76,26 @@ async fn lone_board_remembers_the_outage() {
 }
 
 #[tokio::test]
+async fn report_does_not_outlast_an_election() {
+    let mut cluster = Cluster::start().await;
+    let monitor = Monitor::new(cluster.node(0).clone());
+    let reports_no_leader =
+        async || monitor.current().await.unchecked.iter().any(|why| why.contains("no leader"));
+    let stopped = cluster.stop(1).await;
+    cluster.kill(2);
+    wait_for("the report has no leader", async || reports_no_leader().await.then_some(())).await;
+
+    cluster.start_again(1, stopped);
+    let leader_id = || status::local(cluster.node(0)).leader_id;
+    let under_a_leader = async || {
+        let before = leader_id();
+        let is_stale = reports_no_leader().await;
+        (before != 0 && leader_id() == before).then_some(is_stale)
+    };
+    assert!(!wait_for("a leader is elected", under_a_leader).await);
+}
+
+#[tokio::test]
 async fn silent_camera_is_recorded_once() {
     let cluster = Cluster::start().await;
     let camera = || NewCamera {
