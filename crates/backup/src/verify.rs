@@ -54,7 +54,7 @@ pub struct VerifyReport {
 #[derive(Default)]
 struct DamagedBlob {
     keys: Vec<String>,
-    more: u64,
+    has_more: bool,
 }
 
 /// A file of `keys` that refers to blobs, with its backup if that lacks some.
@@ -187,15 +187,17 @@ impl VerifyReport {
                     self.bytes += record.size;
                 }
                 match damaged.get_mut(&hash) {
-                    Some(damaged) if damaged.keys.len() == NAMED_MAX => damaged.more += 1,
+                    // Several backups can list the same key.
+                    Some(damaged) if damaged.keys.contains(&escape(&record.key)) => {}
+                    Some(damaged) if damaged.keys.len() == NAMED_MAX => damaged.has_more = true,
                     Some(damaged) => damaged.keys.push(escape(&record.key)),
                     None => {}
                 }
             }
         }
-        for (hash, DamagedBlob { keys, more }) in damaged {
+        for (hash, DamagedBlob { keys, has_more }) in damaged {
             self.damaged_blobs.push(hash);
-            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            let more = if has_more { " and more" } else { "" };
             let path = repository.path_of(FileKind::Blob, &hash);
             self.damage.push(format!("{} is damaged or missing: {}{more}", path.display(), keys.join(", ")));
         }
@@ -222,6 +224,22 @@ mod tests {
 
     use super::*;
     use crate::{progress::NoProgress, record::line_of, repository::OpenMode};
+
+    #[test]
+    fn a_key_in_several_backups_is_named_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
+        let mut lines = Vec::new();
+        for (key, end) in [("a", ": a"), ("b", ": a, b"), ("c", ": a, b, c"), ("d", ": a, b, c and more")] {
+            let hash = blake3::hash(b"missing").as_bytes().to_vec().into();
+            lines.extend(line_of(&BackupRecord { key: key.into(), hash, size: 7, ..Default::default() }));
+            let mut manifest = Manifest::begin(&Default::default(), String::new(), b"");
+            manifest.files.push(repository.add_key_file(&lines).unwrap().to_hex().to_string());
+            repository.complete(&manifest).unwrap();
+            let damage = verify(&repository, &NoProgress).unwrap().damage;
+            assert!(matches!(&damage[..], [only] if only.ends_with(end)), "{damage:?}");
+        }
+    }
 
     #[test]
     fn rounds_read_every_blob_once() {
