@@ -42,13 +42,13 @@ fn swapped_arguments_get_a_hint() {
     fs::write(user.home.join("beach.jpg"), "image").unwrap();
     fs::create_dir(user.home.join("sea")).unwrap();
     fs::write(user.home.join("sea/1.jpg"), "image").unwrap();
-    for (line, stored) in [
-        ("rusty-kv upload beach.jpg holiday/beach", "holiday/beach"),
-        ("rusty-kv upload beach.jpg summer/", "summer/beach.jpg"),
-        ("rusty-kv upload sea trips", "trips/sea/1.jpg"),
+    for (line, hint, stored) in [
+        ("rusty-kv upload beach.jpg holiday/beach", "the key comes before the file: ", "holiday/beach"),
+        ("rusty-kv upload beach.jpg summer/", "if that is the destination: ", "summer/beach.jpg"),
+        ("rusty-kv upload sea trips", "if that is the destination: ", "trips/sea/1.jpg"),
     ] {
         let said = stderr_of(&user, &node, line, 7);
-        stderr_of(&user, &node, line_of(&said, "the key comes before the file: "), 0);
+        stderr_of(&user, &node, line_of(&said, hint), 0);
         assert!(node.value(stored.as_bytes()).is_some(), "{line}: {:?}", keys(&node));
     }
     let alone = stderr_of(&user, &node, "rusty-kv upload holiday/beach", 2);

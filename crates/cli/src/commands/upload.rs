@@ -135,11 +135,13 @@ fn open_single_file(key: &Path, file: &Path) -> Result<Source, Error> {
     if !file.exists() && !file.is_symlink() && key.exists() {
         let message = format!("cannot read {}: there is no such file", file.display());
         let prefix = file.to_string_lossy();
-        let line = match key.is_dir() || prefix.ends_with('/') {
-            true => wildcard::upload_files_command(&[key], &prefix),
-            false => wildcard::upload_file_command(file, key),
+        let next = match key.is_dir() || prefix.ends_with('/') {
+            true => {
+                format!("if that is the destination: {}", wildcard::upload_files_command(&[key], &prefix))
+            }
+            false => format!("the key comes before the file: {}", wildcard::upload_file_command(file, key)),
         };
-        return Err(Error::new(Kind::File, message, format!("the key comes before the file: {line}")));
+        return Err(Error::new(Kind::File, message, next));
     }
     Ok(Source::File(file.to_path_buf()))
 }
