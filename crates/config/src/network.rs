@@ -81,8 +81,8 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
         (false, Some((source, problem))) => {
             let advice = "nodes that find each other without a token form an open cluster, and that listens \
                           on loopback only. Either take it out and use \
-                          `rusty-kv cluster create` on one board and `rusty-kv cluster join` on the others; \
-                          or --interface lo, to stay on this \
+                          `sudo rusty-kv cluster create` on one board and `sudo rusty-kv cluster join` on the \
+                          others; or --interface lo, to stay on this \
                           machine; or --insecure (security.insecure = true), on a network where everybody \
                           may read and change the data";
             settings.add_error(source, problem, advice);

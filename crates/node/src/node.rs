@@ -319,8 +319,8 @@ impl Node {
     /// How a board that belongs to a cluster can join one as a new node.
     pub(crate) fn how_to_rejoin(&self) -> String {
         format!(
-            "stop its node, move {} away, start it, and run `rusty-kv cluster join TOKEN`: the board then is a \
-             new one",
+            "stop its node, move {} away, start it, and run `sudo rusty-kv cluster join TOKEN`: the board \
+             then is a new one",
             self.config.data_dir.display()
         )
     }

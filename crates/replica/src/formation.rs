@@ -211,7 +211,7 @@ impl Formation {
         Step::Wait(format!(
             "has promised to form a cluster of {} and waits for the promise of {}; if such a board is gone \
              for good or was wiped, stop this \
-             node and run `rusty-kvd --forget-formation`",
+             node and run `sudo rusty-kvd --forget-formation`",
             promised.len(),
             awaited.join(", ")
         ))

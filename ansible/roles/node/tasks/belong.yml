@@ -14,9 +14,9 @@
     that: node_itself.node_id | length > 0
     quiet: true
     fail_msg: >-
-      The node of {{ inventory_hostname }} does not report its id. On that board, `sudo rusty-kv status` and `sudo journalctl -u rusty-kv -n 50` show why.
-      If it was removed from the
-      cluster, wipe it: `remove_node -e node={{ inventory_hostname }}`, then `reset --tags reset --limit {{ inventory_hostname }}`.
+      The node of {{ inventory_hostname }} does not report its id. On that board, `sudo rusty-kv status` and
+      `sudo journalctl -u rusty-kv -n 50` show why. If it was removed from the cluster, wipe it:
+      `remove_node -e node={{ inventory_hostname }}`, then `reset --tags reset --limit {{ inventory_hostname }}`.
   when: not ansible_check_mode
 
 - name: Ask another member whether the board is one

@@ -110,7 +110,7 @@ impl From<Description> for StoppedNode {
                 Some(Error::new(
                     Kind::NotExecuted,
                     message,
-                    "stop it first (systemctl stop rusty-kv), then try again",
+                    "stop it first (sudo systemctl stop rusty-kv), then try again",
                 ))
             }
             Some("uninhabited") => Some(Error::new(Kind::File, message.clone(), "")),

@@ -84,7 +84,7 @@ pub async fn create(
             Reason::OtherCluster,
             format!(
                 "this board's disk has lost the state of its previous node, and a new cluster would delete \
-                 the remaining files. Join the old cluster with `rusty-kv cluster join TOKEN`; to start \
+                 the remaining files. Join the old cluster with `sudo rusty-kv cluster join TOKEN`; to start \
                  over anyway, stop the node and move {} away",
                 node.config.data_dir.display()
             ),
@@ -93,8 +93,8 @@ pub async fn create(
     if node.unformed.has_promised() {
         return Err(rejected(
             Reason::OtherCluster,
-            "this node has promised to form a cluster with others; `rusty-kvd --forget-formation` takes that \
-             back",
+            "this node has promised to form a cluster with others; `sudo rusty-kvd --forget-formation` \
+             takes that back",
         ));
     }
     let cluster_id = match node.tls.current() {

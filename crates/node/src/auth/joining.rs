@@ -179,8 +179,8 @@ async fn obtain_credentials(
     let is_given = !given.is_empty();
     let mut addresses = given;
     let mut tried: BTreeSet<String> = BTreeSet::new();
-    let unseen = "no cluster of this name is in sight by mDNS; name a member's address: `rusty-kv cluster \
-                  join TOKEN --addr HOST`";
+    let unseen = "no cluster of this name is in sight by mDNS; name a member's address: `sudo rusty-kv \
+                  cluster join TOKEN --addr HOST`";
     let mut last = not_executed(Reason::UnknownNode, unseen);
     let mut met_a_member = false;
     for round in 0..ROUNDS {

@@ -165,8 +165,8 @@ fn no_leader_error(node: &Node, member: &Member, answered: bool) -> Error {
         "of which no other board answers"
     };
     let message = format!("this board belongs to {} already, {why}. Start the others", name(node, member));
-    let gone = "if they are gone for good, `rusty-kv cluster recover --accept-loss` goes on with what this \
-                board holds";
+    let gone = "if they are gone for good, `sudo rusty-kv cluster recover --accept-loss` goes on with what \
+                this board holds";
     not_executed(
         Reason::NoLeader,
         format!("{message}; {gone}. To leave it and join another cluster {}", node.how_to_rejoin()),

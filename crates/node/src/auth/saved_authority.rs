@@ -115,8 +115,8 @@ impl SavedAuthority {
                 Reason::OtherCluster,
                 format!(
                     "a board with this authority runs at {address}. If it belongs to the new cluster, enter that \
-                     with `rusty-kv cluster join TOKEN`. If it belongs to the old one, switch all old boards off: \
-                     logins could not distinguish the two clusters"
+                     with `sudo rusty-kv cluster join TOKEN`. If it belongs to the old one, switch all old \
+                     boards off: logins could not distinguish the two clusters"
                 ),
             )),
             _ => Ok(()),

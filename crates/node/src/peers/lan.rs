@@ -28,7 +28,7 @@ const TUNNEL_CHECK_PERIOD: Duration = Duration::from_secs(10);
 /// Advice for the operator, shown with the names of the interfaces concerned.
 pub const WITHOUT_MDNS: &str = "mDNS does not work on point-to-point interfaces, such as those of WireGuard; \
                                 name other nodes there: \
-     --peers HOST:PORT,..., or `rusty-kv cluster join TOKEN --addr HOST:PORT`";
+     --peers HOST:PORT,..., or `sudo rusty-kv cluster join TOKEN --addr HOST:PORT`";
 
 /// Runs until the node stops, and then sends a goodbye, within a second.
 pub async fn announce(node: Arc<Node>, listen: SocketAddr) {

@@ -85,8 +85,8 @@ pub(super) fn open(
             message_id = events::DISK_FORGOT, reason = reason.as_str(), files:% = aside.display(),
             old = old.as_str(), new:% = new;
             "the disk has lost data that this node may have acknowledged: its old id is retired and the \
-             board starts as a new node; its blobs are kept. Replace the old node with `rusty-kv member \
-             replace OLD NEW`; in a closed cluster, first run `rusty-kv cluster join TOKEN` on this board"
+             board starts as a new node; its blobs are kept. Replace the old node with `sudo rusty-kv member \
+             replace OLD NEW`; in a closed cluster, first run `sudo rusty-kv cluster join TOKEN` on this board"
         );
     }
 }

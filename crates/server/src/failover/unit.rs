@@ -136,7 +136,9 @@ async fn hold_until(mut unit: AddressHolder, stopped: impl Future<Output = ()>) 
         ip::release(shared).await?;
         let Some(supervised) = supervised else { return Ok(()) };
         if let Err(error) = supervised {
-            unit.set_status(format!("not taking {shared}: {error}; see `journalctl -u rusty-kv-address`"));
+            unit.set_status(format!(
+                "not taking {shared}: {error}; see `sudo journalctl -u rusty-kv-address`"
+            ));
             return Err(error);
         }
     }
