@@ -25,7 +25,7 @@ use e2e::power::{Loss, PowerCluster, Uploads};
 use e2e::{Load, MemberChurn, Noise, Plan, client_command, control_server, is_changing};
 use linearizability::{STEPS_MAX, Verdict, check};
 use proto::v1::push_blob_request::{Header, Part};
-use proto::v1::{HaveQuestion, PullBlobRequest, PushBlobRequest};
+use proto::v1::{HaveQuestion, PullBlobRequest, PushBlobRequest, StatusResponse};
 use rustix::process::{Pid, Signal, kill_process};
 
 const CUTS_OF_ONE: usize = 100;
@@ -212,13 +212,15 @@ impl PowerTest {
         Ok(())
     }
 
+    fn leader_status<'a>(&self, statuses: &'a [Option<StatusResponse>]) -> Option<&'a StatusResponse> {
+        statuses[self.power.cluster.leader_of_members(statuses)?].as_ref()
+    }
+
     /// Requests a membership change if none is in progress, without waiting for its completion.
     async fn propose(&mut self) -> Result<(), Loss> {
         self.count.renewed += self.power.renew().await?;
         let statuses = self.power.cluster.statuses().await;
-        if let Some(leader) =
-            self.power.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref())
-        {
+        if let Some(leader) = self.leader_status(&statuses) {
             self.churn.propose(&self.power.cluster, &statuses, leader);
             self.count.in_change += usize::from(is_changing(leader));
         }
@@ -226,9 +228,7 @@ impl PowerTest {
         if self.count.in_change == 0 {
             self.churn.settle().await;
             let statuses = self.power.cluster.statuses().await;
-            let leader =
-                self.power.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref());
-            self.count.in_change += usize::from(leader.is_some_and(is_changing));
+            self.count.in_change += usize::from(self.leader_status(&statuses).is_some_and(is_changing));
         }
         Ok(())
     }
@@ -241,9 +241,7 @@ impl PowerTest {
             self.power.leader().await?;
             self.count.renewed += self.power.renew().await?;
             let statuses = self.power.cluster.statuses().await;
-            let Some(leader) =
-                self.power.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref())
-            else {
+            let Some(leader) = self.leader_status(&statuses) else {
                 continue;
             };
             if !is_changing(leader) {
