@@ -210,8 +210,8 @@ impl DataDir {
 }
 
 const LOST_ANCHOR: &str = "raft/ holds this node's promises, but the file `anchor` beside it is missing. \
-     If `rusty-kvd --forget-formation` was interrupted, run it again; if this is a partial copy, bring back \
-                           the whole directory; \
+     If `sudo rusty-kvd --forget-formation` was interrupted, run it again; if this is a partial copy, \
+     bring back the whole directory; \
      otherwise move the directory away and start again: the board then is a new node";
 const LOST_LOG: &str = "raft/ is missing, but other parts of a node are there. \
      If the data lies on a disk of its own, mount it first; if this is a partial copy, bring back the whole \
@@ -304,8 +304,8 @@ fn check_together(path: &Path, formation: &Formation, anchor: &AnchorRecord) -> 
     Err(foreign(
         path,
         &format!(
-            "`anchor` is of {whose}. If `rusty-kv cluster recover` was interrupted, run it again; else files \
-             of different nodes were mixed, or an \
+            "`anchor` is of {whose}. If `sudo rusty-kv cluster recover` was interrupted, run it again; else \
+             files of different nodes were mixed, or an \
              old copy of raft/ was put back: bring back the whole directory of one node"
         ),
     ))

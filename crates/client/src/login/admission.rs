@@ -179,8 +179,12 @@ fn other_cluster_error(peer: &Peer) -> Error {
     let message = format!(
         "{peer}: it is of another cluster than this token, or that cluster has rotated its authority since"
     );
-    Error::new(Kind::Rejected, message, "`rusty-kv token new --client` on one of its boards makes another")
-        .because(Reason::OtherCluster)
+    Error::new(
+        Kind::Rejected,
+        message,
+        "`sudo rusty-kv token new --client` on one of its boards makes another",
+    )
+    .because(Reason::OtherCluster)
 }
 
 /// Logs in as an administrator through the node's socket. A user who may read a node's files is its

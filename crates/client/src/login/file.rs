@@ -336,8 +336,8 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
         Error::new(Kind::File, format!("cannot read the login {shown}: {error}"), next)
     };
     let damaged = |why: &str| {
-        let next = "delete it and log in again: `rusty-kv login TOKEN`; `rusty-kv token new --client` on one \
-                    of the cluster's boards makes a token";
+        let next = "delete it and log in again: `rusty-kv login TOKEN`; `sudo rusty-kv token new --client` \
+                    on one of the cluster's boards makes a token";
         Error::new(Kind::File, format!("the login {shown} is damaged: {why}"), next)
     };
     let meta = fs::metadata(path).map_err(unreadable)?;

@@ -63,7 +63,7 @@ pub async fn join(
             let message = "this board belongs to another cluster than the token, or to one that has \
                            rotated its authority since";
             let message = format!(
-                "{message}: then `rusty-kv token new` makes another. To enter another cluster {}",
+                "{message}: then `sudo rusty-kv token new` makes another. To enter another cluster {}",
                 node.how_to_rejoin()
             );
             return Err(rejected(Reason::OtherCluster, message));
@@ -247,7 +247,7 @@ async fn request_admission(
     let (channel, proof) = connected.map_err(|error| match dial::cause(&error) {
         cause if is_of_another_authority(&cause) => unreachable(
             &"it is of another cluster than this token, or its cluster has rotated its \
-                          authority since; `rusty-kv token new` makes another",
+                          authority since; `sudo rusty-kv token new` makes another",
         ),
         cause => unreachable(&cause),
     })?;

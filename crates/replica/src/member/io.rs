@@ -30,7 +30,7 @@ pub enum SuspectReason {
     "the leader lacks what is committed here as entry {0}: the other nodes have lost acknowledged writes, \
      for instance because an old copy of a data \
      directory was put back. This node keeps what it has and stops. To go on with what it has, stop the \
-     others and run `sudo rusty-kv cluster recover` here; to go on \
+     others and run `sudo rusty-kv cluster recover --accept-loss` here; to go on \
      with what they have, move this data directory away and take the board in as a new node"
 )]
 pub struct Contradiction(pub LogId);

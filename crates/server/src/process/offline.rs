@@ -30,7 +30,7 @@ pub fn recover(config: &Config, cluster_name: &str) -> ExitCode {
             data_dir:% = config.data_dir.display(), last:% = last;
             "recovered: this node is a new cluster of one, with everything up to this entry. Start it, then \
              add other nodes (empty the data directories of former members first): run the command that \
-             `rusty-kv token new` prints or, in an open cluster, `rusty-kv member add`"
+             `sudo rusty-kv token new` prints or, in an open cluster, `rusty-kv member add`"
         );
         Ok(())
     })
