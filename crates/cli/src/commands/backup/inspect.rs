@@ -105,7 +105,7 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
         } else if verified.unrecorded.is_some() {
             "for a repair, repeat this when the disk can be written, and then run `rusty-kv backup DIR`"
         } else {
-            "the next backup repairs those whose keys still exist; the others stay damaged until their backups expire"
+            "the next backup repairs those that it needs itself; the others stay damaged until their backups expire"
         };
         return Err(Error::new(Kind::Verification, message, next));
     }
