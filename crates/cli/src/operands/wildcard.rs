@@ -52,7 +52,7 @@ pub fn no_prefix_error(words: &[&Path]) -> Error {
             return Error::new(Kind::Usage, message, format!("give a destination: {line}"));
         }
         [_] => "upload needs the key to store the file under, or a prefix",
-        _ => "several files are stored below a prefix, each under its own name",
+        _ => "upload needs --to and a prefix to store several files",
     };
     let line = match words {
         [files @ .., to] | [to, files @ ..] if is_destination(to, files) => {
