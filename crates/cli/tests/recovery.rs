@@ -130,6 +130,8 @@ fn running_node_and_missing_directory_fail_first() {
     let program = describing(&user, "data_dir = '/d'\ntrouble = 'in_use'\nmessage = 'locked'");
     let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 7);
     assert!(stderr.contains("there is no directory my data") && !stderr.contains("LAST INDEX"), "{stderr}");
+    let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &[]), 2);
+    assert!(stderr.contains("there is no directory my data"), "{stderr}");
     std::fs::create_dir(user.home.join("my data")).unwrap();
     let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 3);
     assert!(stderr.contains("/d is in use") && !stderr.contains("LAST INDEX"), "{stderr}");
