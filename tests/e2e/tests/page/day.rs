@@ -256,6 +256,7 @@ async fn play_does_not_wait_for_the_names_of_the_whole_day() {
     fixture.browser.run("release()", &[]).await;
     assert_eq!(fixture.seen_until(719).await, Vec::from_iter(600..720));
     fixture.browser.has(".track input[max='119']", "").await;
+    fixture.rests_at("11:59:00").await;
 
     // The list that it came from has this picture, far down.
     fixture.browser.tap(".hours [href]", "11:00").await;
