@@ -97,6 +97,9 @@ fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
 
     let (_, stderr) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "home"]), 2);
     assert!(stderr.contains("that is not the cluster's name (it is called attic)"), "{stderr}");
+
+    let (_, stderr) = expect(recovers(&program, &user, &survivor.addr, &[]), 2);
+    assert!(stderr.contains("LAST INDEX") && stderr.contains("add --yes"), "{stderr}");
 }
 
 #[test]
@@ -131,7 +134,7 @@ fn running_node_and_missing_directory_fail_first() {
     let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 7);
     assert!(stderr.contains("there is no directory my data") && !stderr.contains("LAST INDEX"), "{stderr}");
     let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &[]), 2);
-    assert!(stderr.contains("there is no directory my data"), "{stderr}");
+    assert!(stderr.contains("there is no directory my data") && stderr.contains("--data-dir"), "{stderr}");
     std::fs::create_dir(user.home.join("my data")).unwrap();
     let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 3);
     assert!(stderr.contains("/d is in use") && !stderr.contains("LAST INDEX"), "{stderr}");

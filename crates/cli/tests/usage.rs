@@ -118,7 +118,6 @@ fn what_may_take_too_much_wants_to_be_meant() {
         (&["delete", "--prefix", "a"], "--yes"),
         (&["delete", "a", "b", "--if-revision", "3"], "one key"),
         (&["delete", "--prefix", "a", "--yes", "--if-absent"], "one key"),
-        (&["cluster", "recover", "--accept-loss"], "--yes"),
         (&["key", "new", "camera", "--prefix", ""], "all buckets"),
         (&["delete", "a", "--older-than", "1d"], "--prefix"),
         (&["sync", ".", "", "--delete"], "the prefix is empty"),

@@ -93,8 +93,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     }
     if let Some(trouble) = &own.trouble {
         // Without a terminal and --yes, released versions exit with the code of a usage error.
-        let next = "fix that, and repeat the command without --yes to see what would be lost";
-        return Err(if can_ask { trouble.clone() } else { usage(&trouble.message, next) });
+        return Err(if can_ask { trouble.clone() } else { usage(&trouble.message, &trouble.next) });
     }
     let nodes = old_members(&view, &own);
     if console.is_json() {
