@@ -128,8 +128,8 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
              deleted with the lost files."
         }
         Condition::BackupDamaged => {
-            "Check the disk and its cable, and replace it if new damage appears. Backups repair the files whose keys \
-             still exist; others stay damaged until their backups expire. The alert ends with the first backup after a \
+            "Check the disk and its cable, and replace it if new damage appears. A backup repairs the files that it \
+             needs itself; others stay damaged until their backups expire. The alert ends with the first backup after a \
              successful `sudo rusty-kv backup --verify DIR`."
         }
         Condition::BackupOld => {

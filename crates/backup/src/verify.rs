@@ -144,8 +144,10 @@ impl VerifyReport {
     ) -> Vec<(blake3::Hash, BackupRecord)> {
         let path = repository.path_of(FileKind::Keys, file);
         let Some(lines) = repository.keys(file) else {
-            self.damage
-                .push(format!("{} is damaged or missing, which affects a few hundred keys", path.display()));
+            self.damage.push(format!(
+                "{} is damaged or missing, which can affect a few hundred keys",
+                path.display()
+            ));
             return Vec::new();
         };
         if self.key_files.insert(*file) {
