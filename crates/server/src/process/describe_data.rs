@@ -4,7 +4,7 @@
 //! - there is one TOML table on stdout, whatever is found. Fields are only ever added, and a value that
 //!   cannot be determined is absent;
 //! - a directory that is missing or empty stays so;
-//! - nothing is repaired or changed. A damaged directory is described as such.
+//! - the log is opened as at a start, and nothing else is repaired. A damaged directory is described as such.
 
 use std::io::{self, Write};
 use std::path::Path;
