@@ -102,7 +102,7 @@ impl KeyFilter {
     pub fn count_writes(&self, keys: u64) {
         let count = |left: u64| (left > 0).then(|| left.saturating_sub(keys));
         let is_due =
-            self.state.writes_left.fetch_update(Relaxed, Relaxed, count).is_ok_and(|left| left <= keys);
+            self.state.writes_left.try_update(Relaxed, Relaxed, count).is_ok_and(|left| left <= keys);
         if let Some(reader) = &self.reader
             && (is_due || self.filters().need_rebuild())
         {

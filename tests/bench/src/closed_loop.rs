@@ -125,7 +125,7 @@ impl Goal {
 
     fn count(&self) {
         if self.end.is_none() {
-            let _ = self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+            let _ = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         }
     }
 }
