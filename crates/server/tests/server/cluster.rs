@@ -23,13 +23,21 @@ use storage::{
     DataDir, LogStore as _, MemGenerations, MemLog, OpenedDataDir, StateGenerations as _, testing::Scratch,
 };
 use store::{Condition, Error, Handle, Key, Metadata, Store};
-use tokio::runtime::Runtime;
+use tokio::{
+    runtime::Runtime,
+    sync::{Semaphore, SemaphorePermit},
+};
 use tokio_stream::StreamExt as _;
 
 pub const NODES: usize = 3;
 /// Only a failing test waits this long.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(5);
+/// The clusters that run at once; further tests wait. Each needs about 100 of the process's 1,024 open files, and
+/// 150 MB in the temporary directory.
+const CLUSTERS_MAX: usize = 4;
+
+static CLUSTER_PERMITS: Semaphore = Semaphore::const_new(CLUSTERS_MAX);
 
 pub struct Cluster {
     /// `None` while a node is down.
@@ -37,6 +45,8 @@ pub struct Cluster {
     /// Held until the end, so that no other socket gets the port of a node that is down.
     ports: Vec<TcpListener>,
     _dir: Scratch,
+    /// Declared last, so that the next cluster starts only once this one's files are gone.
+    _permit: SemaphorePermit<'static>,
 }
 
 /// What a node needs to start again.
@@ -70,6 +80,7 @@ impl Cluster {
 
     /// The same, with a change to each node's configuration.
     pub async fn start_with(change: impl Fn(&mut Config)) -> Cluster {
+        let permit = CLUSTER_PERMITS.acquire().await.unwrap();
         let dir = Scratch::create();
         let listeners: Vec<_> = (0..NODES).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let ports: Vec<u16> =
@@ -79,8 +90,9 @@ impl Cluster {
             change(&mut config);
             Some(TestNode::start(config, NodeId(index as u64 + 1), listener.try_clone().unwrap(), None))
         };
-        let cluster =
-            Cluster { nodes: listeners.iter().enumerate().map(start).collect(), ports: listeners, _dir: dir };
+        let nodes = listeners.iter().enumerate().map(start).collect();
+        let cluster = Cluster { nodes, ports: listeners, _dir: dir, _permit: permit };
+
         for index in 0..NODES {
             let is_ready = async || is_active(cluster.node(index), replica::LEVEL).await.ok()?.then_some(());
             wait_for("the cluster forms", is_ready).await;
