@@ -67,7 +67,7 @@ fn list(profile: Profile) -> Result<Vec<String>, String> {
 
 fn subcommand(name: &str, profile: Profile) -> Command {
     let mut command = workspace::cargo_like(program());
-    command.args(["nextest", name, "--workspace", "--test", "processes", "--run-ignored", "only"]);
+    command.args(["nextest", name, "--workspace", "--test", "processes", "--run-ignored", "all"]);
     command.args((profile == Profile::Release).then_some("--release"));
     command
 }
