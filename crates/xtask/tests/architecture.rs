@@ -194,6 +194,22 @@ fn fixtures_are_in_workspace_builds_but_not_shipped() {
     }
 }
 
+/// The fuzzers are a workspace of their own, and must test the versions of the libraries that are shipped.
+#[test]
+fn fuzzers_lock_the_same_versions() {
+    let shipped = fs::read_to_string(root().join("Cargo.lock")).unwrap();
+    let fuzzed = fs::read_to_string(root().join("tests/fuzz/libfuzzer/Cargo.lock")).unwrap();
+    for package in fuzzed.split("[[package]]\n").skip(1) {
+        let mut lines = package.lines();
+        let name = lines.next().unwrap();
+        let version = lines.next().unwrap();
+        assert!(
+            !shipped.contains(name) || shipped.contains(&format!("{name}\n{version}")),
+            "{name} differs: copy Cargo.lock to tests/fuzz/libfuzzer, and run `cargo update --workspace` there"
+        );
+    }
+}
+
 #[test]
 fn debian_changelog_has_the_current_version() {
     let version = env!("CARGO_PKG_VERSION");
@@ -212,6 +228,14 @@ fn no_test_is_ignored_for_good() {
         let source = fs::read_to_string(&path).unwrap();
         let is_run = path.starts_with(root().join("tests/e2e")) || source.contains("--ignored");
         assert!(is_run || !source.contains("#[ignore"), "{}", path.display());
+    }
+}
+
+/// `cargo test` leaves the benchmarks out, so a test among them would never run.
+#[test]
+fn benchmarks_contain_no_tests() {
+    for path in rust_files(&root().join("tests/bench")) {
+        assert!(!fs::read_to_string(&path).unwrap().contains("test]"), "{}", path.display());
     }
 }
 
