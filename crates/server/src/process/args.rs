@@ -269,8 +269,8 @@ const AFTER_HELP: &str = "Configuration sources, from lowest to highest preceden
 The manual is in /usr/share/doc/rusty-kv-cli/docs.
 
 Three nodes on one machine:
-  rusty-kvd --port 50051 --expect 3 --interface lo --data-dir $(mktemp -d)
-  rusty-kvd --port 50052 --expect 3 --interface lo --data-dir $(mktemp -d)
-  rusty-kvd --port 50053 --expect 3 --interface lo --data-dir $(mktemp -d)
+  rusty-kvd --port 50051 --expect 3 --interface lo --data-dir $(mktemp -dp /var/tmp)
+  rusty-kvd --port 50052 --expect 3 --interface lo --data-dir $(mktemp -dp /var/tmp)
+  rusty-kvd --port 50053 --expect 3 --interface lo --data-dir $(mktemp -dp /var/tmp)
 
 Exit codes: 2 usage, 78 configuration.";

@@ -38,9 +38,12 @@ fn examples_can_be_pasted_again() {
     let examples: Vec<&str> = blocks.filter(|block| block.contains("target/debug/server ")).collect();
     assert_eq!(examples.len(), 4);
     let there_and_back: String = examples.iter().chain(examples.iter().rev()).copied().collect();
+    // /tmp may be in memory, where a node raises a critical alert. Here it is missing, so that using it fails.
+    let there_and_back = there_and_back.replace("/var/tmp", "$HOME");
+    let tmp = home.join("missing");
     let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{there_and_back}");
     let mut shell = Command::new("bash");
-    shell.args(["-ec", &script]).current_dir(home).env_clear().env("HOME", home).env("TMPDIR", home);
+    shell.args(["-ec", &script]).current_dir(home).env_clear().env("HOME", home).env("TMPDIR", tmp);
     expect_exit(&network.run(|| shell.output()).unwrap(), 0);
     assert!(
         !home.join(".local/state/rusty-kv/50051").exists(),
