@@ -56,7 +56,16 @@ use clap::Parser;
 use args::Command;
 
 fn main() -> ExitCode {
-    let result = match Command::parse() {
+    let command = Command::parse();
+    if !cfg!(target_os = "linux") {
+        eprintln!(
+            "rusty-kv and its tests need Linux. On this system, build and run it in containers: see \
+             docs/building.md and docs/containers.md."
+        );
+        return ExitCode::FAILURE;
+    }
+
+    let result = match command {
         Command::Test(args) => return suite::run(&args),
         Command::Demo { keep } => demo::run(keep),
         Command::Bench(args) => bench::run(&args),

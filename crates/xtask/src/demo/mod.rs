@@ -23,6 +23,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Generous enough for a small board. A desktop needs a hundredth of it.
 const FAILOVER_LIMIT: Duration = Duration::from_secs(30);
 const LOG_TAIL_LINES: usize = 15;
+const MULTICAST_BLOCKED: &str = "the nodes run, but do not find each other, so multicast is probably blocked on this \
+    machine. Allow UDP port 5353 to 224.0.0.251 on the interface lo in your firewall, VPN or sandbox. The example with \
+    --peers in docs/installing.md needs no multicast.";
 
 pub fn run(keep: bool) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
@@ -99,7 +102,12 @@ fn wait_until_formed(nodes: &mut DemoCluster) -> Result<Duration, String> {
     let mut wait = nodes.client(&nodes.running());
     let output = wait.args(["wait", "--healthy", "--timeout", "30s"]).output();
     nodes.check_alive()?;
-    nodes::succeeded("waiting for the cluster", output)?;
+
+    if let Err(message) = nodes::succeeded("waiting for the cluster", output) {
+        let logs = nodes.log_tails(usize::MAX);
+        let is_each_alone = logs.matches("sees 1 of").count() >= nodes::COUNT && !logs.contains("sees 2 of");
+        return Err(if is_each_alone { MULTICAST_BLOCKED.into() } else { message });
+    }
     Ok(start.elapsed())
 }
 
