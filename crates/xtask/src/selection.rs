@@ -4,13 +4,13 @@
 //! out of a stage or a list unnoticed.
 
 const HEAVY: &str = include_str!("../../../tests/e2e/heavy.txt");
-const PENDING: &str = include_str!("../../../tests/e2e/pending.txt");
+const SLOW: &str = include_str!("../../../tests/e2e/slow.txt");
 const NEEDS_ROOT: &str = include_str!("../../../tests/e2e/needs-root.txt");
 const NEEDS_DOCKER: &str = "system::";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Selection {
-    /// All that need no Docker, and are listed neither as heavy nor as pending.
+    /// All that need no Docker, and are listed neither as heavy nor as slow.
     Light,
     Prefixes(&'static [&'static str]),
 }
@@ -38,7 +38,7 @@ impl Selection {
     fn has(self, test: &str) -> bool {
         match self {
             Selection::Light => {
-                !test.starts_with(NEEDS_DOCKER) && !is_listed(HEAVY, test) && !is_listed(PENDING, test)
+                !test.starts_with(NEEDS_DOCKER) && !is_listed(HEAVY, test) && !is_listed(SLOW, test)
             }
             Selection::Prefixes(prefixes) => prefixes.iter().any(|prefix| test.starts_with(prefix)),
         }
@@ -55,7 +55,7 @@ fn is_listed(list: &str, test: &str) -> bool {
 }
 
 fn all_entries<'a>() -> impl Iterator<Item = &'a str> {
-    [HEAVY, PENDING, NEEDS_ROOT].into_iter().flat_map(entries)
+    [HEAVY, SLOW, NEEDS_ROOT].into_iter().flat_map(entries)
 }
 
 fn entries(list: &str) -> impl Iterator<Item = &str> {
