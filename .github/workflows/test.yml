@@ -17,6 +17,6 @@ jobs:
   test:
     uses: ./.github/workflows/xtask.yml
     with:
-      xtask: test lint unit sim stories robustness --no-skips --deadline 2h
+      xtask: test unit lint sim stories robustness --no-skips --deadline 2h
       # Every run can read the default branch's cache. Those of other branches would only evict it.
       save-cache: ${{ github.ref_name == github.event.repository.default_branch }}

@@ -41,7 +41,7 @@ jobs:
     uses: ./.github/workflows/xtask.yml
     with:
       newest-rust: true
-      xtask: test unit stories --no-skips --deadline 5h
+      xtask: test unit lint stories --no-skips --deadline 5h
 
   dockerfile:
     strategy:

@@ -262,7 +262,7 @@ fn one_of_two_disks_is_unplugged() {
     let (user, node) = (User::new("mirror-mounts"), Fake::start());
     let unshare = "unshare --map-root-user --mount";
     if !user.shell(&node.addr, &format!("{unshare} true")).status.success() {
-        return println!("SKIPPED: `{unshare}` does not work here");
+        return crate::common::report_skipped(&format!("`{unshare}` does not work here"));
     }
     let script = r#"
         mirror() { code=0; rusty-kv sync dir x --delete || code=$?; [ $code = $1 ]; }
@@ -296,7 +296,7 @@ fn missing_disks_never_pass_for_ordinary_folders() {
     let (user, node) = (User::new("mirror-evidence"), Fake::start());
     let unshare = "unshare --map-root-user --mount";
     if !user.shell(&node.addr, &format!("{unshare} true")).status.success() {
-        return println!("SKIPPED: `{unshare}` does not work here");
+        return crate::common::report_skipped(&format!("`{unshare}` does not work here"));
     }
     let script = r#"
         plug() { mount -t tmpfs none dir/$1; mkdir dir/$1/day; }
@@ -431,7 +431,7 @@ fn a_download_names_a_disk_that_is_not_mounted() {
     let node = Fake::start();
     let unshare = "unshare --map-root-user --mount";
     if !user.shell(&node.addr, &format!("{unshare} test -f /etc/fstab")).status.success() {
-        return println!("SKIPPED: there can be no private /etc/fstab here");
+        return crate::common::report_skipped("there can be no private /etc/fstab here");
     }
     node.insert(b"x/1", b"v");
     expect(user.shell(&node.addr, "mkdir usb; echo LABEL=usb $PWD/usb ext4 nofail 0 2 > fstab"), 0);

@@ -58,7 +58,7 @@ fn works(wrapper: &[&str]) -> bool {
     let output = Command::new(wrapper[0]).args(&wrapper[1..]).arg("true").output();
     let works = output.is_ok_and(|output| output.status.success());
     if !works {
-        println!("SKIPPED: `{}` does not work here", wrapper.join(" "));
+        crate::common::report_skipped(&format!("`{}` does not work here", wrapper.join(" ")));
     }
     works
 }

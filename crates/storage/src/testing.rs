@@ -12,6 +12,13 @@ use tempfile::TempDir;
 
 use crate::{Error, JoinKeyFn, MemState, Pair, Scan, StateStore, Write};
 
+/// Reports that a test cannot run on this machine, for `cargo xtask test` to count.
+pub fn report_skipped(reason: &str) {
+    // The test runner would hide the output of `eprintln!`.
+    let line = format!("SKIPPED: {reason}\n");
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
+}
+
 /// A [`TempDir`] that dereferences to its path.
 pub struct Scratch(TempDir);
 

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use crate::jobs;
 use crate::shell;
 use crate::workspace;
 
@@ -26,7 +25,7 @@ impl CargoTool {
             install.args(["install", self.name, "--locked", "--version", self.version]);
             // Optimizing these tools would take longer than they run.
             install.arg("--debug").env("CARGO_PROFILE_DEV_DEBUG", "false");
-            install.arg("--jobs").arg(jobs::for_compiling()).arg("--root").arg(self.dir());
+            install.arg("--root").arg(self.dir());
             // A separate target directory, so that this build and one of the workspace do not wait for each other.
             install.arg("--target-dir").arg(workspace::target_dir().join("tools"));
             shell::run(&mut install)?;

@@ -1,10 +1,10 @@
-//! The stage `lint`: rustdoc, and the linters for shell, GitHub's workflows, Python and the web page's JavaScript.
-//! Clippy and rustfmt are part of `unit`.
+//! The stage `lint`: the linters for Rust, shell, GitHub's workflows, Python and the web page's JavaScript.
 
 use std::process::Command;
 
 use crate::conda;
 use crate::npm;
+use crate::packages;
 use crate::python;
 use crate::step::{Step, StepKind};
 use crate::workspace::{self, Profile};
@@ -24,8 +24,15 @@ const PAGE_DIR: &str = "crates/api-http/src/page/files";
 const SHELLCHECK: &str = r"git grep --no-index --exclude-standard -lzE '^#!(/bin/|/usr/bin/env )(ba)?sh$' -- ':!*.md' ':!*.rs' ':!*.yml' | xargs -0 shellcheck";
 
 pub fn steps(_: Profile) -> Vec<Step> {
+    let mut fmt = workspace::cargo();
+    fmt.args(["fmt", "--all", "--check"]);
+    // Clippy generates no code, so the profile does not matter. It shares the checked dependencies with an
+    // editor's `cargo check`. Its incremental cache would cost more to write than one run gains from it.
+    let mut clippy = Profile::Dev.cargo("clippy");
+    clippy.args(["--all-targets", "--", "-D", "warnings"]).env("CARGO_INCREMENTAL", "0");
     let mut doc = Profile::Dev.cargo("doc");
     doc.args(["--no-deps", "--lib"]).env("RUSTDOCFLAGS", "-D warnings");
+
     let venv = workspace::target_dir().join("linters");
     let mut shellcheck = Command::new("sh");
     shellcheck.args(["-c", SHELLCHECK]).current_dir(workspace::root());
@@ -36,7 +43,10 @@ pub fn steps(_: Profile) -> Vec<Step> {
         .args(TYPED_PYTHON)
         .current_dir(workspace::root());
     npm::fetch(NPM_DIR, &FROM_NPM);
+
     vec![
+        if_installed("cargo-fmt", Step { name: "fmt", command: fmt, kind: StepKind::Check }),
+        if_installed("cargo-clippy", Step { name: "clippy", command: clippy, kind: StepKind::Check }),
         Step { name: "doc", command: doc, kind: StepKind::Check },
         Step { name: "shellcheck", command: shellcheck, kind: StepKind::Check },
         actionlint(),
@@ -46,6 +56,16 @@ pub fn steps(_: Profile) -> Vec<Step> {
         Step { name: "ruff", command: ruff, kind: StepKind::Check },
         Step { name: "mypy", command: mypy, kind: StepKind::Check },
     ]
+}
+
+/// Marks the step as missing if the toolchain lacks this cargo subcommand, as a minimal one does. The tool
+/// has to be run to find out, because rustup installs a proxy for it in any case.
+fn if_installed(tool: &'static str, step: Step) -> Step {
+    let answers = || Command::new(tool).arg("--version").output().is_ok_and(|output| output.status.success());
+    if packages::has_tool(tool) && answers() {
+        return step;
+    }
+    Step { kind: StepKind::Missing("this toolchain lacks it: rustup component add rustfmt clippy"), ..step }
 }
 
 /// Fails if the tool could not be fetched.

@@ -38,19 +38,19 @@ pub struct Stage {
 }
 
 /// The stages that run when none is named.
-pub const DEFAULT: [&str; 5] = ["unit", "sim", "stories", "robustness", "released"];
+pub const DEFAULT: [&str; 6] = ["unit", "lint", "sim", "stories", "robustness", "released"];
 
 pub const ALL: &[Stage] = &[
     Stage {
         name: "unit",
-        about: "rustfmt, clippy, and every test that needs no running cluster",
+        about: "the tests of plain `cargo test`: unit and doc tests, and clusters inside one process",
         packages: &[],
         tests: &[],
         steps: unit,
     },
     Stage {
         name: "lint",
-        about: "rustdoc, ShellCheck, actionlint, Ruff, mypy, ESLint and tsc",
+        about: "rustfmt, clippy, rustdoc, ShellCheck, actionlint, Ruff, mypy, ESLint and tsc",
         packages: packages::LINT,
         tests: &[],
         steps: lint::steps,
@@ -228,20 +228,9 @@ impl Stage {
 }
 
 fn unit(profile: Profile) -> Vec<Step> {
-    let mut fmt = workspace::cargo();
-    fmt.args(["fmt", "--all", "--check"]);
-    // Clippy generates no code, so the profile does not matter. It shares the checked dependencies with an
-    // editor's `cargo check`. Its incremental cache would cost more to write than one run gains from it.
-    let mut clippy = Profile::Dev.cargo("clippy");
-    clippy.args(["--all-targets", "--", "-D", "warnings"]).env("CARGO_INCREMENTAL", "0");
-    // The README's command, with its doc tests. A test that skips itself says so in its output.
     let mut tests = profile.cargo("test");
-    tests.args(["--no-fail-fast", "--", "--show-output"]);
-    vec![
-        if_installed("cargo-fmt", Step { name: "fmt", command: fmt, kind: StepKind::Check }),
-        if_installed("cargo-clippy", Step { name: "clippy", command: clippy, kind: StepKind::Check }),
-        Step { name: "test", command: tests, kind: StepKind::Tests },
-    ]
+    tests.arg("--no-fail-fast");
+    vec![Step { name: "test", command: tests, kind: StepKind::Tests }]
 }
 
 /// A cargo command for the simulator. It is always optimized, because its seeds take longer than its build.
@@ -526,7 +515,7 @@ fn arm64(profile: Profile) -> Vec<Step> {
 
 fn build(profile: Profile) -> Step {
     let mut command = profile.cargo("build");
-    command.arg("--bins");
+    command.args(workspace::bin_args(&["server", "client", "xtask"]));
     Step { name: "build", command, kind: StepKind::Preparation }
 }
 
@@ -553,16 +542,6 @@ fn tests_of(name: &str, profile: Profile) -> Step {
 
 fn e2e_tests(profile: Profile, selection: Selection) -> Step {
     Step { name: "test", command: nextest::command(profile), kind: StepKind::EndToEnd(selection) }
-}
-
-/// Marks the step as missing if the toolchain lacks this cargo subcommand, as a minimal one does. The tool
-/// has to be run to find out, because rustup installs a proxy for it in any case.
-fn if_installed(tool: &'static str, step: Step) -> Step {
-    let answers = || Command::new(tool).arg("--version").output().is_ok_and(|output| output.status.success());
-    if packages::has_tool(tool) && answers() {
-        return step;
-    }
-    Step { kind: StepKind::Missing("this toolchain lacks it: rustup component add rustfmt clippy"), ..step }
 }
 
 #[cfg(test)]

@@ -27,20 +27,23 @@ pub fn run(args: &TestArgs) -> ExitCode {
     let start = Instant::now();
     let mut totals = TestTotals::default();
     let mut report = Vec::new();
+
+    // The build may succeed all the same: other distributions keep the tools in places that we do not search.
     if let Err(message) = packages::install_missing(packages::BUILD) {
-        totals.failed += 1;
-        report.push(format!("install    FAILED: {message}"));
-    } else {
-        for stage in args.stages() {
-            let start = Instant::now();
-            let result = run_stage(stage, args, deadline);
-            let verdict = if result.totals.failed == 0 { "ok" } else { "FAILED" };
-            let took = minutes_and_seconds(start.elapsed());
-            report.push(format!("{:<11}{verdict} in {took} ({})", stage.name, result.totals));
-            report.extend(result.notes.iter().map(|note| format!("{:<11}{note}", "")));
-            totals.add(result.totals);
-        }
+        println!("{message}\nTrying without them.");
+        report.push(format!("{:<11}{message}", "install"));
     }
+
+    for stage in args.stages() {
+        let start = Instant::now();
+        let result = run_stage(stage, args, deadline);
+        let verdict = if result.totals.failed == 0 { "ok" } else { "FAILED" };
+        let took = minutes_and_seconds(start.elapsed());
+        report.push(format!("{:<11}{verdict} in {took} ({})", stage.name, result.totals));
+        report.extend(result.notes.iter().map(|note| format!("{:<11}{note}", "")));
+        totals.add(result.totals);
+    }
+
     println!("\n{}", report.join("\n"));
     println!("{:<11}{}", "in all", minutes_and_seconds(start.elapsed()));
     let has_forbidden_skips = args.no_skips && totals.skipped > 0;

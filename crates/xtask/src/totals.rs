@@ -26,7 +26,7 @@ impl TestTotals {
     pub fn of_cargo(output: &str) -> TestTotals {
         let results = || output.lines().filter(|line| line.starts_with("test result: "));
         let sum = |what| results().map(|line| count(line, what)).sum::<u64>();
-        let skipped = output.lines().filter(|line| line.starts_with("SKIPPED: ")).count() as u64;
+        let skipped = output.lines().filter(|line| line.contains("SKIPPED: ")).count() as u64;
         TestTotals { passed: sum("passed").saturating_sub(skipped), failed: sum("failed"), skipped }
     }
 
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn binaries_add_up_and_a_test_that_skips_itself_did_not_pass() {
-        let output = "SKIPPED: needs root\ntest result: ok. 5 passed; 0 failed; 1 ignored\n\
+        let output = "test mounts ... SKIPPED: needs root\ntest result: ok. 5 passed; 0 failed; 1 ignored\n\
                       test result: FAILED. 2 passed; 3 failed; 0 ignored";
         assert_eq!(TestTotals::of_cargo(output), TestTotals { passed: 6, failed: 3, skipped: 1 });
     }

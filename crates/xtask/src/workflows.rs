@@ -68,7 +68,7 @@ fn stages(calls: &[Command]) -> Vec<&'static str> {
 
 #[test]
 fn pushes_run_the_default_stages() {
-    let mut expected = [&["lint"], &stage::DEFAULT[..]].concat();
+    let mut expected = stage::DEFAULT.to_vec();
     expected.retain(|name| *name != NOT_ON_PUSH);
     assert_eq!(stages(&calls(&read("test.yml"))), expected);
 }
@@ -140,7 +140,7 @@ fn upgrade_starts_from_the_last_release() {
 fn weekly_run_uses_the_newest_rust() {
     let newest = job("weekly.yml", "newest-rust");
     assert!(newest.contains("newest-rust: true"));
-    assert_eq!(stages(&calls(&newest)), ["unit", "stories"]);
+    assert_eq!(stages(&calls(&newest)), ["unit", "lint", "stories"]);
     for file in ["rust-toolchain", "rust-toolchain.toml"] {
         assert!(!workspace::root().join(file).exists(), "{file} would override the job's choice of Rust");
     }

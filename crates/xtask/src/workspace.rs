@@ -8,6 +8,7 @@ use std::process::Command;
 
 use clap::ValueEnum;
 
+use crate::jobs;
 use crate::shell;
 
 /// Overrides where `crates/xtask/compiler/cxx` caches RocksDB.
@@ -70,7 +71,8 @@ pub fn target_dir() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |set| root().join(set))
 }
 
-/// A command for the cargo that runs this program, in the top directory of the repository.
+/// A command for the cargo that runs this program, in the top directory of the repository. It starts no more
+/// compilers than the memory allows.
 pub fn cargo() -> Command {
     cargo_like(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
@@ -95,11 +97,12 @@ pub fn cargo_like(program: impl AsRef<OsStr>) -> Command {
             command.env_remove(name);
         }
     }
-    command.current_dir(root());
+
+    command.env("CARGO_BUILD_JOBS", jobs::for_compiling()).current_dir(root());
     command
 }
 
-fn bin_args<'a>(programs: &[&'a str]) -> impl Iterator<Item = &'a str> {
+pub fn bin_args<'a>(programs: &[&'a str]) -> impl Iterator<Item = &'a str> {
     programs.iter().flat_map(|program| ["--bin", program])
 }
 

@@ -1,5 +1,6 @@
 //! A package whose program needs a newer C library than its manifest says gets the right dependency.
 
+use std::io::{self, Write};
 use std::process::Command;
 
 /// Packs a program of this machine with a version of glibc that is too old for it.
@@ -23,7 +24,8 @@ dpkg-deb --field sample.deb Depends
 #[test]
 fn depends_follow_the_program() {
     if Command::new("dpkg-shlibdeps").arg("--version").output().is_err() {
-        println!("SKIPPED: dpkg-dev is not installed");
+        // The test runner would hide the output of `eprintln!`.
+        io::stderr().write_all(b"SKIPPED: dpkg-dev is not installed\n").unwrap();
         return;
     }
     let dir = tempfile::tempdir().unwrap();

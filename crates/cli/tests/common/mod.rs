@@ -108,3 +108,10 @@ pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
 pub fn object(stdout: Vec<u8>) -> Value {
     serde_json::from_slice(&stdout).unwrap()
 }
+
+/// Reports that a test cannot run on this machine, for `cargo xtask test` to count.
+pub fn report_skipped(reason: &str) {
+    // The test runner would hide the output of `eprintln!`.
+    let line = format!("SKIPPED: {reason}\n");
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
+}

@@ -94,7 +94,7 @@ fn overlay_is_judged_by_its_upper_layer() {
     let _ = fs::remove_dir_all(&dir);
     let has_namespace = unshare().arg("true").status().is_ok_and(|status| status.success());
     let Some(output) = output.ok().filter(|output| has_namespace && output.status.code() != Some(77)) else {
-        return println!("SKIPPED: no overlay can be mounted here");
+        return storage::testing::report_skipped("no overlay can be mounted here");
     };
     assert_eq!(String::from_utf8_lossy(&output.stdout), "0\n0\n1\n1\n1\n", "{output:?}");
 }

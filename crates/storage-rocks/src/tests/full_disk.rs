@@ -40,7 +40,7 @@ fn a_full_disk_ends_writes_and_loses_nothing() {
         command.env(DISK_VAR, &*mount_point).output().unwrap()
     };
     if !in_namespace("true").status.success() {
-        println!("SKIPPED: this machine allows no mount namespaces");
+        storage::testing::report_skipped("this machine allows no mount namespaces");
         return;
     }
     let program = std::env::current_exe().unwrap();
