@@ -6,6 +6,8 @@ use crate::NodeId;
 #[derive(Clone, Debug)]
 pub struct Config {
     pub id: NodeId,
+    /// Converts the times that are not configurable to ticks.
+    pub ticks_per_second: u64,
     /// Ticks between a leader's heartbeats.
     pub heartbeat_ticks: u64,
     /// Election timeouts are drawn from `election_min_ticks..=election_max_ticks`.
@@ -36,6 +38,7 @@ impl Config {
     pub fn with_defaults(id: NodeId, seed: u64, boot: u64) -> Config {
         Config {
             id,
+            ticks_per_second: 100,
             heartbeat_ticks: 5,
             election_min_ticks: 15,
             election_max_ticks: 30,

@@ -14,6 +14,11 @@ use crate::{
 };
 
 impl Node {
+    /// Returns whether this follower gets no new entries because its disk is below the floor, as of the last append.
+    pub fn is_too_full_to_follow(&self) -> bool {
+        matches!(&self.role, Role::Follower(follower) if follower.is_too_full)
+    }
+
     pub(crate) fn on_append(&mut self, from: NodeId, is_current_term: bool, append: Append) {
         if !is_current_term {
             // A deposed leader learns of the newer term from the envelope. By the time this answer arrives,
@@ -31,6 +36,7 @@ impl Node {
             return;
         }
         self.follow(from);
+        self.record_whether_too_full(&append);
         self.on_snapshot_offer(from, append.offer);
         self.out.agreed = append.agreed.or(self.out.agreed);
         let (prev, entries) = self.skip_compacted(append.prev, append.entries);
@@ -89,6 +95,15 @@ impl Node {
         let nothing_to_wait_for = !had_entries || self.acknowledgeable_index() >= matched;
         if new_round || nothing_to_wait_for {
             self.acknowledge();
+        }
+    }
+
+    fn record_whether_too_full(&mut self, append: &Append) {
+        // Even a leader that refuses new data sends such a follower neither a snapshot nor old entries.
+        let is_left_behind = append.commit > self.log.last().index + append.entries.len() as u64;
+        if let Role::Follower(follower) = &mut self.role {
+            follower.is_too_full =
+                self.disk_space == DiskSpace::Floor && (!append.refusing || is_left_behind);
         }
     }
 

@@ -18,6 +18,7 @@ use crate::{
     progress::{Mode, Progress, Validity},
     reads::ReadRounds,
     role::{CommitSamples, Leader, Role},
+    slow_disk::SlowDiskDetector,
 };
 
 /// A disk counts as hung if a write takes longer than this many times `disk_stall_ticks`, even if the others
@@ -74,6 +75,7 @@ impl Node {
             heartbeat_deadline: self.now,
             uncommitted_bytes,
             syncs: VecDeque::new(),
+            slow_disk: SlowDiskDetector::default(),
             transfer: None,
             step_down_deadline: None,
             tried_transfer_before_removal: false,
@@ -108,6 +110,7 @@ impl Node {
             return;
         }
         self.transfer_if_low_on_space();
+        self.transfer_if_disk_is_slow();
         self.drop_removed_peers();
         let now = self.now;
         let commit = self.commit_index;

@@ -128,6 +128,7 @@ mod progress;
 mod reads;
 mod rng;
 mod role;
+mod slow_disk;
 mod snapshots;
 mod terms;
 mod transfer;

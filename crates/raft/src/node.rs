@@ -13,7 +13,8 @@ use crate::{
     progress::{Mode, Progress},
     reads::Reader,
     rng::Rng,
-    role::{Follower, PendingSync, Role, Transfer},
+    role::{Follower, Role, Transfer},
+    slow_disk::PendingSync,
 };
 
 /// How many messages may wait for this node's own disk. Further ones are dropped.
@@ -46,6 +47,8 @@ pub struct Node {
     pub(crate) failed_candidacies: u32,
     /// Tick of the last append from a leader of the current or an earlier term.
     pub(crate) leader_heard_at: Option<u64>,
+    /// Tick at which this node last tried to transfer its leadership because its disk is slow.
+    pub(crate) slow_disk_transfer_at: Option<u64>,
     /// After a stalled sync, the node does not campaign until this batch is durable.
     pub(crate) stalled_seq: Option<Seq>,
     /// The batch that contains a vote just given: the election timer restarts once it is durable.
@@ -151,6 +154,7 @@ impl Node {
             election_deadline: 0,
             failed_candidacies: 0,
             leader_heard_at: None,
+            slow_disk_transfer_at: None,
             stalled_seq: None,
             vote_seq: None,
             read_counter: 0,
@@ -247,8 +251,8 @@ impl Node {
         self.count_own_vote_if_durable();
         match &mut self.role {
             Role::Leader(leader) => {
-                while leader.syncs.front().is_some_and(|sync| sync.seq <= completed) {
-                    leader.syncs.pop_front();
+                while let Some(sync) = leader.syncs.pop_front_if(|sync| sync.seq <= completed) {
+                    leader.slow_disk.record(sync, self.now, self.config.ticks_per_second);
                 }
                 self.advance_commit();
             }

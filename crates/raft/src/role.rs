@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::{
-    Index, LogId, NodeId, Seq, StateHash,
+    Index, LogId, NodeId, StateHash,
     progress::Progress,
     reads::{ForwardedReads, ReadRounds},
+    slow_disk::{PendingSync, SlowDiskDetector},
 };
 
 #[derive(Clone, Debug)]
@@ -34,6 +35,8 @@ pub struct Follower {
     /// Latest heartbeat round seen from this leader.
     pub round: u64,
     pub reads: ForwardedReads,
+    /// See [`crate::Node::is_too_full_to_follow`].
+    pub is_too_full: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -47,6 +50,7 @@ pub struct Leader {
     pub uncommitted_bytes: usize,
     /// The leader's own persists in progress, oldest first.
     pub syncs: VecDeque<PendingSync>,
+    pub slow_disk: SlowDiskDetector,
     /// The leadership transfer in progress. No proposals are accepted meanwhile.
     pub transfer: Option<Transfer>,
     /// A leader that has to step down waits until this tick for a voter that has the complete log.
@@ -61,19 +65,6 @@ pub struct Leader {
     pub agreed: Option<StateHash>,
     /// The commit index at two points in time. A peer that has reached the older one has caught up.
     pub commit_samples: CommitSamples,
-}
-
-/// A batch with entries that is being written to the leader's own disk.
-#[derive(Clone, Copy, Debug)]
-pub struct PendingSync {
-    pub seq: Seq,
-    /// The tick at which the batch was given to the driver. It may have had to wait for the previous sync
-    /// since.
-    pub since: u64,
-    /// The first index in the batch.
-    pub first: Index,
-    /// The tick by which the other voters had committed that entry without this disk.
-    pub committed_at: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -15,6 +15,8 @@ use crate::{
 
 /// The pause between two attempts to transfer leadership because of short disk space, in election timeouts.
 const TRANSFER_RETRY_ELECTION_TIMEOUTS: u64 = 20;
+/// The least time between two transfers because of a slow disk, in the whole cluster.
+const SLOW_DISK_PAUSE_S: u64 = 60;
 
 impl Node {
     /// Starts to transfer leadership to the voter `to`, or to the best one if none is named. Returns the
@@ -111,6 +113,33 @@ impl Node {
             if let Role::Leader(leader) = &mut self.role {
                 leader.next_space_transfer_at = self.now + pause;
             }
+        }
+    }
+
+    /// Transfers the leadership if this disk stays far behind the quorum's. The successor must be caught up and have
+    /// space. Without one, this node keeps leading.
+    pub(crate) fn transfer_if_disk_is_slow(&mut self) {
+        let Role::Leader(leader) = &self.role else { return };
+        if leader.transfer.is_some() || !leader.slow_disk.is_slow(self.config.ticks_per_second) {
+            return;
+        }
+
+        // The previous leader may have handed over for the same reason, soon after it was last heard.
+        let pause = SLOW_DISK_PAUSE_S * self.config.ticks_per_second + self.config.election_max_ticks;
+        let last_transfer_at = self.slow_disk_transfer_at.max(self.leader_heard_at);
+        if last_transfer_at.is_some_and(|at| self.now < at + pause) {
+            return;
+        }
+
+        // Choose just when the others have committed without this disk. Later, another slow voter has caught up too.
+        if !leader.syncs.iter().any(|sync| sync.committed_at == Some(self.now)) {
+            return;
+        }
+        let is_fit =
+            |peer: &Progress| peer.match_index >= self.commit_index && peer.disk_space() == DiskSpace::Enough;
+        if let Some(successor) = self.best_successor(is_fit) {
+            self.transfer(Some(successor)).expect("the successor is a voter");
+            self.slow_disk_transfer_at = Some(self.now);
         }
     }
 

@@ -4,3 +4,4 @@ mod cluster;
 mod formation_finishes;
 mod formation_never_forks;
 mod formation_stalls;
+mod worn_cards;

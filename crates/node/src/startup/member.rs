@@ -218,6 +218,7 @@ fn limits(node: &Node) -> Limits {
 fn core_config(node: &Node) -> Config {
     let timing = &node.config.timing;
     Config {
+        ticks_per_second: ticks(Duration::from_secs(1)),
         heartbeat_ticks: ticks(timing.heartbeat),
         election_min_ticks: ticks(timing.election_min),
         election_max_ticks: ticks(timing.election_max),

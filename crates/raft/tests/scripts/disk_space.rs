@@ -61,7 +61,9 @@ fn below_the_floor_only_a_refusing_leader_appends() {
         panic!("it only lags: {said:?}")
     };
     assert_eq!(report.disk_space, DiskSpace::Floor);
+    assert!(member.node.is_too_full_to_follow());
     member.hear(2, 1, Message::Append(Append { refusing: true, ..two_more }));
+    assert!(!member.node.is_too_full_to_follow());
     member.sync();
     assert_eq!(acknowledged(&member.said()), Some((3, 3)));
 }

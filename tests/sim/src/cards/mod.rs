@@ -11,4 +11,4 @@ mod world;
 
 pub use scenario::Scenario;
 pub use table::table;
-pub use world::{Speed, Timing, World};
+pub use world::{Pauses, Speed, Timing, World};

@@ -35,6 +35,14 @@ pub struct Speed {
     pub most_ms: u64,
 }
 
+/// Pauses that every card makes now and then, each in place of an ordinary sync.
+#[derive(Clone, Copy, Debug)]
+pub struct Pauses {
+    /// How many of a thousand syncs are a pause.
+    pub per_mille: u64,
+    pub length: Speed,
+}
+
 /// One board: its core, and the batches that are on their way to its card. Here cards lose no data, and no
 /// board restarts.
 #[derive(Debug)]
@@ -67,6 +75,7 @@ pub struct World {
     boards: BTreeMap<NodeId, Board>,
     /// No messages pass between these two boards.
     pub cut: Option<(NodeId, NodeId)>,
+    pub pauses: Option<Pauses>,
     /// The time between two writes; `None` while the client does not write.
     pub write_every_ms: Option<u64>,
     in_flight: Vec<PendingWrite>,
@@ -84,6 +93,7 @@ impl World {
             timing,
             boards: BTreeMap::new(),
             cut: None,
+            pauses: None,
             write_every_ms: None,
             in_flight: Vec::new(),
             tried: 0,
@@ -131,6 +141,19 @@ impl World {
         if let Some(board) = self.boards.get_mut(&id) {
             board.hangs = true;
         }
+    }
+
+    /// Returns the boards that are running.
+    pub fn ids(&self) -> Vec<NodeId> {
+        self.boards.keys().copied().collect()
+    }
+
+    pub fn set_speed(&mut self, id: NodeId, speed: Speed) {
+        self.boards.get_mut(&id).expect("the board runs").speed = speed;
+    }
+
+    pub fn set_disk_space(&mut self, id: NodeId, space: DiskSpace) {
+        self.boards.get_mut(&id).expect("the board runs").node.set_disk_space(space);
     }
 
     pub fn change(&mut self, change: Change) -> Result<LogId, Refusal> {
@@ -216,7 +239,7 @@ impl World {
                 awake = true;
             }
             if awake {
-                sent.append(&mut board.output(now, &mut self.rng));
+                sent.append(&mut board.output(now, self.pauses, &mut self.rng));
             }
         }
         for envelope in sent {
@@ -278,7 +301,7 @@ impl Board {
         awake
     }
 
-    fn output(&mut self, now: u64, rng: &mut Rng) -> Vec<Envelope> {
+    fn output(&mut self, now: u64, pauses: Option<Pauses>, rng: &mut Rng) -> Vec<Envelope> {
         let out = self.node.output();
         assert!(out.need_entries.is_empty() && !out.need_snapshot, "so few entries all stay in memory");
         self.waiting.extend(out.persist.map(|(seq, _)| seq));
@@ -287,7 +310,11 @@ impl Board {
         {
             // One sync writes all waiting batches.
             self.waiting.clear();
-            self.syncing = Some((now + rng.between(self.speed.least_ms, self.speed.most_ms), newest));
+            let speed = match pauses {
+                Some(pauses) if rng.chance(pauses.per_mille) => pauses.length,
+                _ => self.speed,
+            };
+            self.syncing = Some((now + rng.between(speed.least_ms, speed.most_ms), newest));
         }
         self.applied = out.apply_through;
         self.node.set_complete_through(self.applied);
