@@ -5,7 +5,7 @@
 //! resume; it never skips a change.
 //!
 //! A watch also ends
-//! - when the node stops, is removed, or has no leader for a while: other nodes may know more;
+//! - when the node stops, is removed, is too full for new entries, or has no leader for a while: other nodes may know more;
 //! - after an hour: the caller reconnects and is checked against the current rules.
 
 mod listing;
@@ -45,6 +45,7 @@ type WatchStream = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>
 pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<WatchStream> {
     let wire::WatchRequest { prefix, after, listed } = request;
     let node = store.node();
+    check_not_too_full(node)?;
     let changes = store.changes(&prefix).await.map_err(failure)?;
     let lists = after == Some(0);
     let begin = if lists { listed.as_ref().map(|listed| listed.revision) } else { after };
@@ -91,6 +92,15 @@ fn missed_by(node: &Node, missed: HistoryGone) -> Error {
     too_old(missed.begin_after)
 }
 
+/// Fails if the node gets no new entries because its disk is full, or if it no longer serves requests at all.
+fn check_not_too_full(node: &Node) -> Result<(), Error> {
+    if member(node)?.engine.status().is_too_full_to_follow {
+        let message = "the disk of this node is full, so it receives no changes; resume at another node";
+        return Err(not_executed(Reason::NotCaughtUp, message));
+    }
+    Ok(())
+}
+
 fn stopping() -> Error {
     not_executed(Reason::Stopping, "this node is shutting down; resume at another node")
 }
@@ -133,7 +143,7 @@ impl Watch {
             tokio::select! {
                 () = self.watcher.woken() => without_leader = 0,
                 () = sleep(PROGRESS_PERIOD) => {
-                    member(&self.node)?;
+                    check_not_too_full(&self.node)?;
                     without_leader = if self.node.has_leader() { 0 } else { without_leader + 1 };
                     if without_leader >= LEADERLESS_CHECKS_MAX {
                         return Err(not_leader(&self.node, None).into());

@@ -1,6 +1,6 @@
 //! The status of a running member, for operators, redirects and health checks.
 
-use raft::{Index, LogId, Membership, Node, NodeId, RoleName, Term};
+use raft::{DiskSpace, Index, LogId, Membership, Node, NodeId, RoleName, Term};
 use replica::Replica;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub struct EngineStatus {
     /// This member leads and has committed an entry of its own term.
     pub settled_leader: bool,
     pub refusing: bool,
+    /// This member follows, but gets no new entries because its disk is below the floor.
+    pub is_too_full_to_follow: bool,
     pub last: LogId,
     pub durable: Index,
     pub commit: Index,
@@ -47,6 +49,8 @@ pub struct PeerStatus {
     /// Applied index up to which the peer lacks no blob.
     pub whole: Option<Index>,
     pub needs_snapshot: bool,
+    /// The peer has reported that its disk is below the floor, or has no space for its snapshot.
+    pub is_at_floor: bool,
     /// The peer has lacked a committed entry for long, and has not caught up since.
     pub stays_behind: bool,
     /// The peer's disk has lost entries that it had acknowledged.
@@ -64,6 +68,7 @@ impl EngineStatus {
             leader: status.leader,
             settled_leader: node.is_settled_leader(),
             refusing: status.refusing,
+            is_too_full_to_follow: node.is_too_full_to_follow(),
             last: status.last,
             durable: status.durable,
             commit: status.commit,
@@ -85,6 +90,7 @@ impl EngineStatus {
                     entries_sent: peer.entries_sent,
                     whole: peer.report.map(|report| report.complete_through),
                     needs_snapshot: peer.needs_snapshot,
+                    is_at_floor: peer.report.is_some_and(|report| report.disk_space == DiskSpace::Floor),
                     stays_behind: peer.stays_behind,
                     forgot: peer.forgot,
                 })
