@@ -26,6 +26,10 @@ pub const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A read waits this long for a leader to confirm it: longer than an election.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 pub const READ_RETRY_PAUSE: Duration = Duration::from_millis(10);
+/// How long a write is retried whose caller has set no deadline.
+pub const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// No retry begins this close to the deadline, so that the caller still learns that its write was not executed.
+pub const RESPONSE_MARGIN: Duration = Duration::from_millis(150);
 
 /// The cluster that this node belongs to; an error if the node does not serve requests. A removed node no longer
 /// has a leader, so each of its reads would wait in vain.
@@ -172,6 +176,26 @@ pub async fn confirm_login(node: &Arc<Node>) -> Result<(), Error> {
     if node.revocations.contains(login) { Err(revoked()) } else { Ok(()) }
 }
 
+/// Repeats [`confirm_login`] while this node is behind or has no leader, until the caller's deadline.
+pub async fn confirm_login_until(node: &Arc<Node>, deadline: Option<Instant>) -> Result<(), Error> {
+    let now = Instant::now();
+    let time_left = deadline.map_or(RETRY_TIMEOUT, |deadline| deadline - now);
+    let give_up_at = now + time_left - RESPONSE_MARGIN.min(time_left / 2);
+
+    loop {
+        match timeout_at(give_up_at, confirm_login(node)).await {
+            Ok(Err(error))
+                if matches!(error.reason(), Reason::TimedOut | Reason::NoLeader | Reason::NotLeader) => {}
+            Ok(result) => return result,
+            Err(_) => {
+                let message =
+                    "this node has not caught up with a leader in time; try again, or at another node";
+                return Err(not_executed(Reason::TimedOut, message));
+            }
+        }
+    }
+}
+
 /// The cluster refused a request.
 pub fn refused(node: &Node, failure: Failure) -> Error {
     match failure {
@@ -186,6 +210,11 @@ pub fn refused(node: &Node, failure: Failure) -> Error {
         ),
         Failure::SpaceReserved => space_reserved(),
         Failure::Revoked => revoked(),
+        // Clients give up on `Busy` after two seconds, but wait out a change of the leader until their timeout.
+        Failure::NewLeader => not_executed(
+            Reason::LeaderChanged,
+            "the leader is new, and waits until a quorum of nodes has caught up; try again",
+        ),
         Failure::LevelInactive => {
             not_executed(Reason::Busy, "the cluster is still enabling this feature; try again")
         }

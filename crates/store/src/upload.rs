@@ -49,7 +49,7 @@ impl Handle {
             let limit = SizeLimit::of(self.node(), key.as_bytes(), size).await?;
             Ok(match self.route {
                 WriteRoute::Relayed => IncomingValue::new(self.node(), limit),
-                WriteRoute::Plain(_) => IncomingValue::without_waiting(self.node(), limit)?,
+                WriteRoute::Plain(deadline) => IncomingValue::for_plain_client(self.node(), limit, deadline)?,
                 WriteRoute::Direct(_) => IncomingValue::at_leader(self.node(), limit)?,
             })
         };

@@ -170,7 +170,7 @@ impl EngineLoop {
     /// A new leader knows all revocations once it has applied the first entry of its term.
     fn login_failure(&self, login: u64) -> Option<replica::Failure> {
         if self.replica.applied() < self.replica.node().leads_since()? {
-            return Some(replica::Failure::Busy);
+            return Some(replica::Failure::NewLeader);
         }
         self.revocations.contains(login).then_some(replica::Failure::Revoked)
     }

@@ -56,6 +56,8 @@ pub struct LocalBlobs {
     pub sources: Mutex<FetchSources>,
     /// One permit for each upload allowed at a time.
     pub uploads: Arc<Semaphore>,
+    /// As many permits again, for plain gRPC uploads that wait until their login is confirmed.
+    pub waiting_uploads: Arc<Semaphore>,
     /// Connections for the next blobs.
     pub links: Arc<PushLinks>,
     pub downlink: Downlink,
@@ -76,6 +78,7 @@ impl LocalBlobs {
             inventory: Arc::default(),
             sources: Mutex::default(),
             uploads: Arc::new(Semaphore::new(uploads_max)),
+            waiting_uploads: Arc::new(Semaphore::new(uploads_max)),
             links: Arc::default(),
             downlink: Downlink::default(),
             full_reads: FullReads::default(),

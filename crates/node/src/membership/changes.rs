@@ -347,7 +347,7 @@ async fn change(
                 let membership = membership_after(node, id.index).await.unwrap_or(status.membership.clone());
                 Ok(response(&membership, request, id.index, wire::ChangeStage::Done))
             }
-            Reply::NotExecuted(Failure::Busy) if Instant::now() < limit => {
+            Reply::NotExecuted(Failure::Busy | Failure::NewLeader) if Instant::now() < limit => {
                 sleep(BUSY_PAUSE).await;
                 continue;
             }

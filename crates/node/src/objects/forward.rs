@@ -65,8 +65,13 @@ pub async fn forward(
 }
 
 fn comes_from_a_leader(error: &Error) -> bool {
-    use Reason::{Busy, NoRoom, NotAdmitted, Overloaded, SessionExpired};
-    matches!(error.reason(), Busy | NoRoom | NotAdmitted | Overloaded | SessionExpired)
+    use Reason::{Busy, LeaderChanged, NoRoom, NotAdmitted, Overloaded, SessionExpired};
+    match error.reason() {
+        Busy | NoRoom | NotAdmitted | Overloaded | SessionExpired => true,
+        // With an unknown outcome, this is a response that never came.
+        LeaderChanged => error.outcome() == wire::Outcome::NotExecuted,
+        _ => false,
+    }
 }
 
 async fn connect(node: &Node, leader: NodeId) -> Result<Arc<LeaderConnection>, Error> {

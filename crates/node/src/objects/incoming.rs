@@ -16,7 +16,10 @@ use replica::{
     state::{BlobRef, SHARED_MIN_BYTES},
 };
 use storage::{BlobHash, BlobHold};
-use tokio::{sync::OwnedSemaphorePermit, time::timeout};
+use tokio::{
+    sync::OwnedSemaphorePermit,
+    time::{Instant, timeout},
+};
 
 use super::threshold::BLOB_THRESHOLD_BYTES;
 use crate::{
@@ -24,8 +27,9 @@ use crate::{
     blobs::{Upload, UploadError, is_here, upload_failed},
     error::{not_executed, rejected},
     local_blobs::CHUNK_BYTES,
-    requests::{confirm_login, member, refused, try_permit},
+    requests::{confirm_login, confirm_login_until, member, refused, try_permit},
     retention::SizeLimit,
+    security::current_login,
 };
 
 /// How long to wait for an upload permit. The client sends nothing meanwhile.
@@ -42,6 +46,18 @@ pub struct IncomingValue {
     large: Option<Upload>,
     permit: Option<OwnedSemaphorePermit>,
     is_always_blob: bool,
+    sender: Sender,
+}
+
+/// The kind of client that sends the value, which decides what the upload waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sender {
+    /// A client that cannot repeat its upload, as over HTTP or FTP.
+    Relayed,
+    /// A gRPC client without a session, at any node.
+    Plain { deadline: Option<Instant> },
+    /// A gRPC client that finds the leader, and retries by itself.
+    Direct,
 }
 
 /// A value that has arrived, and that no key refers to yet.
@@ -102,6 +118,7 @@ impl IncomingValue {
             large: None,
             permit: None,
             is_always_blob: false,
+            sender: Sender::Relayed,
         }
     }
 
@@ -112,12 +129,23 @@ impl IncomingValue {
         if member(node)?.engine.status().refusing && !node.disk.is_reclaiming.load(Ordering::Relaxed) {
             return Err(refused(node, Failure::NoSpace));
         }
-        Ok(IncomingValue { md5: None, permit: Some(permit), ..IncomingValue::new(node, limit) })
+        Ok(IncomingValue {
+            md5: None,
+            sender: Sender::Direct,
+            permit: Some(permit),
+            ..IncomingValue::new(node, limit)
+        })
     }
 
-    /// Fails instead of waiting for a permit. Waiting streams would use up the window of a gRPC connection.
-    pub fn without_waiting(node: &Arc<Node>, limit: SizeLimit) -> Result<IncomingValue, Error> {
+    /// Begins the upload of a gRPC client without a session. It fails instead of waiting for a permit, because many
+    /// waiting streams would use up the window of their connection.
+    pub fn for_plain_client(
+        node: &Arc<Node>,
+        limit: SizeLimit,
+        deadline: Option<Instant>,
+    ) -> Result<IncomingValue, Error> {
         Ok(IncomingValue {
+            sender: Sender::Plain { deadline },
             permit: Some(try_permit(&node.blobs.uploads, "uploads")?),
             ..IncomingValue::new(node, limit)
         })
@@ -128,7 +156,7 @@ impl IncomingValue {
     }
 
     fn is_at_leader(&self) -> bool {
-        self.md5.is_none()
+        self.sender == Sender::Direct
     }
 
     /// For a part of a larger value: it becomes a blob, however small it is.
@@ -179,16 +207,31 @@ impl IncomingValue {
             self.permit = Some(permit);
         }
         if self.large.is_none() {
-            // The leader checks the login only after the last byte. By then, full disks have evicted pictures for it.
-            if !self.is_at_leader() {
-                confirm_login(&self.node).await?;
-            }
+            self.confirm_login().await?;
             let member = member(&self.node)?;
             let status = member.engine.status();
             self.large =
                 Some(Upload::open(self.node.clone(), member.cluster_id, &status, self.is_at_leader()));
         }
         Ok(())
+    }
+
+    /// Fails if the login is revoked. The leader checks that only after the last byte, when full disks have already
+    /// evicted pictures for the value.
+    async fn confirm_login(&mut self) -> Result<(), Error> {
+        match self.sender {
+            Sender::Direct => Ok(()),
+            Sender::Relayed => confirm_login(&self.node).await,
+            Sender::Plain { .. } if current_login::get().is_none() => Ok(()),
+            Sender::Plain { deadline } => {
+                // Catching up can take minutes, during which small uploads still work and need the permit.
+                let _waiting = try_permit(&self.node.blobs.waiting_uploads, "uploads")?;
+                self.permit = None;
+                confirm_login_until(&self.node, deadline).await?;
+                self.permit = Some(try_permit(&self.node.blobs.uploads, "uploads")?);
+                Ok(())
+            }
+        }
     }
 
     async fn flush_buffer(&mut self) -> Result<(), Error> {

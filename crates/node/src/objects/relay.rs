@@ -19,14 +19,10 @@ use crate::{
     Error, Node,
     blobs::{confirm, upload_failed},
     error::unknown,
-    requests::{member, not_leader, try_permit, unconfirmed_write},
+    requests::{RESPONSE_MARGIN, RETRY_TIMEOUT, member, not_leader, try_permit, unconfirmed_write},
 };
 
-/// How long a write is retried whose caller has set no deadline.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(50);
-/// No retry begins this close to the deadline, so that the caller still learns that its write was not executed.
-const RESPONSE_MARGIN: Duration = Duration::from_millis(150);
 /// How long a former leader may still respond. A healthy one does, and its refusal leaves no doubt.
 const FORMER_LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long writes may be refused for lack of space before the client gets the error.

@@ -175,6 +175,8 @@ pub enum Failure {
     SpaceReserved,
     /// The login that asks for it is revoked. The driver decides that.
     Revoked,
+    /// The leader cannot check the login before it has applied the first entry of its term. The driver decides that.
+    NewLeader,
     /// Another leader's entry replaced it in the log.
     Overwritten,
     /// As far as this leader has applied its log, the feature level of the command is not active.

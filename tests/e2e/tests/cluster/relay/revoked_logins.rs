@@ -1,5 +1,7 @@
-//! A revoked login stores and reads nothing at a board that has not applied the revocation.
+//! A revoked login stores and reads nothing at a board that has not applied the revocation. Other logins wait for that
+//! board.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use client::{Login, Logins};
@@ -11,7 +13,7 @@ use prost::Message;
 use proto::v1::trash_client::TrashClient;
 use proto::v1::{self, Outcome};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use trust::KeyPair;
 
 use super::{await_level, make_leader, transact, upload};
@@ -21,6 +23,10 @@ const SMALL_BYTES: u64 = 900;
 const LARGE_BYTES: u64 = 200_000;
 /// Lets requests arrive before the board catches up. Those that are later must have the same result.
 const HEAD_START: Duration = Duration::from_millis(500);
+/// Longer than a read barrier waits, and than a client retries at a busy node.
+const LONG_WAIT: Duration = Duration::from_secs(7);
+/// The default of `max_uploads`.
+const UPLOADS_MAX: usize = 8;
 
 /// Requests that run side by side, each with its name.
 struct Requests {
@@ -241,4 +247,43 @@ async fn new_leader_applies_its_log_before_it_accepts_a_login() {
     cluster.converged().await;
     assert_eq!(cli_at_first_node(&cluster, &["list"]), "kept\nowner\n");
     cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn a_client_waits_until_a_new_leader_can_check_its_login() {
+    let (cluster, state) = cluster_with_hung("waiting-client", "state.").await;
+    let client = cluster.client(Duration::from_secs(60)).await;
+    let earlier = connect_to_lagging(&cluster, &log_in(&cluster, "earlier"));
+    earlier.get(b"door").await.unwrap();
+
+    state.begin();
+    cli_at_first_node(&cluster, &["login", "revoke", "earlier"]);
+    make_leader(&[0, 1, 2].map(|index| cluster.kv(index)), LAGGING).await;
+
+    let mut write = pin!(client.set(b"door", "open", None));
+    let early = timeout(LONG_WAIT, &mut write).await;
+    assert!(early.is_err(), "the client did not wait: {early:?}");
+    state.end();
+    write.await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn large_uploads_wait_for_a_lagging_follower_without_their_permits() {
+    let (cluster, log) = cluster_with_hung("waiting-uploads", "raft/").await;
+    let lagging = cluster.kv(LAGGING);
+    log.begin();
+    cluster.kv(0).set(b"door", "open").await.unwrap();
+
+    let mut waiting = Requests::at(&lagging);
+    for _ in 0..UPLOADS_MAX {
+        waiting.start("large Upload", |kv| upload_of(kv, LARGE_BYTES));
+    }
+    sleep(LONG_WAIT).await;
+    upload_of(lagging.clone(), SMALL_BYTES).await.expect("a permit is free");
+    assert_eq!(upload_of(lagging.clone(), LARGE_BYTES).await.unwrap_err().reason, v1::Reason::Overloaded);
+
+    log.end();
+    waiting.assert_all(Result::is_ok).await;
 }
