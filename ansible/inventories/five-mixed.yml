@@ -25,6 +25,8 @@ rusty_kv:
     # Fewer SSH round trips, and a longer timeout for busy boards.
     ansible_pipelining: true
     ansible_ssh_timeout: 60
+    # Notices a board that loses power during a task. This replaces only --ssh-extra-args: add such options here.
+    ansible_ssh_extra_args: -o ServerAliveInterval=15
     node_cluster_name: home
     node_voters: 5
     board_journal_persistent: true

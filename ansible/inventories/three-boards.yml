@@ -11,6 +11,8 @@ rusty_kv:
     # Fewer SSH round trips, and a longer timeout for busy boards.
     ansible_pipelining: true
     ansible_ssh_timeout: 60
+    # Notices a board that loses power during a task. This replaces only --ssh-extra-args: add such options here.
+    ansible_ssh_extra_args: -o ServerAliveInterval=15
     node_cluster_name: home
     # Raspberry Pi OS keeps the journal in memory, where a power cut deletes the log that would explain it.
     board_journal_persistent: true

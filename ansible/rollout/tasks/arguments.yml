@@ -39,12 +39,15 @@
     ansible_python_interpreter: auto_silent
     ansible_pipelining: true
     ansible_ssh_timeout: 60
+    # Without a keepalive, SSH waits two hours for a board that has lost power. The user's options come first, and so prevail.
+    ansible_ssh_extra_args: "{{ rollout_own_ssh_args | default('', true) }} -o ServerAliveInterval=15"
     board_journal_persistent: true
     node_by_rollout: true
     repo_packages: "{{ packages | expanduser | realpath }}"
     repo_url: file://{{ rollout_public }}
     rollout_repository: "{{ rollout_public }}"
   vars:
+    rollout_own_ssh_args: "{{ lookup('ansible.builtin.config', 'ssh_extra_args', plugin_type='connection', plugin_name='ssh') }}"
     rollout_public: /var/lib/rusty-kv-repo/public
   loop: "{{ groups['all'] }}"
   changed_when: false

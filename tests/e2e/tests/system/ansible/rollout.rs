@@ -149,6 +149,10 @@ async fn mistakes_are_refused_before_any_change() {
     let truncated = Checkout::damaged(|package| package.truncate(package.len() / 2));
     truncated.run(&controller, &good).assert_refusal(&["is incomplete or damaged"]);
 
+    // The keepalive follows the user's own options, because SSH takes the first value that it gets.
+    let verbose = clone.run(&controller, &format!("{wrong_user} -vvv --ssh-extra-args='-o Compression=no'"));
+    assert!(verbose.text.contains("-o Compression=no -o ServerAliveInterval=15"), "{}", verbose.text);
+
     let dry_run = clone.run(&controller, &format!("{good} --check")).assert_success();
     assert!(dry_run.last_task().contains("--check stops here"), "{}", dry_run.text);
     board.shell("test ! -e /var/lib/rusty-kv-repo; sudo rm /etc/sudoers.d/pi");
