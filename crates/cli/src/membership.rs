@@ -5,7 +5,7 @@
 
 use crate::terminal::{program::program, text::clean};
 use client::view::{ClusterView, Intent, MemberView, Standing, predecessor, short_id};
-use rules::cli_values::unfit_disk_message;
+use rules::cli_values::{unfit_disk_finding, unfit_disk_message};
 
 /// The intended membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ pub fn small_disk_advice(view: &ClusterView, node_id: u64) -> Option<String> {
     let learner = view.member(node_id).filter(|member| matches!(member.standing, Standing::Learner(_)))?;
     let findings = view.leader()?.status.as_ref()?.space.as_ref()?;
     let disk = findings.unfit_disks.iter().find(|disk| disk.node_id == node_id)?;
-    Some(unfit_disk_message(&learner.label, disk.needed_bytes, &disk.remedy))
+    Some(unfit_disk_message(&unfit_disk_finding(&learner.label, disk.needed_bytes), &disk.remedy))
 }
 
 /// What a member is going to become, for the terminal; `None` if it stays what it is.

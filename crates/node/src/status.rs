@@ -268,6 +268,7 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
             .map(|durable| status.last.index.saturating_sub(durable)),
         snapshot_under_way: known.is_some_and(|peer| peer.needs_snapshot),
         stays_behind: known.is_some_and(|peer| peer.stays_behind),
+        connect_failed_ms_ago: node.relay.connect_failed_ms_ago(id),
         feature_level: if me { Some(LEVEL) } else { node.book.level_of(id) },
         down_since_ms: node
             .alerts

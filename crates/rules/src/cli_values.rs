@@ -36,12 +36,15 @@ pub fn lost_rules_advice(name: &str, last_rules: Option<Retention>) -> String {
     }
 }
 
-/// The ways out for a board whose disk cannot hold all files. `remedy` is the leader's, and may be empty.
-pub fn unfit_disk_message(board: &str, needed_bytes: u64, remedy: &str) -> String {
+/// Says that a board's disk cannot hold all files.
+pub fn unfit_disk_finding(board: &str, needed_bytes: u64) -> String {
     let needed = approximate_size(needed_bytes);
-    let found =
-        format!("the disk of {board} needs {needed} more to hold all files, and nothing is evicted for it");
-    let ways_out = format!("{found}: free or replace that disk");
+    format!("the disk of {board} needs {needed} more to hold all files, and nothing is evicted for it")
+}
+
+/// Appends the ways out to an [`unfit_disk_finding`]. `remedy` is the leader's, and may be empty.
+pub fn unfit_disk_message(finding: &str, remedy: &str) -> String {
+    let ways_out = format!("{finding}: free or replace that disk");
     if remedy.is_empty() { ways_out } else { format!("{ways_out}, {remedy}") }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use proto::v1::{Member, Role, SpaceFindings, StatusResponse};
 use raft::NodeId;
-use rules::cli_values::unfit_disk_message;
+use rules::cli_values::{unfit_disk_finding, unfit_disk_message};
 use rules::health::{
     Condition, is_hung,
     thresholds::{
@@ -14,7 +14,10 @@ use rules::health::{
 };
 use storage::FLOOR_DIVISOR;
 
-use super::verdicts::{AlertCheck, AlertSubject, Verdicts};
+use super::{
+    full_disks::stalled_voter,
+    verdicts::{AlertCheck, AlertSubject, Verdicts},
+};
 use crate::facts::{ClusterFacts, is_plausible};
 
 /// A connection to a board without power seems to be up for several more seconds.
@@ -200,16 +203,22 @@ fn snapshot_too_slow(board: &RespondingBoard<'_>) -> AlertCheck {
 }
 
 fn disk_crowded(board: &RespondingBoard<'_>) -> AlertCheck {
-    let RespondingBoard { name, status, .. } = *board;
+    let RespondingBoard { facts, name, status, .. } = *board;
     board.leader_finding(|space| {
-        if let Some(disk) = space.unfit_disks.iter().find(|disk| disk.node_id == status.node_id) {
-            return Some(unfit_disk_message(name, disk.needed_bytes, &disk.remedy));
-        }
-        space.crowded_voters.contains(&status.node_id).then(|| {
-            format!(
-                "other files take over a quarter of the disk of {name}, so no pictures are evicted for it"
-            )
-        })
+        let is_crowded = space.crowded_voters.contains(&status.node_id);
+        let exception = if is_crowded { " unless the quorum needs it" } else { "" };
+        let Some(disk) = space.unfit_disks.iter().find(|disk| disk.node_id == status.node_id) else {
+            return is_crowded.then(|| {
+                format!(
+                    "other files take over a quarter of the disk of {name}, so no pictures are evicted for it{exception}"
+                )
+            });
+        };
+
+        let finding = unfit_disk_finding(name, disk.needed_bytes) + exception;
+        // The ways out for a stalled voter depend on the other boards, and are in the advice.
+        let is_stalled = stalled_voter(facts, NodeId(status.node_id)).is_some();
+        Some(if is_stalled { finding } else { unfit_disk_message(&finding, &disk.remedy) })
     })
 }
 

@@ -8,6 +8,7 @@ mod boards;
 mod clones;
 mod cluster;
 mod data;
+mod full_disks;
 mod overview;
 mod refusals;
 #[cfg(test)]

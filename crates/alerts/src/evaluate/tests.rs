@@ -2,6 +2,7 @@
 
 mod clones;
 mod failover;
+mod half_working;
 mod refusals;
 
 use std::{collections::BTreeSet, time::Duration};

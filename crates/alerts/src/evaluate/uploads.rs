@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use proto::v1::{StatusResponse, UploadOutcomes};
+use proto::v1::{Member, StatusResponse, UploadOutcomes};
 use rules::health::{
     Condition,
     thresholds::{
@@ -73,10 +73,21 @@ fn uploads_failing(facts: &ClusterFacts) -> AlertCheck {
         return AlertCheck::Clear;
     };
     let age_ms = last.failed_ms_ago.unwrap_or(0).saturating_add(last.failing_ms);
-    AlertCheck::Holds {
-        message: format!("uploads to {} keep failing; it reports: {}", status.name, last.cause),
-        since_ms: facts.ago_ms(Duration::from_millis(age_ms)),
-    }
+    let message = match unreachable_leader(status, age_ms) {
+        Some(Member { name: leader, .. }) => format!(
+            "uploads keep failing, because {} cannot connect to {leader}, which is up and leads: open the cluster's \
+             port in the firewall of {leader}",
+            status.name
+        ),
+        None => format!("uploads to {} keep failing; it reports: {}", status.name, last.cause),
+    };
+    AlertCheck::Holds { message, since_ms: facts.ago_ms(Duration::from_millis(age_ms)) }
+}
+
+/// Returns the leader if this board follows it, but has failed to open a new connection to it in the last `within_ms`.
+fn unreachable_leader(status: &StatusResponse, within_ms: u64) -> Option<&Member> {
+    let leader = status.members.iter().find(|member| member.node_id == status.leader_id)?;
+    (leader.connect_failed_ms_ago? <= within_ms).then_some(leader)
 }
 
 fn lasting(

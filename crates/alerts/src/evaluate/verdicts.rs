@@ -3,6 +3,7 @@
 use raft::NodeId;
 use rules::health::Condition;
 
+use super::full_disks::special_advice;
 use crate::{
     advice::advice,
     facts::ClusterFacts,
@@ -82,7 +83,8 @@ impl<'a> Verdicts<'a> {
                 let earliest = previous.into_iter().chain(since_ms).min();
                 let since_ms = recorded.or(earliest).or(self.facts.now().map(|now| now.ms));
                 let node = subject.node;
-                let advice = advice(condition, node);
+                let special = node.and_then(|id| special_advice(self.facts, condition, id));
+                let advice = special.unwrap_or_else(|| advice(condition, node));
                 self.report.alerts.push(Alert { condition, subject: name, node, message, advice, since_ms });
             }
         }

@@ -47,6 +47,7 @@ pub struct Findings {
 pub struct DiskReview {
     pub crowded_voters: Vec<NodeId>,
     pub unfit: Vec<UnfitDisk>,
+    pub stalled: Vec<StalledVoter>,
     /// The quorum needs a disk that is full and does not fit, so waiting for space is of no use.
     pub blocks_quorum: bool,
     pub shortened_by: Option<NodeId>,
@@ -60,6 +61,14 @@ pub struct UnfitDisk {
     pub id: NodeId,
     pub needed_bytes: u64,
     pub remedy: String,
+}
+
+/// A voter that takes no log entries for lack of space.
+#[derive(Debug)]
+pub struct StalledVoter {
+    pub id: NodeId,
+    /// The excess of other files on its disk if they are the cause, and otherwise 0. `None` until it is measured.
+    pub other_bytes: Option<u64>,
 }
 
 pub struct Disk {
@@ -227,7 +236,12 @@ impl Disk {
             needed_bytes: disk.needed_bytes,
             remedy: disk.remedy.clone(),
         });
+        let stalled_voters = review
+            .stalled
+            .iter()
+            .map(|voter| wire::StalledVoter { node_id: voter.id.0, other_bytes: voter.other_bytes });
         SpaceFindings {
+            stalled_voters: stalled_voters.collect(),
             crowded_voters: review.crowded_voters.iter().map(|id| id.0).collect(),
             shortened_by: review.shortened_by.map_or(0, |id| id.0),
             unfit_disks: unfit_disks.collect(),

@@ -24,6 +24,8 @@ pub struct Relay {
     pub leader: Mutex<Option<Arc<LeaderConnection>>>,
     /// Held during a dial, so that hundreds of writes share one new connection.
     pub dialing: tokio::sync::Mutex<()>,
+    /// The leader and the time, if the last attempt to connect to a leader has failed.
+    pub failed_connect: Mutex<Option<(NodeId, tokio::time::Instant)>>,
 }
 
 #[derive(Debug)]
@@ -49,6 +51,7 @@ impl Default for Relay {
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
             leader: Mutex::default(),
             dialing: tokio::sync::Mutex::default(),
+            failed_connect: Mutex::default(),
         }
     }
 }
@@ -62,6 +65,12 @@ impl Relay {
             .unwrap()
             .clone()
             .filter(|connection| connection.leader == leader && !is_broken(connection))
+    }
+
+    /// Returns the time since the last attempt to connect to this leader, if that has failed.
+    pub fn connect_failed_ms_ago(&self, leader: NodeId) -> Option<u64> {
+        let (id, at) = (*self.failed_connect.lock().unwrap())?;
+        (id == leader).then(|| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
     /// An idle session, or a new one that is opened at this applied index.

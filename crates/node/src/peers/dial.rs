@@ -5,7 +5,7 @@ use std::{convert::identity, error::Error, io, iter::successors, time::Duration}
 use dial::Channel;
 use proto::v1::{admin_client::AdminClient, raft_client::RaftClient};
 use raft::NodeId;
-use tokio::net::TcpStream;
+use tokio::{net::TcpStream, time::Instant};
 use tonic::transport::Endpoint;
 use trust::Principal;
 
@@ -79,7 +79,13 @@ pub async fn dial_for_blobs(tls: &Tls, address: &Address, id: NodeId) -> Result<
 pub async fn dial_link(node: &Node, id: NodeId) -> Result<PushLink, Option<DialError>> {
     let mut last_error = None;
     for address in node.book.addresses_of(id) {
-        match dial_for_blobs(&node.tls, &address, id).await {
+        let link = dial_for_blobs(&node.tls, &address, id).await;
+        // A leader that is still heard, but accepts no connection, is probably behind a new firewall.
+        if node.member().is_some_and(|member| member.engine.status().leader == Some(id)) {
+            *node.relay.failed_connect.lock().unwrap() = link.is_err().then(|| (id, Instant::now()));
+        }
+
+        match link {
             Ok(link) => return Ok(link),
             Err(error) => last_error = Some(error),
         }

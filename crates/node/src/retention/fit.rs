@@ -6,6 +6,7 @@
 //! Invariants:
 //! - no disk counts that would still be full with the buckets at their limit;
 //! - no voter counts that holds over a quarter of its disk more than a quorum does: something else fills that;
+//! - no voter counts while deletions cannot reach it;
 //! - no learner counts that needs more than its budget;
 //! - the files that a disk lacks can only take it out of the count.
 
@@ -18,7 +19,8 @@ const EXTRA_USE_DIVISOR: u64 = 4;
 pub enum DiskRole {
     #[default]
     Voter,
-    /// A voter that has no space for its snapshot. It applies no deletions, so it is like a board that is off.
+    /// A voter that has no space for new entries, or for its snapshot. It applies no deletions, so it is like a board
+    /// that is off.
     StalledVoter,
     /// A learner that is to become a voter.
     Learner,
@@ -38,6 +40,8 @@ pub struct CandidateDisk {
     pub size_bytes: u64,
     /// It accepts new data now.
     pub has_space: bool,
+    /// It belongs to a voter that applies no deletions until it has fetched a snapshot.
+    pub awaits_snapshot: bool,
     pub current: Occupancy,
     /// With the files that it lacks; `None` until that is measured.
     pub complete: Option<Occupancy>,
@@ -73,7 +77,8 @@ pub fn classify(disks: &[CandidateDisk], minimum: SpareMinimum, quorum: usize) -
     // The voters from which a quorum can come. Until it is full, that includes one which will not fit.
     let mut voters: Vec<usize> = (0..disks.len()).filter(|at| disks[*at].role == DiskRole::Voter).collect();
     voters.retain(|at| fits[*at] != DiskFit::TooSmall || disks[*at].has_space);
-    let usable = voters.iter().filter(|at| fits[**at] == DiskFit::Counts || disks[**at].has_space);
+    let can_get_space = |at: usize| fits[at] == DiskFit::Counts && !disks[at].awaits_snapshot;
+    let usable = voters.iter().filter(|at| disks[**at].has_space || can_get_space(**at));
     let has_quorum = usable.count() >= quorum;
 
     let complete_use = |disk: &CandidateDisk| match disk.complete {
@@ -87,7 +92,9 @@ pub fn classify(disks: &[CandidateDisk], minimum: SpareMinimum, quorum: usize) -
     }
     // What one disk lacks must not excuse the other files on another.
     voters.retain(|at| fits[*at] != DiskFit::Crowded || disks[*at].has_space);
-    for at in outliers(disks, &voters, quorum, |disk| disk.current.used_bytes) {
+    let fuller_now = outliers(disks, &voters, quorum, |disk| disk.current.used_bytes);
+    let fetching = (0..disks.len()).filter(|at| disks[*at].awaits_snapshot);
+    for at in fetching.chain(fuller_now) {
         if fits[at] == DiskFit::Counts {
             fits[at] = DiskFit::Waiting;
         }

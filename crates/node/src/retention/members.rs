@@ -11,6 +11,7 @@ use proto::v1::{self as wire, raft_client::RaftClient};
 use raft::{Membership, NodeId};
 use replica::Input;
 use rules::health::is_far_behind;
+use storage::SpaceState;
 use tokio::{
     task::JoinSet,
     time::{Instant, timeout},
@@ -20,7 +21,7 @@ use super::{
     projection::{DiskProjection, MemberReport, project, reported_disk},
     space::Disk,
 };
-use crate::{Member, Node, peers::dial_services};
+use crate::{Member, Node, engine::EngineStatus, peers::dial_services};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs no
@@ -72,6 +73,7 @@ pub fn space_report(node: &Node) -> Report {
         is_checking_blobs: unchecked_folders > 1,
         cache_bytes,
         node_id: node.id.0,
+        is_at_floor: space.state == SpaceState::Floor,
     }
 }
 
@@ -94,18 +96,14 @@ impl DiskReports {
             |id: &NodeId| *id != node.id && (membership.is_voter(*id) || is_newcomer(membership, *id));
         self.poll(node, member, membership.members().filter(counts).collect()).await;
 
-        let mut reports = BTreeMap::new();
-        for (id, (_, space)) in &self.reports {
-            let is_behind = status.peers.iter().filter(|peer| peer.id == *id).any(|peer| {
-                let lag = status.commit.saturating_sub(peer.durable.unwrap_or(status.commit));
-                peer.needs_snapshot || peer.stays_behind || is_far_behind(lag)
-            });
-            reports.insert(
-                *id,
-                MemberReport { space: *space, is_learner: !membership.is_voter(*id), is_behind },
-            );
-        }
-        reports.insert(node.id, MemberReport { space: space_report(node), ..MemberReport::default() });
+        // The poll may have taken a second.
+        let status = member.engine.status();
+        let mut reports: BTreeMap<NodeId, MemberReport> = self
+            .reports
+            .iter()
+            .map(|(id, (_, space))| (*id, follower_report(&status, *id, *space)))
+            .collect();
+        reports.insert(node.id, MemberReport::of_leader(space_report(node)));
 
         let low_mark_bytes = node.disk.space.borrow().low_mark_bytes;
         let DiskProjection { mut disks, to_measure } = project(&reports, node.id, low_mark_bytes);
@@ -170,6 +168,25 @@ impl DiskReports {
         }
         self.reports.retain(|id, (reported, _)| ids.contains(id) && reported.elapsed() < REPORT_LIFETIME);
     }
+}
+
+/// Combines a follower's report on its disk with what the leader's Raft knows of that follower.
+fn follower_report(status: &EngineStatus, id: NodeId, space: Report) -> MemberReport {
+    let mut report = MemberReport {
+        space,
+        is_learner: !status.membership.is_voter(id),
+        leader_refuses_data: status.refusing,
+        ..MemberReport::default()
+    };
+
+    if let Some(peer) = status.peers.iter().find(|peer| peer.id == id) {
+        let lag = status.commit.saturating_sub(peer.durable.unwrap_or(status.commit));
+        report.is_behind = peer.needs_snapshot || peer.stays_behind || is_far_behind(lag);
+        report.needs_snapshot = peer.needs_snapshot;
+        // An older node reports its floor only to Raft.
+        report.space.is_at_floor |= peer.is_at_floor;
+    }
+    report
 }
 
 async fn request_report(

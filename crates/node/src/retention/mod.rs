@@ -13,6 +13,7 @@
 //! - `deletion`: how many bytes that frees, and `account`: how many could be freed in all;
 //! - `view`: what these read of the state, and `buckets`: which buckets evict;
 //! - `space`: how much to evict before disks are full, and how much other buckets may take (`disk::allowance`);
+//! - `reclaims`: the deletions whose space is not free on every disk yet;
 //! - `rate`: how fast data arrives;
 //! - `members`: what the other boards report about their disks, and `projection`: these disks with all files;
 //! - `fit`: which disks pictures are evicted for;
@@ -37,6 +38,7 @@ mod projection;
 #[cfg(test)]
 mod properties;
 mod rate;
+mod reclaims;
 mod remedy;
 mod review;
 #[cfg(test)]

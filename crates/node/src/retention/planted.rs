@@ -32,6 +32,14 @@ pub enum Bug {
     CrowdedByCurrentUse,
     /// A learner may cost as much as a voter.
     NoLearnerBudget,
+    /// A voter below its floor counts, although no deletion reaches it.
+    FloorIgnored,
+    /// A voter below its floor is stalled even while the leader sends it deletions.
+    FloorAlwaysStalls,
+    /// A voter counts while it fetches a snapshot.
+    FetchingVoterCounts,
+    /// Pictures are evicted again for a voter that has yet to reclaim the deletions that it missed.
+    MissedDeletionsForgotten,
 }
 
 #[cfg(test)]

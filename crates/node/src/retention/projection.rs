@@ -11,6 +11,7 @@ use storage::Reserve;
 
 use super::{
     fit::DiskRole,
+    planted::{Bug, is_planted},
     space::{Backlog, Disk, margin, working_bytes},
 };
 
@@ -21,6 +22,10 @@ pub struct MemberReport {
     pub is_learner: bool,
     /// It lacks much of the log, and so cannot know which files it lacks.
     pub is_behind: bool,
+    /// It lacks entries that the leader's log no longer has.
+    pub needs_snapshot: bool,
+    /// The leader refuses new data. Only then does it send entries to a member that is below its floor.
+    pub leader_refuses_data: bool,
 }
 
 #[derive(Debug)]
@@ -31,10 +36,23 @@ pub struct DiskProjection {
 }
 
 impl MemberReport {
+    /// Returns the leader's own report. A leader applies its deletions however full it is, so it never stalls.
+    pub fn of_leader(space: TellRoomResponse) -> MemberReport {
+        let space = TellRoomResponse { is_at_floor: false, lacks_snapshot: false, ..space };
+        MemberReport { space, ..MemberReport::default() }
+    }
+
+    /// Returns whether a lack of space keeps deletions from reaching this member.
+    fn is_stalled(&self) -> bool {
+        let is_at_floor = self.space.is_at_floor && !is_planted(Bug::FloorIgnored);
+        let gets_entries = self.leader_refuses_data && !self.is_behind && !is_planted(Bug::FloorAlwaysStalls);
+        self.space.lacks_snapshot || (is_at_floor && !gets_entries)
+    }
+
     fn role(&self) -> DiskRole {
         if self.is_learner {
             DiskRole::Learner
-        } else if self.space.lacks_snapshot {
+        } else if self.is_stalled() {
             DiskRole::StalledVoter
         } else {
             DiskRole::Voter
@@ -73,7 +91,13 @@ pub fn project(
             let complete = complete_disk(&report.space, &reports[&reference].space);
             complete.map_or(Backlog::Unmeasured, |disk| Backlog::Measured(Box::new(disk)))
         };
-        disks.insert(*id, Disk { role: report.role(), backlog, ..reported_disk(&report.space) });
+        let role = report.role();
+        let awaits_snapshot =
+            role == DiskRole::Voter && report.needs_snapshot && !is_planted(Bug::FetchingVoterCounts);
+        disks.insert(
+            *id,
+            Disk { id: Some(*id), role, awaits_snapshot, backlog, ..reported_disk(&report.space) },
+        );
     }
     DiskProjection { disks, to_measure }
 }

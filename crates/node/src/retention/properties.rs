@@ -6,6 +6,7 @@
 
 mod history;
 mod leader;
+mod stalling;
 mod unequal;
 
 use std::{

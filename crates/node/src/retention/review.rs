@@ -10,7 +10,7 @@ use super::{
     remedy,
     space::{Disk, EvictionPlanner, Load, working_bytes},
 };
-use crate::disk::{DiskReview, UnfitDisk};
+use crate::disk::{DiskReview, StalledVoter, UnfitDisk};
 
 /// A voter is named when its other files have cost 1/n of the peak, and until that has halved.
 const SHORTENED_DIVISOR: u64 = 10;
@@ -36,38 +36,63 @@ pub fn classified(
 
 /// `named`: the voter that the previous review has named for shortening the history.
 pub fn review(disks: &[ClassifiedDisk], load: Load, buckets: &[Bucket], named: Option<NodeId>) -> DiskReview {
-    if load.is_estimate {
-        return DiskReview { shortened_by: named, ..DiskReview::default() };
-    }
     let measured = || disks.iter().filter_map(|member| Some((member, member.disk.complete?)));
     let voters = || measured().filter(|(member, _)| member.disk.role == DiskRole::Voter);
+    let least_used_bytes = voters().map(|(_, complete)| complete.used_bytes).min().unwrap_or(0);
+    let stalled = stalled_voters(disks, least_used_bytes, load);
+    if load.is_estimate {
+        return DiskReview { stalled, shortened_by: named, ..DiskReview::default() };
+    }
+
     let counted = voters().filter(|(member, _)| member.fit == DiskFit::Counts);
     let fullest = counted.min_by_key(|(_, complete)| complete.spare_bytes);
 
-    let mut review = DiskReview { is_complete: measured().count() == disks.len(), ..DiskReview::default() };
+    let mut review =
+        DiskReview { stalled, is_complete: measured().count() == disks.len(), ..DiskReview::default() };
     for (member, complete) in measured() {
         // Other files on a disk with plenty of space do no harm.
         let is_full_first = fullest.is_some_and(|(_, fullest)| complete.spare_bytes < fullest.spare_bytes);
         let is_left_out = matches!(member.fit, DiskFit::Crowded | DiskFit::TooSmall);
         // If all disks are simply full, none is to blame.
         let lacks_files = complete.spare_bytes < member.disk.current.spare_bytes;
-        if is_left_out && complete.spare_bytes <= 0 && (is_full_first || lacks_files) {
+        let is_unfit = is_left_out && complete.spare_bytes <= 0 && (is_full_first || lacks_files);
+        if is_unfit {
             let needed_bytes = working_bytes(load.low_mark_bytes) + complete.spare_bytes.unsigned_abs();
-            let remedy = remedy::describe(needed_bytes, load, buckets);
+            let remedy = match member.disk.role {
+                // No deletion would reach it.
+                DiskRole::StalledVoter => String::new(),
+                DiskRole::Voter | DiskRole::Learner => remedy::describe(needed_bytes, load, buckets),
+            };
             review.unfit.push(UnfitDisk { id: member.id, needed_bytes, remedy });
         }
-        if member.fit == DiskFit::Crowded && is_full_first && load.protected_bytes > 0 {
+        if member.fit == DiskFit::Crowded && (is_full_first || is_unfit) && load.protected_bytes > 0 {
             review.crowded_voters.push(member.id);
         }
     }
     let up = disks.iter().filter(|member| member.disk.role == DiskRole::Voter);
     let usable = up.filter(|member| member.fit != DiskFit::TooSmall || member.disk.has_space);
     review.blocks_quorum = !review.unfit.is_empty() && usable.count() < load.quorum;
-    let least_used_bytes = voters().map(|(_, complete)| complete.used_bytes).min().unwrap_or(0);
     review.shortened_by = fullest
         .filter(|(member, disk)| shortens_history(*disk, least_used_bytes, load, named == Some(member.id)))
         .map(|(member, _)| member.id);
     review
+}
+
+/// Lists the stalled voters. Other files are the cause for one whose disk could be made to fit without them.
+fn stalled_voters(disks: &[ClassifiedDisk], least_used_bytes: u64, load: Load) -> Vec<StalledVoter> {
+    let other_bytes = |complete: Occupancy| {
+        let extra_bytes = complete.used_bytes.saturating_sub(least_used_bytes);
+        // The boards' logs and databases differ by less than the working space.
+        let has_other_files = extra_bytes >= working_bytes(load.low_mark_bytes);
+        let would_fit =
+            complete.spare_bytes.saturating_add_unsigned(extra_bytes) >= load.spare_minimum().voter_bytes;
+        if has_other_files && would_fit { extra_bytes } else { 0 }
+    };
+
+    let stalled = disks.iter().filter(|member| member.disk.role == DiskRole::StalledVoter);
+    stalled
+        .map(|member| StalledVoter { id: member.id, other_bytes: member.disk.complete.map(other_bytes) })
+        .collect()
 }
 
 fn shortens_history(disk: Occupancy, least_used_bytes: u64, load: Load, is_named: bool) -> bool {
@@ -100,8 +125,14 @@ mod tests {
         let voter = |id, used_bytes, spare_bytes, fit| {
             let current = Occupancy { spare_bytes, used_bytes };
             let role = DiskRole::Voter;
-            let disk =
-                CandidateDisk { role, size_bytes: 12_000, has_space: true, current, complete: Some(current) };
+            let disk = CandidateDisk {
+                role,
+                size_bytes: 12_000,
+                has_space: true,
+                awaits_snapshot: false,
+                current,
+                complete: Some(current),
+            };
             ClassifiedDisk { id: NodeId(id), disk, fit }
         };
         let disks = [

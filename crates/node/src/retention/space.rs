@@ -13,15 +13,16 @@
 //! - a burst evicts no more ahead of need than a few times its own size;
 //! - nothing is evicted for a disk that does not count (`fit`), or if a quorum would still refuse data afterwards.
 
-use std::{collections::VecDeque, time::Duration};
+use std::time::Duration;
 
-use raft::Index;
+use raft::{Index, NodeId};
 use tokio::time::Instant;
 
 use super::{
     account::StoredBytes,
     fit::{self, CandidateDisk, Classification, DiskFit, DiskRole, Occupancy, SpareMinimum},
     planted::{Bug, is_planted},
+    reclaims::Reclaims,
 };
 
 /// Space that is kept free beyond the low mark: half of the mark, but no more than this.
@@ -50,12 +51,14 @@ const PORTION_MAX_DIVISOR: u64 = 8;
 const COLLECTED_MIN_DIVISOR: u64 = 4;
 /// A board that takes longer is hung, which says nothing about the next cycle.
 const CYCLE_MAX: Duration = Duration::from_secs(120);
-/// Deletions tracked individually; older ones are merged.
-const PENDING_RECLAIMS_MAX: usize = 64;
+/// The time between two collections for the sake of a voter that has missed deletions.
+const MISSED_COLLECT_PERIOD: Duration = Duration::from_secs(30);
 
 /// What a member has reported about its disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
+    /// The member that it belongs to; `None` for a projection.
+    pub id: Option<NodeId>,
     /// Free space above the low mark; negative below it.
     pub spare_bytes: i64,
     pub used_bytes: u64,
@@ -66,6 +69,8 @@ pub struct Disk {
     /// What its next collection and compaction will free.
     pub uncollected_bytes: u64,
     pub role: DiskRole,
+    /// It belongs to a voter that applies no deletions until it has fetched a snapshot.
+    pub awaits_snapshot: bool,
     pub backlog: Backlog,
 }
 
@@ -153,7 +158,7 @@ impl Load {
         self.held.deletable_bytes(if is_planted(Bug::EvictsProtected) { 0 } else { self.protected_bytes })
     }
 
-    fn spare_minimum(&self) -> SpareMinimum {
+    pub fn spare_minimum(&self) -> SpareMinimum {
         let deletable_bytes = if self.is_estimate { 0 } else { self.deletable_bytes() };
         let voter_bytes = 1i64.saturating_sub_unsigned(deletable_bytes);
         let margin = margin(self.low_mark_bytes);
@@ -196,6 +201,16 @@ impl Disk {
         self.total_bytes.max(self.used_bytes.saturating_add_signed(self.spare_bytes))
     }
 
+    /// Returns whether it belongs to a voter that applies no entries now.
+    fn is_paused(&self) -> bool {
+        self.role == DiskRole::StalledVoter || self.awaits_snapshot
+    }
+
+    fn spare_after_reclaiming(&self, deleted_bytes: u64, load: Load) -> i64 {
+        // The two overlap: the member's own figure has what users have deleted too, but it lags.
+        self.spare_bytes.saturating_add_unsigned(self.collectable_bytes(load).max(deleted_bytes))
+    }
+
     /// Less than a portion does not count, or else a full disk would be collected every second.
     fn collectable_bytes(&self, load: Load) -> u64 {
         let is_worth_it = self.uncollected_bytes >= load.low_mark_bytes / PORTION_MIN_DIVISOR;
@@ -229,45 +244,24 @@ pub fn margin(low_mark_bytes: u64) -> u64 {
     (low_mark_bytes / 2).min(MARGIN_MAX_BYTES)
 }
 
-/// Values that were deleted, and whose space is not free on all boards yet.
-#[derive(Debug)]
-struct PendingReclaim {
-    /// The state had applied the last of these deletions at this index.
-    through: Index,
-    bytes: u64,
-    deleted_at: Instant,
-}
-
 /// Computes eviction targets. It remembers recent deletions, so that it never evicts twice for one shortage.
 #[derive(Debug)]
 pub struct EvictionPlanner {
-    pending_reclaims: VecDeque<PendingReclaim>,
+    reclaims: Reclaims,
+    collected_for_missed_at: Option<Instant>,
     /// How long it recently took to reclaim the space of deleted values.
     cycle: Duration,
 }
 
 impl Default for EvictionPlanner {
     fn default() -> EvictionPlanner {
-        EvictionPlanner { pending_reclaims: VecDeque::new(), cycle: INITIAL_CYCLE }
+        EvictionPlanner { reclaims: Reclaims::default(), collected_for_missed_at: None, cycle: INITIAL_CYCLE }
     }
 }
 
 impl EvictionPlanner {
     pub fn record_deletion(&mut self, bytes: u64, through: Index, now: Instant) {
-        match self.pending_reclaims.back_mut() {
-            // The deletions of one check are reclaimed together.
-            Some(last) if last.deleted_at == now => {
-                last.bytes += bytes;
-                last.through = through;
-            }
-            _ => self.pending_reclaims.push_back(PendingReclaim { through, bytes, deleted_at: now }),
-        }
-        if self.pending_reclaims.len() > PENDING_RECLAIMS_MAX
-            && let Some(first) = self.pending_reclaims.pop_front()
-            && let Some(next) = self.pending_reclaims.front_mut()
-        {
-            next.bytes += first.bytes;
-        }
+        self.reclaims.record_deletion(bytes, through, now);
     }
 
     /// Which of these disks count.
@@ -283,16 +277,33 @@ impl EvictionPlanner {
         };
         let current = occupancy(disk);
         let complete = match &disk.backlog {
-            Backlog::Small { bytes } => Some(Occupancy { used_bytes: current.used_bytes + bytes, ..current }),
+            // New files take the place of the deleted ones that it has missed.
+            Backlog::Small { bytes } => Some(Occupancy {
+                spare_bytes: self.spare_after_pending(disk, load),
+                used_bytes: current.used_bytes + bytes,
+            }),
             Backlog::Unmeasured => None,
             Backlog::Measured(complete) => Some(occupancy(complete)),
         };
         let has_space = disk.spare_bytes > 0;
-        CandidateDisk { role: disk.role, size_bytes: disk.size_bytes(), has_space, current, complete }
+        CandidateDisk {
+            role: disk.role,
+            size_bytes: disk.size_bytes(),
+            has_space,
+            awaits_snapshot: disk.awaits_snapshot,
+            current,
+            complete,
+        }
     }
 
     /// `disks`: of the members that are up, and vote or are to. `collect`: the newest `collect` entry in the log.
     pub fn plan(&mut self, disks: &[Disk], load: Load, collect: Index, now: Instant) -> EvictionTarget {
+        for disk in disks {
+            if let Some(id) = disk.id {
+                self.reclaims.record_report(id, disk.is_paused(), disk.reclaimed_index);
+            }
+        }
+
         let deletable = load.deletable_bytes();
         let Classification { fits, has_quorum } = self.classify(disks, load);
         let counted = disks.iter().zip(&fits).filter(|(_, fit)| **fit == DiskFit::Counts);
@@ -320,10 +331,11 @@ impl EvictionPlanner {
             }
             _ => 0,
         };
-        let uncollected = self.pending_bytes_after(collect);
+        let uncollected = self.reclaims.pending_bytes_after(collect);
         let is_worth_collecting = uncollected >= load.low_mark_bytes / COLLECTED_MIN_DIVISOR;
         let has_garbage = uncollected > 0 || counted.iter().any(|disk| disk.collectable_bytes(load) > 0);
-        let collect = has_garbage && (spare < threshold || is_worth_collecting);
+        let is_collection_awaited = self.take_collection_for_missed(&counted, now);
+        let collect = is_collection_awaited || (has_garbage && (spare < threshold || is_worth_collecting));
         EvictionTarget {
             bytes,
             projected_spare_bytes: projected_spare,
@@ -341,9 +353,11 @@ impl EvictionPlanner {
     /// until then would have gone for nothing.
     fn spare_for_others(&self, disks: &[Disk], fits: &[DiskFit], load: Load) -> i64 {
         let voters = disks.iter().zip(fits).filter(|(disk, _)| disk.role == DiskRole::Voter);
+        let will_count =
+            |disk: &Disk, fit| fit == DiskFit::Counts || (fit == DiskFit::Waiting && disk.awaits_snapshot);
         let lagging = voters.filter_map(|(disk, fit)| match &disk.backlog {
             Backlog::Unmeasured => Some(disk),
-            Backlog::Measured(complete) if *fit == DiskFit::Counts => Some(&**complete),
+            Backlog::Measured(complete) if will_count(disk, *fit) => Some(&**complete),
             _ => None,
         });
         lagging.map(|disk| self.projected_spare(disk, load)).min().unwrap_or(i64::MAX)
@@ -373,25 +387,42 @@ impl EvictionPlanner {
 
     /// The spare space of a disk once it has reclaimed what was deleted.
     fn projected_spare(&self, disk: &Disk, load: Load) -> i64 {
-        let unreclaimed = self.pending_bytes_after(disk.reclaimed_index);
-        // The two overlap: the member's own figure has what users have deleted too, but it lags.
-        disk.spare_bytes.saturating_add_unsigned(disk.collectable_bytes(load).max(unreclaimed))
+        match self.bytes_with_missed(disk) {
+            Some(bytes) => disk.spare_after_reclaiming(bytes, load),
+            None => self.spare_after_pending(disk, load),
+        }
     }
 
-    fn pending_bytes_after(&self, index: Index) -> u64 {
-        let later = self.pending_reclaims.iter().filter(|pending| pending.through > index);
-        later.map(|pending| pending.bytes).sum()
+    /// Like [`Self::projected_spare`], but without the deletions that only this disk has missed.
+    fn spare_after_pending(&self, disk: &Disk, load: Load) -> i64 {
+        disk.spare_after_reclaiming(self.reclaims.pending_bytes_after(disk.reclaimed_index), load)
+    }
+
+    /// Returns the bytes that a voter has yet to reclaim after it has resumed. `None` for any other disk.
+    fn bytes_with_missed(&self, disk: &Disk) -> Option<u64> {
+        if disk.is_paused() || is_planted(Bug::MissedDeletionsForgotten) {
+            return None;
+        }
+        self.reclaims.bytes_with_missed(disk.id?, disk.reclaimed_index)
+    }
+
+    /// Returns true now and then while a voter has missed deletions. After a snapshot or a restart, only a new
+    /// collection lets it report them as reclaimed. Until then, too little may be evicted for it.
+    fn take_collection_for_missed(&mut self, disks: &[&Disk], now: Instant) -> bool {
+        let is_due = disks.iter().any(|disk| self.bytes_with_missed(disk).is_some())
+            && self.collected_for_missed_at.is_none_or(|at| now - at >= MISSED_COLLECT_PERIOD);
+        if is_due {
+            self.collected_for_missed_at = Some(now);
+        }
+        is_due
     }
 
     /// Drops the deletions that every disk has reclaimed, and updates the estimate of the cycle.
     fn drop_reclaimed(&mut self, disks: &[&Disk], now: Instant) {
-        while let Some(first) = self.pending_reclaims.front() {
-            if !disks.iter().all(|disk| disk.reclaimed_index >= first.through) {
-                return;
-            }
+        let reclaimed_index = disks.iter().map(|disk| disk.reclaimed_index).min().expect("a disk counts");
+        while let Some(took) = self.reclaims.pop_reclaimed(reclaimed_index, now) {
             // One fast cycle does not make the next one fast.
-            self.cycle = now.duration_since(first.deleted_at).max(self.cycle * 7 / 8).min(CYCLE_MAX);
-            self.pending_reclaims.pop_front();
+            self.cycle = took.max(self.cycle * 7 / 8).min(CYCLE_MAX);
         }
     }
 }

@@ -139,9 +139,11 @@ impl RetentionTask {
     /// Deletes what is due, and has its space reclaimed. Returns true if disks are nearly full or work remains.
     async fn run_as_leader(&mut self, node: &Arc<Node>, member: &Member) -> Result<bool, Error> {
         let can_free = self.view.has_delete_oldest_bucket() || self.view.held.total_bytes() > 0;
-        let membership = &member.engine.status().membership;
+        let status = member.engine.status();
+        let membership = &status.membership;
         let has_newcomer = membership.members().any(|id| is_newcomer(membership, id));
-        let (target, review) = if can_free || has_newcomer {
+        let has_full_peer = status.peers.iter().any(|peer| peer.is_at_floor);
+        let (target, review) = if can_free || has_newcomer || has_full_peer {
             self.plan_eviction(node, member).await
         } else {
             (EvictionTarget::default(), DiskReview { is_complete: true, ..DiskReview::default() })

@@ -7,6 +7,7 @@ mod clones;
 mod credentials;
 mod dropped_ipv6;
 pub mod failover;
+mod firewall;
 mod first_steps;
 mod floods;
 mod formation;

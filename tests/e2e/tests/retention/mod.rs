@@ -3,6 +3,7 @@
 
 mod eviction;
 mod full_disks;
+mod stalled_voter;
 mod working_space;
 
 use std::collections::BTreeMap;

@@ -260,7 +260,7 @@ impl World {
             is_checking_blobs: board.is_checking,
             ..TellRoomResponse::default()
         };
-        MemberReport { space, is_learner: board.is_learner, is_behind: false }
+        MemberReport { space, is_learner: board.is_learner, ..MemberReport::default() }
     }
 
     /// Whether this disk is short of space, and fits for no more than it may cost.

@@ -1,3 +1,5 @@
+use std::collections::VecDeque;
+
 use super::*;
 
 #[test]
@@ -332,4 +334,24 @@ fn a_frozen_copy_is_dropped_only_if_that_is_urgent_and_helps() {
         cases.map(|(spare, frozen)| needs_frozen_space(spare, frozen, 1_600)),
         [true, false, false, false]
     );
+}
+
+#[test]
+fn a_voter_that_resumes_gets_a_collection_instead_of_an_eviction() {
+    let start = Instant::now();
+    let load = Load { quorum: 2, ..idle(10_000 * MB) };
+    let mut planner = EvictionPlanner::default();
+    planner.record_deletion(400 * MB, 7, start);
+    let mut plan = |awaits_snapshot, reclaimed_index, after| {
+        let other = Disk { reclaimed_index: 8, ..disk(900, 12_000) };
+        let voter = Disk { id: Some(NodeId(3)), awaits_snapshot, reclaimed_index, ..disk(-100, 13_000) };
+        let target = planner.plan(&[other.clone(), other, voter], load, 8, start + after);
+        (target.bytes / MB, target.collect)
+    };
+
+    assert_eq!(plan(true, 0, Duration::ZERO), (0, false));
+    assert_eq!(plan(false, 0, Duration::ZERO), (0, true));
+    assert_eq!(plan(false, 0, MISSED_COLLECT_PERIOD / 2), (0, false));
+    assert_eq!(plan(false, 0, MISSED_COLLECT_PERIOD), (0, true));
+    assert_eq!(plan(false, 8, MISSED_COLLECT_PERIOD), (356 + 32, false), "it had none of those files");
 }
