@@ -40,7 +40,7 @@ const SLOTS: usize = 2;
 impl Anchor {
     /// Creates a new anchor file at `path`, durably, replacing any other.
     pub fn create(path: &Path, record: AnchorRecord) -> Result<Anchor, Error> {
-        let mut bytes = slot(0, &record);
+        let mut bytes = encode_slot(0, &record);
         bytes.resize(SLOTS * SLOT_BYTES, 0);
         durable::replace_file(path, &bytes)?;
         Anchor::open(path)
@@ -52,14 +52,15 @@ impl Anchor {
         // A process that was killed before its sync may have left a slot that exists only in the page cache.
         // That slot must be durable before the next write overwrites the other one.
         durable::sync_and_evict(&file).map_err(Error::io("cannot sync", path))?;
-        let mut newest = None;
+        let mut newest: Option<(usize, u64, AnchorRecord)> = None;
         let mut fault = codec::corrupt(path, "anchor", "both slots are empty");
         for number in 0..SLOTS {
             match read_slot(&file, path, number) {
                 Ok(Some((sequence, record))) => {
-                    newest = newest
-                        .filter(|(_, before, _)| is_newer(*before, sequence))
-                        .or(Some((number, sequence, record)));
+                    let is_outdated = newest.as_ref().is_some_and(|(_, other, _)| is_newer(*other, sequence));
+                    if !is_outdated {
+                        newest = Some((number, sequence, record));
+                    }
                 }
                 Ok(None) => {}
                 Err(newer @ Error::Newer { .. }) => return Err(newer),
@@ -88,22 +89,23 @@ impl Anchor {
         assert_eq!(record.node, self.newest.node, "an anchor belongs to one node");
         let sequence = self.sequence.wrapping_add(1);
         // Always write the other slot, so that a torn write cannot damage the newest record.
-        let other = (self.slot + 1) % SLOTS;
+        let other_slot = (self.slot + 1) % SLOTS;
         self.poison.run(|| {
-            let offset = (other * SLOT_BYTES) as u64;
-            let written =
-                self.file.write_all_at(&slot(sequence, record), offset).and_then(|()| self.file.sync_data());
-            written.map_err(Error::io("cannot write", &self.path))
+            let offset = (other_slot * SLOT_BYTES) as u64;
+            self.file
+                .write_all_at(&encode_slot(sequence, record), offset)
+                .and_then(|()| self.file.sync_data())
+                .map_err(Error::io("cannot write", &self.path))
         })?;
         self.sequence = sequence;
-        self.slot = other;
+        self.slot = other_slot;
         self.newest = record.clone();
         Ok(())
     }
 }
 
 /// A length (2 bytes, little-endian), then the sealed record, then zeros.
-fn slot(sequence: u64, record: &AnchorRecord) -> Vec<u8> {
+fn encode_slot(sequence: u64, record: &AnchorRecord) -> Vec<u8> {
     let sealed = codec::seal(&(sequence, record.clone()));
     let mut bytes = (sealed.len() as u16).to_le_bytes().to_vec();
     bytes.extend(sealed);
@@ -176,18 +178,18 @@ mod tests {
 
     #[test]
     fn a_slot_with_the_last_number_has_a_successor() {
-        for wicked in [u64::MAX, u64::MAX - 1, u64::MAX / 2] {
+        for sequence in [u64::MAX, u64::MAX - 1, u64::MAX / 2] {
             for position in 0..SLOTS {
                 let dir = Scratch::create();
                 let path = dir.join("anchor");
                 drop(Anchor::create(&path, at(1)).unwrap());
                 let file = File::options().write(true).open(&path).unwrap();
-                file.write_all_at(&slot(wicked, &at(2)), (position * SLOT_BYTES) as u64).unwrap();
+                file.write_all_at(&encode_slot(sequence, &at(2)), (position * SLOT_BYTES) as u64).unwrap();
                 let mut anchor = Anchor::open(&path).unwrap();
                 for index in anchor.read().reached.index + 1..6 {
                     anchor.write(&at(index)).unwrap();
                     anchor = Anchor::open(&path).unwrap();
-                    assert_eq!(*anchor.read(), at(index), "from number {wicked} in slot {position} on");
+                    assert_eq!(*anchor.read(), at(index), "from number {sequence} in slot {position} on");
                 }
             }
         }

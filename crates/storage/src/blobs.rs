@@ -71,7 +71,7 @@ struct BlobDirectory {
     has_unsynced_folder: Mutex<bool>,
     /// Blobs whose file exists but must not be relied on: renamed but not yet known to be durable, or found
     /// damaged.
-    damaged_blobs: Mutex<BTreeSet<BlobHash>>,
+    unreliable_blobs: Mutex<BTreeSet<BlobHash>>,
     /// The blobs that must not be collected. Locked while references are looked up and a file is removed, but
     /// never during a sync.
     retain_reasons: Mutex<RetainReasons>,
@@ -103,8 +103,8 @@ impl Blobs {
         if !leftovers.is_empty() {
             log::info!(count = leftovers.len(); "unfinished uploads removed");
         }
-        for prefix in prefixes_in(dir)? {
-            durable::sync_dir(&dir.join(prefix))?;
+        for folder in folder_names_in(dir)? {
+            durable::sync_dir(&dir.join(folder))?;
         }
         durable::sync_dir(dir)?;
         let store = BlobDirectory {
@@ -113,7 +113,7 @@ impl Blobs {
             written_bytes: AtomicU64::new(0),
             duplicate_bytes: AtomicU64::new(0),
             has_unsynced_folder: Mutex::default(),
-            damaged_blobs: Mutex::default(),
+            unreliable_blobs: Mutex::default(),
             retain_reasons: Mutex::default(),
             held: Mutex::default(),
             pulls: Mutex::default(),
@@ -134,11 +134,15 @@ impl Blobs {
 
     /// The size in bytes, if the blob is here and durable.
     pub fn has(&self, hash: &BlobHash) -> Result<Option<u64>, Error> {
-        if self.0.damaged_blobs().contains(hash) {
+        if self.0.unreliable_blobs().contains(hash) {
             return Ok(None);
         }
         // A writer may have renamed the file just now, and not synced its name yet.
-        Ok(self.0.size_of(hash)?.filter(|_| !self.0.damaged_blobs().contains(hash)))
+        let size = self.0.size_of(hash)?;
+        if size.is_some() && self.0.unreliable_blobs().contains(hash) {
+            return Ok(None);
+        }
+        Ok(size)
     }
 
     /// Bytes written by all writers since the store was opened, including writers that failed.
@@ -153,14 +157,14 @@ impl Blobs {
 
     /// All complete blobs and their sizes in bytes, in order of hash.
     pub fn list(&self) -> Result<Vec<(BlobHash, u64)>, Error> {
-        let mut found = Vec::new();
+        let mut blobs = Vec::new();
         for folder in 0..=u8::MAX {
             for hash in self.files_in(folder)? {
-                found.extend(self.has(&hash)?.map(|size| (hash, size)));
+                blobs.extend(self.has(&hash)?.map(|size| (hash, size)));
             }
         }
-        found.sort_unstable();
-        Ok(found)
+        blobs.sort_unstable();
+        Ok(blobs)
     }
 
     /// The blobs whose hashes begin with the byte `folder` and that have a file, in any order. Damaged ones are
@@ -193,13 +197,13 @@ impl BlobDirectory {
         self.dir.join(format!("{folder:02x}"))
     }
 
-    fn damaged_blobs(&self) -> MutexGuard<'_, BTreeSet<BlobHash>> {
-        self.damaged_blobs.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unreliable_blobs(&self) -> MutexGuard<'_, BTreeSet<BlobHash>> {
+        self.unreliable_blobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The directories that hold complete blobs.
-fn prefixes_in(dir: &Path) -> Result<Vec<String>, Error> {
+fn folder_names_in(dir: &Path) -> Result<Vec<String>, Error> {
     let mut names = names_in(dir)?;
     names.retain(|name| name.len() == 2);
     Ok(names)

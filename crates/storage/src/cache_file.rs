@@ -36,7 +36,7 @@ const CHECKSUM_BYTES: usize = blake3::OUT_LEN;
 pub struct CacheFile {
     path: PathBuf,
     budget_bytes: u64,
-    writer: Mutex<()>,
+    write_lock: Mutex<()>,
 }
 
 #[derive(Clone, Copy)]
@@ -52,7 +52,7 @@ impl CacheFile {
     /// Creates nothing yet. With another budget than before, an existing file has only misses.
     pub fn new(path: PathBuf, budget_bytes: u64) -> CacheFile {
         let budget_bytes = (budget_bytes / BLOCK_BYTES).min(u32::MAX.into()) * BLOCK_BYTES;
-        CacheFile { path, budget_bytes, writer: Mutex::default() }
+        CacheFile { path, budget_bytes, write_lock: Mutex::default() }
     }
 
     pub fn budget_bytes(&self) -> u64 {
@@ -66,28 +66,28 @@ impl CacheFile {
 
     /// How much the file must grow, within its budget, so that the ring does not start over for this value.
     pub fn missing_bytes(&self, value: &[u8]) -> u64 {
-        let bytes = self.bytes();
+        let file_bytes = self.bytes();
         let first = self.first_block();
         let head = File::open(&self.path).and_then(|file| read_head(&file));
         let next = head.map_or(first, |[next, _]| next.into());
-        let block = if (first..=bytes / BLOCK_BYTES).contains(&next) { next } else { first };
+        let block = if (first..=file_bytes / BLOCK_BYTES).contains(&next) { next } else { first };
         let end_bytes = (block + blocks_of(value)) * BLOCK_BYTES;
-        end_bytes.min(self.budget_bytes).saturating_sub(bytes)
+        end_bytes.min(self.budget_bytes).saturating_sub(file_bytes)
     }
 
     /// Allocates up to this much more of the budget.
     pub fn grow(&self, bytes: u64) -> io::Result<()> {
         let file = File::options().create(true).truncate(false).write(true).open(&self.path)?;
-        let old = file.metadata()?.len();
-        let new = old.saturating_add(bytes).min(self.budget_bytes) / BLOCK_BYTES * BLOCK_BYTES;
-        if new <= old {
+        let old_bytes = file.metadata()?.len();
+        let new_bytes = old_bytes.saturating_add(bytes).min(self.budget_bytes) / BLOCK_BYTES * BLOCK_BYTES;
+        if new_bytes <= old_bytes {
             return Ok(());
         }
-        match rustix::fs::fallocate(&file, FallocateFlags::empty(), old, new - old) {
+        match rustix::fs::fallocate(&file, FallocateFlags::empty(), old_bytes, new_bytes - old_bytes) {
             Ok(()) => Ok(()),
-            Err(Errno::OPNOTSUPP) => file.set_len(new),
+            Err(Errno::OPNOTSUPP) => file.set_len(new_bytes),
             // Part of it may have been allocated.
-            Err(error) => file.set_len(old).and(Err(error.into())),
+            Err(error) => file.set_len(old_bytes).and(Err(error.into())),
         }
     }
 
@@ -98,7 +98,7 @@ impl CacheFile {
 
     pub fn get(&self, key: &CacheKey) -> Option<Vec<u8>> {
         let file = File::open(&self.path).ok()?;
-        let slots = read_bucket(&file, self.bucket_of(key)).ok()?;
+        let slots = read_bucket(&file, self.bucket_offset(key)).ok()?;
         let slot = slots.into_iter().find(|slot| slot.fingerprint == fingerprint(key))?;
         let length =
             (slot.length as usize).checked_sub(CHECKSUM_BYTES).filter(|length| *length <= VALUE_MAX_BYTES)?;
@@ -115,7 +115,7 @@ impl CacheFile {
         let blocks = blocks_of(value);
         record.resize((blocks * BLOCK_BYTES) as usize, 0);
 
-        let _writer = self.writer.lock().unwrap();
+        let _guard = self.write_lock.lock().unwrap();
         let first = self.first_block();
         let end = self.bytes().min(self.budget_bytes) / BLOCK_BYTES;
         if value.len() > VALUE_MAX_BYTES || first + blocks > end {
@@ -126,14 +126,15 @@ impl CacheFile {
         let block = if (first..=end - blocks).contains(&next.into()) { next } else { first as u32 };
         file.write_all_at(&record, u64::from(block) * BLOCK_BYTES)?;
 
-        let (bucket, fingerprint) = (self.bucket_of(key), fingerprint(key));
+        let bucket_offset = self.bucket_offset(key);
+        let fingerprint = fingerprint(key);
         let rank = |slot: &Slot| {
             (slot.fingerprint == fingerprint, slot.length == 0, sequence.wrapping_sub(slot.sequence))
         };
-        let slots = read_bucket(&file, bucket)?.into_iter().enumerate();
-        let (replaced, _) = slots.max_by_key(|(_, slot)| rank(slot)).expect("a bucket has slots");
+        let slots = read_bucket(&file, bucket_offset)?.into_iter().enumerate();
+        let (slot_index, _) = slots.max_by_key(|(_, slot)| rank(slot)).expect("a bucket has slots");
         let slot = [fingerprint, sequence, block, length as u32].map(u32::to_le_bytes);
-        file.write_all_at(slot.as_flattened(), bucket + (replaced * SLOT_BYTES) as u64)?;
+        file.write_all_at(slot.as_flattened(), bucket_offset + (slot_index * SLOT_BYTES) as u64)?;
         let head = [block + blocks as u32, sequence.wrapping_add(1)].map(u32::to_le_bytes);
         file.write_all_at(head.as_flattened(), 0)?;
         Ok(true)
@@ -141,17 +142,17 @@ impl CacheFile {
 
     /// Where the ring begins.
     fn first_block(&self) -> u64 {
-        1 + (self.buckets() * BUCKET_BYTES as u64).div_ceil(BLOCK_BYTES)
+        1 + (self.bucket_count() * BUCKET_BYTES as u64).div_ceil(BLOCK_BYTES)
     }
 
     /// The index has a slot for each block, so its buckets rarely overflow.
-    fn buckets(&self) -> u64 {
+    fn bucket_count(&self) -> u64 {
         (self.budget_bytes / BLOCK_BYTES / (BUCKET_BYTES / SLOT_BYTES) as u64).max(1)
     }
 
     /// The offset in the file.
-    fn bucket_of(&self, key: &CacheKey) -> u64 {
-        BLOCK_BYTES + u64::from_le_bytes(key.as_chunks().0[0]) % self.buckets() * BUCKET_BYTES as u64
+    fn bucket_offset(&self, key: &CacheKey) -> u64 {
+        BLOCK_BYTES + u64::from_le_bytes(key.as_chunks().0[0]) % self.bucket_count() * BUCKET_BYTES as u64
     }
 }
 
@@ -199,7 +200,7 @@ mod tests {
         key(number).repeat(random(number) as usize % 600)
     }
 
-    fn allocated(scratch: &Scratch) -> CacheFile {
+    fn full_size_cache(scratch: &Scratch) -> CacheFile {
         let cache = CacheFile::new(scratch.join("cache"), BUDGET_BYTES);
         cache.grow(u64::MAX).unwrap();
         cache
@@ -209,7 +210,7 @@ mod tests {
     fn newest_values_survive_a_restart_within_the_budget() {
         let scratch = Scratch::create();
         for number in 0..1_000 {
-            assert!(allocated(&scratch).put(&key(number), &value(number)).unwrap());
+            assert!(full_size_cache(&scratch).put(&key(number), &value(number)).unwrap());
         }
         let cache = CacheFile::new(scratch.join("cache"), BUDGET_BYTES);
         assert_eq!(cache.bytes(), BUDGET_BYTES);
@@ -263,7 +264,7 @@ mod tests {
         let scratch = Scratch::create();
         let (mut hits, mut misses) = (0, 0);
         for round in 0..300 {
-            let cache = allocated(&scratch);
+            let cache = full_size_cache(&scratch);
             for number in (0..10).map(|step| random(round * 100 + step) % 60) {
                 assert!(cache.put(&key(number), &value(number)).unwrap());
                 assert_eq!(cache.get(&key(number)), Some(value(number)), "round {round}");

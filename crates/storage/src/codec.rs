@@ -207,7 +207,7 @@ enum IntentRecord {
 
 impl From<&Membership> for MembershipRecord {
     fn from(membership: &Membership) -> MembershipRecord {
-        let plain = |set: &BTreeSet<NodeId>| set.iter().map(|id| id.0).collect();
+        let raw_ids = |set: &BTreeSet<NodeId>| set.iter().map(|id| id.0).collect();
         let learner = |(id, intent): (&NodeId, &Intent)| {
             let intent = match intent {
                 Intent::Stay => IntentRecord::Stay,
@@ -217,8 +217,8 @@ impl From<&Membership> for MembershipRecord {
             (id.0, intent)
         };
         MembershipRecord {
-            voters: plain(&membership.voters),
-            outgoing: plain(&membership.outgoing),
+            voters: raw_ids(&membership.voters),
+            outgoing: raw_ids(&membership.outgoing),
             learners: membership.learners.iter().map(learner).collect(),
         }
     }

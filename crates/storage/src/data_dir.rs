@@ -101,17 +101,16 @@ impl DataDir {
         }
         let log = SegmentLog::open(&path.join(RAFT))?;
         let formation = log.formation()?;
-        let anchor = match path.join(ANCHOR).exists() {
-            true => Anchor::open(&path.join(ANCHOR))?,
-            false if is_unused(path, &log, &formation)? => {
-                log::info!(node:% = formation.node; "data directory made");
-                Anchor::create(&path.join(ANCHOR), AnchorRecord::blank(formation.node))?
-            }
-            false => {
-                return Err(Error::Foreign { path: path.into(), detail: LOST_ANCHOR.into(), forgot: true });
-            }
+        let anchor_path = path.join(ANCHOR);
+        let anchor = if anchor_path.exists() {
+            Anchor::open(&anchor_path)?
+        } else if is_unused(path, &log, &formation)? {
+            log::info!(node:% = formation.node; "data directory made");
+            Anchor::create(&anchor_path, AnchorRecord::blank(formation.node))?
+        } else {
+            return Err(Error::Foreign { path: path.into(), detail: LOST_ANCHOR.into(), forgot: true });
         };
-        check_together(path, &formation, anchor.read())?;
+        check_same_identity(path, &formation, anchor.read())?;
         let dir = DataDir { path: path.into(), generation: log.generation(), _lock: lock };
         Ok(OpenedDataDir { dir, log, anchor, formation, created })
     }
@@ -224,11 +223,11 @@ fn refuse_suspect(path: &Path) -> Result<(), Error> {
     if unfinished_aside(path)?.is_some() {
         return Err(suspect(CUT_SHORT.into()));
     }
-    let word = path.join(SUSPECT);
-    match fs::read(&word) {
+    let marker = path.join(SUSPECT);
+    match fs::read(&marker) {
         Ok(reason) => Err(suspect(String::from_utf8_lossy(&reason).into_owned())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(Error::io("cannot read", &word)(error)),
+        Err(error) => Err(Error::io("cannot read", &marker)(error)),
     }
 }
 
@@ -268,8 +267,8 @@ fn is_blank(path: &Path) -> Result<bool, Error> {
 
 /// Whether the directory holds anything that is created only after the anchor.
 fn has_later_parts(path: &Path) -> Result<bool, Error> {
-    let has_later_parts = |name: &String| name == BLOBS || name == RESERVE || is_state(OsStr::new(name));
-    Ok(names_in(path)?.iter().any(has_later_parts))
+    let is_later_part = |name: &String| name == BLOBS || name == RESERVE || is_state(OsStr::new(name));
+    Ok(names_in(path)?.iter().any(is_later_part))
 }
 
 /// Steps 2 and 3 of creating a new node.
@@ -285,18 +284,18 @@ fn create_log(path: &Path, node: NodeId, cluster_name: &str) -> Result<(), Error
 
 /// Whether the node has its id but has never used it.
 fn is_unused(path: &Path, log: &SegmentLog, formation: &Formation) -> Result<bool, Error> {
-    let unused = log.last_index() == 0 && log.hard_state() == HardState::default();
-    Ok(unused && formation.promised.is_none() && formation.started.is_none() && !has_later_parts(path)?)
+    let is_log_empty = log.last_index() == 0 && log.hard_state() == HardState::default();
+    Ok(is_log_empty && formation.promised.is_none() && formation.started.is_none() && !has_later_parts(path)?)
 }
 
 /// Checks that the log and the anchor belong to the same node and cluster. The anchor may not name the
 /// cluster yet when the log already does, but it never names another one.
-fn check_together(path: &Path, formation: &Formation, anchor: &AnchorRecord) -> Result<(), Error> {
+fn check_same_identity(path: &Path, formation: &Formation, anchor: &AnchorRecord) -> Result<(), Error> {
     let cluster_id = formation.started.as_ref().map(|started| started.cluster_id);
     if formation.node == anchor.node && (anchor.cluster_id.is_none() || anchor.cluster_id == cluster_id) {
         return Ok(());
     }
-    let whose = if formation.node == anchor.node {
+    let owner = if formation.node == anchor.node {
         "another cluster".to_owned()
     } else {
         format!("node {}, not of node {}", anchor.node, formation.node)
@@ -304,7 +303,7 @@ fn check_together(path: &Path, formation: &Formation, anchor: &AnchorRecord) -> 
     Err(foreign(
         path,
         &format!(
-            "`anchor` is of {whose}. If `sudo rusty-kv cluster recover` was interrupted, run it again; else \
+            "`anchor` is of {owner}. If `sudo rusty-kv cluster recover` was interrupted, run it again; else \
              files of different nodes were mixed, or an \
              old copy of raft/ was put back: bring back the whole directory of one node"
         ),

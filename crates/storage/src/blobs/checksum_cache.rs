@@ -68,12 +68,12 @@ impl BlobDirectory {
         {
             return;
         }
-        let written = self.write_checksums(checksums);
-        if let Err(error) = &written {
+        let result = self.write_checksums(checksums);
+        if let Err(error) = &result {
             log::debug!(blob:% = hash, error:%; "the checksums of a blob cannot be saved");
         }
         // The blob may have been collected while it was read.
-        if written.is_err() || self.is_gone(hash) {
+        if result.is_err() || self.is_gone(hash) {
             let _ = remove(&self.checksums_path(hash));
         }
     }

@@ -23,33 +23,33 @@ pub struct BlockChecksums {
 /// Computes a blob's hash and its block checksums in one pass.
 #[derive(Debug, Default)]
 pub struct BlobHasher {
-    whole: blake3::Hasher,
-    block: crc32fast::Hasher,
+    whole_blob: blake3::Hasher,
+    current_block: crc32fast::Hasher,
     blocks: Vec<u32>,
 }
 
 impl BlobHasher {
     pub fn update(&mut self, mut bytes: &[u8]) {
-        let mut room = (BLOB_BLOCK_BYTES - self.whole.count() % BLOB_BLOCK_BYTES) as usize;
-        self.whole.update(bytes);
-        while let Some((end_of_block, rest)) = bytes.split_at_checked(room) {
-            self.block.update(end_of_block);
-            self.blocks.push(mem::take(&mut self.block).finalize());
+        let mut left_in_block = (BLOB_BLOCK_BYTES - self.whole_blob.count() % BLOB_BLOCK_BYTES) as usize;
+        self.whole_blob.update(bytes);
+        while let Some((end_of_block, rest)) = bytes.split_at_checked(left_in_block) {
+            self.current_block.update(end_of_block);
+            self.blocks.push(mem::take(&mut self.current_block).finalize());
             bytes = rest;
-            room = BLOB_BLOCK_BYTES as usize;
+            left_in_block = BLOB_BLOCK_BYTES as usize;
         }
-        self.block.update(bytes);
+        self.current_block.update(bytes);
     }
 
     pub fn hash(&self) -> BlobHash {
-        BlobHash(self.whole.finalize().into())
+        BlobHash(self.whole_blob.finalize().into())
     }
 
     pub fn checksums(&self) -> BlockChecksums {
-        let blob_bytes = self.whole.count();
+        let blob_bytes = self.whole_blob.count();
         let mut blocks = self.blocks.clone();
         if !blob_bytes.is_multiple_of(BLOB_BLOCK_BYTES) {
-            blocks.push(self.block.clone().finalize());
+            blocks.push(self.current_block.clone().finalize());
         }
         BlockChecksums { hash: self.hash(), blob_bytes, blocks }
     }

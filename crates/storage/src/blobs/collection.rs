@@ -36,14 +36,14 @@ impl Blobs {
     /// Like [`has`](Blobs::has), for an answer that others rely on. `collect` is the index of the newest
     /// `collect` entry applied here; from now on only a newer one may remove the blob. Promises are not
     /// stored on the disk: after a restart the caller knows which entries are newer than any answer it gave.
-    pub fn promise(&self, hash: &BlobHash, collect: u64) -> Result<Option<u64>, Error> {
+    pub fn promise(&self, hash: &BlobHash, collect_index: u64) -> Result<Option<u64>, Error> {
         let mut retain_reasons = self.0.retain_reasons();
-        let found = self.has(hash)?;
-        if found.is_some() && collect >= retain_reasons.newest_collection {
-            let promised = retain_reasons.promises.entry(*hash).or_default();
-            *promised = collect.max(*promised);
+        let size = self.has(hash)?;
+        if size.is_some() && collect_index >= retain_reasons.newest_collection {
+            let promised_at = retain_reasons.promises.entry(*hash).or_default();
+            *promised_at = collect_index.max(*promised_at);
         }
-        Ok(found)
+        Ok(size)
     }
 
     /// Keeps this blob from being removed as long as the result exists, whether it is here yet or not.
@@ -75,16 +75,16 @@ impl Blobs {
         }
         if upto > retain_reasons.newest_collection {
             retain_reasons.newest_collection = upto;
-            retain_reasons.promises.retain(|_, collect| *collect >= upto);
+            retain_reasons.promises.retain(|_, promised_at| *promised_at >= upto);
         }
         if retain_reasons.promises.contains_key(hash) || self.0.held().contains_key(hash) || is_referenced()?
         {
             return Ok(false);
         }
         let path = self.0.path_of(hash);
-        let removed = remove(&path);
+        let result = remove(&path);
         self.0.forget_checksums(hash);
-        match removed {
+        match result {
             Ok(()) => {
                 self.0.clear_damage(hash);
                 Ok(true)

@@ -15,13 +15,13 @@ impl Blobs {
     /// until it is written again. Returns whether it counted as present before. After an error, the next start
     /// does not know of the damage.
     pub fn mark_damaged(&self, hash: &BlobHash) -> Result<bool, Error> {
-        if self.0.is_gone(hash) || !self.0.damaged_blobs().insert(*hash) {
+        if self.0.is_gone(hash) || !self.0.unreliable_blobs().insert(*hash) {
             return Ok(false);
         }
         // If the checksums were at fault, they must not condemn the blob again.
         self.0.forget_checksums(hash);
         let dir = self.0.dir.join(DAMAGED);
-        let marker = self.0.marker(hash);
+        let marker = self.0.marker_path(hash);
         durable::create_dirs(&dir)?;
         File::create(&marker).map_err(Error::io("cannot create", &marker))?;
         durable::sync_dir(&dir)?;
@@ -44,9 +44,9 @@ impl Blobs {
 impl BlobDirectory {
     /// The blob's file is intact, or gone.
     pub(super) fn clear_damage(&self, hash: &BlobHash) {
-        self.damaged_blobs().remove(hash);
+        self.unreliable_blobs().remove(hash);
         // If this fails, the blob counts as damaged after the next start, and is fetched once more.
-        let _ = fs::remove_file(self.marker(hash));
+        let _ = fs::remove_file(self.marker_path(hash));
     }
 
     /// Marks the blobs that an earlier process found damaged.
@@ -59,14 +59,14 @@ impl BlobDirectory {
             if self.is_gone(&hash) {
                 self.clear_damage(&hash);
             } else {
-                self.damaged_blobs().insert(hash);
+                self.unreliable_blobs().insert(hash);
             }
         }
         Ok(())
     }
 
     /// The empty file that marks a blob as damaged.
-    pub(super) fn marker(&self, hash: &BlobHash) -> PathBuf {
+    pub(super) fn marker_path(&self, hash: &BlobHash) -> PathBuf {
         self.dir.join(DAMAGED).join(hash.to_string())
     }
 }

@@ -59,7 +59,7 @@ impl Blobs {
     /// `None` if the file is damaged.
     pub fn released(&self) -> Option<ReleasedBlobs> {
         let path = self.0.dir.join(RELEASED);
-        if path.exists() { read(&path) } else { Some(ReleasedBlobs::default()) }
+        if path.exists() { read_record(&path) } else { Some(ReleasedBlobs::default()) }
     }
 
     /// The directory that holds the folders.
@@ -85,16 +85,17 @@ impl Blobs {
     /// The folders for which that still holds. The record is removed, so that a power cut leaves none.
     pub fn take_complete(&self, state_hash: [u8; 32]) -> Result<BTreeSet<u8>, Error> {
         let path = self.0.dir.join(COMPLETE);
-        let complete = read::<CompleteFolders>(&path).filter(|complete| complete.state_hash == state_hash);
+        let complete =
+            read_record::<CompleteFolders>(&path).filter(|complete| complete.state_hash == state_hash);
         durable::unlink(&path)?;
-        let damaged: BTreeSet<u8> = self.0.damaged_blobs().iter().map(|hash| hash.0[0]).collect();
-        let holds = |(folder, stamp): &(u8, Option<FolderStamp>)| {
-            !damaged.contains(folder) && self.stamp(*folder).is_ok_and(|now| now == *stamp)
+        let damaged_folders: BTreeSet<u8> = self.0.unreliable_blobs().iter().map(|hash| hash.0[0]).collect();
+        let is_still_complete = |(folder, stamp): &(u8, Option<FolderStamp>)| {
+            !damaged_folders.contains(folder) && self.stamp(*folder).is_ok_and(|now| now == *stamp)
         };
         Ok(complete
             .into_iter()
             .flat_map(|complete| complete.folders)
-            .filter(holds)
+            .filter(is_still_complete)
             .map(|(folder, _)| folder)
             .collect())
     }
@@ -112,7 +113,7 @@ impl Blobs {
     }
 }
 
-fn read<R: SealedRecord>(path: &Path) -> Option<R> {
+fn read_record<R: SealedRecord>(path: &Path) -> Option<R> {
     let bytes = fs::read(path).ok()?;
     let warn =
         |error: &Error| log::warn!(error:%; "ignoring a damaged file; the blobs will be listed instead");

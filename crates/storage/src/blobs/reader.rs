@@ -71,9 +71,10 @@ impl BlobReader {
                 break;
             }
         }
-        match BlobHash(hasher.finalize().into()) {
-            found if found == *hash => Ok(()),
-            found => Err(codec::corrupt(&self.path, "blob", &format!("its hash is {found}"))),
+        let actual = BlobHash(hasher.finalize().into());
+        if actual != *hash {
+            return Err(codec::corrupt(&self.path, "blob", &format!("its hash is {actual}")));
         }
+        Ok(())
     }
 }

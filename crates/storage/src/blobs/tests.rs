@@ -17,7 +17,7 @@ pub(super) fn put(blobs: &Blobs, bytes: &[u8]) -> BlobHash {
     writer.finish().unwrap().0
 }
 
-fn temps(dir: &Path) -> usize {
+fn temp_file_count(dir: &Path) -> usize {
     names_in(&dir.join(TEMP)).unwrap().len()
 }
 
@@ -37,7 +37,7 @@ fn a_blob_is_found_by_its_content_and_read_in_parts() {
     assert_eq!(reader.read_at(8_999_500, &mut part).unwrap(), 501);
     assert_eq!(part[..501], bytes[8_999_500..]);
     assert_eq!(reader.read_at(9_000_001, &mut part).unwrap(), 0);
-    assert_eq!(temps(&scratch), 0);
+    assert_eq!(temp_file_count(&scratch), 0);
     assert!(again.open_blob(&BlobHash([0; 32])).unwrap().is_none());
 }
 
@@ -51,7 +51,7 @@ fn the_same_content_is_stored_once() {
     let mut expected = vec![(one, 1000), (other, 0)];
     expected.sort_unstable();
     assert_eq!(blobs.list().unwrap(), expected);
-    assert_eq!(temps(&scratch), 0);
+    assert_eq!(temp_file_count(&scratch), 0);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn a_rotten_blob_of_the_right_size_is_mended_by_writing_it_again() {
     pull.finish().unwrap();
     assert_eq!(blobs.has(&hash).unwrap(), Some(1000));
     verify().unwrap();
-    assert_eq!(temps(&scratch), 0);
+    assert_eq!(temp_file_count(&scratch), 0);
 }
 
 #[test]
@@ -159,9 +159,9 @@ fn an_upload_given_up_leaves_nothing() {
     let blobs = Blobs::open(&scratch).unwrap();
     let mut writer = blobs.create().unwrap();
     writer.write(b"half of it").unwrap();
-    assert_eq!(temps(&scratch), 1);
+    assert_eq!(temp_file_count(&scratch), 1);
     drop(writer);
-    assert_eq!(temps(&scratch), 0);
+    assert_eq!(temp_file_count(&scratch), 0);
     assert_eq!(blobs.list().unwrap(), []);
 }
 
@@ -178,7 +178,7 @@ fn a_kill_leaves_finished_blobs_and_half_a_pull() {
     let blobs = Blobs::open(&killed).unwrap();
     assert_eq!(blobs.list().unwrap(), [(intact, 6)]);
     assert_eq!(blobs.unfinished_pulls().unwrap(), [hash_of(b"pulled")]);
-    assert_eq!(temps(&killed), 1);
+    assert_eq!(temp_file_count(&killed), 1);
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn a_pull_of_other_bytes_starts_over() {
     assert_eq!(blobs.list().unwrap(), []);
     assert_eq!(blobs.pull(&hash_of(b"good")).unwrap().unwrap().len(), 0);
     blobs.forget_pull(&hash_of(b"good")).unwrap();
-    assert_eq!(temps(&scratch), 0);
+    assert_eq!(temp_file_count(&scratch), 0);
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn an_upload_promised_under_another_hash_is_refused() {
     let mut writer = blobs.create().unwrap();
     writer.write(b"truncated").unwrap();
     assert!(matches!(writer.finish_as(&hash_of(b"truncated upload")), Err(Error::Corrupt { .. })));
-    assert_eq!((temps(&scratch), blobs.list().unwrap()), (0, vec![]));
+    assert_eq!((temp_file_count(&scratch), blobs.list().unwrap()), (0, vec![]));
 }
 
 #[test]
@@ -238,7 +238,7 @@ fn a_name_not_yet_durable_is_not_admitted_to() {
     let scratch = Scratch::create();
     let blobs = Blobs::open(&scratch).unwrap();
     let hash = put(&blobs, b"x");
-    blobs.0.damaged_blobs().insert(hash);
+    blobs.0.unreliable_blobs().insert(hash);
     assert_eq!(blobs.has(&hash).unwrap(), None);
     assert_eq!(blobs.list().unwrap(), []);
 }
@@ -277,7 +277,7 @@ fn staged_blobs_count_only_after_their_commit() {
         assert_eq!(blobs.has(&hash).unwrap(), Some(bytes.len() as u64));
         blobs.open_blob(&hash).unwrap().unwrap().verify(&hash).unwrap();
     }
-    assert_eq!(temps(&scratch), 0);
+    assert_eq!(temp_file_count(&scratch), 0);
 }
 
 #[test]

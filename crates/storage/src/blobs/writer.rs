@@ -26,12 +26,12 @@ pub const SYNC_STEP_BYTES: u64 = 4 << 20;
 pub struct BlobWriter {
     store: Arc<BlobDirectory>,
     pub(super) file: File,
-    temp: PathBuf,
+    temp_path: PathBuf,
     /// Only for a pull: the claim on the hash that the content must have.
     claim: Option<PullClaim>,
     hasher: BlobHasher,
     len: u64,
-    unsynced: u64,
+    unsynced_bytes: u64,
     state: WriterState,
 }
 
@@ -61,9 +61,9 @@ impl Blobs {
     /// Starts writing a blob whose hash is not known yet.
     pub fn create(&self) -> Result<BlobWriter, Error> {
         let number = self.0.next_upload.fetch_add(1, Ordering::Relaxed);
-        let temp = self.0.dir.join(TEMP).join(format!("upload-{number}"));
-        let file = File::create_new(&temp).map_err(Error::io("cannot create", &temp))?;
-        Ok(BlobWriter::new(self.0.clone(), file, temp, None))
+        let temp_path = self.0.dir.join(TEMP).join(format!("upload-{number}"));
+        let file = File::create_new(&temp_path).map_err(Error::io("cannot create", &temp_path))?;
+        Ok(BlobWriter::new(self.0.clone(), file, temp_path, None))
     }
 
     /// Starts or resumes fetching the blob `hash` from elsewhere; continue at the writer's
@@ -71,15 +71,15 @@ impl Blobs {
     /// while another writer has the blob.
     pub fn pull(&self, hash: &BlobHash) -> Result<Option<BlobWriter>, Error> {
         let Some(claim) = PullClaim::new(&self.0, *hash) else { return Ok(None) };
-        let temp = self.0.pull_path(hash);
+        let temp_path = self.0.pull_path(hash);
         let file = File::options()
             .create(true)
             .read(true)
             .append(true)
-            .open(&temp)
-            .map_err(Error::io("cannot open", &temp))?;
-        let mut writer = BlobWriter::new(self.0.clone(), file, temp, Some(claim));
-        if len_of(&writer.temp)? != Some(0) {
+            .open(&temp_path)
+            .map_err(Error::io("cannot open", &temp_path))?;
+        let mut writer = BlobWriter::new(self.0.clone(), file, temp_path, Some(claim));
+        if len_of(&writer.temp_path)? != Some(0) {
             writer.hash_existing_bytes()?;
         }
         Ok(Some(writer))
@@ -115,15 +115,20 @@ impl Blobs {
 }
 
 impl BlobWriter {
-    fn new(store: Arc<BlobDirectory>, file: File, temp: PathBuf, claim: Option<PullClaim>) -> BlobWriter {
+    fn new(
+        store: Arc<BlobDirectory>,
+        file: File,
+        temp_path: PathBuf,
+        claim: Option<PullClaim>,
+    ) -> BlobWriter {
         BlobWriter {
             store,
             file,
-            temp,
+            temp_path,
             claim,
             hasher: BlobHasher::default(),
             len: 0,
-            unsynced: 0,
+            unsynced_bytes: 0,
             state: WriterState::Open,
         }
     }
@@ -142,13 +147,14 @@ impl BlobWriter {
         assert_eq!(self.state, WriterState::Open, "a blob written after it failed or finished");
         self.state = WriterState::Failed;
         while !bytes.is_empty() {
-            let (step, rest) = bytes.split_at(bytes.len().min((SYNC_STEP_BYTES - self.unsynced) as usize));
-            self.file.write_all(step).map_err(Error::io("cannot write", &self.temp))?;
+            let (step, rest) =
+                bytes.split_at(bytes.len().min((SYNC_STEP_BYTES - self.unsynced_bytes) as usize));
+            self.file.write_all(step).map_err(Error::io("cannot write", &self.temp_path))?;
             self.hasher.update(step);
             self.len += step.len() as u64;
             self.store.written_bytes.fetch_add(step.len() as u64, Ordering::Relaxed);
-            self.unsynced += step.len() as u64;
-            if self.unsynced == SYNC_STEP_BYTES {
+            self.unsynced_bytes += step.len() as u64;
+            if self.unsynced_bytes == SYNC_STEP_BYTES {
                 self.sync()?;
             }
             bytes = rest;
@@ -164,7 +170,7 @@ impl BlobWriter {
             Some(expected) => self.finish_as(&expected),
             None => {
                 let hash = self.hasher.hash();
-                self.keep(hash)
+                self.commit_as(hash)
             }
         }
     }
@@ -173,7 +179,7 @@ impl BlobWriter {
     /// [`Error::Corrupt`].
     pub fn finish_as(mut self, expected: &BlobHash) -> Result<(BlobHash, u64), Error> {
         self.verify(expected)?;
-        self.keep(*expected)
+        self.commit_as(*expected)
     }
 
     /// Like [`finish_as`](BlobWriter::finish_as), but leaves the syncs to [`Blobs::commit`].
@@ -181,7 +187,7 @@ impl BlobWriter {
         self.verify(expected)?;
         // ext4 leaves a gap after a file that is open for writing, which costs a card a seek for each blob. The new
         // descriptor is opened before the old one is closed, so that its sync reports every failed write.
-        self.file = File::open(&self.temp).map_err(Error::io("cannot open", &self.temp))?;
+        self.file = File::open(&self.temp_path).map_err(Error::io("cannot open", &self.temp_path))?;
         Ok(StagedBlob { writer: self, hash: *expected })
     }
 
@@ -195,7 +201,7 @@ impl BlobWriter {
         Err(Error::Corrupt { what: format!("the copy of blob {expected}"), detail })
     }
 
-    fn keep(self, hash: BlobHash) -> Result<(BlobHash, u64), Error> {
+    fn commit_as(self, hash: BlobHash) -> Result<(BlobHash, u64), Error> {
         let store = self.store.clone();
         let len = self.len;
         store.commit(&mut [StagedBlob { writer: self, hash }])?;
@@ -206,10 +212,10 @@ impl BlobWriter {
     /// succeeds, and the bytes are still not on the disk. So this file must not be used any more, and
     /// dropping the writer removes it.
     fn sync(&mut self) -> Result<(), Error> {
-        let before = std::mem::replace(&mut self.state, WriterState::Failed);
-        self.file.sync_data().map_err(Error::io("cannot sync", &self.temp))?;
-        self.state = before;
-        self.unsynced = 0;
+        let previous_state = std::mem::replace(&mut self.state, WriterState::Failed);
+        self.file.sync_data().map_err(Error::io("cannot sync", &self.temp_path))?;
+        self.state = previous_state;
+        self.unsynced_bytes = 0;
         Ok(())
     }
 
@@ -218,10 +224,10 @@ impl BlobWriter {
         // If the file cannot be read, dropping the writer removes it. Otherwise every later attempt would
         // fail at the same point.
         self.state = WriterState::Failed;
-        durable::sync_and_evict(&self.file).map_err(Error::io("cannot sync", &self.temp))?;
+        durable::sync_and_evict(&self.file).map_err(Error::io("cannot sync", &self.temp_path))?;
         let mut buffer = vec![0; READ_BUFFER_BYTES];
         loop {
-            let read = self.file.read(&mut buffer).map_err(Error::io("cannot read", &self.temp))?;
+            let read = self.file.read(&mut buffer).map_err(Error::io("cannot read", &self.temp_path))?;
             if read == 0 {
                 self.state = WriterState::Open;
                 return Ok(());
@@ -234,10 +240,10 @@ impl BlobWriter {
 
 impl Drop for BlobWriter {
     fn drop(&mut self) {
-        let resumable = self.claim.is_some() && self.state == WriterState::Open;
-        if self.state != WriterState::Finished && !resumable {
+        let is_resumable = self.claim.is_some() && self.state == WriterState::Open;
+        if self.state != WriterState::Finished && !is_resumable {
             // A file that cannot be removed only takes up space until the next start removes it.
-            let _ = fs::remove_file(&self.temp);
+            let _ = fs::remove_file(&self.temp_path);
         }
     }
 }
@@ -253,7 +259,7 @@ impl BlobDirectory {
         // A removal that began before has ended then.
         drop(self.retain_reasons());
         for StagedBlob { writer, hash } in batch.iter_mut() {
-            self.rename(&writer.temp, *hash, writer.len)?;
+            self.rename(&writer.temp_path, *hash, writer.len)?;
             writer.state = WriterState::Finished;
         }
         // If this fails, `has` does not report the blobs until a start has synced their names.
@@ -267,7 +273,7 @@ impl BlobDirectory {
     }
 
     /// Gives a synced file its final name, which is not durable yet.
-    fn rename(&self, temp: &Path, hash: BlobHash, len: u64) -> Result<(), Error> {
+    fn rename(&self, temp_path: &Path, hash: BlobHash, len: u64) -> Result<(), Error> {
         let path = self.path_of(&hash);
         let folder = self.folder_path(hash.0[0]);
         if !folder.is_dir() {
@@ -281,13 +287,13 @@ impl BlobDirectory {
         if self.size_of(&hash)? == Some(len) {
             self.duplicate_bytes.fetch_add(len, Ordering::Relaxed);
         } else {
-            self.damaged_blobs().insert(hash);
+            self.unreliable_blobs().insert(hash);
         }
         if path.is_dir() {
             // A file cannot replace a directory.
             remove(&path).map_err(Error::io("cannot remove", &path))?;
         }
-        fs::rename(temp, &path).map_err(Error::io("cannot rename", temp))
+        fs::rename(temp_path, &path).map_err(Error::io("cannot rename", temp_path))
     }
 
     /// Makes the names in these folders durable, and those of the folders themselves.

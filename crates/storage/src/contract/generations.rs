@@ -36,7 +36,7 @@ fn put(state: &dyn StateStore, value: &[u8], index: Index) {
 }
 
 /// The only value of the state and its applied index.
-fn found(state: &dyn StateStore) -> (Option<Vec<u8>>, Index) {
+fn contents(state: &dyn StateStore) -> (Option<Vec<u8>>, Index) {
     let everything = Scan { start: vec![], end: None, max_items: usize::MAX, max_bytes: usize::MAX };
     let pairs = state.scan(&everything).unwrap();
     assert_eq!(pairs.first().map(|(_, value)| value.clone()), state.get(b"k").unwrap());
@@ -54,7 +54,7 @@ fn assert_missing<D: GenerationsDisk>(disk: &D, generation: u64) {
 
 pub fn the_first_generation_is_made_and_a_later_one_is_not<D: GenerationsDisk>() {
     let disk = D::create();
-    assert_eq!(found(&*disk.generations().open(0).unwrap()), (None, 0));
+    assert_eq!(contents(&*disk.generations().open(0).unwrap()), (None, 0));
     assert_missing(&disk, 1);
     assert_missing(&disk, 1);
 }
@@ -63,9 +63,13 @@ pub fn opening_twice_returns_one_state<D: GenerationsDisk>() {
     let disk = D::create();
     let (one, other) = (disk.generations().open(0).unwrap(), disk.generations().open(0).unwrap());
     put(&*one, b"x", 1);
-    assert_eq!(found(&*other), holds(b"x", 1));
+    assert_eq!(contents(&*other), holds(b"x", 1));
     drop((one, other));
-    assert_eq!(found(&*disk.generations().open(0).unwrap()), holds(b"x", 1), "given back, it is there again");
+    assert_eq!(
+        contents(&*disk.generations().open(0).unwrap()),
+        holds(b"x", 1),
+        "given back, it is there again"
+    );
 }
 
 pub fn a_checkpoint_stays_as_it_was_while_the_original_goes_on<D: GenerationsDisk>() {
@@ -77,7 +81,7 @@ pub fn a_checkpoint_stays_as_it_was_while_the_original_goes_on<D: GenerationsDis
     let frozen = disk.generations().checkpoint(0).unwrap();
     put(&*state, b"new", 3);
     state.flush().unwrap();
-    assert_eq!((found(&*frozen), found(&*state)), (holds(b"old", 2), holds(b"new", 3)));
+    assert_eq!((contents(&*frozen), contents(&*state)), (holds(b"old", 2), holds(b"new", 3)));
     frozen.check().unwrap();
 }
 
@@ -90,7 +94,7 @@ pub fn a_checkpoint_outlives_later_ones_and_the_generation_itself<D: Generations
     let second = disk.generations().checkpoint(1).unwrap();
     drop(state);
     disk.generations().remove(1).unwrap();
-    assert_eq!((found(&*first), found(&*second)), (holds(b"old", 1), holds(b"new", 2)));
+    assert_eq!((contents(&*first), contents(&*second)), (holds(b"old", 1), holds(b"new", 2)));
 }
 
 pub fn a_checkpoint_is_never_written<D: GenerationsDisk>() {
@@ -99,7 +103,7 @@ pub fn a_checkpoint_is_never_written<D: GenerationsDisk>() {
     let frozen = disk.generations().checkpoint(0).unwrap();
     let write = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(frozen.write(&[], at(2)))));
     assert!(write.is_err());
-    assert_eq!(found(&*disk.generations().checkpoint(0).unwrap()), holds(b"x", 1));
+    assert_eq!(contents(&*disk.generations().checkpoint(0).unwrap()), holds(b"x", 1));
 }
 
 pub fn a_fork_and_its_original_are_independent<D: GenerationsDisk>() {
@@ -109,12 +113,12 @@ pub fn a_fork_and_its_original_are_independent<D: GenerationsDisk>() {
     let fork = state.fork().unwrap();
     put(&*state, b"new", 2);
     state.flush().unwrap();
-    assert_eq!(found(&*fork), holds(b"old", 1));
+    assert_eq!(contents(&*fork), holds(b"old", 1));
     put(&*fork, b"forked", 3);
-    assert_eq!((found(&*fork), found(&*state)), (holds(b"forked", 3), holds(b"new", 2)));
+    assert_eq!((contents(&*fork), contents(&*state)), (holds(b"forked", 3), holds(b"new", 2)));
     drop((fork, state));
     disk.crash();
-    assert_eq!(found(&*disk.generations().open(0).unwrap()), holds(b"new", 2));
+    assert_eq!(contents(&*disk.generations().open(0).unwrap()), holds(b"new", 2));
 }
 
 pub fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: GenerationsDisk>() {
@@ -126,19 +130,19 @@ pub fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: GenerationsDisk
     staged.flush().unwrap();
     assert_eq!(staged.applied_durable().unwrap(), at(9));
     assert_eq!(
-        found(&*disk.generations().open(1).unwrap()),
+        contents(&*disk.generations().open(1).unwrap()),
         holds(b"whole", 9),
         "whoever stages it need not close it first"
     );
     disk.crash();
     disk.generations().keep_only(1).unwrap();
     let state = disk.generations().open(1).unwrap();
-    assert_eq!(found(&*state), holds(b"whole", 9));
+    assert_eq!(contents(&*state), holds(b"whole", 9));
     put(&*state, b"next", 10);
     state.flush().unwrap();
     drop(state);
     disk.crash();
-    assert_eq!(found(&*disk.generations().open(1).unwrap()), holds(b"next", 10));
+    assert_eq!(contents(&*disk.generations().open(1).unwrap()), holds(b"next", 10));
 }
 
 pub fn a_staged_state_that_was_never_flushed_does_not_count<D: GenerationsDisk>() {
@@ -151,20 +155,20 @@ pub fn a_staged_state_that_was_never_flushed_does_not_count<D: GenerationsDisk>(
     disk.crash();
     disk.generations().keep_only(0).unwrap();
     assert_missing(&disk, 1);
-    assert_eq!(found(&*disk.generations().open(0).unwrap()), holds(b"old", 1));
+    assert_eq!(contents(&*disk.generations().open(0).unwrap()), holds(b"old", 1));
 }
 
 pub fn staging_again_begins_empty<D: GenerationsDisk>() {
     let mut disk = D::create();
     for _ in 0..2 {
         let staged = disk.generations().stage(1).unwrap();
-        assert_eq!(found(&*staged), (None, 0));
+        assert_eq!(contents(&*staged), (None, 0));
         put(&*staged, b"x", 9);
         staged.flush().unwrap();
         drop(staged);
     }
     disk.crash();
-    assert_eq!(found(&*disk.generations().stage(1).unwrap()), (None, 0));
+    assert_eq!(contents(&*disk.generations().stage(1).unwrap()), (None, 0));
 }
 
 pub fn a_removed_generation_is_gone<D: GenerationsDisk>() {
@@ -200,8 +204,8 @@ pub fn a_start_keeps_the_one_generation_that_counts<D: GenerationsDisk>() {
     for generation in [1, 3] {
         assert_missing(&disk, generation);
     }
-    assert_eq!(found(&*disk.generations().open(2).unwrap()), holds(b"x", 2));
-    assert_eq!(found(&*checkpoint), holds(b"x", 2), "that of the dead process");
+    assert_eq!(contents(&*disk.generations().open(2).unwrap()), holds(b"x", 2));
+    assert_eq!(contents(&*checkpoint), holds(b"x", 2), "that of the dead process");
 }
 
 pub fn keep_only_refuses_a_missing_generation<D: GenerationsDisk>() {
@@ -211,5 +215,5 @@ pub fn keep_only_refuses_a_missing_generation<D: GenerationsDisk>() {
     staged.flush().unwrap();
     drop(staged);
     assert!(matches!(disk.generations().keep_only(2), Err(Error::Corrupt { .. })));
-    assert_eq!(found(&*disk.generations().open(1).unwrap()), holds(b"x", 1));
+    assert_eq!(contents(&*disk.generations().open(1).unwrap()), holds(b"x", 1));
 }

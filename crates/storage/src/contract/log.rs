@@ -119,16 +119,16 @@ fn filled<D: LogDisk>(last: Index) -> D {
 /// Asserts that the log holds exactly these entries after this mark, now and after a crash.
 fn assert_holds<D: LogDisk>(disk: &mut D, mark: LogId, entries: &[Entry]) {
     let ids = ids(entries);
-    for life in ["live", "reopened"] {
+    for phase in ["live", "reopened"] {
         let image = load(disk);
-        assert_eq!((image.mark, &image.tail[..]), (mark, entries), "{life}");
-        assert_eq!(image.last, ids.last().copied().unwrap_or(mark), "{life}");
-        assert_eq!(image.terms.first().map(|(start, _)| *start), ids.first().map(|id| id.index), "{life}");
+        assert_eq!((image.mark, &image.tail[..]), (mark, entries), "{phase}");
+        assert_eq!(image.last, ids.last().copied().unwrap_or(mark), "{phase}");
+        assert_eq!(image.terms.first().map(|(start, _)| *start), ids.first().map(|id| id.index), "{phase}");
         for index in 0..=mark.index {
             let read = disk.log().entries(index, index, usize::MAX);
             assert!(
                 matches!(read, Err(Error::NotInLog { index: reported }) if reported == index),
-                "{life}: {index} is {read:?}"
+                "{phase}: {index} is {read:?}"
             );
         }
         for entry in entries {
@@ -136,24 +136,24 @@ fn assert_holds<D: LogDisk>(disk: &mut D, mark: LogId, entries: &[Entry]) {
             assert_eq!(
                 disk.log().entries(index, index, usize::MAX).unwrap(),
                 std::slice::from_ref(entry),
-                "{life}"
+                "{phase}"
             );
         }
         if let (Some(first), Some(last)) = (ids.first(), ids.last()) {
-            assert_eq!(disk.log().entries(first.index, last.index, usize::MAX).unwrap(), entries, "{life}");
+            assert_eq!(disk.log().entries(first.index, last.index, usize::MAX).unwrap(), entries, "{phase}");
         }
         let next = image.last.index + 1;
-        assert!(matches!(disk.log().entries(next, next, usize::MAX), Err(Error::NotInLog { .. })), "{life}");
+        assert!(matches!(disk.log().entries(next, next, usize::MAX), Err(Error::NotInLog { .. })), "{phase}");
         disk.crash();
     }
 }
 
-fn assert_bug(hint: &str, act: impl FnOnce() + std::panic::UnwindSafe) {
-    let panicked = std::panic::catch_unwind(act).unwrap_err();
-    let message = panicked
+fn assert_panics_with(hint: &str, act: impl FnOnce() + std::panic::UnwindSafe) {
+    let payload = std::panic::catch_unwind(act).unwrap_err();
+    let message = payload
         .downcast_ref::<String>()
         .cloned()
-        .or(panicked.downcast_ref::<&str>().map(|text| text.to_string()))
+        .or(payload.downcast_ref::<&str>().map(|text| text.to_string()))
         .unwrap();
     assert!(message.contains(hint), "{message}");
 }
@@ -221,15 +221,16 @@ pub fn a_rewritten_tail_replaces_the_old_one<D: LogDisk>() {
 pub fn entries_replaced_back_and_forth_in_one_group_end_as_the_last<D: LogDisk>() {
     let mut disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
-    let a = |bytes: &[u8]| Entry { id: LogId::new(Term(1), 2), payload: Payload::Command(Arc::from(bytes)) };
+    let second_entry =
+        |bytes: &[u8]| Entry { id: LogId::new(Term(1), 2), payload: Payload::Command(Arc::from(bytes)) };
     let group = [
-        append([a(b"first"), command(3, 1)]),
+        append([second_entry(b"first"), command(3, 1)]),
         replace(2, [command(2, 2), command(3, 2), command(4, 2)]),
-        replace(2, [a(b"again")]),
+        replace(2, [second_entry(b"again")]),
     ];
     disk.log().persist(&group).unwrap();
     disk.crash();
-    assert_eq!(load(&disk).tail, [command(1, 1), a(b"again")]);
+    assert_eq!(load(&disk).tail, [command(1, 1), second_entry(b"again")]);
     disk.log()
         .persist(&[append([command(3, 3)]), replace(3, []), append([command(3, 4), command(4, 4)])])
         .unwrap();
@@ -254,15 +255,15 @@ pub fn truncating_past_the_end_changes_nothing<D: LogDisk>() {
 }
 
 pub fn a_gap_is_our_bug<D: LogDisk>() {
-    assert_bug("leaves a gap", || drop(D::create().log().persist(&[append([command(2, 1)])])));
+    assert_panics_with("leaves a gap", || drop(D::create().log().persist(&[append([command(2, 1)])])));
 }
 
 pub fn the_tail_is_bounded_and_never_empty<D: LogDisk>() {
     let disk = D::create();
     let entries: Vec<Entry> = (1..=9).map(|index| command(index, index.div_ceil(3))).collect();
     disk.log().persist(&[append(entries.clone())]).unwrap();
-    let one = entries[0].size_bytes();
-    let image = disk.log().load(3 * one).unwrap();
+    let entry_bytes = entries[0].size_bytes();
+    let image = disk.log().load(3 * entry_bytes).unwrap();
     assert_eq!(image.tail, entries[6..]);
     assert_eq!(image.terms, [(1, Term(1)), (4, Term(2)), (7, Term(3))], "terms cover the whole log");
     assert_eq!(disk.log().load(0).unwrap().tail, entries[8..]);
@@ -270,7 +271,7 @@ pub fn the_tail_is_bounded_and_never_empty<D: LogDisk>() {
 
 pub fn memberships_after_the_mark_are_loaded<D: LogDisk>() {
     let mut disk = D::create();
-    let of = |index, voters: &[u64]| {
+    let membership_at = |index, voters: &[u64]| {
         let learners = [
             (NodeId(7), Intent::Promote),
             (NodeId(8), Intent::Replace(NodeId(1))),
@@ -285,7 +286,7 @@ pub fn memberships_after_the_mark_are_loaded<D: LogDisk>() {
         )
     };
     let ((first, three), (second, four), (third, five)) =
-        (of(2, &[1, 2, 3]), of(4, &[1, 2, 3, 4]), of(6, &[1, 2, 3, 4, 5]));
+        (membership_at(2, &[1, 2, 3]), membership_at(4, &[1, 2, 3, 4]), membership_at(6, &[1, 2, 3, 4, 5]));
     disk.log()
         .persist(&[append([
             command(1, 1),
@@ -298,15 +299,15 @@ pub fn memberships_after_the_mark_are_loaded<D: LogDisk>() {
         ])])
         .unwrap();
     disk.crash();
-    let found = |disk: &D| disk.log().load(0).unwrap().memberships;
-    assert_eq!(found(&disk), [three.clone(), four.clone(), five], "found outside the tail too");
+    let memberships = |disk: &D| disk.log().load(0).unwrap().memberships;
+    assert_eq!(memberships(&disk), [three.clone(), four.clone(), five], "found outside the tail too");
     disk.log().persist(&[replace(6, [])]).unwrap();
-    assert_eq!(found(&disk), [three, four.clone()]);
+    assert_eq!(memberships(&disk), [three, four.clone()]);
     disk.log().persist(&[cut(3, 1)]).unwrap();
     disk.crash();
-    assert_eq!(found(&disk), std::slice::from_ref(&four));
+    assert_eq!(memberships(&disk), std::slice::from_ref(&four));
     disk.log().persist(&[cut(4, 1)]).unwrap();
-    assert_eq!(found(&disk), [], "what the mark stands on is in the state");
+    assert_eq!(memberships(&disk), [], "what the mark stands on is in the state");
 }
 
 pub fn ranges_are_read_back_within_their_limits<D: LogDisk>() {
@@ -426,7 +427,7 @@ pub fn a_cut_that_came_late_changes_nothing<D: LogDisk>() {
 
 pub fn a_cut_at_an_entry_that_is_not_there_is_our_bug<D: LogDisk>() {
     for (index, term) in [(6, 1), (3, 2)] {
-        assert_bug("does not hold", move || drop(filled::<D>(5).log().persist(&[cut(index, term)])));
+        assert_panics_with("does not hold", move || drop(filled::<D>(5).log().persist(&[cut(index, term)])));
     }
 }
 
@@ -442,7 +443,7 @@ pub fn truncation_works_after_a_cut<D: LogDisk>() {
 }
 
 pub fn before_the_mark_nothing_is_truncated<D: LogDisk>() {
-    assert_bug("not after the log's mark", || {
+    assert_panics_with("not after the log's mark", || {
         drop(filled::<D>(5).log().persist(&[cut(3, 1), replace(3, [])]))
     });
 }
@@ -555,7 +556,7 @@ pub fn a_group_may_cut_install_and_cut_again<D: LogDisk>() {
 }
 
 pub fn a_snapshot_of_an_older_generation_is_our_bug<D: LogDisk>() {
-    assert_bug("of generation 1 over 1", || {
+    assert_panics_with("of generation 1 over 1", || {
         drop(filled::<D>(3).log().persist(&[install(5, 1, 1), install(6, 1, 1)]))
     });
 }

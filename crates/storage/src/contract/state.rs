@@ -201,7 +201,7 @@ pub fn reverse_scan_mirrors_forward_scan<D: StateDisk>() {
 }
 
 /// In these tests a value names another one by its last byte, if that is a digit.
-fn named(value: &[u8]) -> Option<Vec<u8>> {
+fn join_key(value: &[u8]) -> Option<Vec<u8>> {
     value.last().filter(|byte| byte.is_ascii_digit()).map(|byte| vec![b'n', *byte])
 }
 
@@ -212,7 +212,7 @@ pub fn a_scan_appends_what_a_value_names<D: StateDisk>() {
     state.write(&writes, at(1)).unwrap();
     let values = |max_bytes| -> Vec<Vec<u8>> {
         let scan = Scan { end: Some(b"d".to_vec()), max_bytes, ..everything() };
-        state.scan_joined(&scan, &named).unwrap().into_iter().map(|(_, value)| value).collect()
+        state.scan_joined(&scan, &join_key).unwrap().into_iter().map(|(_, value)| value).collect()
     };
     assert_eq!(values(usize::MAX), [&b"one "[..], b"two 2 and more", b"three 3"]);
     assert_eq!(values(19), [&b"one "[..], b"two 2 and more"], "what is appended counts");
@@ -233,7 +233,7 @@ pub fn joined_scan_reads_one_snapshot<D: StateDisk>() {
         threads.spawn(|| (2..WRITES).for_each(write));
         while state.applied().unwrap().index + 1 < WRITES {
             let scan = Scan { max_items: 1, ..everything() };
-            let (_, value) = state.scan_joined(&scan, &named).unwrap().remove(0);
+            let (_, value) = state.scan_joined(&scan, &join_key).unwrap().remove(0);
             assert_eq!(&value[1..], b"there");
         }
     });

@@ -54,12 +54,13 @@ impl DataDir {
         if formation.cluster_name != cluster_name {
             return Err(Error::OtherName { path: path.into(), name: formation.cluster_name });
         }
-        let never = || foreign(path, "this node never belonged to a cluster, so there is nothing to recover");
-        let started = formation.started.clone().ok_or_else(never)?;
+        let never_a_member =
+            || foreign(path, "this node never belonged to a cluster, so there is nothing to recover");
+        let started = formation.started.clone().ok_or_else(never_a_member)?;
         // The data that this disk lost is part of the accepted loss, so neither a missing anchor nor one that
         // is ahead of the log stops the recovery.
         let anchor = path.join(ANCHOR).exists().then(|| Anchor::open(&path.join(ANCHOR))).transpose();
-        let remembered = match anchor {
+        let old_anchor = match anchor {
             Ok(Some(anchor)) => anchor.read().clone(),
             Err(error) if !matches!(error, Error::Corrupt { .. }) => return Err(error),
             _ => {
@@ -71,13 +72,13 @@ impl DataDir {
             }
         };
         // If the ids differ, an earlier call was interrupted after step 1, and its new id is kept.
-        let cluster_id = if remembered.cluster_id == Some(started.cluster_id) {
+        let cluster_id = if old_anchor.cluster_id == Some(started.cluster_id) {
             new_cluster_id
         } else {
             started.cluster_id
         };
         let image = log.load(0)?;
-        let (generation, applied) = state_left(path, log.generation(), generations)?;
+        let (generation, applied) = find_state(path, log.generation(), generations)?;
         let membership = Membership::of_voters([formation.node]);
         formation.started = Some(Started { cluster_id, membership: membership.clone() });
         log.save_formation(&formation)?;
@@ -89,13 +90,13 @@ impl DataDir {
             state.flush()?;
         }
         // The state may be ahead of a log that lost its end. It is then treated as a snapshot.
-        let ahead = applied.index > image.last.index;
-        let last = if ahead { applied } else { image.last };
-        if ahead && generation == log.generation() {
-            make_next(path, generation)?;
+        let is_state_ahead = applied.index > image.last.index;
+        let last = if is_state_ahead { applied } else { image.last };
+        if is_state_ahead && generation == log.generation() {
+            move_to_next_generation(path, generation)?;
         }
-        let install = ahead.then_some(Install { mark: applied, generation: log.generation() + 1 });
-        let term = image.hard.term.max(last.term).max(remembered.hard.term).next();
+        let install = is_state_ahead.then_some(Install { mark: applied, generation: log.generation() + 1 });
+        let term = image.hard.term.max(last.term).max(old_anchor.hard.term).next();
         let hard = HardState { term, vote: None };
         let entry = Entry { id: LogId::new(term, last.index + 1), payload: Payload::Membership(membership) };
         log.persist(&[Batch { hard: Some(hard), install, entries: vec![entry], ..Batch::default() }])?;
@@ -111,15 +112,15 @@ impl DataDir {
 
 /// The state's generation and applied position. The generation is the active one, or the next one if an
 /// earlier call has already moved the state there.
-fn state_left(path: &Path, active: u64, generations: &dyn StateGenerations) -> Result<(u64, LogId), Error> {
-    let moved = !state_path(path, active).exists() && state_path(path, active + 1).exists();
-    let generation = if moved { active + 1 } else { active };
+fn find_state(path: &Path, active: u64, generations: &dyn StateGenerations) -> Result<(u64, LogId), Error> {
+    let was_moved = !state_path(path, active).exists() && state_path(path, active + 1).exists();
+    let generation = if was_moved { active + 1 } else { active };
     Ok((generation, generations.open(generation)?.applied()?))
 }
 
 /// Renames the state to the next generation, because a log accepts a snapshot only under a new generation.
 /// The state must not be open.
-fn make_next(path: &Path, generation: u64) -> Result<(), Error> {
+fn move_to_next_generation(path: &Path, generation: u64) -> Result<(), Error> {
     let from = state_path(path, generation);
     let to = state_path(path, generation + 1);
     if to.exists() {
@@ -132,6 +133,6 @@ fn make_next(path: &Path, generation: u64) -> Result<(), Error> {
 
 /// Removes the mark that the node must not start again, if there is one.
 fn clear_suspect_mark(path: &Path) -> Result<(), Error> {
-    let word = path.join(SUSPECT);
-    if word.exists() { durable::unlink(&word) } else { Ok(()) }
+    let marker = path.join(SUSPECT);
+    if marker.exists() { durable::unlink(&marker) } else { Ok(()) }
 }
