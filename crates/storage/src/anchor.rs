@@ -27,8 +27,9 @@ use crate::{AnchorRecord, Error, codec, durable, write_poison::WritePoison};
 pub struct Anchor {
     path: PathBuf,
     file: File,
-    /// The slot that holds the newest record, followed by that record's sequence number.
+    /// The slot that holds the newest record.
     slot: usize,
+    /// The sequence number of the newest record.
     sequence: u64,
     newest: AnchorRecord,
     poison: WritePoison,
@@ -46,12 +47,15 @@ impl Anchor {
         Anchor::open(path)
     }
 
+    /// Opens an existing anchor file and reads its newest valid record. One damaged slot is tolerated if the
+    /// other is valid; an I/O error or a newer format in either slot is an error.
     pub fn open(path: &Path) -> Result<Anchor, Error> {
         let file =
             File::options().read(true).write(true).open(path).map_err(Error::io("cannot open", path))?;
         // A process that was killed before its sync may have left a slot that exists only in the page cache.
         // That slot must be durable before the next write overwrites the other one.
         durable::sync_and_evict(&file).map_err(Error::io("cannot sync", path))?;
+
         let mut newest: Option<(usize, u64, AnchorRecord)> = None;
         let mut fault = codec::corrupt(path, "anchor", "both slots are empty");
         for number in 0..SLOTS {
@@ -68,6 +72,7 @@ impl Anchor {
                 Err(error) => fault = error,
             }
         }
+
         let (slot, sequence, newest) = newest.ok_or(fault)?;
         Ok(Anchor { path: path.into(), file, slot, sequence, newest, poison: WritePoison::default() })
     }
@@ -77,7 +82,8 @@ impl Anchor {
         &self.newest
     }
 
-    /// Makes `record` the newest one, durably.
+    /// Makes `record` the newest one, durably. Panics if its index or term is lower than that of the last
+    /// record, or if it names another node.
     pub fn write(&mut self, record: &AnchorRecord) -> Result<(), Error> {
         let before = self.newest.reached;
         assert!(
@@ -87,6 +93,7 @@ impl Anchor {
         );
         assert!(record.hard.term >= self.newest.hard.term, "the anchor's term goes back");
         assert_eq!(record.node, self.newest.node, "an anchor belongs to one node");
+
         let sequence = self.sequence.wrapping_add(1);
         // Always write the other slot, so that a torn write cannot damage the newest record.
         let other_slot = (self.slot + 1) % SLOTS;
@@ -97,6 +104,7 @@ impl Anchor {
                 .and_then(|()| self.file.sync_data())
                 .map_err(Error::io("cannot write", &self.path))
         })?;
+
         self.sequence = sequence;
         self.slot = other_slot;
         self.newest = record.clone();
@@ -104,7 +112,7 @@ impl Anchor {
     }
 }
 
-/// A length (2 bytes, little-endian), then the sealed record, then zeros.
+/// Encodes a slot: a length (2 bytes, little-endian), then the sealed record, then zeros.
 fn encode_slot(sequence: u64, record: &AnchorRecord) -> Vec<u8> {
     let sealed = codec::seal(&(sequence, record.clone()));
     let mut bytes = (sealed.len() as u16).to_le_bytes().to_vec();
@@ -114,7 +122,7 @@ fn encode_slot(sequence: u64, record: &AnchorRecord) -> Vec<u8> {
     bytes
 }
 
-/// The record in a slot; `None` if the slot was never written.
+/// Reads the sequence number and the record in a slot. Returns `None` if the slot was never written.
 fn read_slot(file: &File, path: &Path, number: usize) -> Result<Option<(u64, AnchorRecord)>, Error> {
     let mut bytes = [0; SLOT_BYTES];
     let read = file.read_exact_at(&mut bytes, (number * SLOT_BYTES) as u64);
@@ -127,6 +135,7 @@ fn read_slot(file: &File, path: &Path, number: usize) -> Result<Option<(u64, Anc
     if bytes == [0; SLOT_BYTES] {
         return Ok(None);
     }
+
     let length = u16::from_le_bytes([bytes[0], bytes[1]]) as usize;
     let sealed = bytes
         .get(2..2 + length)
@@ -134,8 +143,8 @@ fn read_slot(file: &File, path: &Path, number: usize) -> Result<Option<(u64, Anc
     codec::unseal(path, sealed).map(Some)
 }
 
-/// Sequence numbers wrap around. Otherwise a slot with the highest number would count as newer than every
-/// later write.
+/// Returns whether the sequence number `number` comes after `other`. The comparison wraps around, because a
+/// slot with the highest number would otherwise count as newer than every later write.
 fn is_newer(number: u64, other: u64) -> bool {
     number.wrapping_sub(other).cast_signed() > 0
 }
@@ -167,10 +176,12 @@ mod tests {
         let path = dir.join("anchor");
         let mut anchor = Anchor::create(&path, AnchorRecord::blank(NodeId(3))).unwrap();
         assert_eq!(*Anchor::open(&path).unwrap().read(), AnchorRecord::blank(NodeId(3)));
+
         for index in 1..=5 {
             anchor.write(&at(index)).unwrap();
             assert_eq!(*Anchor::open(&path).unwrap().read(), at(index));
         }
+
         let mut reopened = Anchor::open(&path).unwrap();
         reopened.write(&at(6)).unwrap();
         assert_eq!(*Anchor::open(&path).unwrap().read(), at(6), "numbering goes on over a restart");
@@ -185,6 +196,7 @@ mod tests {
                 drop(Anchor::create(&path, at(1)).unwrap());
                 let file = File::options().write(true).open(&path).unwrap();
                 file.write_all_at(&encode_slot(sequence, &at(2)), (position * SLOT_BYTES) as u64).unwrap();
+
                 let mut anchor = Anchor::open(&path).unwrap();
                 for index in anchor.read().reached.index + 1..6 {
                     anchor.write(&at(index)).unwrap();
@@ -202,10 +214,12 @@ mod tests {
         let mut anchor = Anchor::create(&path, at(1)).unwrap();
         anchor.write(&at(2)).unwrap();
         damage(&path, 1);
+
         let mut reopened = Anchor::open(&path).unwrap();
         assert_eq!(*reopened.read(), at(1));
         reopened.write(&at(3)).unwrap();
         assert_eq!(*Anchor::open(&path).unwrap().read(), at(3), "the torn slot is rewritten");
+
         damage(&path, 0);
         damage(&path, 1);
         assert!(matches!(Anchor::open(&path), Err(Error::Corrupt { .. })));

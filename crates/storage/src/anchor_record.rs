@@ -1,13 +1,14 @@
-//! What the anchor file records.
+//! The record in the anchor file: a node's identity, its term and vote, and how far its log once reached.
 
 use raft::{HardState, LogId, NodeId};
 
 /// The contents of the anchor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AnchorRecord {
-    /// `None` until the cluster has started.
+    /// The id of the node's cluster; `None` until the cluster has started.
     pub cluster_id: Option<[u8; 16]>,
     pub node: NodeId,
+    /// The term and the vote, which were durable in the log before they were recorded here.
     pub hard: HardState,
     /// The newest entry recorded as committed and durable on this node.
     pub reached: LogId,

@@ -1,8 +1,13 @@
 //! Stores large values as files that are named by their content.
 //!
 //! `blobs/ab/ab…` holds the bytes whose BLAKE3 hash is `ab…`; `blobs/tmp/` holds files that are still
-//! incomplete. The same content is stored once. `blobs/damaged/` has an empty file for each blob that was found
-//! damaged, so that the next start knows of it. `blobs/checksums/` is a cache for reading parts of large blobs.
+//! incomplete. The same content is stored once. `blobs/damaged/` has an empty file for each blob that was
+//! found damaged, so that the next start knows of it. `blobs/checksums/` is a cache for reading parts of
+//! large blobs.
+//!
+//! A *folder* is one of the 256 directories such as `blobs/ab/`, identified by the first byte of its hashes.
+//! A blob arrives as an *upload*, whose hash is not known in advance, or as a *pull*: a resumable copy from
+//! another node.
 //!
 //! Invariants:
 //! - a blob that [`Blobs::has`] reports was hashed, synced and renamed, and then its directory was synced; or
@@ -13,12 +18,12 @@
 //!   bytes may be good, and no other node may have the blob;
 //! - a writer syncs every [`SYNC_STEP_BYTES`], so that a long upload neither fills the memory with unwritten
 //!   data nor delays the syncs of the log;
-//! - a fault while writing affects only that one blob, or its batch. A full disk is [`Error::NoSpace`] and harms nothing
-//!   else;
+//! - a fault while writing affects only that one blob, or its batch. A full disk is [`Error::NoSpace`] and
+//!   harms nothing else;
 //! - a directory at a blob's path is a damaged copy, like a file with other bytes.
 //!
-//! The caller knows which blobs are referenced, and decides when to collect the others (`collection`). What it
-//! knows outlasts a restart (`inventory`).
+//! The caller knows which blobs are referenced, and decides when to collect the others (see `collection`). It
+//! can save its lists of garbage and of complete folders for the next start (see `inventory`).
 
 mod checksum_cache;
 mod checksums;
@@ -55,19 +60,23 @@ pub use writer::{BlobWriter, SYNC_STEP_BYTES, StagedBlob};
 
 use crate::{Error, durable};
 
-/// The store. Cheap to clone; all clones share one store.
+/// A handle to the blob store. Cheap to clone; all clones share one store.
 #[derive(Clone, Debug)]
 pub struct Blobs(Arc<BlobDirectory>);
 
 const READ_BUFFER_BYTES: usize = 256 << 10;
 
+/// The state that all handles, writers and holds of one store share.
 #[derive(Debug)]
 struct BlobDirectory {
     dir: PathBuf,
+    /// The number in the name of the next upload's temporary file.
     next_upload: AtomicU64,
     written_bytes: AtomicU64,
+    /// The total size of the written blobs that replaced a file of the same length.
     duplicate_bytes: AtomicU64,
-    /// Whether a folder was created whose own name may not be durable. Locked while one is created, and during that sync.
+    /// Whether a folder was created whose own name may not be durable. Locked while a folder is created, and
+    /// while `dir` is synced to make that name durable.
     has_unsynced_folder: Mutex<bool>,
     /// Blobs whose file exists but must not be relied on: renamed but not yet known to be durable, or found
     /// damaged.
@@ -75,8 +84,8 @@ struct BlobDirectory {
     /// The blobs that must not be collected. Locked while references are looked up and a file is removed, but
     /// never during a sync.
     retain_reasons: Mutex<RetainReasons>,
-    /// Blobs that somebody holds, with the number of holders. Never locked during work on the disk, because
-    /// asynchronous tasks wait for it.
+    /// The number of live `BlobHold`s on each blob. Never locked during disk I/O, because asynchronous tasks
+    /// wait for this lock.
     held: Mutex<BTreeMap<BlobHash, u32>>,
     /// The hashes being pulled, because two writers must not append to one file.
     pulls: Mutex<BTreeSet<BlobHash>>,
@@ -95,6 +104,7 @@ impl Blobs {
     pub fn open(dir: &Path) -> Result<Blobs, Error> {
         let temp = dir.join(TEMP);
         durable::create_dirs(&temp)?;
+
         let mut leftovers = names_in(&temp)?;
         leftovers.retain(|name| !name.starts_with(PULL_PREFIX) || temp.join(name).is_dir());
         for path in leftovers.iter().map(|name| temp.join(name)) {
@@ -103,10 +113,13 @@ impl Blobs {
         if !leftovers.is_empty() {
             log::info!(count = leftovers.len(); "unfinished uploads removed");
         }
+
+        // A killed process may have left names that are not durable yet, and `has` will report those blobs.
         for folder in folder_names_in(dir)? {
             durable::sync_dir(&dir.join(folder))?;
         }
         durable::sync_dir(dir)?;
+
         let store = BlobDirectory {
             dir: dir.into(),
             next_upload: AtomicU64::new(0),
@@ -125,19 +138,21 @@ impl Blobs {
         Ok(Blobs(Arc::new(store)))
     }
 
-    /// The planted fault: from now on a blob's new name is not synced, but [`has`](Blobs::has) reports the
-    /// blob all the same.
+    /// Plants a bug for the tests to find: from now on a blob's new name is not synced, but
+    /// [`has`](Blobs::has) reports the blob all the same.
     #[cfg(feature = "planted")]
     pub fn leave_out_directory_sync(&self) {
         self.0.no_directory_sync.store(true, Ordering::Relaxed);
     }
 
-    /// The size in bytes, if the blob is here and durable.
+    /// Returns the blob's size in bytes, or `None` if it is missing, marked as damaged or not durable yet.
     pub fn has(&self, hash: &BlobHash) -> Result<Option<u64>, Error> {
         if self.0.unreliable_blobs().contains(hash) {
             return Ok(None);
         }
-        // A writer may have renamed the file just now, and not synced its name yet.
+
+        // Check again after looking at the file: a writer may have renamed it just now, and not synced its
+        // name yet.
         let size = self.0.size_of(hash)?;
         if size.is_some() && self.0.unreliable_blobs().contains(hash) {
             return Ok(None);
@@ -150,12 +165,12 @@ impl Blobs {
         self.0.written_bytes.load(Ordering::Relaxed)
     }
 
-    /// The same without the blobs that turned out to be here already, and so take no further space.
+    /// Like `written_bytes`, but without the blobs that were here already and so take no further space.
     pub fn added_bytes(&self) -> u64 {
         self.written_bytes().saturating_sub(self.0.duplicate_bytes.load(Ordering::Relaxed))
     }
 
-    /// All complete blobs and their sizes in bytes, in order of hash.
+    /// Lists all blobs that `has` reports, with their sizes in bytes, in order of hash.
     pub fn list(&self) -> Result<Vec<(BlobHash, u64)>, Error> {
         let mut blobs = Vec::new();
         for folder in 0..=u8::MAX {
@@ -167,8 +182,8 @@ impl Blobs {
         Ok(blobs)
     }
 
-    /// The blobs whose hashes begin with the byte `folder` and that have a file, in any order. Damaged ones are
-    /// included, because they take up space as well.
+    /// Lists the blobs that have a file in this folder, in any order. Damaged ones are included, because they
+    /// take up space as well.
     pub fn files_in(&self, folder: u8) -> Result<Vec<BlobHash>, Error> {
         match names_in(&self.0.folder_path(folder)) {
             Ok(names) => Ok(names.iter().filter_map(|name| name.parse().ok()).collect()),
@@ -202,14 +217,14 @@ impl BlobDirectory {
     }
 }
 
-/// The directories that hold complete blobs.
+/// Lists the folders in `dir`, which are the entries with two-character names.
 fn folder_names_in(dir: &Path) -> Result<Vec<String>, Error> {
     let mut names = names_in(dir)?;
     names.retain(|name| name.len() == 2);
     Ok(names)
 }
 
-/// The length in bytes; `None` if there is no such file.
+/// Returns the file's length in bytes, or `None` if there is no regular file at `path`.
 fn len_of(path: &Path) -> Result<Option<u64>, Error> {
     match fs::metadata(path) {
         Ok(meta) => Ok(meta.is_file().then_some(meta.len())),
@@ -218,7 +233,7 @@ fn len_of(path: &Path) -> Result<Option<u64>, Error> {
     }
 }
 
-/// Removes a file, or the directory that has its name.
+/// Removes the file or the whole directory at `path`.
 fn remove(path: &Path) -> io::Result<()> {
     if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
 }

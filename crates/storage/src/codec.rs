@@ -2,8 +2,8 @@
 //!
 //! There are two forms. Both start with a version byte and hold serde structs in postcard's encoding:
 //!
-//! - a *sealed* record: `version | body | CRC-32 of both`. Used for the formation, the
-//!   applied position of a state, and the anchor slots.
+//! - a *sealed* record: `version | body | CRC-32 of both`. Used for the formation, the applied position of a
+//!   state, the anchor slots and the inventory of blobs.
 //! - a log entry: `version | body`, where the body holds a CRC-32 of the entry's content ([`entry_crc`]).
 //!   Entries on the wire carry the same CRC, so that a bit flipped on the way or on the disk is detected.
 //!
@@ -11,8 +11,8 @@
 //! - a newer format version is distinguished from damage. The checksum of a sealed record is verified first,
 //!   so a flipped version byte counts as damage;
 //! - surplus bytes after a record are damage;
-//! - raft's types are never written directly: the mirror types here keep the format stable when those types
-//!   change.
+//! - raft's types are never written directly. Each has a *mirror*, a serde type with the same content, which
+//!   keeps the format stable when raft's type changes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,11 +28,12 @@ use crate::{AnchorRecord, Error, Formation, Started};
 /// The newest format this program writes and reads.
 pub(crate) const FORMAT: u8 = 1;
 
-/// CRC-32 (IEEE) over an entry's term, index, kind and payload.
+/// Computes the CRC-32 (IEEE) of an entry's term, index, kind and payload.
 pub fn entry_crc(entry: &Entry) -> u32 {
     let mut crc = crc32fast::Hasher::new();
     crc.update(&entry.id.term.0.to_le_bytes());
     crc.update(&entry.id.index.to_le_bytes());
+
     match &entry.payload {
         Payload::Noop => crc.update(&[0]),
         Payload::Command(bytes) => {
@@ -59,6 +60,7 @@ pub fn entry_crc(entry: &Entry) -> u32 {
             }
         }
     }
+
     crc.finalize()
 }
 
@@ -67,6 +69,7 @@ pub fn entry_crc(entry: &Entry) -> u32 {
 pub(crate) struct LogMeta {
     /// The active state database is `state.<generation>`.
     pub generation: u64,
+    /// The position just before the first entry that the log still has.
     #[serde(with = "log_id")]
     pub mark: LogId,
 }
@@ -78,6 +81,7 @@ pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
     bytes
 }
 
+/// Appends the encoding of a log entry, including its version byte, to `bytes`.
 pub(crate) fn append_entry(bytes: &mut Vec<u8>, entry: &Entry) {
     let payload = match &entry.payload {
         Payload::Noop => PayloadRecord::Noop,
@@ -85,15 +89,18 @@ pub(crate) fn append_entry(bytes: &mut Vec<u8>, entry: &Entry) {
         Payload::Membership(membership) => PayloadRecord::Membership(membership.into()),
     };
     let record = EntryRecord { term: entry.id.term.0, index: entry.id.index, crc: entry_crc(entry), payload };
+
     bytes.push(FORMAT);
     append(bytes, &record);
 }
 
-/// Decodes the entry at `index` and verifies it.
+/// Decodes a log entry, and verifies its checksum and that its index is `index`. `path` names the file in
+/// errors.
 pub(crate) fn decode_entry(path: &Path, index: Index, bytes: &[u8]) -> Result<Entry, Error> {
     let damaged = |detail: &str| corrupt(path, &format!("log entry {index}"), detail);
     let (version, body) = bytes.split_first().ok_or_else(|| damaged("it is empty"))?;
     check_version(path, *version)?;
+
     let (record, rest) =
         postcard::take_from_bytes::<EntryRecord>(body).map_err(|_| damaged("it cannot be decoded"))?;
     let payload = match record.payload {
@@ -102,6 +109,7 @@ pub(crate) fn decode_entry(path: &Path, index: Index, bytes: &[u8]) -> Result<En
         PayloadRecord::Membership(membership) => Payload::Membership(membership.into()),
     };
     let entry = Entry { id: LogId::new(Term(record.term), record.index), payload };
+
     if !rest.is_empty() || record.crc != entry_crc(&entry) {
         return Err(damaged("its checksum does not match"));
     }
@@ -115,11 +123,14 @@ pub(crate) fn decode_entry(path: &Path, index: Index, bytes: &[u8]) -> Result<En
 pub(crate) trait SealedRecord: Sized {
     /// The record's name in error messages.
     const NAME: &'static str;
+    /// The record's on-disk form.
     type Mirror: Serialize + DeserializeOwned;
+
     fn to_mirror(&self) -> Self::Mirror;
     fn from_mirror(mirror: Self::Mirror) -> Self;
 }
 
+/// Encodes a record as `version | body | CRC-32 of both`.
 pub(crate) fn seal<R: SealedRecord>(record: &R) -> Vec<u8> {
     let mut bytes = vec![FORMAT];
     append(&mut bytes, &record.to_mirror());
@@ -127,13 +138,14 @@ pub(crate) fn seal<R: SealedRecord>(record: &R) -> Vec<u8> {
     bytes
 }
 
-/// `path` names the file or database in errors.
+/// Verifies and decodes a sealed record. `path` names the file or database in errors.
 pub(crate) fn unseal<R: SealedRecord>(path: &Path, bytes: &[u8]) -> Result<R, Error> {
     let damaged = |detail: &str| corrupt(path, R::NAME, detail);
     let (sealed, crc) = bytes.split_last_chunk::<4>().ok_or_else(|| damaged("it is too short"))?;
     if crc32fast::hash(sealed) != u32::from_le_bytes(*crc) {
         return Err(damaged("its checksum does not match"));
     }
+
     let (version, body) = sealed.split_first().ok_or_else(|| damaged("it is empty"))?;
     check_version(path, *version)?;
     match postcard::take_from_bytes(body) {
@@ -142,25 +154,28 @@ pub(crate) fn unseal<R: SealedRecord>(path: &Path, bytes: &[u8]) -> Result<R, Er
     }
 }
 
-/// The applied position of a state, with format and checksum.
+/// Encodes the applied position of a state, with a format version and a checksum.
 pub fn encode_applied(applied: LogId) -> Vec<u8> {
     seal(&applied)
 }
 
-/// `path` names the database in errors.
+/// Verifies and decodes the result of `encode_applied`. `path` names the database in errors.
 pub fn decode_applied(path: &Path, bytes: &[u8]) -> Result<LogId, Error> {
     unseal(path, bytes)
 }
 
+/// Builds the error for damaged data at `path`. `what` is a noun without an article, such as "anchor".
 pub(crate) fn corrupt(path: &Path, what: &str, detail: &str) -> Error {
     Error::Corrupt { what: format!("the {what} in {}", path.display()), detail: detail.into() }
 }
 
+/// Appends the postcard encoding of `record` to `bytes`, without a version or a checksum.
 pub(crate) fn append(bytes: &mut Vec<u8>, record: &impl Serialize) {
     *bytes =
         postcard::to_extend(record, std::mem::take(bytes)).expect("plain structs always encode into a Vec");
 }
 
+/// Checks a version byte. 0 is damage, and any other unknown version is a newer format.
 pub(crate) fn check_version(path: &Path, found: u8) -> Result<(), Error> {
     match found {
         FORMAT => Ok(()),
@@ -216,6 +231,7 @@ impl From<&Membership> for MembershipRecord {
             };
             (id.0, intent)
         };
+
         MembershipRecord {
             voters: raw_ids(&membership.voters),
             outgoing: raw_ids(&membership.outgoing),
@@ -235,6 +251,7 @@ impl From<MembershipRecord> for Membership {
             };
             (NodeId(id), intent)
         };
+
         Membership {
             voters: ids(record.voters),
             outgoing: ids(record.outgoing),
@@ -357,6 +374,7 @@ impl SealedRecord for (u64, AnchorRecord) {
     }
 }
 
+/// Encodes a `LogId` as its term and index, for serde's `with` attribute.
 mod log_id {
     use super::*;
     use serde::Deserializer;
@@ -389,6 +407,7 @@ mod tests {
             ]
             .into(),
         };
+
         [Payload::Noop, Payload::Command(Arc::from(&b"set x"[..])), Payload::Membership(membership)]
             .into_iter()
             .map(|payload| Entry { id: LogId::new(Term(7), 300), payload })
@@ -409,6 +428,7 @@ mod tests {
             let membership = Membership { learners, ..Membership::of_voters([NodeId(1)]) };
             entry_crc(&Entry { id: LogId::new(Term(7), 300), payload: Payload::Membership(membership) })
         };
+
         let crcs: BTreeSet<u32> =
             [Intent::Stay, Intent::Promote, Intent::Replace(NodeId(1)), Intent::Replace(NodeId(2))]
                 .into_iter()
@@ -425,6 +445,7 @@ mod tests {
         let bytes = encode_entry(&entry);
         assert_eq!(bytes[..3], [FORMAT, 2, 3]);
         assert_eq!(bytes[bytes.len() - 4..], *b"\x01\x02ab", "kind, length, payload");
+
         let hard = seal(&HardState { term: Term(5), vote: Some(NodeId(9)) });
         assert_eq!(hard[..4], [FORMAT, 5, 1, 9]);
         assert_eq!(hard.len(), 8);
@@ -464,9 +485,11 @@ mod tests {
             decode_entry(some_path(), 300, &newer),
             Err(Error::Newer { found: 2, known: 1, .. })
         ));
+
         let mut sealed = vec![FORMAT + 1, 1, 2, 3];
         sealed.extend(crc32fast::hash(&sealed).to_le_bytes());
         assert!(matches!(unseal::<HardState>(some_path(), &sealed), Err(Error::Newer { found: 2, .. })));
+
         assert!(matches!(unseal::<HardState>(some_path(), &[]), Err(Error::Corrupt { .. })));
         assert!(matches!(decode_entry(some_path(), 300, &[]), Err(Error::Corrupt { .. })));
     }

@@ -1,5 +1,8 @@
 //! One node's data directory: its layout, and the check that its parts belong together.
 //!
+//! The *formation* record holds the node's id, its *promise* to form a cluster with certain nodes, and the
+//! cluster that it belongs to.
+//!
 //! | name | what |
 //! |---|---|
 //! | `LOCK` | held by the running process |
@@ -95,12 +98,14 @@ impl DataDir {
     pub fn open(path: &Path, node_if_new: NodeId, cluster_name_if_new: &str) -> Result<OpenedDataDir, Error> {
         let lock = lock(path)?;
         refuse_suspect(path)?;
+
         let created = is_blank(path)?;
         if created {
             create_log(path, node_if_new, cluster_name_if_new)?;
         }
         let log = SegmentLog::open(&path.join(RAFT))?;
         let formation = log.formation()?;
+
         let anchor_path = path.join(ANCHOR);
         let anchor = if anchor_path.exists() {
             Anchor::open(&anchor_path)?
@@ -111,11 +116,12 @@ impl DataDir {
             return Err(Error::Foreign { path: path.into(), detail: LOST_ANCHOR.into(), forgot: true });
         };
         check_same_identity(path, &formation, anchor.read())?;
+
         let dir = DataDir { path: path.into(), generation: log.generation(), _lock: lock };
         Ok(OpenedDataDir { dir, log, anchor, formation, created })
     }
 
-    /// Whether [`DataDir::open`] would make a new node here.
+    /// Returns whether [`DataDir::open`] would create a new node here.
     pub fn is_new(path: &Path) -> bool {
         !path.exists() || is_blank(path).unwrap_or(false)
     }
@@ -133,11 +139,13 @@ impl DataDir {
         if !path.exists() {
             return Err(uninhabited());
         }
+
         let _lock = lock(path)?;
         refuse_suspect(path)?;
         if is_blank(path)? {
             return Err(uninhabited());
         }
+
         let log = SegmentLog::open(&path.join(RAFT))?;
         let anchor_path = path.join(ANCHOR);
         let reached =
@@ -148,6 +156,7 @@ impl DataDir {
                           is for nodes that never joined one";
             return Err(Error::HoldsData { path: path.into(), detail: detail.into() });
         }
+
         durable::unlink(&anchor_path)?;
         let cluster_name = log.formation()?.cluster_name;
         log.reset_identity(&Formation { node: new_node, cluster_name, promised: None, started: None })?;
@@ -155,8 +164,8 @@ impl DataDir {
         Ok(())
     }
 
-    /// Whether the directory holds blobs of an earlier node that have not been read again since. They are
-    /// checked because the disk has proven to lose data.
+    /// Returns whether the blobs were inherited from a node that was set aside, and have not all been read
+    /// again since. They need that check because the disk has proven to lose data.
     pub fn has_unverified_blobs(&self) -> bool {
         self.path.join(UNVERIFIED).exists()
     }
@@ -181,7 +190,7 @@ impl DataDir {
         &self.path
     }
 
-    /// The path of the state of that generation.
+    /// The path of the state that was active when the directory was opened.
     pub fn state_path(&self) -> PathBuf {
         state_path(&self.path, self.generation)
     }
@@ -194,11 +203,13 @@ impl DataDir {
         self.path.join(ANCHOR)
     }
 
-    /// Whether this name in a data directory is one of the parts that take space: log, state, blobs, reserve or cache.
+    /// Returns whether this name in a data directory is one of the parts that take space: log, state, blobs,
+    /// reserve or cache.
     pub fn is_store(name: &OsStr) -> bool {
         [RAFT, BLOBS, RESERVE, THUMBNAILS].iter().any(|part| name == *part) || is_state(name)
     }
 
+    /// The path of the thumbnail cache in the data directory at `path`.
     pub fn thumbnails_path(path: &Path) -> PathBuf {
         path.join(THUMBNAILS)
     }
@@ -223,6 +234,7 @@ fn refuse_suspect(path: &Path) -> Result<(), Error> {
     if unfinished_aside(path)?.is_some() {
         return Err(suspect(CUT_SHORT.into()));
     }
+
     let marker = path.join(SUSPECT);
     match fs::read(&marker) {
         Ok(reason) => Err(suspect(String::from_utf8_lossy(&reason).into_owned())),
@@ -250,6 +262,7 @@ fn lock(path: &Path) -> Result<File, Error> {
         .append(true)
         .open(&lock_path)
         .map_err(Error::io("cannot open", &lock_path))?;
+
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(Error::Locked { path: path.into() }),
@@ -257,7 +270,7 @@ fn lock(path: &Path) -> Result<File, Error> {
     }
 }
 
-/// Whether no node has been created here yet. Parts of a node without its log are an error.
+/// Returns whether no node has been created here yet. Parts of a node without its log are an error.
 fn is_blank(path: &Path) -> Result<bool, Error> {
     if path.join(RAFT).is_dir() {
         return Ok(false);
@@ -265,24 +278,25 @@ fn is_blank(path: &Path) -> Result<bool, Error> {
     if path.join(ANCHOR).exists() || has_later_parts(path)? { Err(foreign(path, LOST_LOG)) } else { Ok(true) }
 }
 
-/// Whether the directory holds anything that is created only after the anchor.
+/// Returns whether the directory holds blobs, a reserve or a state, which are created only after the anchor.
 fn has_later_parts(path: &Path) -> Result<bool, Error> {
     let is_later_part = |name: &String| name == BLOBS || name == RESERVE || is_state(OsStr::new(name));
     Ok(names_in(path)?.iter().any(is_later_part))
 }
 
-/// Steps 2 and 3 of creating a new node.
+/// Creates the log of a new node atomically: steps 2 and 3 in the module's documentation.
 fn create_log(path: &Path, node: NodeId, cluster_name: &str) -> Result<(), Error> {
     let temp = path.join(RAFT_TEMP);
     if temp.exists() {
         fs::remove_dir_all(&temp).map_err(Error::io("cannot remove", &temp))?;
     }
+
     let formation = Formation { node, cluster_name: cluster_name.into(), promised: None, started: None };
     drop(SegmentLog::create(&temp, &formation)?);
     durable::rename(&temp, &path.join(RAFT))
 }
 
-/// Whether the node has its id but has never used it.
+/// Returns whether the node has its id but has never used it, so that its anchor can safely be created.
 fn is_unused(path: &Path, log: &SegmentLog, formation: &Formation) -> Result<bool, Error> {
     let is_log_empty = log.last_index() == 0 && log.hard_state() == HardState::default();
     Ok(is_log_empty && formation.promised.is_none() && formation.started.is_none() && !has_later_parts(path)?)
@@ -295,6 +309,7 @@ fn check_same_identity(path: &Path, formation: &Formation, anchor: &AnchorRecord
     if formation.node == anchor.node && (anchor.cluster_id.is_none() || anchor.cluster_id == cluster_id) {
         return Ok(());
     }
+
     let owner = if formation.node == anchor.node {
         "another cluster".to_owned()
     } else {
@@ -310,6 +325,7 @@ fn check_same_identity(path: &Path, formation: &Formation, anchor: &AnchorRecord
     ))
 }
 
+/// Builds the error for a directory that needs an operator's decision, and is not set aside automatically.
 fn foreign(path: &Path, detail: &str) -> Error {
     Error::Foreign { path: path.into(), detail: detail.into(), forgot: false }
 }
@@ -330,6 +346,7 @@ mod tests {
         DataDir::open(path, node_if_new, "home")
     }
 
+    /// Returns a batch that enters term 1 and appends the first entry.
     pub(super) fn one_entry() -> Batch {
         let entry = Entry { id: LogId::new(Term(1), 1), payload: Payload::Command(Arc::from(&b"x"[..])) };
         Batch {
@@ -339,6 +356,7 @@ mod tests {
         }
     }
 
+    /// Returns the formation record of `ME` after promising to form a cluster with `OTHER`.
     pub(super) fn promise() -> Formation {
         Formation { node: ME, cluster_name: "home".into(), promised: Some(vec![ME, OTHER]), started: None }
     }
@@ -361,6 +379,7 @@ mod tests {
         assert_eq!(first.formation, Formation { promised: None, ..promise() });
         assert_eq!(*first.anchor.read(), AnchorRecord::blank(ME));
         drop(first);
+
         let again = open(&path, OTHER).unwrap();
         assert!(!again.created);
         assert_eq!(again.formation.node, ME);
@@ -380,6 +399,7 @@ mod tests {
         fs::create_dir(scratch.join(RAFT_TEMP)).unwrap();
         fs::write(scratch.join(RAFT_TEMP).join("formation"), "half").unwrap();
         assert_eq!(open(&scratch, ME).unwrap().formation.node, ME);
+
         // The log exists, but not the anchor: the node keeps the id it already has.
         let scratch = Scratch::create();
         drop(open(&scratch, ME).unwrap());
@@ -451,6 +471,7 @@ mod tests {
         opened.log.save_formation(&promise()).unwrap();
         opened.log.persist(&[Batch { hard: one_entry().hard, ..Batch::default() }]).unwrap();
         drop(opened);
+
         DataDir::forget_formation(&scratch, OTHER, &MemGenerations::new()).unwrap();
         let opened = open(&scratch, ME).unwrap();
         assert_eq!(opened.formation, Formation { node: OTHER, promised: None, ..promise() });
@@ -466,6 +487,7 @@ mod tests {
         drop(opened);
         fs::remove_file(scratch.join(ANCHOR)).unwrap();
         assert_foreign(open(&scratch, ME), "--forget-formation");
+
         DataDir::forget_formation(&scratch, OTHER, &MemGenerations::new()).unwrap();
         assert_eq!(open(&scratch, ME).unwrap().formation.node, OTHER);
     }
@@ -486,6 +508,7 @@ mod tests {
         let with_entry = Scratch::create();
         open(&with_entry, ME).unwrap().log.persist(&[one_entry()]).unwrap();
         assert!(matches!(forget(&with_entry), Err(Error::HoldsData { .. })));
+
         let applied = Scratch::create();
         drop(open(&applied, ME).unwrap());
         let generations = MemGenerations::new();
@@ -495,6 +518,7 @@ mod tests {
             DataDir::forget_formation(&applied, OTHER, &generations),
             Err(Error::HoldsData { .. })
         ));
+
         let lost_log = Scratch::create();
         let mut opened = open(&lost_log, ME).unwrap();
         opened
@@ -506,6 +530,7 @@ mod tests {
             matches!(forget(&lost_log), Err(Error::HoldsData { .. })),
             "the anchor remembers what the log lost"
         );
+
         assert_eq!(open(&with_entry, OTHER).unwrap().formation.node, ME);
     }
 }

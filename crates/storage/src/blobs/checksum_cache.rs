@@ -1,9 +1,9 @@
-//! Keeps block checksums: those of large blobs in `blobs/checksums/`, and a few of any size in memory.
+//! Caches block checksums: those of large blobs in `blobs/checksums/`, and a few of any size in memory.
 //!
-//! - This is a cache. Nothing is synced, and a write may fail. A file that is torn, damaged or another blob's counts
+//! - Nothing is synced, and a write may fail. A checksum file that is torn, damaged or another blob's counts
 //!   as missing, which costs one full read of the blob.
 //! - A file cannot be out of date, because a blob's content never changes.
-//! - The file goes with its blob. A power cut or an older version may leave it behind, until
+//! - The file is removed with its blob. A power cut or an older version may leave it behind, until
 //!   [`Blobs::remove_orphaned_checksums`] runs.
 
 use std::{
@@ -16,26 +16,31 @@ use std::{
 
 use super::{BlobDirectory, BlobHash, Blobs, BlockChecksums, remove};
 
-/// Blobs up to this size get no file, because they are quickly read in full. So the files add at most 0.1 %.
+/// The size of the largest blob that gets no checksum file, because it is quickly read in full. With this
+/// limit, the files add at most 0.1 % to the space that blobs take.
 pub const SMALL_BLOB_MAX_BYTES: u64 = 4 << 20;
+/// The number of blobs whose checksums may be kept in memory.
 const REMEMBERED_MAX_BLOBS: usize = 256;
 const CHECKSUMS: &str = "checksums";
 
 impl BlockChecksums {
+    /// Returns whether the blob is large enough to get a checksum file.
     pub fn is_worth_saving(&self) -> bool {
         self.blob_bytes > SMALL_BLOB_MAX_BYTES
     }
 }
 
 impl Blobs {
-    /// The blob's checksums, if they are cached and `blob_bytes` is its true length.
+    /// Returns the blob's checksums from memory, or else from its checksum file. Returns `None` if they are
+    /// not cached, or if `blob_bytes` is not the blob's true length.
     pub fn checksums(&self, hash: &BlobHash, blob_bytes: u64) -> Option<Arc<BlockChecksums>> {
         let is_wanted = |known: &&Arc<BlockChecksums>| known.hash == *hash && known.blob_bytes == blob_bytes;
         let cached = self.0.checksum_cache().iter().find(is_wanted).cloned();
         cached.or_else(|| self.0.load_checksums(hash, blob_bytes).map(Arc::new))
     }
 
-    /// Keeps checksums in memory, for small blobs and for full disks. The oldest make room.
+    /// Caches checksums in memory, evicting the oldest if necessary. This serves blobs that have no checksum
+    /// file, because they are small or the disk is full.
     pub fn remember_checksums(&self, checksums: Arc<BlockChecksums>) {
         let mut checksum_cache = self.0.checksum_cache();
         checksum_cache.retain(|known| known.hash != checksums.hash);
@@ -43,12 +48,12 @@ impl Blobs {
         checksum_cache.truncate(REMEMBERED_MAX_BLOBS);
     }
 
-    /// Writes the checksums of a large blob to the disk, unless they are there already.
+    /// Writes the checksum file of a large blob, unless it is there already. A failure is only logged.
     pub fn save_checksums(&self, checksums: &BlockChecksums) {
         self.0.save_checksums(checksums);
     }
 
-    /// Removes the checksums whose blobs are gone.
+    /// Removes the checksum files whose blobs no longer exist.
     pub fn remove_orphaned_checksums(&self) {
         for file in fs::read_dir(self.0.dir.join(CHECKSUMS)).into_iter().flatten().map_while(Result::ok) {
             if let Ok(hash) = file.file_name().to_string_lossy().parse()
@@ -68,19 +73,22 @@ impl BlobDirectory {
         {
             return;
         }
+
         let result = self.write_checksums(checksums);
         if let Err(error) = &result {
             log::debug!(blob:% = hash, error:%; "the checksums of a blob cannot be saved");
         }
-        // The blob may have been collected while it was read.
+
+        // Leave no partial file, and none for a blob that was collected while it was read.
         if result.is_err() || self.is_gone(hash) {
             let _ = remove(&self.checksums_path(hash));
         }
     }
 
+    /// Removes a blob's checksums from memory and from the disk.
     pub(super) fn forget_checksums(&self, hash: &BlobHash) {
         self.checksum_cache().retain(|known| known.hash != *hash);
-        // Most blobs have no file.
+        // An error is normal, because most blobs have no checksum file.
         let _ = remove(&self.checksums_path(hash));
     }
 
@@ -89,10 +97,12 @@ impl BlobDirectory {
         fs::write(self.checksums_path(&checksums.hash), checksums.encode())
     }
 
+    /// Reads a blob's checksum file. Returns `None` for a small blob, or if the file is missing or invalid.
     fn load_checksums(&self, hash: &BlobHash, blob_bytes: u64) -> Option<BlockChecksums> {
         if blob_bytes <= SMALL_BLOB_MAX_BYTES {
             return None;
         }
+
         let file = File::open(self.checksums_path(hash)).ok()?;
         let mut bytes = Vec::new();
         file.take(BlockChecksums::encoded_bytes(blob_bytes) as u64).read_to_end(&mut bytes).ok()?;
@@ -156,12 +166,14 @@ mod tests {
         let hash = put(&blobs, &large(1));
         let checksums = checksums_of(&large(1));
         let intact = checksums.encode();
+
         let mut files = vec![checksums_of(&large(2)).encode(), vec![0; intact.len()]];
         for at in 0..intact.len() {
             let mut flipped = intact.clone();
             flipped[at] ^= 1;
             files.extend([flipped, intact[..at].to_vec()]);
         }
+
         for file in files {
             fs::write(blobs.0.checksums_path(&hash), file).unwrap();
             assert_eq!(blobs.checksums(&hash, LARGE_BYTES), None);
@@ -177,6 +189,7 @@ mod tests {
         let path = blobs.0.checksums_path(&hash_of(&large(1)));
         fs::create_dir(scratch.join(CHECKSUMS)).unwrap();
         std::os::unix::fs::symlink("/dev/full", &path).unwrap();
+
         let hash = put(&blobs, &large(1));
         assert_eq!(blobs.has(&hash).unwrap(), Some(LARGE_BYTES));
         assert!(!path.exists());
@@ -188,6 +201,7 @@ mod tests {
         let blobs = Blobs::open(&scratch).unwrap();
         let hashes = [1, 2, 3, 4].map(|byte| put(&blobs, &large(byte)));
         let have_files = || hashes.map(|hash| blobs.0.checksums_path(&hash).exists());
+
         let [collected, damaged, orphaned, _] = hashes;
         blobs.collect(&collected, 1, || Ok(false)).unwrap();
         blobs.mark_damaged(&damaged).unwrap();

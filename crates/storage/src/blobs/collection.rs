@@ -1,9 +1,14 @@
-//! Which blobs may be removed: those that nothing refers to, that nobody holds, and that were not promised to
-//! other nodes since the cluster agreed on a collection.
+//! Garbage collection of blobs.
 //!
-//! Invariant: [`Blobs::promise`], which assures other nodes that they can rely on a blob, and [`Blobs::collect`],
-//! which looks for references to a blob and removes it, run under one lock. So no blob is removed while a promise
-//! protects it, and no blob is promised that is about to be removed.
+//! The cluster agrees on a collection through a `collect` entry in the log. A blob may then be removed,
+//! unless it is:
+//! - *referenced* by the state;
+//! - *held*: this process has a `BlobHold` on it; or
+//! - *promised*: since applying that entry, this node has assured others that they can rely on its copy.
+//!
+//! Invariant: [`Blobs::promise`] and [`Blobs::collect`], including its lookup of references, run under one
+//! lock. So no blob is removed while a promise protects it, and no blob is promised that is about to be
+//! removed.
 
 use std::{
     collections::BTreeMap,
@@ -21,11 +26,12 @@ pub(super) struct RetainReasons {
     /// `promise`. Promises older than the newest collection no longer matter and are dropped, so their number
     /// is bounded by the uploads between two collections.
     promises: BTreeMap<BlobHash, u64>,
+    /// The index of the newest `collect` entry for which `Blobs::collect` was called; 0 before the first.
     newest_collection: u64,
 }
 
-/// Protects a blob on this disk from collection: while it moves from its temporary to its final name, until the
-/// write that will refer to it has ended, and while it is read.
+/// A guard that protects a blob on this disk from collection. A blob is held while it moves to its final
+/// name, until the write that will refer to it has ended, and while it is read.
 #[derive(Debug)]
 pub struct BlobHold {
     store: Arc<BlobDirectory>,
@@ -33,9 +39,11 @@ pub struct BlobHold {
 }
 
 impl Blobs {
-    /// Like [`has`](Blobs::has), for an answer that others rely on. `collect` is the index of the newest
-    /// `collect` entry applied here; from now on only a newer one may remove the blob. Promises are not
-    /// stored on the disk: after a restart the caller knows which entries are newer than any answer it gave.
+    /// Returns the blob's size like [`has`](Blobs::has), and promises to keep the blob if it is here.
+    ///
+    /// `collect_index` is that of the newest `collect` entry applied here; from now on only a newer one may
+    /// remove the blob. Promises are not stored on the disk: after a restart the caller knows which entries
+    /// are newer than any answer it gave.
     pub fn promise(&self, hash: &BlobHash, collect_index: u64) -> Result<Option<u64>, Error> {
         let mut retain_reasons = self.0.retain_reasons();
         let size = self.has(hash)?;
@@ -46,19 +54,20 @@ impl Blobs {
         Ok(size)
     }
 
-    /// Keeps this blob from being removed as long as the result exists, whether it is here yet or not.
+    /// Protects a blob from collection until the guard is dropped. The blob need not be here yet.
     pub fn hold(&self, hash: &BlobHash) -> BlobHold {
         BlobHold::new(&self.0, *hash)
     }
 
-    /// Returns when a removal that has begun has ended. So a blob that was referenced before this call, and is here
-    /// after it, stays as long as it is referenced.
+    /// Blocks until a removal in progress, if any, has ended. So a blob that was referenced before this call,
+    /// and is here after it, stays as long as it is referenced.
     pub fn wait_for_removal(&self) {
         drop(self.0.retain_reasons());
     }
 
-    /// Removes a blob as the `collect` entry at `upto` allows, unless the blob is referenced, or was promised
-    /// with that entry or a newer one. Returns whether the blob was here and has been removed.
+    /// Removes a blob as the `collect` entry at `upto` allows, unless the blob is referenced, held, or was
+    /// promised with that entry or a newer one. Does nothing once a newer collection has begun. Returns
+    /// whether the blob was here and has been removed.
     ///
     /// The removal is not synced: if a power cut undoes it, the complete blob is here again and a later
     /// collection finds it.
@@ -77,10 +86,12 @@ impl Blobs {
             retain_reasons.newest_collection = upto;
             retain_reasons.promises.retain(|_, promised_at| *promised_at >= upto);
         }
+
         if retain_reasons.promises.contains_key(hash) || self.0.held().contains_key(hash) || is_referenced()?
         {
             return Ok(false);
         }
+
         let path = self.0.path_of(hash);
         let result = remove(&path);
         self.0.forget_checksums(hash);
@@ -141,12 +152,14 @@ mod tests {
         let blobs = Blobs::open(&scratch).unwrap();
         let (garbage, live) = (put(&blobs, b"garbage"), put(&blobs, b"live"));
         let reader = blobs.open_blob(&garbage).unwrap().unwrap();
+
         assert!(blobs.collect(&garbage, 5, unreferenced).unwrap());
         assert!(!blobs.collect(&live, 5, || Ok(true)).unwrap());
         assert!(!blobs.collect(&hash_of(b"never here"), 5, unreferenced).unwrap());
         assert_eq!((blobs.has(&garbage).unwrap(), blobs.list().unwrap()), (None, vec![(live, 4)]));
         assert_eq!(blobs.promise(&garbage, 5).unwrap(), None);
         reader.verify(&garbage).unwrap();
+
         put(&blobs, b"garbage");
         assert_eq!(Blobs::open(&scratch).unwrap().has(&garbage).unwrap(), Some(7), "it may come again");
     }
@@ -167,6 +180,7 @@ mod tests {
         let hash = put(&blobs, b"x");
         assert_eq!(blobs.promise(&hash, 7).unwrap(), Some(1));
         assert_eq!(blobs.promise(&hash, 4).unwrap(), Some(1), "an older question takes nothing back");
+
         assert!(!blobs.collect(&hash, 6, unreferenced).unwrap());
         assert!(!blobs.clone().collect(&hash, 7, unreferenced).unwrap());
         assert_eq!(blobs.has(&hash).unwrap(), Some(1));
@@ -181,8 +195,10 @@ mod tests {
         let (old, new) = (put(&blobs, b"old"), put(&blobs, b"new"));
         blobs.promise(&old, 3).unwrap();
         blobs.promise(&new, 9).unwrap();
+
         assert!(!blobs.collect(&new, 5, unreferenced).unwrap());
         assert_eq!(blobs.0.retain_reasons().promises.keys().collect::<Vec<_>>(), [&new]);
+
         assert!(!blobs.collect(&old, 3, unreferenced).unwrap(), "its promise was good for this one");
         blobs.promise(&old, 4).unwrap();
         assert_eq!(blobs.0.retain_reasons().promises.len(), 1, "and no longer for the newest");
@@ -194,6 +210,7 @@ mod tests {
         let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, b"x");
+
         let (asked, answers) = std::sync::mpsc::channel();
         let asking = blobs.clone();
         let removed = blobs.collect(&hash, 5, || {
@@ -202,6 +219,7 @@ mod tests {
             assert!(early.is_err(), "promised {early:?} while it was about to go");
             Ok(false)
         });
+
         assert!(removed.unwrap());
         assert_eq!(answers.recv().unwrap(), None);
     }
@@ -224,12 +242,14 @@ mod tests {
         let blobs = Blobs::open(&scratch).unwrap();
         let hold = blobs.hold(&hash_of(b"wanted"));
         assert!(!blobs.collect(&hash_of(b"wanted"), 5, unreferenced).unwrap(), "it is not here yet");
+
         let (wanted, garbage) = (put(&blobs, b"wanted"), put(&blobs, b"garbage"));
         for collection in [5, 6] {
             assert!(!blobs.clone().collect(&wanted, collection, unreferenced).unwrap());
             assert_eq!(blobs.has(&wanted).unwrap(), Some(6));
         }
         assert!(blobs.collect(&garbage, 6, unreferenced).unwrap(), "only what is held is spared");
+
         drop(hold);
         assert!(blobs.collect(&wanted, 6, unreferenced).unwrap());
         assert_eq!(blobs.has(&wanted).unwrap(), None);

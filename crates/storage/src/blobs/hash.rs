@@ -1,4 +1,4 @@
-//! The name of a blob.
+//! The hash that names a blob, and its hexadecimal form.
 
 use std::{fmt, str::FromStr};
 
@@ -18,7 +18,7 @@ impl fmt::Debug for BlobHash {
     }
 }
 
-/// The text is not 64 lower-case hexadecimal digits.
+/// The error of parsing a text that is not 64 lower-case hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the blob's hash is malformed: it must be 64 hexadecimal digits")]
 pub struct NotAHash;

@@ -1,8 +1,9 @@
 //! Two files that spare the next process from listing every blob. Losing either one costs only time.
 //!
-//! - `blobs/released` names blobs that may be garbage. It never permits a removal.
-//! - `blobs/complete` is written by a clean stop, and removed by the next start. It names the folders that lacked no
-//!   blob. That counts only for the same state, and for a folder that nobody has changed or copied since.
+//! - `blobs/released` names blobs that may be garbage. It is only a hint, and never justifies a removal.
+//! - `blobs/complete` is written by a clean stop, and removed by the next start. It names the *complete*
+//!   folders, which hold every blob of theirs that the state refers to. It is valid only for the same state,
+//!   and only for the folders that have not been changed or copied since.
 
 use std::{
     collections::BTreeSet,
@@ -27,18 +28,20 @@ const COMPLETE: &str = "complete";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleasedBlobs {
     pub blobs: BTreeSet<[u8; 32]>,
-    /// Folders in which any blob may be.
+    /// Folders in which any blob may be garbage.
     pub folders: BTreeSet<u8>,
 }
 
+/// The contents of `blobs/complete`.
 #[derive(Clone, Serialize, Deserialize)]
 struct CompleteFolders {
     state_hash: [u8; 32],
-    /// A folder that does not exist has no stamp.
+    /// Each complete folder with its stamp, or with `None` if its directory does not exist.
     folders: Vec<(u8, Option<FolderStamp>)>,
 }
 
-/// Changes whenever a file is added to a folder or removed from it. It is only compared, so the clock may be wrong.
+/// A folder's inode and ctime, which changes whenever a file is added or removed. Stamps are compared only
+/// for equality, so a wrong clock does no harm.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct FolderStamp {
     inode: u64,
@@ -47,6 +50,7 @@ struct FolderStamp {
 }
 
 impl Blobs {
+    /// Saves the list of released blobs, durably. An empty list removes the file.
     pub fn save_released(&self, released: &ReleasedBlobs) -> Result<(), Error> {
         let path = self.0.dir.join(RELEASED);
         if released.blobs.is_empty() && released.folders.is_empty() {
@@ -56,7 +60,8 @@ impl Blobs {
         }
     }
 
-    /// `None` if the file is damaged.
+    /// Loads the list of released blobs, which is empty if there is no file. Returns `None` if the file is
+    /// unreadable or damaged.
     pub fn released(&self) -> Option<ReleasedBlobs> {
         let path = self.0.dir.join(RELEASED);
         if path.exists() { read_record(&path) } else { Some(ReleasedBlobs::default()) }
@@ -67,6 +72,7 @@ impl Blobs {
         &self.0.dir
     }
 
+    /// Returns the directory for the blobs whose hashes begin with the byte `folder`.
     pub fn folder_path(&self, folder: u8) -> PathBuf {
         self.0.folder_path(folder)
     }
@@ -82,12 +88,14 @@ impl Blobs {
         durable::replace_file(&self.0.dir.join(COMPLETE), &codec::seal(&complete))
     }
 
-    /// The folders for which that still holds. The record is removed, so that a power cut leaves none.
+    /// Returns the folders that `save_complete` recorded for this state, except those that have changed since
+    /// or hold a damaged blob. Removes the record, so that a start after a power cut finds none.
     pub fn take_complete(&self, state_hash: [u8; 32]) -> Result<BTreeSet<u8>, Error> {
         let path = self.0.dir.join(COMPLETE);
         let complete =
             read_record::<CompleteFolders>(&path).filter(|complete| complete.state_hash == state_hash);
         durable::unlink(&path)?;
+
         let damaged_folders: BTreeSet<u8> = self.0.unreliable_blobs().iter().map(|hash| hash.0[0]).collect();
         let is_still_complete = |(folder, stamp): &(u8, Option<FolderStamp>)| {
             !damaged_folders.contains(folder) && self.stamp(*folder).is_ok_and(|now| now == *stamp)
@@ -100,6 +108,7 @@ impl Blobs {
             .collect())
     }
 
+    /// Returns the folder's current stamp, or `None` if the folder does not exist.
     fn stamp(&self, folder: u8) -> io::Result<Option<FolderStamp>> {
         match fs::metadata(self.0.folder_path(folder)) {
             Ok(meta) => Ok(Some(FolderStamp {
@@ -113,6 +122,7 @@ impl Blobs {
     }
 }
 
+/// Reads a sealed record from a file. Returns `None` if the file is missing, unreadable or damaged.
 fn read_record<R: SealedRecord>(path: &Path) -> Option<R> {
     let bytes = fs::read(path).ok()?;
     let warn =
@@ -159,9 +169,11 @@ mod tests {
         let blobs = Blobs::open(&scratch).unwrap();
         let folder = put(&blobs, b"x").0[0];
         let folders = BTreeSet::from([folder, !folder]);
+
         blobs.save_complete(STATE, &folders).unwrap();
         assert_eq!(Blobs::open(&scratch).unwrap().take_complete(STATE).unwrap(), folders);
         assert_eq!(blobs.take_complete(STATE).unwrap(), [].into());
+
         blobs.save_complete(STATE, &folders).unwrap();
         assert_eq!(blobs.take_complete([8; 32]).unwrap(), [].into());
     }
@@ -174,6 +186,7 @@ mod tests {
         let folders = BTreeSet::from([intact, deleted, damaged].map(|hash| hash.0[0]));
         assert_eq!(folders.len(), 3);
         blobs.save_complete(STATE, &folders).unwrap();
+
         blobs.mark_damaged(&damaged).unwrap();
         // The kernel's timestamps advance in ticks.
         std::thread::sleep(std::time::Duration::from_millis(20));
@@ -188,8 +201,10 @@ mod tests {
         Blobs::open(&scratch).unwrap().save_released(&released).unwrap();
         let blobs = Blobs::open(&scratch).unwrap();
         assert_eq!(blobs.released(), Some(released));
+
         fs::write(scratch.join(RELEASED), "other bytes").unwrap();
         assert_eq!(blobs.released(), None);
+
         blobs.save_released(&ReleasedBlobs::default()).unwrap();
         assert_eq!(blobs.released(), Some(ReleasedBlobs::default()));
     }

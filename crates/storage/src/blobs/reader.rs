@@ -14,7 +14,7 @@ pub struct BlobReader {
 }
 
 impl Blobs {
-    /// Returns `None` if the blob is not here.
+    /// Opens a blob for reading, even if it is marked as damaged. Returns `None` if it has no file.
     pub fn open_blob(&self, hash: &BlobHash) -> Result<Option<BlobReader>, Error> {
         let path = self.0.path_of(hash);
         match File::open(&path).and_then(|file| Ok((file.metadata()?, file))) {
@@ -36,7 +36,8 @@ impl BlobReader {
         self.len == 0
     }
 
-    /// Fills the buffer with the bytes from `offset` on. Returns fewer bytes only at the end of the blob.
+    /// Fills the buffer with the bytes from `offset` on, and returns their number. That is less than the
+    /// buffer's length only at the end of the blob.
     pub fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<usize, Error> {
         let mut filled = 0;
         while filled < buffer.len() {
@@ -50,8 +51,8 @@ impl BlobReader {
         Ok(filled)
     }
 
-    /// Drops these bytes from the page cache (`length` 0: all from `offset` on), so that they are read from the
-    /// disk the next time.
+    /// Drops a range from the page cache, so that it is read from the disk the next time. A `length` of 0
+    /// means up to the end of the blob.
     pub fn evict_from_page_cache(&self, offset: u64, length: u64) {
         // A file system that does not use the page cache may refuse this.
         let _ =
@@ -71,6 +72,7 @@ impl BlobReader {
                 break;
             }
         }
+
         let actual = BlobHash(hasher.finalize().into());
         if actual != *hash {
             return Err(codec::corrupt(&self.path, "blob", &format!("its hash is {actual}")));

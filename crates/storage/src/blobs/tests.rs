@@ -11,6 +11,7 @@ pub(super) fn hash_of(bytes: &[u8]) -> BlobHash {
     BlobHash(blake3::hash(bytes).into())
 }
 
+/// Stores `bytes` as an upload.
 pub(super) fn put(blobs: &Blobs, bytes: &[u8]) -> BlobHash {
     let mut writer = blobs.create().unwrap();
     bytes.chunks(100_000).for_each(|chunk| writer.write(chunk).unwrap());
@@ -27,16 +28,20 @@ fn a_blob_is_found_by_its_content_and_read_in_parts() {
     let bytes = content(9_000_001);
     let blobs = Blobs::open(&scratch).unwrap();
     assert_eq!(blobs.has(&hash_of(&bytes)).unwrap(), None);
+
     let hash = put(&blobs, &bytes);
     assert_eq!(hash, hash_of(&bytes));
+
     let again = Blobs::open(&scratch).unwrap();
     assert_eq!(again.has(&hash).unwrap(), Some(9_000_001));
     let reader = again.open_blob(&hash).unwrap().unwrap();
     reader.verify(&hash).unwrap();
+
     let mut part = vec![0; 1000];
     assert_eq!(reader.read_at(8_999_500, &mut part).unwrap(), 501);
     assert_eq!(part[..501], bytes[8_999_500..]);
     assert_eq!(reader.read_at(9_000_001, &mut part).unwrap(), 0);
+
     assert_eq!(temp_file_count(&scratch), 0);
     assert!(again.open_blob(&BlobHash([0; 32])).unwrap().is_none());
 }
@@ -48,6 +53,7 @@ fn the_same_content_is_stored_once() {
     let (one, other) = (put(&blobs, &content(1000)), put(&blobs, b""));
     assert_eq!(put(&blobs, &content(1000)), one);
     assert_eq!([blobs.written_bytes(), blobs.added_bytes()], [2000, 1000]);
+
     let mut expected = vec![(one, 1000), (other, 0)];
     expected.sort_unstable();
     assert_eq!(blobs.list().unwrap(), expected);
@@ -61,6 +67,7 @@ fn pull_restarts_after_failed_sync() {
     let hash = hash_of(&content(1000));
     let mut pull = blobs.pull(&hash).unwrap().unwrap();
     pull.write(&content(1000)).unwrap();
+
     // `/dev/null` accepts writes but cannot be synced.
     pull.file = File::options().write(true).open("/dev/null").unwrap();
     assert!(matches!(pull.finish(), Err(Error::Io { what: "cannot sync", .. })));
@@ -86,6 +93,7 @@ fn a_rotten_blob_of_the_right_size_is_mended_by_writing_it_again() {
     let rot =
         || File::options().write(true).open(blobs.0.path_of(&hash)).unwrap().write_all_at(b"!", 500).unwrap();
     let verify = || blobs.open_blob(&hash).unwrap().unwrap().verify(&hash);
+
     rot();
     put(&blobs, &content(1000));
     verify().unwrap();
@@ -94,6 +102,7 @@ fn a_rotten_blob_of_the_right_size_is_mended_by_writing_it_again() {
     assert!(verify().is_err());
     assert!(blobs.mark_damaged(&hash).unwrap());
     assert_eq!((blobs.has(&hash).unwrap(), blobs.list().unwrap()), (None, vec![]), "nobody may count on it");
+
     let mut pull = blobs.pull(&hash).unwrap().unwrap();
     pull.write(&content(1000)).unwrap();
     pull.finish().unwrap();
@@ -114,6 +123,7 @@ fn damage_mark_survives_restart() {
             && !mark_damaged(garbage)
             && !mark_damaged(hash_of(b"never here"))
     );
+
     let blobs = Blobs::open(&scratch).unwrap();
     assert_eq!(blobs.list().unwrap(), []);
     let held = (0..=u8::MAX).map(|folder| blobs.files_in(folder).unwrap().len()).sum();
@@ -142,9 +152,11 @@ fn directory_at_blob_path_counts_as_damage() {
         assert!(matches!(blobs.recheck_damaged(&hash), Err(Error::Corrupt { .. })));
         assert!(blobs.mark_damaged(&hash).unwrap(), "it is reported once");
     }
+
     fs::create_dir(blobs.0.pull_path(&mended)).unwrap();
     let blobs = Blobs::open(&scratch).unwrap();
     assert!(!blobs.mark_damaged(&mended).unwrap(), "the next start knows of it");
+
     let mut pull = blobs.pull(&mended).unwrap().unwrap();
     pull.write(&content(1000)).unwrap();
     pull.finish().unwrap();
@@ -174,6 +186,7 @@ fn a_kill_leaves_finished_blobs_and_half_a_pull() {
     let (mut upload, mut pull) = (blobs.create().unwrap(), blobs.pull(&hash_of(b"pulled")).unwrap().unwrap());
     upload.write(b"upl").unwrap();
     pull.write(b"pul").unwrap();
+
     copy_as_killed(&live, &killed);
     let blobs = Blobs::open(&killed).unwrap();
     assert_eq!(blobs.list().unwrap(), [(intact, 6)]);
@@ -191,6 +204,7 @@ fn a_pull_goes_on_where_it_stopped() {
     assert!(blobs.pull(&hash).unwrap().is_none(), "two would write into one file");
     pull.write(&bytes[..4_500_000]).unwrap();
     drop(pull);
+
     let blobs = Blobs::open(&scratch).unwrap();
     let mut pull = blobs.pull(&hash).unwrap().unwrap();
     assert_eq!(pull.len(), 4_500_000);
@@ -252,6 +266,7 @@ fn a_hash_is_written_and_parsed() {
     }
 }
 
+/// Starts or resumes a pull of `bytes`, and stages it without committing it.
 fn stage(blobs: &Blobs, bytes: &[u8]) -> StagedBlob {
     let mut writer = blobs.pull(&hash_of(bytes)).unwrap().unwrap();
     writer.write(&bytes[writer.len() as usize..]).unwrap();
@@ -266,11 +281,13 @@ fn staged_blobs_count_only_after_their_commit() {
     let damaged = put(&blobs, &contents[0]);
     fs::write(blobs.0.path_of(&damaged), "x").unwrap();
     blobs.mark_damaged(&damaged).unwrap();
+
     let batch = contents.iter().map(|bytes| stage(&blobs, bytes)).collect();
     for hash in contents.iter().map(|bytes| hash_of(bytes)) {
         assert_eq!(blobs.promise(&hash, 1).unwrap(), None);
         assert!(blobs.pull(&hash).unwrap().is_none(), "nobody else may write its file");
     }
+
     blobs.commit(batch).unwrap();
     for bytes in &contents {
         let hash = hash_of(bytes);
@@ -285,12 +302,14 @@ fn a_batch_that_fails_midway_counts_for_nothing_and_can_be_repeated() {
     let scratch = Scratch::create();
     let blobs = Blobs::open(&scratch).unwrap();
     let batch = || Vec::from([b"a", b"b", b"c"].map(|bytes| stage(&blobs, bytes)));
+
     let obstacle = blobs.folder_path(hash_of(b"b").0[0]);
     fs::write(&obstacle, "").unwrap();
     blobs.commit(batch()).unwrap_err();
     fs::remove_file(obstacle).unwrap();
     assert!(blobs.0.path_of(&hash_of(b"a")).exists());
     assert_eq!(blobs.list().unwrap(), []);
+
     blobs.commit(batch()).unwrap();
     assert_eq!(blobs.list().unwrap().len(), 3);
 }

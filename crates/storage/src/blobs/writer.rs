@@ -1,7 +1,8 @@
 //! Writes blobs: uploads, whose hash is not known yet, and pulls from other nodes, which can be resumed.
 //!
-//! Every blob becomes durable in the same steps: its file is synced, it is renamed, and its folder is synced. A batch
-//! takes each step for all its blobs before the next, so that they share the commits of the file system's journal.
+//! Every blob becomes durable in the same steps: its file is synced, it is renamed, and its folder is synced.
+//! A batch takes each step for all its blobs before the next, so that they share the commits of the file
+//! system's journal.
 
 use std::{
     collections::BTreeSet,
@@ -20,14 +21,14 @@ use crate::{Error, durable};
 /// A long blob is synced in steps of this size while it is written.
 pub const SYNC_STEP_BYTES: u64 = 4 << 20;
 
-/// A blob being written. If the writer is dropped before it has finished, an upload is deleted, but a pull is
-/// kept and can be resumed.
+/// A blob being written. If the writer is dropped before it has finished, an upload is deleted. A pull is
+/// kept and can be resumed, unless it has failed.
 #[derive(Debug)]
 pub struct BlobWriter {
     store: Arc<BlobDirectory>,
     pub(super) file: File,
     temp_path: PathBuf,
-    /// Only for a pull: the claim on the hash that the content must have.
+    /// A pull's claim on the hash that its content must have; `None` for an upload.
     claim: Option<PullClaim>,
     hasher: BlobHasher,
     len: u64,
@@ -35,7 +36,8 @@ pub struct BlobWriter {
     state: WriterState,
 }
 
-/// A complete and verified blob that is not durable yet. It does not count as held before [`Blobs::commit`].
+/// A complete and verified blob in its temporary file. [`Blobs::commit`] makes it durable and adds it to the
+/// store.
 #[derive(Debug)]
 pub struct StagedBlob {
     writer: BlobWriter,
@@ -52,8 +54,10 @@ struct PullClaim {
 #[derive(Debug, PartialEq, Eq)]
 enum WriterState {
     Open,
-    /// A write or sync failed, or the content is not what it should be.
+    /// An I/O operation failed, or the content has the wrong hash. This state is also set during each
+    /// operation, so that an early return leaves it in place.
     Failed,
+    /// The file has been renamed to its final name.
     Finished,
 }
 
@@ -71,6 +75,7 @@ impl Blobs {
     /// while another writer has the blob.
     pub fn pull(&self, hash: &BlobHash) -> Result<Option<BlobWriter>, Error> {
         let Some(claim) = PullClaim::new(&self.0, *hash) else { return Ok(None) };
+
         let temp_path = self.0.pull_path(hash);
         let file = File::options()
             .create(true)
@@ -78,6 +83,7 @@ impl Blobs {
             .append(true)
             .open(&temp_path)
             .map_err(Error::io("cannot open", &temp_path))?;
+
         let mut writer = BlobWriter::new(self.0.clone(), file, temp_path, Some(claim));
         if len_of(&writer.temp_path)? != Some(0) {
             writer.hash_existing_bytes()?;
@@ -85,7 +91,7 @@ impl Blobs {
         Ok(Some(writer))
     }
 
-    /// Makes all these blobs durable. After an error, the caller must count none of them as held.
+    /// Makes all these blobs durable. After an error, the caller must rely on none of them.
     pub fn commit(&self, mut batch: Vec<StagedBlob>) -> Result<(), Error> {
         for blob in &batch {
             durable::start_writeback(&blob.writer.file);
@@ -93,13 +99,13 @@ impl Blobs {
         self.0.commit(&mut batch)
     }
 
-    /// The blobs that [`pull`](Blobs::pull) has started and that are not finished.
+    /// Lists the blobs that [`pull`](Blobs::pull) has started and that are not finished.
     pub fn unfinished_pulls(&self) -> Result<Vec<BlobHash>, Error> {
         let names = names_in(&self.0.dir.join(TEMP))?;
         Ok(names.iter().filter_map(|name| name.strip_prefix(PULL_PREFIX)?.parse().ok()).collect())
     }
 
-    /// How many bytes of an unfinished pull are here.
+    /// Returns how many bytes of an unfinished pull are here; 0 if there is no such pull.
     pub fn pulled_bytes(&self, hash: &BlobHash) -> Result<u64, Error> {
         Ok(len_of(&self.0.pull_path(hash))?.unwrap_or(0))
     }
@@ -146,6 +152,7 @@ impl BlobWriter {
     pub fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
         assert_eq!(self.state, WriterState::Open, "a blob written after it failed or finished");
         self.state = WriterState::Failed;
+
         while !bytes.is_empty() {
             let (step, rest) =
                 bytes.split_at(bytes.len().min((SYNC_STEP_BYTES - self.unsynced_bytes) as usize));
@@ -154,17 +161,19 @@ impl BlobWriter {
             self.len += step.len() as u64;
             self.store.written_bytes.fetch_add(step.len() as u64, Ordering::Relaxed);
             self.unsynced_bytes += step.len() as u64;
+
             if self.unsynced_bytes == SYNC_STEP_BYTES {
                 self.sync()?;
             }
             bytes = rest;
         }
+
         self.state = WriterState::Open;
         Ok(())
     }
 
-    /// Makes the blob durable under the hash of the bytes written. A pull fails if this is not the hash that
-    /// it was started for. Once this returns, [`Blobs::has`] reports the blob.
+    /// Makes the blob durable, and returns its hash and length. A pull fails if this is not the hash that it
+    /// was started for. Once this succeeds, [`Blobs::has`] reports the blob.
     pub fn finish(self) -> Result<(BlobHash, u64), Error> {
         match self.claim.as_ref().map(|claim| claim.hash) {
             Some(expected) => self.finish_as(&expected),
@@ -185,22 +194,27 @@ impl BlobWriter {
     /// Like [`finish_as`](BlobWriter::finish_as), but leaves the syncs to [`Blobs::commit`].
     pub fn stage_as(mut self, expected: &BlobHash) -> Result<StagedBlob, Error> {
         self.verify(expected)?;
-        // ext4 leaves a gap after a file that is open for writing, which costs a card a seek for each blob. The new
-        // descriptor is opened before the old one is closed, so that its sync reports every failed write.
+
+        // Reopen the file read-only: ext4 leaves a gap after a file that is open for writing, which costs an
+        // SD card a seek for each blob. The new descriptor is opened before the old one is closed, so that
+        // its sync reports every failed write.
         self.file = File::open(&self.temp_path).map_err(Error::io("cannot open", &self.temp_path))?;
         Ok(StagedBlob { writer: self, hash: *expected })
     }
 
+    /// Checks the hash of the bytes written. A mismatch fails the writer, so dropping it removes the file.
     fn verify(&mut self, expected: &BlobHash) -> Result<(), Error> {
         let hash = self.hasher.hash();
         if hash == *expected {
             return Ok(());
         }
+
         self.state = WriterState::Failed;
         let detail = format!("{} bytes arrived whose hash is {hash}", self.len);
         Err(Error::Corrupt { what: format!("the copy of blob {expected}"), detail })
     }
 
+    /// Commits this blob as a batch of one, and returns its hash and length.
     fn commit_as(self, hash: BlobHash) -> Result<(BlobHash, u64), Error> {
         let store = self.store.clone();
         let len = self.len;
@@ -208,9 +222,10 @@ impl BlobWriter {
         Ok((hash, len))
     }
 
-    /// After a failed sync the kernel may treat data as written that is only in memory: the next sync
-    /// succeeds, and the bytes are still not on the disk. So this file must not be used any more, and
-    /// dropping the writer removes it.
+    /// Syncs the file. An error fails the writer, so dropping it removes the file.
+    ///
+    /// A retry would be unsafe: after a failed sync the kernel may treat data as written that is only in
+    /// memory, so the next sync succeeds although the bytes are not on the disk.
     fn sync(&mut self) -> Result<(), Error> {
         let previous_state = std::mem::replace(&mut self.state, WriterState::Failed);
         self.file.sync_data().map_err(Error::io("cannot sync", &self.temp_path))?;
@@ -219,12 +234,13 @@ impl BlobWriter {
         Ok(())
     }
 
-    /// Hashes what an earlier attempt left in the file.
+    /// Hashes the bytes that an earlier attempt left in the file, reading them from the disk.
     fn hash_existing_bytes(&mut self) -> Result<(), Error> {
         // If the file cannot be read, dropping the writer removes it. Otherwise every later attempt would
         // fail at the same point.
         self.state = WriterState::Failed;
         durable::sync_and_evict(&self.file).map_err(Error::io("cannot sync", &self.temp_path))?;
+
         let mut buffer = vec![0; READ_BUFFER_BYTES];
         loop {
             let read = self.file.read(&mut buffer).map_err(Error::io("cannot read", &self.temp_path))?;
@@ -242,28 +258,35 @@ impl Drop for BlobWriter {
     fn drop(&mut self) {
         let is_resumable = self.claim.is_some() && self.state == WriterState::Open;
         if self.state != WriterState::Finished && !is_resumable {
-            // A file that cannot be removed only takes up space until the next start removes it.
+            // If this fails, the next start removes an upload's file, and a pull's file is hashed again
+            // before it is resumed.
             let _ = fs::remove_file(&self.temp_path);
         }
     }
 }
 
 impl BlobDirectory {
+    /// Makes a batch durable: syncs its files, renames them, and syncs their folders.
     fn commit(self: &Arc<BlobDirectory>, batch: &mut [StagedBlob]) -> Result<(), Error> {
-        // The last file reaches the disk last, so its sync leaves the others nothing to write.
+        // Sync in reverse: the last file reaches the disk last, so its sync leaves the others nothing to
+        // write.
         for StagedBlob { writer, .. } in batch.iter_mut().rev() {
             assert_eq!(writer.state, WriterState::Open, "a blob finished after it failed");
             writer.sync()?;
         }
+
         let _holds: Vec<BlobHold> = batch.iter().map(|blob| BlobHold::new(self, blob.hash)).collect();
-        // A removal that began before has ended then.
+        // Wait for a removal that began before the holds were taken.
         drop(self.retain_reasons());
+
         for StagedBlob { writer, hash } in batch.iter_mut() {
             self.rename(&writer.temp_path, *hash, writer.len)?;
             writer.state = WriterState::Finished;
         }
-        // If this fails, `has` does not report the blobs until a start has synced their names.
+
+        // If this fails, the new blobs stay marked as unreliable, so `has` does not report them.
         self.sync_names(&batch.iter().map(|blob| blob.hash.0[0]).collect())?;
+
         for StagedBlob { writer, hash } in batch {
             self.clear_damage(hash);
             // This comes last, so that none of the syncs waits for it.
@@ -272,7 +295,8 @@ impl BlobDirectory {
         Ok(())
     }
 
-    /// Gives a synced file its final name, which is not durable yet.
+    /// Gives a synced file its final name, which is not durable yet. The blob is therefore marked as
+    /// unreliable, unless it replaces a file of the same length.
     fn rename(&self, temp_path: &Path, hash: BlobHash, len: u64) -> Result<(), Error> {
         let path = self.path_of(&hash);
         let folder = self.folder_path(hash.0[0]);
@@ -281,6 +305,7 @@ impl BlobDirectory {
             *has_unsynced_folder = true;
             durable::create_dir_unsynced(&folder)?;
         }
+
         // The new file always replaces an existing one, because that one may be damaged. If the existing file
         // has the right length, its name stays durable meanwhile: after a power cut it refers to one of the
         // two files.
@@ -289,6 +314,7 @@ impl BlobDirectory {
         } else {
             self.unreliable_blobs().insert(hash);
         }
+
         if path.is_dir() {
             // A file cannot replace a directory.
             remove(&path).map_err(Error::io("cannot remove", &path))?;
@@ -302,9 +328,11 @@ impl BlobDirectory {
         if self.no_directory_sync.load(Ordering::Relaxed) {
             return Ok(());
         }
+
         for folder in folders {
             durable::sync_dir(&self.folder_path(*folder))?;
         }
+
         let mut has_unsynced_folder = self.has_unsynced_folder();
         if *has_unsynced_folder {
             durable::sync_dir(&self.dir)?;
@@ -327,6 +355,7 @@ impl BlobDirectory {
 }
 
 impl PullClaim {
+    /// Claims the hash. Returns `None` if it is claimed already.
     fn new(store: &Arc<BlobDirectory>, hash: BlobHash) -> Option<PullClaim> {
         store.pulls().insert(hash).then(|| PullClaim { store: store.clone(), hash })
     }

@@ -1,4 +1,5 @@
-//! Contract tests for the generations of a state.
+//! Contract tests that every `StateGenerations` must pass. A generation is a numbered state database; a
+//! snapshot is *staged* in a new one before it replaces the active one.
 
 use raft::{Index, LogId, Term};
 
@@ -31,11 +32,12 @@ fn at(index: Index) -> LogId {
     LogId::new(Term(1), index)
 }
 
+/// Sets `k`, the only key in these tests, as the entry at `index` would.
 fn put(state: &dyn StateStore, value: &[u8], index: Index) {
     state.write(&[Write::Put(b"k".to_vec(), value.to_vec())], at(index)).unwrap();
 }
 
-/// The only value of the state and its applied index.
+/// Returns the value of `k` and the applied index, after checking that a scan and a lookup agree.
 fn contents(state: &dyn StateStore) -> (Option<Vec<u8>>, Index) {
     let everything = Scan { start: vec![], end: None, max_items: usize::MAX, max_bytes: usize::MAX };
     let pairs = state.scan(&everything).unwrap();
@@ -43,6 +45,7 @@ fn contents(state: &dyn StateStore) -> (Option<Vec<u8>>, Index) {
     (state.get(b"k").unwrap(), state.applied().unwrap().index)
 }
 
+/// Returns the expected `contents` of a state after `put` with these arguments.
 fn holds(value: &[u8], index: Index) -> (Option<Vec<u8>>, Index) {
     (Some(value.to_vec()), index)
 }
@@ -78,6 +81,7 @@ pub fn a_checkpoint_stays_as_it_was_while_the_original_goes_on<D: GenerationsDis
     put(&*state, b"flushed", 1);
     state.flush().unwrap();
     put(&*state, b"old", 2);
+
     let frozen = disk.generations().checkpoint(0).unwrap();
     put(&*state, b"new", 3);
     state.flush().unwrap();
@@ -92,6 +96,7 @@ pub fn a_checkpoint_outlives_later_ones_and_the_generation_itself<D: Generations
     let first = disk.generations().checkpoint(1).unwrap();
     put(&*state, b"new", 2);
     let second = disk.generations().checkpoint(1).unwrap();
+
     drop(state);
     disk.generations().remove(1).unwrap();
     assert_eq!((contents(&*first), contents(&*second)), (holds(b"old", 1), holds(b"new", 2)));
@@ -110,12 +115,15 @@ pub fn a_fork_and_its_original_are_independent<D: GenerationsDisk>() {
     let mut disk = D::create();
     let state = disk.generations().open(0).unwrap();
     put(&*state, b"old", 1);
+
     let fork = state.fork().unwrap();
     put(&*state, b"new", 2);
     state.flush().unwrap();
     assert_eq!(contents(&*fork), holds(b"old", 1));
+
     put(&*fork, b"forked", 3);
     assert_eq!((contents(&*fork), contents(&*state)), (holds(b"forked", 3), holds(b"new", 2)));
+
     drop((fork, state));
     disk.crash();
     assert_eq!(contents(&*disk.generations().open(0).unwrap()), holds(b"new", 2));
@@ -124,6 +132,7 @@ pub fn a_fork_and_its_original_are_independent<D: GenerationsDisk>() {
 pub fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: GenerationsDisk>() {
     let mut disk = D::create();
     put(&*disk.generations().open(0).unwrap(), b"old", 1);
+
     let staged = disk.generations().stage(1).unwrap();
     put(&*staged, b"half", 5);
     put(&*staged, b"whole", 9);
@@ -134,10 +143,12 @@ pub fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: GenerationsDisk
         holds(b"whole", 9),
         "whoever stages it need not close it first"
     );
+
     disk.crash();
     disk.generations().keep_only(1).unwrap();
     let state = disk.generations().open(1).unwrap();
     assert_eq!(contents(&*state), holds(b"whole", 9));
+
     put(&*state, b"next", 10);
     state.flush().unwrap();
     drop(state);
@@ -152,6 +163,7 @@ pub fn a_staged_state_that_was_never_flushed_does_not_count<D: GenerationsDisk>(
     state.flush().unwrap();
     put(&*disk.generations().stage(1).unwrap(), b"half", 9);
     drop(state);
+
     disk.crash();
     disk.generations().keep_only(0).unwrap();
     assert_missing(&disk, 1);
@@ -167,6 +179,7 @@ pub fn staging_again_begins_empty<D: GenerationsDisk>() {
         staged.flush().unwrap();
         drop(staged);
     }
+
     disk.crash();
     assert_eq!(contents(&*disk.generations().stage(1).unwrap()), (None, 0));
 }
@@ -176,8 +189,10 @@ pub fn a_removed_generation_is_gone<D: GenerationsDisk>() {
     let staged = disk.generations().stage(1).unwrap();
     staged.flush().unwrap();
     drop(staged);
+
     disk.generations().remove(1).unwrap();
     assert_missing(&disk, 1);
+
     disk.crash();
     assert_missing(&disk, 1);
     disk.generations().remove(1).unwrap();
@@ -199,6 +214,7 @@ pub fn a_start_keeps_the_one_generation_that_counts<D: GenerationsDisk>() {
         staged.flush().unwrap();
     }
     let checkpoint = disk.generations().checkpoint(2).unwrap();
+
     disk.crash();
     disk.generations().keep_only(2).unwrap();
     for generation in [1, 3] {
@@ -214,6 +230,7 @@ pub fn keep_only_refuses_a_missing_generation<D: GenerationsDisk>() {
     put(&*staged, b"x", 1);
     staged.flush().unwrap();
     drop(staged);
+
     assert!(matches!(disk.generations().keep_only(2), Err(Error::Corrupt { .. })));
     assert_eq!(contents(&*disk.generations().open(1).unwrap()), holds(b"x", 1));
 }

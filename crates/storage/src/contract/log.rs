@@ -1,4 +1,7 @@
-//! Contract tests for a log.
+//! Contract tests that every `LogStore` must pass.
+//!
+//! A *truncation* removes the end of the log, and a *cut* its beginning. The *mark* is the position just
+//! before the first entry that the log still has. A *group* is the batches of one call of `persist`.
 
 use std::sync::Arc;
 
@@ -49,16 +52,25 @@ macro_rules! log_contract {
 }
 pub(crate) use log_contract;
 
-/// Storage whose log survives the death of its process.
+/// A test fixture that holds a log, and can simulate a crash, a failing disk and damage.
 pub(crate) trait LogDisk: Sized {
     type Log: LogStore;
+
+    /// Creates a disk with an empty log, whose formation record is `formation()`.
     fn create() -> Self;
+
     fn log(&self) -> &Self::Log;
-    /// Kills the process that holds the log and starts another.
+
+    /// Simulates killing the process that holds the log, and starting another.
     fn crash(&mut self);
-    /// From some later write on, all writes fail.
+
+    /// Breaks the disk: some later write fails, not necessarily the next, and so do all writes after it.
     fn break_disk(&mut self);
+
+    /// Changes the stored encoding of the entry at `index`.
     fn tamper(&self, index: Index, change: impl FnOnce(&mut Vec<u8>));
+
+    /// Makes the entry at `index` disappear from the middle of the log.
     fn lose(&self, index: Index);
 }
 
@@ -71,6 +83,7 @@ pub(crate) fn command(index: Index, term: u64) -> Entry {
     Entry { id: LogId::new(Term(term), index), payload: Payload::Command(Arc::from(bytes.as_bytes())) }
 }
 
+/// Returns an entry of term 1 with a command of 8 KiB.
 pub(crate) fn large(index: Index) -> Entry {
     Entry { id: LogId::new(Term(1), index), payload: Payload::Command(Arc::from(vec![index as u8; 8 << 10])) }
 }
@@ -87,6 +100,7 @@ fn append(entries: impl IntoIterator<Item = Entry>) -> Batch {
     Batch { entries: entries.into_iter().collect(), ..Batch::default() }
 }
 
+/// Returns a batch that deletes the entries from the index `from` on, and then appends `entries`.
 fn replace(from: Index, entries: impl IntoIterator<Item = Entry>) -> Batch {
     Batch { truncate: Some(from), ..append(entries) }
 }
@@ -109,7 +123,7 @@ pub fn its_size_grows_with_what_it_holds<D: LogDisk>() {
     assert_eq!(disk.log().size_bytes(), before + grown);
 }
 
-/// A log with entries 1 to `last`, all of term 1, each persisted separately.
+/// Creates a log with entries 1 to `last`, all of term 1, each persisted separately.
 fn filled<D: LogDisk>(last: Index) -> D {
     let disk = D::create();
     (1..=last).for_each(|index| disk.log().persist(&[append([command(index, 1)])]).unwrap());
@@ -124,6 +138,7 @@ fn assert_holds<D: LogDisk>(disk: &mut D, mark: LogId, entries: &[Entry]) {
         assert_eq!((image.mark, &image.tail[..]), (mark, entries), "{phase}");
         assert_eq!(image.last, ids.last().copied().unwrap_or(mark), "{phase}");
         assert_eq!(image.terms.first().map(|(start, _)| *start), ids.first().map(|id| id.index), "{phase}");
+
         for index in 0..=mark.index {
             let read = disk.log().entries(index, index, usize::MAX);
             assert!(
@@ -131,6 +146,7 @@ fn assert_holds<D: LogDisk>(disk: &mut D, mark: LogId, entries: &[Entry]) {
                 "{phase}: {index} is {read:?}"
             );
         }
+
         for entry in entries {
             let index = entry.id.index;
             assert_eq!(
@@ -142,12 +158,15 @@ fn assert_holds<D: LogDisk>(disk: &mut D, mark: LogId, entries: &[Entry]) {
         if let (Some(first), Some(last)) = (ids.first(), ids.last()) {
             assert_eq!(disk.log().entries(first.index, last.index, usize::MAX).unwrap(), entries, "{phase}");
         }
+
         let next = image.last.index + 1;
         assert!(matches!(disk.log().entries(next, next, usize::MAX), Err(Error::NotInLog { .. })), "{phase}");
+
         disk.crash();
     }
 }
 
+/// Asserts that `act` panics with a message that contains `hint`.
 fn assert_panics_with(hint: &str, act: impl FnOnce() + std::panic::UnwindSafe) {
     let payload = std::panic::catch_unwind(act).unwrap_err();
     let message = payload
@@ -186,11 +205,13 @@ pub fn everything_persisted_comes_back_after_a_crash<D: LogDisk>() {
     let entries = vec![noop(1, 1), command(2, 1), command(3, 3)];
     disk.log().persist(&[Batch { hard: Some(hard), ..append(entries[..2].to_vec()) }]).unwrap();
     disk.log().persist(&[append([entries[2].clone()])]).unwrap();
+
     disk.crash();
     let image = load(&disk);
     assert_eq!((image.hard, image.last), (hard, entries[2].id));
     assert_eq!(image.tail, entries);
     assert_eq!(image.terms, [(1, Term(1)), (3, Term(3))]);
+
     disk.log().persist(&[append([command(4, 3)])]).unwrap();
     disk.crash();
     assert_eq!(load(&disk).last, LogId::new(Term(3), 4), "a log goes on where it ended");
@@ -210,10 +231,12 @@ pub fn a_rewritten_tail_replaces_the_old_one<D: LogDisk>() {
     let mut disk = D::create();
     disk.log().persist(&[append((1..=5).map(|index| command(index, 1)))]).unwrap();
     disk.log().persist(&[replace(3, [command(3, 2)])]).unwrap();
+
     disk.crash();
     let image = load(&disk);
     assert_eq!(image.tail, [command(1, 1), command(2, 1), command(3, 2)]);
     assert_eq!(image.terms, [(1, Term(1)), (3, Term(2))]);
+
     disk.log().persist(&[append([command(4, 2)])]).unwrap();
     assert_eq!(load(&disk).last.index, 4);
 }
@@ -221,6 +244,7 @@ pub fn a_rewritten_tail_replaces_the_old_one<D: LogDisk>() {
 pub fn entries_replaced_back_and_forth_in_one_group_end_as_the_last<D: LogDisk>() {
     let mut disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
+
     let second_entry =
         |bytes: &[u8]| Entry { id: LogId::new(Term(1), 2), payload: Payload::Command(Arc::from(bytes)) };
     let group = [
@@ -231,6 +255,7 @@ pub fn entries_replaced_back_and_forth_in_one_group_end_as_the_last<D: LogDisk>(
     disk.log().persist(&group).unwrap();
     disk.crash();
     assert_eq!(load(&disk).tail, [command(1, 1), second_entry(b"again")]);
+
     disk.log()
         .persist(&[append([command(3, 3)]), replace(3, []), append([command(3, 4), command(4, 4)])])
         .unwrap();
@@ -262,6 +287,7 @@ pub fn the_tail_is_bounded_and_never_empty<D: LogDisk>() {
     let disk = D::create();
     let entries: Vec<Entry> = (1..=9).map(|index| command(index, index.div_ceil(3))).collect();
     disk.log().persist(&[append(entries.clone())]).unwrap();
+
     let entry_bytes = entries[0].size_bytes();
     let image = disk.log().load(3 * entry_bytes).unwrap();
     assert_eq!(image.tail, entries[6..]);
@@ -287,6 +313,7 @@ pub fn memberships_after_the_mark_are_loaded<D: LogDisk>() {
     };
     let ((first, three), (second, four), (third, five)) =
         (membership_at(2, &[1, 2, 3]), membership_at(4, &[1, 2, 3, 4]), membership_at(6, &[1, 2, 3, 4, 5]));
+
     disk.log()
         .persist(&[append([
             command(1, 1),
@@ -299,13 +326,17 @@ pub fn memberships_after_the_mark_are_loaded<D: LogDisk>() {
         ])])
         .unwrap();
     disk.crash();
+
     let memberships = |disk: &D| disk.log().load(0).unwrap().memberships;
     assert_eq!(memberships(&disk), [three.clone(), four.clone(), five], "found outside the tail too");
+
     disk.log().persist(&[replace(6, [])]).unwrap();
     assert_eq!(memberships(&disk), [three, four.clone()]);
+
     disk.log().persist(&[cut(3, 1)]).unwrap();
     disk.crash();
     assert_eq!(memberships(&disk), std::slice::from_ref(&four));
+
     disk.log().persist(&[cut(4, 1)]).unwrap();
     assert_eq!(memberships(&disk), [], "what the mark stands on is in the state");
 }
@@ -314,9 +345,11 @@ pub fn ranges_are_read_back_within_their_limits<D: LogDisk>() {
     let disk = D::create();
     let entries: Vec<Entry> = (1..=300).map(|index| command(index, 1)).collect();
     disk.log().persist(&[append(entries.clone())]).unwrap();
+
     let read = |first, last, max_bytes| disk.log().entries(first, last, max_bytes).unwrap();
     assert_eq!(read(1, 300, usize::MAX), entries);
     assert_eq!(read(255, 257, usize::MAX), entries[254..257]);
+
     let two: usize = entries[9..11].iter().map(Entry::size_bytes).sum();
     assert_eq!(read(10, 20, two), entries[9..11]);
     assert_eq!(read(10, 20, two - 1), entries[9..10]);
@@ -371,12 +404,14 @@ pub fn newer_format_is_not_damage<D: LogDisk>() {
 pub fn after_a_failed_write_every_later_one_is_refused<D: LogDisk>() {
     let mut disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
+
     disk.break_disk();
     let mut persisted = 1;
     while disk.log().persist(&[append([large(persisted + 1)])]).is_ok() {
         persisted += 1;
         assert!(persisted < 1_000, "the disk never failed");
     }
+
     for _ in 0..3 {
         assert!(disk.log().persist(&[append([command(persisted + 1, 1)])]).is_err());
         assert!(disk.log().save_formation(&formation()).is_err());
@@ -389,6 +424,7 @@ pub fn cut_removes_only_the_prefix<D: LogDisk>() {
     let kept: Vec<Entry> = (4..=9).map(|index| command(index, 1)).collect();
     disk.log().persist(&[cut(3, 1)]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 3), &kept);
+
     disk.log().persist(&[append([command(10, 2)]), cut(9, 1)]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 9), &[command(10, 2)]);
 }
@@ -414,6 +450,7 @@ pub fn cuts_go_on_over_many_entries<D: LogDisk>() {
             );
         }
     }
+
     disk.log().persist(&[cut(59, 1)]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 59), &[large(60)]);
 }
@@ -434,10 +471,13 @@ pub fn a_cut_at_an_entry_that_is_not_there_is_our_bug<D: LogDisk>() {
 pub fn truncation_works_after_a_cut<D: LogDisk>() {
     let mut disk: D = filled(9);
     disk.log().persist(&[cut(5, 1)]).unwrap();
+
     disk.log().persist(&[replace(8, [command(8, 2)])]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 5), &[command(6, 1), command(7, 1), command(8, 2)]);
+
     disk.log().persist(&[replace(6, [])]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 5), &[]);
+
     disk.log().persist(&[append([command(6, 4)])]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 5), &[command(6, 4)]);
 }
@@ -458,6 +498,7 @@ pub fn a_group_may_cut_what_it_appends<D: LogDisk>() {
         ])
         .unwrap();
     assert_holds(&mut disk, LogId::new(Term(2), 5), &[command(6, 2), command(7, 3)]);
+
     let shorter = Batch { cut: Some(LogId::new(Term(2), 6)), ..replace(7, []) };
     disk.log().persist(&[append([command(8, 3)]), shorter]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(2), 6), &[]);
@@ -470,6 +511,7 @@ pub fn term_and_vote_outlive_every_cut<D: LogDisk>() {
     disk.log().persist(&[cut(3, 1)]).unwrap();
     disk.crash();
     assert_eq!(load(&disk).hard, before);
+
     let with_it = HardState { term: Term(5), vote: None };
     disk.log().persist(&[Batch { hard: Some(with_it), ..install(9, 4, 1) }]).unwrap();
     disk.crash();
@@ -482,8 +524,10 @@ pub fn snapshot_replaces_a_shorter_log<D: LogDisk>() {
     assert_eq!(load(&disk).generation, 1);
     assert_holds(&mut disk, LogId::new(Term(7), 100), &[]);
     assert_eq!(load(&disk).generation, 1);
+
     disk.log().persist(&[append([command(101, 7)])]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(7), 100), &[command(101, 7)]);
+
     disk.log().persist(&[cut(101, 7)]).unwrap();
     disk.crash();
     assert_eq!(load(&disk).generation, 1, "a cut leaves the generation as it was");
@@ -493,6 +537,7 @@ pub fn a_snapshot_keeps_what_follows_the_very_entry_at_its_mark<D: LogDisk>() {
     let mut disk: D = filled(9);
     disk.log().persist(&[install(6, 1, 1)]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 6), &[command(7, 1), command(8, 1), command(9, 1)]);
+
     disk.log().persist(&[append([command(10, 2)])]).unwrap();
     disk.log().persist(&[install(10, 2, 2)]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(2), 10), &[]);
@@ -502,6 +547,7 @@ pub fn a_snapshot_of_another_history_leaves_nothing_of_the_old_one<D: LogDisk>()
     for (index, last) in [(6, 9), (9, 9), (6, 60)] {
         let mut disk = D::create();
         (1..=last).for_each(|index| disk.log().persist(&[append([large(index)])]).unwrap());
+
         let mark = LogId::new(Term(2), index);
         disk.log().persist(&[install(index, 2, 1)]).unwrap();
         assert_holds(&mut disk, mark, &[]);
@@ -530,6 +576,7 @@ pub fn a_snapshot_and_what_follows_it_are_one_write<D: LogDisk>() {
         };
         let without =
             Batch { hard: Some(hard), entries: vec![command(7, 5), command(8, 5)], ..install(6, term, 1) };
+
         disk.log().persist(&[if kept { with_entries } else { without }, append([command(9, 5)])]).unwrap();
         let seventh = command(7, if kept { 1 } else { 5 });
         assert_holds(&mut disk, LogId::new(Term(term), 6), &[seventh, command(8, 5), command(9, 5)]);
@@ -548,6 +595,7 @@ pub fn a_group_may_cut_install_and_cut_again<D: LogDisk>() {
     ];
     disk.log().persist(&group).unwrap();
     assert_holds(&mut disk, LogId::new(Term(2), 13), &[command(14, 2)]);
+
     disk.log()
         .persist(&[install(20, 3, 2), append([command(21, 3)]), install(21, 3, 3), append([command(22, 3)])])
         .unwrap();

@@ -1,4 +1,4 @@
-//! Contract tests for a state.
+//! Contract tests that every `StateStore` must pass: ordered writes, recovery to the last flush, and scans.
 
 use std::collections::BTreeMap;
 
@@ -64,6 +64,7 @@ pub fn writes_are_seen_at_once_and_in_order<D: StateDisk>() {
     assert_eq!(state.get(b"x").unwrap().as_deref(), Some(&b"2"[..]));
     assert_eq!(state.get(b"y").unwrap(), None);
     assert_eq!(state.applied().unwrap(), at(1));
+
     state.write(&[], at(2)).unwrap();
     assert_eq!(state.applied().unwrap(), at(2), "a no-op moves the position too");
 }
@@ -81,6 +82,7 @@ pub fn the_last_write_of_each_key_counts_in_a_long_batch<D: StateDisk>() {
             expected.insert(key, value);
         }
     }
+
     disk.state().write(&writes, at(1)).unwrap();
     assert_eq!(disk.state().scan(&everything()).unwrap(), Vec::from_iter(expected));
 }
@@ -90,13 +92,16 @@ pub fn crash_falls_back_to_the_last_flush<D: StateDisk>() {
     disk.state().write(&[put(b"x", b"old"), put(b"y", b"old")], at(1)).unwrap();
     assert_eq!(disk.state().applied_durable().unwrap(), LogId::ZERO, "nothing is durable before a flush");
     disk.state().flush().unwrap();
+
     disk.state().write(&[put(b"x", b"new"), put(b"z", b"new"), Write::Delete(b"y".to_vec())], at(2)).unwrap();
     disk.state().write(&[put(b"x", b"newer")], at(3)).unwrap();
     assert_eq!((disk.state().applied().unwrap(), disk.state().applied_durable().unwrap()), (at(3), at(1)));
+
     disk.crash();
     assert_eq!((disk.state().applied().unwrap(), disk.state().applied_durable().unwrap()), (at(1), at(1)));
     let old = |key: &[u8]| (key.to_vec(), b"old".to_vec());
     assert_eq!(disk.state().scan(&everything()).unwrap(), [old(b"x"), old(b"y")]);
+
     disk.state().write(&[put(b"x", b"new")], at(2)).unwrap();
     disk.state().flush().unwrap();
     disk.crash();
@@ -108,8 +113,10 @@ pub fn what_is_durable_already_is_not_flushed_again<D: StateDisk>() {
     disk.state().write(&[put(b"x", b"1")], at(1)).unwrap();
     disk.state().flush().unwrap();
     disk.state().write(&[put(b"x", b"2")], at(2)).unwrap();
+
     assert_eq!(disk.state().flush_up_to(1).unwrap(), at(1));
     assert_eq!(disk.state().applied_durable().unwrap(), at(1), "the rest stays in memory");
+
     assert_eq!(disk.state().flush_up_to(2).unwrap(), at(2));
     disk.crash();
     assert_eq!(disk.state().applied().unwrap(), at(2));
@@ -122,6 +129,7 @@ pub fn callers_keys_never_meet_ours<D: StateDisk>() {
     disk.state().write(&writes, at(7)).unwrap();
     assert_eq!(disk.state().applied().unwrap(), at(7));
     assert_eq!(keys(disk.state(), everything()), all);
+
     disk.state().write(&all.iter().cloned().map(Write::Delete).collect::<Vec<_>>(), at(8)).unwrap();
     assert_eq!(disk.state().applied().unwrap(), at(8));
 }
@@ -130,10 +138,12 @@ pub fn a_scan_keeps_to_its_bounds<D: StateDisk>() {
     let disk = D::create();
     let state = disk.state();
     state.write(&[b"a", b"b", b"c", b"d"].map(|key| put(key, b"12345")), at(1)).unwrap();
+
     let from_b = || Scan { start: b"b".to_vec(), ..everything() };
     assert_eq!(keys(state, from_b()), [b"b", b"c", b"d"]);
     assert_eq!(keys(state, Scan { end: Some(b"d".to_vec()), ..from_b() }), [b"b", b"c"]);
     assert_eq!(keys(state, Scan { end: Some(b"a".to_vec()), ..from_b() }), Vec::<Vec<u8>>::new());
+
     assert_eq!(keys(state, Scan { max_items: 2, ..everything() }), [b"a", b"b"]);
     assert_eq!(keys(state, Scan { max_items: 0, ..everything() }), Vec::<Vec<u8>>::new());
     assert_eq!(
@@ -153,10 +163,12 @@ pub fn reverse_scan_respects_bounds<D: StateDisk>() {
     let disk = D::create();
     let state = disk.state();
     assert_eq!(state.scan_reverse(&everything()).unwrap(), []);
+
     state.write(&["", "a", "b", "b\0", "c"].map(|key| put(key.as_bytes(), b"v")), at(1)).unwrap();
     let between = |start: &str, end: &str| {
         reverse_keys(state, Scan { start: start.into(), end: Some(end.into()), ..everything() })
     };
+
     assert_eq!(reverse_keys(state, everything()), ["c", "b\0", "b", "a", ""]);
     assert_eq!(between("a", "c"), ["b\0", "b", "a"], "the start is included, the end is not");
     assert_eq!(between("aa", "bb"), ["b\0", "b"]);
@@ -176,7 +188,7 @@ pub fn reverse_scan_respects_limits<D: StateDisk>() {
     assert_eq!(reverse_keys(state, Scan { max_bytes: 5, ..everything() }), ["d"]);
 }
 
-/// With overwritten and deleted keys, flushed or not, and values large enough to be stored separately.
+/// Covers overwritten and deleted keys, flushed or not, and values large enough to be stored separately.
 pub fn reverse_scan_mirrors_forward_scan<D: StateDisk>() {
     let disk = D::create();
     let state = disk.state();
@@ -192,6 +204,7 @@ pub fn reverse_scan_mirrors_forward_scan<D: StateDisk>() {
         }
     }
     assert!(state.scan(&everything()).unwrap().iter().any(|(_, value)| value.len() == 10_000));
+
     for (start, end) in (0..=30).flat_map(|start| (0..=30).map(move |end| (start, end))) {
         let scan = Scan { start: vec![start], end: Some(vec![end]), ..everything() };
         let mut expected = state.scan(&scan).unwrap();
@@ -200,7 +213,8 @@ pub fn reverse_scan_mirrors_forward_scan<D: StateDisk>() {
     }
 }
 
-/// In these tests a value names another one by its last byte, if that is a digit.
+/// Returns the key whose value a joined scan appends to `value`: `n2` if `value` ends in the digit 2, and so
+/// on. Returns `None` if it ends in no digit.
 fn join_key(value: &[u8]) -> Option<Vec<u8>> {
     value.last().filter(|byte| byte.is_ascii_digit()).map(|byte| vec![b'n', *byte])
 }
@@ -210,6 +224,7 @@ pub fn a_scan_appends_what_a_value_names<D: StateDisk>() {
     let state = disk.state();
     let writes = [put(b"a", b"one "), put(b"b", b"two 2"), put(b"c", b"three 3"), put(b"n2", b" and more")];
     state.write(&writes, at(1)).unwrap();
+
     let values = |max_bytes| -> Vec<Vec<u8>> {
         let scan = Scan { end: Some(b"d".to_vec()), max_bytes, ..everything() };
         state.scan_joined(&scan, &join_key).unwrap().into_iter().map(|(_, value)| value).collect()
@@ -222,12 +237,16 @@ pub fn joined_scan_reads_one_snapshot<D: StateDisk>() {
     const WRITES: u64 = 2_000;
     let disk = D::create();
     let state = disk.state();
+
+    // Each round points `k` to a new key and deletes the previous one, so a scan that mixed two rounds would
+    // find nothing to append.
     let name = |round: u64| b'0' + (round % 10) as u8;
     let write = |round: u64| {
         let before = vec![b'n', name(round + 9)];
         let writes = [put(b"k", &[name(round)]), put(&[b'n', name(round)], b"there"), Write::Delete(before)];
         state.write(&writes, at(round)).unwrap();
     };
+
     write(1);
     std::thread::scope(|threads| {
         threads.spawn(|| (2..WRITES).for_each(write));
@@ -242,8 +261,10 @@ pub fn joined_scan_reads_one_snapshot<D: StateDisk>() {
 pub fn after_a_failed_flush_every_later_write_is_refused<D: StateDisk>() {
     let mut disk = D::create();
     disk.state().write(&[put(b"x", b"1")], at(1)).unwrap();
+
     disk.break_disk();
     assert!(disk.state().flush().is_err());
+
     for _ in 0..3 {
         assert!(disk.state().write(&[put(b"x", b"2")], at(2)).is_err());
         assert!(disk.state().flush().is_err());

@@ -29,8 +29,8 @@ use crate::{
 
 impl DataDir {
     /// Makes this member the only voter of a new cluster that keeps everything in its log, committed or not.
-    /// `cluster_name` must be the name of the old cluster, and `generations` holds the states in `path`. Returns the last
-    /// entry kept.
+    /// `cluster_name` must be the name of the old cluster, and `generations` holds the states in `path`.
+    /// Returns the last entry kept.
     ///
     /// Any later entries that only the lost majority had are lost, so a person must decide this.
     pub fn recover(
@@ -49,6 +49,7 @@ impl DataDir {
         if is_blank(path)? {
             return Err(Error::Uninhabited { path: path.into() });
         }
+
         let log = SegmentLog::open(&path.join(RAFT))?;
         let mut formation = log.formation()?;
         if formation.cluster_name != cluster_name {
@@ -57,6 +58,7 @@ impl DataDir {
         let never_a_member =
             || foreign(path, "this node never belonged to a cluster, so there is nothing to recover");
         let started = formation.started.clone().ok_or_else(never_a_member)?;
+
         // The data that this disk lost is part of the accepted loss, so neither a missing anchor nor one that
         // is ahead of the log stops the recovery.
         let anchor = path.join(ANCHOR).exists().then(|| Anchor::open(&path.join(ANCHOR))).transpose();
@@ -71,17 +73,23 @@ impl DataDir {
                 Anchor::create(&path.join(ANCHOR), blank)?.read().clone()
             }
         };
+
         // If the ids differ, an earlier call was interrupted after step 1, and its new id is kept.
         let cluster_id = if old_anchor.cluster_id == Some(started.cluster_id) {
             new_cluster_id
         } else {
             started.cluster_id
         };
+
         let image = log.load(0)?;
         let (generation, applied) = find_state(path, log.generation(), generations)?;
+
+        // Step 1: from here on, nodes of the old cluster are refused.
         let membership = Membership::of_voters([formation.node]);
         formation.started = Some(Started { cluster_id, membership: membership.clone() });
         log.save_formation(&formation)?;
+
+        // The log cannot replay entries up to its mark, so a state that is behind the mark skips to it.
         if applied.index < image.mark.index {
             log::warn!(after:% = applied, through:% = image.mark; "the disk has lost the entries between; \
                                                                    the new cluster goes on without them");
@@ -89,6 +97,7 @@ impl DataDir {
             state.write(&[], image.mark)?;
             state.flush()?;
         }
+
         // The state may be ahead of a log that lost its end. It is then treated as a snapshot.
         let is_state_ahead = applied.index > image.last.index;
         let last = if is_state_ahead { applied } else { image.last };
@@ -96,11 +105,14 @@ impl DataDir {
             move_to_next_generation(path, generation)?;
         }
         let install = is_state_ahead.then_some(Install { mark: applied, generation: log.generation() + 1 });
+
+        // Step 2: the new term must exceed every term that the log, the state or the anchor knows.
         let term = image.hard.term.max(last.term).max(old_anchor.hard.term).next();
         let hard = HardState { term, vote: None };
         let entry = Entry { id: LogId::new(term, last.index + 1), payload: Payload::Membership(membership) };
         log.persist(&[Batch { hard: Some(hard), install, entries: vec![entry], ..Batch::default() }])?;
-        // Create a new anchor, because the position in an existing one never decreases.
+
+        // Steps 3 and 4. The anchor is created anew, because the position in an existing one never decreases.
         Anchor::create(
             &path.join(ANCHOR),
             AnchorRecord { cluster_id: Some(cluster_id), node: formation.node, hard, reached: last },
@@ -110,8 +122,8 @@ impl DataDir {
     }
 }
 
-/// The state's generation and applied position. The generation is the active one, or the next one if an
-/// earlier call has already moved the state there.
+/// Returns the state's generation and applied position. The generation is the active one, or the next one if
+/// an interrupted recovery has already moved the state there.
 fn find_state(path: &Path, active: u64, generations: &dyn StateGenerations) -> Result<(u64, LogId), Error> {
     let was_moved = !state_path(path, active).exists() && state_path(path, active + 1).exists();
     let generation = if was_moved { active + 1 } else { active };
@@ -127,6 +139,7 @@ fn move_to_next_generation(path: &Path, generation: u64) -> Result<(), Error> {
         // Left over from a snapshot that was never activated.
         fs::remove_dir_all(&to).map_err(Error::io("cannot remove", &to))?;
     }
+
     fs::rename(&from, &to).map_err(Error::io("cannot move", &from))?;
     durable::sync_dir(path)
 }
