@@ -60,7 +60,7 @@ pub fn create_dirs(dir: &Path) -> Result<(), Error> {
 pub(crate) fn create_dir_unsynced(dir: &Path) -> Result<(), Error> {
     match DirBuilder::new().mode(DIR_MODE).create(dir) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => Ok(()),
-        made => made.map_err(Error::io("cannot create", dir)),
+        result => result.map_err(Error::io("cannot create", dir)),
     }
 }
 
@@ -92,6 +92,6 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), Error> {
 pub(crate) fn unlink(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(Error::io("cannot remove", path)).and_then(|()| sync_dir(parent_of(path))),
+        result => result.map_err(Error::io("cannot remove", path)).and_then(|()| sync_dir(parent_of(path))),
     }
 }

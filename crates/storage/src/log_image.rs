@@ -29,8 +29,16 @@ impl<'a> ImageReader<'a> {
         formation: Formation,
     ) -> ImageReader<'a> {
         let LogMeta { generation, mark } = meta;
-        let (terms, tail, memberships) = (Vec::new(), Vec::new(), Vec::new());
-        let image = LogImage { hard, mark, generation, last: mark, terms, tail, memberships, formation };
+        let image = LogImage {
+            hard,
+            mark,
+            generation,
+            last: mark,
+            terms: Vec::new(),
+            tail: Vec::new(),
+            memberships: Vec::new(),
+            formation,
+        };
         let terms = Terms::new(mark, mark.index);
         ImageReader { path, tail_bytes_max, tail_bytes: 0, tail: VecDeque::new(), terms, image }
     }

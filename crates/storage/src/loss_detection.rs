@@ -48,7 +48,7 @@ pub fn detect_loss(anchor: &AnchorRecord, image: &LogImage, applied: LogId) -> O
     let forgotten_vote = || known.vote.filter(|vote| known.term == hard.term && hard.vote != Some(*vote));
     if reached.index > last.index {
         Some(DataLoss::LogTooShort { reached, last: *last })
-    } else if let Some(found) = contradiction(image, reached) {
+    } else if let Some(found) = conflicting_entry(image, reached) {
         Some(DataLoss::OtherEntry { reached, found })
     } else if hard.term < known.term {
         Some(DataLoss::TermTooOld { known: known.term, found: hard.term })
@@ -59,13 +59,13 @@ pub fn detect_loss(anchor: &AnchorRecord, image: &LogImage, applied: LogId) -> O
     } else if applied.index < mark.index {
         Some(DataLoss::StateTooOld { applied, mark: *mark })
     } else {
-        contradiction(image, applied).map(|found| DataLoss::AppliedOtherEntry { applied, found })
+        conflicting_entry(image, applied).map(|found| DataLoss::AppliedOtherEntry { applied, found })
     }
 }
 
 /// The entry that the log holds in place of `id`, if it is a different one. The log must reach `id.index`.
 /// For positions before its mark the log only shows that their terms were no later than the mark's.
-fn contradiction(image: &LogImage, id: LogId) -> Option<LogId> {
+fn conflicting_entry(image: &LogImage, id: LogId) -> Option<LogId> {
     let mark = image.mark;
     if id.index < mark.index {
         return (id.term > mark.term).then_some(mark);
@@ -143,8 +143,8 @@ mod tests {
         AnchorRecord { hard: HardState { term: Term(term), vote: vote.map(NodeId) }, ..anchor(id(30, 4)) }
     }
 
-    fn assert_says(suspicion: Option<DataLoss>, expected: DataLoss, text: &str) {
-        assert_eq!(suspicion, Some(expected));
+    fn assert_loss(loss: Option<DataLoss>, expected: DataLoss, text: &str) {
+        assert_eq!(loss, Some(expected));
         assert_eq!(expected.to_string(), text);
     }
 
@@ -187,7 +187,7 @@ mod tests {
     fn a_log_that_ends_before_its_anchor_is_suspect() {
         let (reached, last) = (id(31, 4), id(30, 4));
         let text = "the log once held the committed entry 31@4 and now ends at 30@4";
-        assert_says(
+        assert_loss(
             detect_loss(&anchor(reached), &image(), id(10, 2)),
             DataLoss::LogTooShort { reached, last },
             text,
@@ -205,7 +205,7 @@ mod tests {
     fn another_entry_where_a_committed_one_was_is_suspect() {
         let found = id(20, 2);
         let text = "the log once held the committed entry 20@3 and now holds 20@2 there";
-        assert_says(
+        assert_loss(
             detect_loss(&anchor(id(20, 3)), &image(), id(10, 2)),
             DataLoss::OtherEntry { reached: id(20, 3), found },
             text,
@@ -224,7 +224,7 @@ mod tests {
     fn a_term_gone_back_is_suspect() {
         let expected = DataLoss::TermTooOld { known: Term(6), found: Term(5) };
         let text = "the node was in term 6 and now knows only of term 5";
-        assert_says(detect_loss(&with_hard(6, None), &image(), id(30, 4)), expected, text);
+        assert_loss(detect_loss(&with_hard(6, None), &image(), id(30, 4)), expected, text);
     }
 
     #[test]
@@ -242,14 +242,14 @@ mod tests {
     fn a_state_that_is_ahead_of_the_log_is_suspect() {
         let (applied, last) = (id(31, 4), id(30, 4));
         let text = "entry 31@4 was applied, and the log now ends at 30@4";
-        assert_says(
+        assert_loss(
             detect_loss(&anchor(id(30, 4)), &image(), applied),
             DataLoss::AppliedBeyondLog { applied, last },
             text,
         );
         let (applied, found) = (id(25, 3), id(25, 4));
         let text = "entry 25@3 was applied, and the log now holds 25@4 there";
-        assert_says(
+        assert_loss(
             detect_loss(&anchor(id(30, 4)), &image(), applied),
             DataLoss::AppliedOtherEntry { applied, found },
             text,
@@ -260,6 +260,6 @@ mod tests {
     fn a_state_that_lacks_what_the_log_was_cut_by_is_suspect() {
         let text = "the log was cut up to 10@2, and the state now ends at 9@2";
         let expected = DataLoss::StateTooOld { applied: id(9, 2), mark: id(10, 2) };
-        assert_says(detect_loss(&anchor(id(30, 4)), &image(), id(9, 2)), expected, text);
+        assert_loss(detect_loss(&anchor(id(30, 4)), &image(), id(9, 2)), expected, text);
     }
 }

@@ -64,9 +64,12 @@ struct FailableDisk {
 
 impl FailableDisk {
     fn try_write(&self) -> Result<(), Error> {
-        self.poison.run(|| match self.broken {
-            true => Err(Error::Engine { what: "cannot write", message: "simulated disk failure".into() }),
-            false => Ok(()),
+        self.poison.run(|| {
+            if self.broken {
+                Err(Error::Engine { what: "cannot write", message: "simulated disk failure".into() })
+            } else {
+                Ok(())
+            }
         })
     }
 }
@@ -103,9 +106,10 @@ impl LogStore for MemLog {
     fn load(&self, tail_bytes: usize) -> Result<LogImage, Error> {
         let disk = self.disk();
         let meta = LogMeta { generation: disk.generation, mark: disk.terms.mark() };
-        let mut image = ImageReader::new(no_path(), tail_bytes, disk.hard, meta, disk.formation.clone());
+        let mut image =
+            ImageReader::new(placeholder_path(), tail_bytes, disk.hard, meta, disk.formation.clone());
         for (index, bytes) in &disk.entries {
-            image.push(codec::decode_entry(no_path(), *index, bytes)?)?;
+            image.push(codec::decode_entry(placeholder_path(), *index, bytes)?)?;
         }
         Ok(image.finish())
     }
@@ -131,8 +135,8 @@ impl LogStore for MemLog {
                 disk.terms.cut(cut);
             }
         }
-        let held = disk.terms.mark().index + 1..=disk.terms.last();
-        disk.entries.retain(|index, _| held.contains(index));
+        let live_indexes = disk.terms.mark().index + 1..=disk.terms.last();
+        disk.entries.retain(|index, _| live_indexes.contains(index));
         Ok(())
     }
 
@@ -146,8 +150,8 @@ impl LogStore for MemLog {
         let mut entries: Vec<Entry> = Vec::new();
         let mut bytes = 0;
         for index in first..=last {
-            let (_, found) = stored.next().ok_or(Error::NotInLog { index })?;
-            let entry = codec::decode_entry(no_path(), index, found)?;
+            let (_, encoded) = stored.next().ok_or(Error::NotInLog { index })?;
+            let entry = codec::decode_entry(placeholder_path(), index, encoded)?;
             bytes += entry.size_bytes();
             if bytes > max_bytes && !entries.is_empty() {
                 break;
@@ -240,8 +244,8 @@ impl StateStore for MemState {
     fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         let disk = self.disk();
         scan.collect(in_range(&disk.pairs, scan).map(|(key, value)| {
-            let more = rest(value).and_then(|key| disk.pairs.get(&key));
-            Ok((key.clone(), [&value[..], more.map_or(&[], Vec::as_slice)].concat()))
+            let continuation = rest(value).and_then(|key| disk.pairs.get(&key));
+            Ok((key.clone(), [&value[..], continuation.map_or(&[], Vec::as_slice)].concat()))
         }))
     }
 
@@ -304,7 +308,7 @@ fn apply(pairs: &mut Pairs, writes: Vec<Write>) -> Vec<(Vec<u8>, Option<Vec<u8>>
 }
 
 /// Used in error messages in place of a directory.
-fn no_path() -> &'static Path {
+fn placeholder_path() -> &'static Path {
     Path::new("memory")
 }
 

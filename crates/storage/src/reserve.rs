@@ -24,20 +24,20 @@ pub struct Reserve {
 
 /// Covers 16 MiB of uncommitted entries, written once to the log and once to a table, and a flush of 16 MiB.
 const RESERVE_BYTES: u64 = 48 << 20;
-const RESERVE_MAX_DISK_SHARE: u64 = 8;
+const DISK_SHARE_DIVISOR: u64 = 8;
 /// `stat` counts in blocks of this size, whatever the block size of the file system.
 const STAT_BLOCK_BYTES: u64 = 512;
 
 impl Reserve {
     /// The reserve at `path`, sized for the disk there. Creates nothing yet.
     pub fn new(path: &Path) -> Result<Reserve, Error> {
-        let (_, disk_bytes) = space::disk_of(path.parent().unwrap_or(path))?;
+        let (_, disk_bytes) = space::free_and_total_bytes(path.parent().unwrap_or(path))?;
         Ok(Reserve { path: path.into(), bytes: Reserve::bytes_for(disk_bytes) })
     }
 
     /// Its size on a disk of this size.
     pub fn bytes_for(disk_bytes: u64) -> u64 {
-        RESERVE_BYTES.min(disk_bytes / RESERVE_MAX_DISK_SHARE)
+        RESERVE_BYTES.min(disk_bytes / DISK_SHARE_DIVISOR)
     }
 
     /// How many bytes it sets aside.

@@ -157,7 +157,7 @@ impl SegmentLog {
     }
 
     fn open_with(dir: &Path, segment_bytes: u64) -> Result<SegmentLog, Error> {
-        let scan = StartupScan::of(dir)?;
+        let scan = StartupScan::run(dir)?;
         let writer = Writer {
             segment: scan.newest,
             offset: scan.end,
@@ -294,9 +294,9 @@ impl SegmentLog {
             last: group.keep,
             oldest,
         };
-        let first = (!group.entries.is_empty()).then_some(group);
-        let (segment, offset) = self.begin_segment(writer, &head, first)?;
-        if first.is_some() {
+        let first_group = (!group.entries.is_empty()).then_some(group);
+        let (segment, offset) = self.begin_segment(writer, &head, first_group)?;
+        if first_group.is_some() {
             positions.put(
                 Position { first: group.keep + 1, segment: sequence, offset, sequence: sequence + 1 },
                 group.entries.len(),
@@ -305,13 +305,13 @@ impl SegmentLog {
         }
         let mut map = self.map();
         map.segments.push(segment);
-        let needless = map.segments.partition_point(|segment| segment.sequence < oldest);
-        let needless: Vec<ClosedSegment> = map.segments.drain(..needless).collect();
+        let obsolete_count = map.segments.partition_point(|segment| segment.sequence < oldest);
+        let obsolete: Vec<ClosedSegment> = map.segments.drain(..obsolete_count).collect();
         map.positions = positions;
         map.meta = group.meta;
         map.last = group.terms.last();
         drop(map);
-        needless.iter().try_for_each(|segment| writer.spares.add(segment))
+        obsolete.iter().try_for_each(|segment| writer.spares.add(segment))
     }
 
     /// Starts a new segment and continues writing there. Returns its name and the position of the frame after
@@ -320,16 +320,16 @@ impl SegmentLog {
         &self,
         writer: &mut Writer,
         head: &SegmentHead,
-        first: Option<&BatchGroup<'_>>,
+        first_group: Option<&BatchGroup<'_>>,
     ) -> Result<(ClosedSegment, u64), Error> {
-        let (segment, written) =
-            Segment::create(&self.dir, writer.spares.take(), writer.sequence, head, first)?;
+        let (segment, progress) =
+            Segment::create(&self.dir, writer.spares.take(), writer.sequence, head, first_group)?;
         // Give back the space that was allocated in advance.
-        writer.segment.end_at(writer.offset)?;
+        writer.segment.truncate(writer.offset)?;
         writer.segment = segment;
-        writer.offset = written.end;
-        writer.sequence += 1 + u64::from(first.is_some());
-        Ok((writer.segment.name(), written.head_end))
+        writer.offset = progress.end;
+        writer.sequence += 1 + u64::from(first_group.is_some());
+        Ok((writer.segment.to_closed(), progress.head_end))
     }
 
     /// Passes the existing entries from `first` to `last` to `take`, until `take` returns `false`.
@@ -337,23 +337,23 @@ impl SegmentLog {
         &self,
         first: Index,
         last: Index,
-        mut take: impl FnMut(Entry) -> Result<bool, Error>,
+        mut visit: impl FnMut(Entry) -> Result<bool, Error>,
     ) -> Result<(), Error> {
         let ranges: Vec<(EntryRange, ClosedSegment)> = {
             let map = self.map();
             let ranges = map.positions.within(first, last.min(map.last)).into_iter();
-            ranges.map(|run| (run, map.segment(run.position.segment))).collect()
+            ranges.map(|range| (range, map.segment(range.position.segment))).collect()
         };
         let mut next = first;
-        let mut held: Option<Segment> = None;
-        for (run, name) in ranges {
-            let segment = match held.take_if(|segment| segment.sequence() == name.sequence) {
+        let mut open_segment: Option<Segment> = None;
+        for (range, closed) in ranges {
+            let segment = match open_segment.take_if(|segment| segment.sequence() == closed.sequence) {
                 Some(segment) => segment,
-                None => name.open().map_err(|error| self.if_removed(&name, next, error))?,
+                None => closed.open().map_err(|error| self.map_open_error(&closed, next, error))?,
             };
-            let segment = held.insert(segment);
-            let mut frames = FrameReader::new(segment, run.position.offset, run.position.sequence);
-            while next <= run.last {
+            let segment = open_segment.insert(segment);
+            let mut frames = FrameReader::new(segment, range.position.offset, range.position.sequence);
+            while next <= range.last {
                 let damaged = || codec::corrupt(&self.dir, "log", &format!("entry {next} cannot be read"));
                 let body = frames.next()?.ok_or_else(damaged)?;
                 let FrameBody::Group(group) = FrameBody::decode(&self.dir, body)? else {
@@ -361,11 +361,11 @@ impl SegmentLog {
                 };
                 for (index, bytes) in group.entries(&self.dir) {
                     let bytes = bytes?;
-                    if index < next || index > run.last {
+                    if index < next || index > range.last {
                         continue;
                     }
                     next = index + 1;
-                    if !take(codec::decode_entry(&self.dir, index, bytes)?)? {
+                    if !visit(codec::decode_entry(&self.dir, index, bytes)?)? {
                         return Ok(());
                     }
                 }
@@ -379,9 +379,9 @@ impl SegmentLog {
         let ranges = self.map().positions.within(first, last);
         let mut tail = Vec::new();
         let mut bytes = 0;
-        'ranges: for run in ranges.into_iter().rev() {
+        'ranges: for range in ranges.into_iter().rev() {
             let mut entries = Vec::new();
-            self.read(run.position.first.max(first), run.last, |entry| {
+            self.read(range.position.first.max(first), range.last, |entry| {
                 entries.push(entry);
                 Ok(true)
             })?;
@@ -399,8 +399,8 @@ impl SegmentLog {
 
     /// The error for entry `index` when its segment cannot be opened: the segment may have been removed since
     /// its name was looked up.
-    fn if_removed(&self, name: &ClosedSegment, index: Index, error: Error) -> Error {
-        match self.map().find(name.sequence) {
+    fn map_open_error(&self, closed: &ClosedSegment, index: Index, error: Error) -> Error {
+        match self.map().find(closed.sequence) {
             Some(_) => error,
             None => Error::NotInLog { index },
         }
@@ -421,8 +421,8 @@ impl LogMap {
     }
 
     fn find(&self, sequence: u64) -> Option<&ClosedSegment> {
-        let found = self.segments.binary_search_by_key(&sequence, |segment| segment.sequence);
-        found.ok().map(|at| &self.segments[at])
+        let slot = self.segments.binary_search_by_key(&sequence, |segment| segment.sequence).ok()?;
+        Some(&self.segments[slot])
     }
 }
 
@@ -471,16 +471,16 @@ impl LogStore for SegmentLog {
         }
         let mut entries = Vec::new();
         let mut bytes = 0;
-        let mut full = false;
+        let mut is_full = false;
         self.read(first, last, |entry| {
             bytes += entry.size_bytes();
-            full = bytes > max_bytes && !entries.is_empty();
-            if !full {
+            is_full = bytes > max_bytes && !entries.is_empty();
+            if !is_full {
                 entries.push(entry);
             }
-            Ok(!full && entries.len() as u64 <= last - first)
+            Ok(!is_full && entries.len() as u64 <= last - first)
         })?;
-        if full || entries.len() as u64 > last - first {
+        if is_full || entries.len() as u64 > last - first {
             Ok(entries)
         } else {
             Err(Error::NotInLog { index: first + entries.len() as u64 })
@@ -516,28 +516,28 @@ struct StartupScan {
 
 impl StartupScan {
     /// Reads all frames, drops a torn last one, and makes the others durable.
-    fn of(dir: &Path) -> Result<StartupScan, Error> {
-        let mut found = segment::list(dir)?;
+    fn run(dir: &Path) -> Result<StartupScan, Error> {
+        let mut files = segment::list(dir)?;
         let damaged = |detail: &str| codec::corrupt(dir, "log", detail);
-        let (newest, newest_path) = found.pop().ok_or_else(|| damaged("it has no segment"))?;
+        let (newest_sequence, newest_path) = files.pop().ok_or_else(|| damaged("it has no segment"))?;
         // Older segments were synced before this one was started.
         File::open(&newest_path)
             .and_then(|file| durable::sync_and_evict(&file))
             .map_err(Error::io("cannot sync", &newest_path))?;
-        let newest = Segment::open(&newest_path, newest)?;
+        let newest = Segment::open(&newest_path, newest_sequence)?;
         let oldest = newest.1.oldest;
         // These were left by a cut that was interrupted.
-        let needless = found.partition_point(|(sequence, _)| *sequence < oldest);
-        let needless: Vec<_> = found.drain(..needless).collect();
-        let mut reader = ScanReader::starting(dir, oldest);
-        for (sequence, path) in found {
+        let obsolete_count = files.partition_point(|(sequence, _)| *sequence < oldest);
+        let obsolete: Vec<_> = files.drain(..obsolete_count).collect();
+        let mut reader = ScanReader::new(dir, oldest);
+        for (sequence, path) in files {
             reader.read_older(Segment::open(&path, sequence)?)?;
         }
         let scan = reader.read_newest(newest)?;
         // A segment's name is synced before anything more is written to it, but a killed process may not have
         // got that far.
         durable::sync_dir(dir)?;
-        needless.iter().try_for_each(|(_, path)| segment::remove(path))?;
+        obsolete.iter().try_for_each(|(_, path)| segment::remove(path))?;
         Ok(scan)
     }
 }
@@ -560,7 +560,7 @@ type OpenSegment = (Segment, SegmentHead, u64);
 
 impl<'a> ScanReader<'a> {
     /// `oldest` is the sequence number that the first segment must have.
-    fn starting(dir: &'a Path, oldest: u64) -> ScanReader<'a> {
+    fn new(dir: &'a Path, oldest: u64) -> ScanReader<'a> {
         let meta = LogMeta { generation: 0, mark: LogId::ZERO };
         let hard = HardState::default();
         let terms = Terms::new(LogId::ZERO, 0);
@@ -585,7 +585,7 @@ impl<'a> ScanReader<'a> {
     fn read_older(&mut self, (segment, head, start): OpenSegment) -> Result<(), Error> {
         self.apply_head(&segment, &head)?;
         self.read_frames(&segment, start)?;
-        self.keep(&segment)
+        self.sync_and_add(&segment)
     }
 
     fn read_newest(mut self, (segment, head, start): OpenSegment) -> Result<StartupScan, Error> {
@@ -597,8 +597,8 @@ impl<'a> ScanReader<'a> {
                 self.sequence
             )));
         }
-        segment.end_at(end)?;
-        self.keep(&segment)?;
+        segment.truncate(end)?;
+        self.sync_and_add(&segment)?;
         if !self.terms.is_complete() {
             return Err(self.damaged(&format!("the entries after its mark {} are missing", self.meta.mark)));
         }
@@ -616,9 +616,9 @@ impl<'a> ScanReader<'a> {
         })
     }
 
-    fn keep(&mut self, segment: &Segment) -> Result<(), Error> {
+    fn sync_and_add(&mut self, segment: &Segment) -> Result<(), Error> {
         segment.sync()?;
-        self.segments.push(segment.name());
+        self.segments.push(segment.to_closed());
         Ok(())
     }
 
@@ -636,14 +636,14 @@ impl<'a> ScanReader<'a> {
         let after = head.meta;
         // Without a cut or a snapshot, a segment begins where the previous one ended. With one, the log may
         // be shorter or start again at the mark.
-        let is_sound = if before == after {
+        let continues_log = if before == after {
             head.last == last
         } else {
             after.mark.index >= before.mark.index
                 && after.generation >= before.generation
                 && (after.mark.index..=last.max(after.mark.index)).contains(&head.last)
         };
-        if !is_sound {
+        if !continues_log {
             return Err(self.damaged(&format!("{segment} does not continue the segment before it")));
         }
         if head.last > last {

@@ -61,7 +61,7 @@ impl SpaceMonitor {
     }
 
     pub fn read(&self) -> Result<SpaceReport, Error> {
-        let (free_bytes, disk_bytes) = disk_of(&self.dir)?;
+        let (free_bytes, disk_bytes) = free_and_total_bytes(&self.dir)?;
         let low_mark_bytes = self.low_override.unwrap_or_else(|| low_mark(disk_bytes));
         Ok(SpaceReport::of(free_bytes, disk_bytes, low_mark_bytes))
     }
@@ -76,10 +76,12 @@ impl SpaceReport {
 
     fn of(free_bytes: u64, disk_bytes: u64, low_mark_bytes: u64) -> SpaceReport {
         let floor_bytes = low_mark_bytes / FLOOR_DIVISOR;
-        let state = match free_bytes {
-            free if free < floor_bytes => SpaceState::Floor,
-            free if free < low_mark_bytes => SpaceState::Low,
-            _ => SpaceState::Enough,
+        let state = if free_bytes < floor_bytes {
+            SpaceState::Floor
+        } else if free_bytes < low_mark_bytes {
+            SpaceState::Low
+        } else {
+            SpaceState::Enough
         };
         let used_bytes = disk_bytes.saturating_sub(free_bytes);
         SpaceReport { free_bytes, used_bytes, low_mark_bytes, floor_bytes, state }
@@ -92,7 +94,7 @@ fn low_mark(disk_bytes: u64) -> u64 {
 }
 
 /// Free bytes and size of the file system that holds `dir`.
-pub(crate) fn disk_of(dir: &Path) -> Result<(u64, u64), Error> {
+pub(crate) fn free_and_total_bytes(dir: &Path) -> Result<(u64, u64), Error> {
     let disk = rustix::fs::statvfs(dir)
         .map_err(|error| Error::io("cannot read the free space of", dir)(error.into()))?;
     Ok((disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize))

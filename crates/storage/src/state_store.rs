@@ -23,9 +23,9 @@ pub trait StateStore: Send + Sync + 'static {
     fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error>;
 
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-        let mut found = None;
-        self.with_value(key, &mut |value| found = Some(value.to_vec()))?;
-        Ok(found)
+        let mut copy = None;
+        self.with_value(key, &mut |value| copy = Some(value.to_vec()))?;
+        Ok(copy)
     }
 
     /// Like [`get`](StateStore::get), but a damaged value is an error even if the [`Fallback`](crate::Fallback) has
@@ -131,9 +131,9 @@ impl dyn StateStore + '_ {
     /// The result of `visit` on the key's value, which is not copied. `None` if there is no such key.
     pub fn peek<T>(&self, key: &[u8], visit: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, Error> {
         let mut visit = Some(visit);
-        let mut seen = None;
-        self.with_value(key, &mut |value| seen = visit.take().map(|visit| visit(value)))?;
-        Ok(seen)
+        let mut result = None;
+        self.with_value(key, &mut |value| result = visit.take().map(|visit| visit(value)))?;
+        Ok(result)
     }
 }
 
@@ -165,15 +165,15 @@ pub struct Scan {
 impl Scan {
     /// Takes pairs until a limit is reached, and reads none beyond that.
     pub fn collect(&self, mut pairs: impl Iterator<Item = Result<Pair, Error>>) -> Result<Vec<Pair>, Error> {
-        let mut found = Vec::new();
+        let mut page = Vec::new();
         let mut bytes = 0;
-        while found.len() < self.max_items
+        while page.len() < self.max_items
             && bytes <= self.max_bytes
             && let Some((key, value)) = pairs.next().transpose()?
         {
             bytes += key.len() + value.len();
-            found.push((key, value));
+            page.push((key, value));
         }
-        Ok(found)
+        Ok(page)
     }
 }

@@ -40,7 +40,7 @@ impl Deref for Scratch {
 /// and does not close it first, because a flush on close would hide what a kill loses.
 pub struct Killable<T> {
     scratch: Scratch,
-    lives: u32,
+    crashes: u32,
     pub engine: T,
     open: fn(&Path) -> T,
 }
@@ -48,17 +48,17 @@ pub struct Killable<T> {
 impl<T> Killable<T> {
     pub fn new(create: fn(&Path) -> T, open: fn(&Path) -> T) -> Killable<T> {
         let scratch = Scratch::create();
-        Killable { engine: create(&scratch.join("0")), scratch, lives: 0, open }
+        Killable { engine: create(&scratch.join("0")), scratch, crashes: 0, open }
     }
 
     pub fn dir(&self) -> PathBuf {
-        self.scratch.join(self.lives.to_string())
+        self.scratch.join(self.crashes.to_string())
     }
 
     pub fn crash(&mut self) {
-        let before = self.dir();
-        self.lives += 1;
-        copy_as_killed(&before, &self.dir());
+        let old_dir = self.dir();
+        self.crashes += 1;
+        copy_as_killed(&old_dir, &self.dir());
         self.engine = (self.open)(&self.dir());
     }
 
@@ -75,10 +75,11 @@ pub fn copy_as_killed(from: &Path, to: &Path) {
     for item in fs::read_dir(from).unwrap() {
         let from = item.unwrap().path();
         let to = to.join(from.file_name().unwrap());
-        match from.is_dir() {
-            true => copy_as_killed(&from, &to),
+        if from.is_dir() {
+            copy_as_killed(&from, &to);
+        } else {
             // The owner may remove a file during the copy.
-            false => drop(fs::copy(&from, &to)),
+            drop(fs::copy(&from, &to));
         }
     }
 }

@@ -15,11 +15,11 @@ const OVERLAY: u32 = 0x794c_7630;
 /// A directory that does not exist yet is judged by where it would be created.
 pub fn is_in_memory(dir: &Path) -> bool {
     let Ok(dir) = std::path::absolute(dir) else { return false };
-    let Some(found) = dir.ancestors().find_map(|dir| statfs(dir).ok()) else { return false };
-    is_memory(&found) || (found.f_type as u32 == OVERLAY && has_upper_layer_in_memory(&found))
+    let Some(system) = dir.ancestors().find_map(|dir| statfs(dir).ok()) else { return false };
+    is_tmpfs_or_ramfs(&system) || (system.f_type as u32 == OVERLAY && has_upper_layer_in_memory(&system))
 }
 
-fn is_memory(system: &StatFs) -> bool {
+fn is_tmpfs_or_ramfs(system: &StatFs) -> bool {
     [TMPFS, RAMFS].contains(&(system.f_type as u32))
 }
 
@@ -27,11 +27,11 @@ fn is_memory(system: &StatFs) -> bool {
 /// `upperdir` does not: it is a path in the namespace that mounted it, such as the initramfs or a container's host.
 fn has_upper_layer_in_memory(overlay: &StatFs) -> bool {
     let size = |system: &StatFs| (system.f_bsize, system.f_blocks, system.f_files);
-    let table = fs::read("/proc/self/mounts").unwrap_or_default();
-    String::from_utf8_lossy(&table).lines().any(|line| {
+    let mounts = fs::read("/proc/self/mounts").unwrap_or_default();
+    String::from_utf8_lossy(&mounts).lines().any(|line| {
         // Only these are touched, because another file system may hang.
         let [_, point, "tmpfs" | "ramfs", ..] = line.split(' ').collect::<Vec<_>>()[..] else { return false };
         statfs(point.replace(r"\040", " "))
-            .is_ok_and(|layer| is_memory(&layer) && size(&layer) == size(overlay))
+            .is_ok_and(|layer| is_tmpfs_or_ramfs(&layer) && size(&layer) == size(overlay))
     })
 }

@@ -45,9 +45,9 @@ impl DataDir {
         for aside in names_in(path)?.iter().filter(|name| name.starts_with(ASIDE_PREFIX)) {
             let aside = path.join(aside);
             // One of the two may be what was damaged.
-            let in_log = || Some(SegmentLog::formation_in(&aside.join(RAFT)).ok()?.started?.cluster_id);
-            let in_anchor = || Anchor::open(&aside.join(ANCHOR)).ok()?.read().cluster_id;
-            if in_log().or_else(in_anchor) != Some(cluster_id) {
+            let id_in_log = || Some(SegmentLog::formation_in(&aside.join(RAFT)).ok()?.started?.cluster_id);
+            let id_in_anchor = || Anchor::open(&aside.join(ANCHOR)).ok()?.read().cluster_id;
+            if id_in_log().or_else(id_in_anchor) != Some(cluster_id) {
                 continue;
             }
             let states = names_in(&aside)?.into_iter().filter(|name| is_state(OsStr::new(name)));
@@ -72,9 +72,9 @@ impl DataDir {
             Some(unfinished) => unfinished,
             None => begin_aside(path, new_node)?,
         };
-        let is_created =
+        let has_new_log =
             SegmentLog::formation_in(&path.join(RAFT)).is_ok_and(|formation| formation.node == newcomer.node);
-        if !is_created {
+        if !has_new_log {
             move_parts(path, &aside)?;
             create_log(path, newcomer.node, &newcomer.cluster_name)?;
         }
@@ -120,9 +120,9 @@ fn begin_aside(path: &Path, new_node: NodeId) -> Result<(PathBuf, Formation), Er
     // left by a crash and is used again.
     let last =
         names_in(path)?.iter().filter_map(|name| name.strip_prefix(ASIDE_PREFIX)?.parse::<u64>().ok()).max();
-    let numbered = |number: u64| path.join(format!("{ASIDE_PREFIX}{number}"));
+    let aside_path = |number: u64| path.join(format!("{ASIDE_PREFIX}{number}"));
     let is_empty = |aside: &PathBuf| fs::read_dir(aside).is_ok_and(|mut items| items.next().is_none());
-    let aside = last.map(numbered).filter(is_empty).unwrap_or_else(|| numbered(last.unwrap_or(0) + 1));
+    let aside = last.map(aside_path).filter(is_empty).unwrap_or_else(|| aside_path(last.unwrap_or(0) + 1));
     durable::create_dirs(&aside)?;
     durable::replace_file(&unfinished_path(&aside), &codec::seal(&newcomer))?;
     Ok((aside, newcomer))

@@ -87,15 +87,15 @@ impl FrameHeader {
     /// The header at the start of `bytes`, if there is one.
     pub fn decode(salt: u64, bytes: &[u8]) -> Option<FrameHeader> {
         let (fields, rest) = bytes.split_first_chunk::<16>()?;
-        let own_crc = rest.first_chunk::<8>()?;
-        if *own_crc != header_checksum(salt, fields) {
+        let header_crc = rest.first_chunk::<8>()?;
+        if *header_crc != header_checksum(salt, fields) {
             return None;
         }
-        let number = |from: usize| {
+        let u32_at = |from: usize| {
             u32::from_le_bytes([fields[from], fields[from + 1], fields[from + 2], fields[from + 3]])
         };
-        let sequence = u64::from(number(8)) | u64::from(number(12)) << 32;
-        Some(FrameHeader { length: number(0) as usize, crc: number(4), sequence })
+        let sequence = u64::from(u32_at(8)) | u64::from(u32_at(12)) << 32;
+        Some(FrameHeader { length: u32_at(0) as usize, crc: u32_at(4), sequence })
     }
 
     /// The size of the whole frame, with header and padding.
@@ -103,7 +103,7 @@ impl FrameHeader {
         (HEADER_BYTES + self.length).next_multiple_of(ALIGNMENT_BYTES)
     }
 
-    pub fn fits(&self, salt: u64, body: &[u8]) -> bool {
+    pub fn matches_body(&self, salt: u64, body: &[u8]) -> bool {
         self.crc == checksum(salt, body)
     }
 }
@@ -113,15 +113,15 @@ pub(super) fn encode(buffer: &mut Vec<u8>, salt: u64, sequence: u64, body: impl 
     let start = buffer.len();
     buffer.resize(start + HEADER_BYTES, 0);
     body(buffer);
-    let content = start + HEADER_BYTES;
-    let length = u32::try_from(buffer.len() - content).expect("a group of batches is far below 4 GiB");
-    let crc = checksum(salt, &buffer[content..]);
-    let header = &mut buffer[start..content];
+    let body_start = start + HEADER_BYTES;
+    let length = u32::try_from(buffer.len() - body_start).expect("a group of batches is far below 4 GiB");
+    let crc = checksum(salt, &buffer[body_start..]);
+    let header = &mut buffer[start..body_start];
     header[..4].copy_from_slice(&length.to_le_bytes());
     header[4..8].copy_from_slice(&crc.to_le_bytes());
     header[8..16].copy_from_slice(&sequence.to_le_bytes());
-    let own_crc = header_checksum(salt, &header[..16]);
-    header[16..].copy_from_slice(&own_crc);
+    let header_crc = header_checksum(salt, &header[..16]);
+    header[16..].copy_from_slice(&header_crc);
     buffer.resize(start + (buffer.len() - start).next_multiple_of(ALIGNMENT_BYTES), 0);
 }
 
@@ -170,7 +170,7 @@ impl<'a> BatchGroup<'a> {
             }
             if let Some(cut) = batch.cut {
                 group.terms.cut(cut);
-                group.forget_cut();
+                group.advance_to_mark();
             }
         }
         group
@@ -188,21 +188,21 @@ impl<'a> BatchGroup<'a> {
             self.entries.clear();
             self.keep = mark.index;
         }
-        self.forget_cut();
+        self.advance_to_mark();
     }
 
     fn keep_up_to(&mut self, last: Index) {
-        let kept = usize::try_from(last.saturating_sub(self.keep)).unwrap_or(usize::MAX);
-        self.entries.truncate(kept);
+        let kept_count = usize::try_from(last.saturating_sub(self.keep)).unwrap_or(usize::MAX);
+        self.entries.truncate(kept_count);
         self.keep = self.keep.min(last);
     }
 
     /// Drops entries of this group that are already before the new mark, so that they are not written at all.
-    fn forget_cut(&mut self) {
+    fn advance_to_mark(&mut self) {
         self.meta.mark = self.terms.mark();
-        let gone = self.meta.mark.index.saturating_sub(self.keep);
-        self.entries.drain(..gone as usize);
-        self.keep += gone;
+        let cut_count = self.meta.mark.index.saturating_sub(self.keep);
+        self.entries.drain(..cut_count as usize);
+        self.keep += cut_count;
     }
 
     /// Whether the group changes the mark or the generation, which only the head of a segment can record.
@@ -267,10 +267,10 @@ impl<'a> StoredGroup<'a> {
         let mut rest = self.entries;
         (1..=self.count as u64).map(move |offset| {
             let index = self.keep + offset;
-            let taken = rest
+            let entry_and_rest = rest
                 .split_first_chunk::<4>()
                 .and_then(|(length, bytes)| bytes.split_at_checked(u32::from_le_bytes(*length) as usize));
-            match taken {
+            match entry_and_rest {
                 Some((entry, after)) => {
                     rest = after;
                     (index, Ok(entry))

@@ -46,10 +46,10 @@ impl Positions {
         if count == 0 {
             return;
         }
-        let goes_on = |range: &Position| {
+        let can_extend = |range: &Position| {
             range.segment == position.segment && position.offset - range.offset < RANGE_BYTES
         };
-        if self.needs_new_range || !self.positions.last().is_some_and(goes_on) {
+        if self.needs_new_range || !self.positions.last().is_some_and(can_extend) {
             self.positions.push(position);
             self.needs_new_range = false;
         }
@@ -65,11 +65,12 @@ impl Positions {
 
     /// Removes the entries up to `mark` from a log that ends at `last`.
     pub fn cut(&mut self, mark: Index, last: Index) {
-        match last <= mark {
-            true => self.positions.clear(),
-            false => drop(self.positions.drain(
-                ..self.positions.partition_point(|position| position.first <= mark + 1).saturating_sub(1),
-            )),
+        if last <= mark {
+            self.positions.clear();
+        } else {
+            let first_kept =
+                self.positions.partition_point(|position| position.first <= mark + 1).saturating_sub(1);
+            self.positions.drain(..first_kept);
         }
     }
 

@@ -92,22 +92,22 @@ impl ClosedSegment {
 pub(super) fn remove(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(Error::io("cannot remove", path)),
+        result => result.map_err(Error::io("cannot remove", path)),
     }
 }
 
 /// All segments in `dir` with their first sequence numbers, in ascending order.
 pub(super) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, Error> {
-    let mut found = Vec::new();
+    let mut segments = Vec::new();
     for item in fs::read_dir(dir).map_err(Error::io("cannot read", dir))? {
         let path = item.map_err(Error::io("cannot read", dir))?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if let Some(sequence) = name.strip_prefix(PREFIX).and_then(|number| number.parse().ok()) {
-            found.push((sequence, path));
+            segments.push((sequence, path));
         }
     }
-    found.sort_unstable();
-    Ok(found)
+    segments.sort_unstable();
+    Ok(segments)
 }
 
 impl Segment {
@@ -133,13 +133,13 @@ impl Segment {
         spare: Option<PathBuf>,
         sequence: u64,
         head: &SegmentHead,
-        first: Option<&BatchGroup<'_>>,
+        first_group: Option<&BatchGroup<'_>>,
     ) -> Result<(Segment, WriteProgress), Error> {
         let salt = RandomState::new().hash_one(sequence);
         let mut bytes = Vec::new();
         frame::encode(&mut bytes, NO_SALT, sequence, |body| head.encode(salt, body));
         let head_end = bytes.len() as u64;
-        if let Some(group) = first {
+        if let Some(group) = first_group {
             frame::encode(&mut bytes, salt, sequence + 1, |body| group.encode(body));
         }
         let path = dir.join(format!("{PREFIX}{sequence:020}"));
@@ -149,11 +149,15 @@ impl Segment {
             // Remove what a process left that died before the rename.
             durable::unlink(&temp)?;
         }
-        let opened = File::options().read(true).write(true).create_new(is_new).open(&temp);
-        let segment =
-            Segment::new(temp.clone(), opened.map_err(Error::io("cannot create", &temp))?, sequence, salt);
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create_new(is_new)
+            .open(&temp)
+            .map_err(Error::io("cannot create", &temp))?;
+        let segment = Segment::new(temp.clone(), file, sequence, salt);
         let length = segment.file.metadata().map_err(Error::io("cannot read", &temp))?.len();
-        segment.has_until(length);
+        segment.record_length(length);
         segment.append(0, &mut bytes)?;
         durable::rename(&temp, &path)?;
         Ok((Segment { path, ..segment }, WriteProgress { head_end, end: bytes.len() as u64 }))
@@ -174,7 +178,7 @@ impl Segment {
     }
 
     /// The data needed to open the segment again later.
-    pub fn name(&self) -> ClosedSegment {
+    pub fn to_closed(&self) -> ClosedSegment {
         let length = self.file.metadata().map_or(0, |meta| meta.len());
         ClosedSegment {
             path: self.path.clone(),
@@ -199,9 +203,9 @@ impl Segment {
     pub fn append(&self, offset: u64, frame: &mut Vec<u8>) -> Result<(), Error> {
         let length = frame.len();
         fill_last_block(offset, frame);
-        let written = self.write(offset, frame);
+        let result = self.write(offset, frame);
         frame.truncate(length);
-        written
+        result
     }
 
     /// Writes exactly these bytes, durably.
@@ -218,7 +222,7 @@ impl Segment {
     }
 
     /// Records that the file ends here and holds data up to its end.
-    fn has_until(&self, end: u64) {
+    fn record_length(&self, end: u64) {
         self.allocated.store(end, Ordering::Relaxed);
         self.filled.store(end, Ordering::Relaxed);
     }
@@ -228,11 +232,11 @@ impl Segment {
         if end <= allocated {
             return Ok(());
         }
-        let wanted = end.next_multiple_of(ALLOCATE_STEP_BYTES);
-        fallocate(&self.file, FallocateFlags::empty(), allocated, wanted - allocated)?;
+        let new_end = end.next_multiple_of(ALLOCATE_STEP_BYTES);
+        fallocate(&self.file, FallocateFlags::empty(), allocated, new_end - allocated)?;
         // Count only space that the file really has, because writing zeros ahead must never run into a full
         // disk.
-        self.allocated.store(wanted, Ordering::Relaxed);
+        self.allocated.store(new_end, Ordering::Relaxed);
         Ok(())
     }
 
@@ -269,8 +273,8 @@ impl Segment {
     }
 
     /// Truncates the file at `end`.
-    pub fn end_at(&self, end: u64) -> Result<(), Error> {
-        self.has_until(end);
+    pub fn truncate(&self, end: u64) -> Result<(), Error> {
+        self.record_length(end);
         self.file.set_len(end).map_err(Error::io("cannot shorten", &self.path))
     }
 
@@ -278,21 +282,22 @@ impl Segment {
     /// incomplete one. If so, the frame before it was once synced.
     pub fn has_frame_after(&self, offset: u64, sequence: u64) -> Result<bool, Error> {
         let mut bytes = Vec::new();
-        let mut at = offset;
+        let mut chunk_offset = offset;
         loop {
             bytes.resize(READ_STEP_BYTES + HEADER_BYTES, 0);
-            let read = read_at(&self.file, &mut bytes, at).map_err(Error::io("cannot read", &self.path))?;
-            let begins = |start: usize| {
+            let read = read_at(&self.file, &mut bytes, chunk_offset)
+                .map_err(Error::io("cannot read", &self.path))?;
+            let has_later_header_at = |start: usize| {
                 FrameHeader::decode(self.salt, &bytes[start..read])
                     .is_some_and(|header| header.sequence > sequence)
             };
-            if (0..read.min(READ_STEP_BYTES)).step_by(ALIGNMENT_BYTES).any(begins) {
+            if (0..read.min(READ_STEP_BYTES)).step_by(ALIGNMENT_BYTES).any(has_later_header_at) {
                 return Ok(true);
             }
             if read <= READ_STEP_BYTES {
                 return Ok(false);
             }
-            at += READ_STEP_BYTES as u64;
+            chunk_offset += READ_STEP_BYTES as u64;
         }
     }
 }
@@ -329,14 +334,14 @@ impl<'a> FrameReader<'a> {
     /// The next frame's body; `None` if there is no complete frame with the next sequence number.
     pub fn next(&mut self) -> Result<Option<&[u8]>, Error> {
         let salt = self.segment.salt;
-        let Some(header) = FrameHeader::decode(salt, self.bytes(HEADER_BYTES)?) else { return Ok(None) };
+        let Some(header) = FrameHeader::decode(salt, self.peek(HEADER_BYTES)?) else { return Ok(None) };
         let too_long = header.length as u64 > self.file_len()?;
         if header.sequence != self.sequence || header.length == 0 || too_long {
             return Ok(None);
         }
-        let frame = self.bytes(header.frame_bytes())?;
+        let frame = self.peek(header.frame_bytes())?;
         let intact = frame.len() >= HEADER_BYTES + header.length
-            && header.fits(salt, &frame[HEADER_BYTES..HEADER_BYTES + header.length]);
+            && header.matches_body(salt, &frame[HEADER_BYTES..HEADER_BYTES + header.length]);
         if !intact {
             return Ok(None);
         }
@@ -358,15 +363,16 @@ impl<'a> FrameReader<'a> {
     }
 
     /// Up to `wanted` bytes at the current offset; fewer only at the end of the file.
-    fn bytes(&mut self, wanted: usize) -> Result<&[u8], Error> {
+    fn peek(&mut self, wanted: usize) -> Result<&[u8], Error> {
         let start = (self.offset - self.buffered_at) as usize;
         if self.buffer.len() < start + wanted {
             self.buffer.drain(..start.min(self.buffer.len()));
             self.buffered_at = self.offset;
-            let held = self.buffer.len();
+            let buffered = self.buffer.len();
             self.buffer.resize(wanted.max(READ_STEP_BYTES), 0);
-            let read = read_at(&self.segment.file, &mut self.buffer[held..], self.offset + held as u64);
-            self.buffer.truncate(held + read.map_err(Error::io("cannot read", &self.segment.path))?);
+            let read =
+                read_at(&self.segment.file, &mut self.buffer[buffered..], self.offset + buffered as u64);
+            self.buffer.truncate(buffered + read.map_err(Error::io("cannot read", &self.segment.path))?);
         }
         let start = (self.offset - self.buffered_at) as usize;
         Ok(&self.buffer[start..self.buffer.len().min(start + wanted)])

@@ -72,16 +72,16 @@ impl SegmentLogDisk {
     /// the entry itself can detect the change.
     fn rewrite(&self, index: Index, change: impl FnOnce(&mut Vec<Vec<u8>>, usize)) {
         let log = self.log();
-        let (run, segment) = {
+        let (range, segment) = {
             let map = log.map();
-            let run = map.positions.within(index, map.last)[0];
-            (run, map.segment(run.position.segment))
+            let range = map.positions.within(index, map.last)[0];
+            (range, map.segment(range.position.segment))
         };
         let (segment, ..) =
             Segment::open(&self.0.dir().join(format!("log.{:020}", segment.sequence)), segment.sequence)
                 .unwrap();
-        let mut frames = FrameReader::new(&segment, run.position.offset, run.position.sequence);
-        for sequence in run.position.sequence.. {
+        let mut frames = FrameReader::new(&segment, range.position.offset, range.position.sequence);
+        for sequence in range.position.sequence.. {
             let offset = frames.offset();
             let body = frames.next().unwrap().unwrap().to_vec();
             let FrameBody::Group(group) = FrameBody::decode(Path::new(""), &body).unwrap() else {
@@ -92,11 +92,11 @@ impl SegmentLogDisk {
             if index > group.keep + group.count as u64 {
                 continue;
             }
-            let bytes: usize = entries.iter().map(|entry| 4 + entry.len()).sum();
+            let entries_bytes: usize = entries.iter().map(|entry| 4 + entry.len()).sum();
             change(&mut entries, (index - group.keep - 1) as usize);
             let mut rewritten = Vec::new();
             frame::encode(&mut rewritten, segment.salt(), sequence, |buffer| {
-                buffer.extend(&body[..body.len() - bytes]);
+                buffer.extend(&body[..body.len() - entries_bytes]);
                 for entry in &entries {
                     buffer.extend((entry.len() as u32).to_le_bytes());
                     buffer.extend(entry);
@@ -273,14 +273,14 @@ fn a_segment_that_never_got_its_name_is_not_missed() {
 }
 
 /// A log of several segments, with its files and contents before and after a group that moves its mark.
-struct Step {
+struct MarkMove {
     scratch: Scratch,
     before: LogImage,
     after: LogImage,
 }
 
-impl Step {
-    fn of(group: &[Batch]) -> Step {
+impl MarkMove {
+    fn of(group: &[Batch]) -> MarkMove {
         let scratch = Scratch::create();
         let log = create(&scratch.join("live"));
         (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
@@ -288,7 +288,7 @@ impl Step {
         let before = image(&log);
         log.persist(group).unwrap();
         copy_as_killed(&scratch.join("live"), &scratch.join("after"));
-        Step { before, after: image(&log), scratch }
+        MarkMove { before, after: image(&log), scratch }
     }
 
     fn segments(&self, dir: &str) -> Vec<PathBuf> {
@@ -320,15 +320,15 @@ fn groups_that_move_the_mark() -> [Vec<Batch>; 5] {
 #[test]
 fn crash_before_segment_rename_keeps_old_log() {
     for group in groups_that_move_the_mark() {
-        let step = Step::of(&group);
-        let dir = step.scratch.join("before");
-        let temp = fs::read(step.segments("after").pop().unwrap()).unwrap();
+        let case = MarkMove::of(&group);
+        let dir = case.scratch.join("before");
+        let temp = fs::read(case.segments("after").pop().unwrap()).unwrap();
         for written in [0, 10, temp.len()] {
             fs::write(dir.join("log.new"), &temp[..written]).unwrap();
-            assert_eq!(image(&open(&dir)), step.before, "{group:?}");
+            assert_eq!(image(&open(&dir)), case.before, "{group:?}");
         }
         open(&dir).persist(&group).unwrap();
-        assert_eq!(image(&open(&dir)), step.after, "{group:?}");
+        assert_eq!(image(&open(&dir)), case.after, "{group:?}");
     }
 }
 
@@ -336,9 +336,9 @@ fn crash_before_segment_rename_keeps_old_log() {
 #[test]
 fn crash_after_segment_rename_keeps_new_log() {
     for group in groups_that_move_the_mark() {
-        let step = Step::of(&group);
-        let kept = step.segments("after");
-        let removed: Vec<PathBuf> = step
+        let case = MarkMove::of(&group);
+        let kept = case.segments("after");
+        let removed: Vec<PathBuf> = case
             .segments("before")
             .into_iter()
             .filter(|path| kept.iter().all(|kept| kept.file_name() != path.file_name()))
@@ -348,44 +348,44 @@ fn crash_after_segment_rename_keeps_new_log() {
         for (number, left) in
             [removed.clone(), removed[..1].to_vec(), removed[1..].to_vec(), every_other].iter().enumerate()
         {
-            let dir = step.scratch.join(number.to_string());
-            copy_as_killed(&step.scratch.join("after"), &dir);
+            let dir = case.scratch.join(number.to_string());
+            copy_as_killed(&case.scratch.join("after"), &dir);
             for path in left {
                 fs::copy(path, dir.join(path.file_name().unwrap())).unwrap();
             }
             // Segments that are not needed may even be damaged.
             fs::write(dir.join(left[0].file_name().unwrap()), "rot").unwrap();
             let log = open(&dir);
-            assert_eq!(image(&log), step.after, "{group:?}");
+            assert_eq!(image(&log), case.after, "{group:?}");
             assert_eq!(segment::list(&dir).unwrap().len(), kept.len(), "leftovers are removed");
-            log.persist(&[append([command(step.after.last.index + 1, 9)])]).unwrap();
+            log.persist(&[append([command(case.after.last.index + 1, 9)])]).unwrap();
             drop(log);
-            assert_eq!(image(&open(&dir)).last.index, step.after.last.index + 1);
+            assert_eq!(image(&open(&dir)).last.index, case.after.last.index + 1);
         }
     }
 }
 
 #[test]
 fn missing_segment_after_a_cut_is_detected() {
-    let step = Step::of(&[cut(15)]);
-    let dir = step.scratch.join("after");
-    let segments = step.segments("after");
+    let case = MarkMove::of(&[cut(15)]);
+    let dir = case.scratch.join("after");
+    let segments = case.segments("after");
     assert!(segments.len() > 3);
     for path in &segments[..segments.len() - 1] {
-        fs::rename(path, step.scratch.join("aside")).unwrap();
+        fs::rename(path, case.scratch.join("aside")).unwrap();
         assert!(matches!(SegmentLog::open_with(&dir, SEGMENT_BYTES).map(|_| ()), Err(Error::Corrupt { .. })));
-        fs::rename(step.scratch.join("aside"), path).unwrap();
+        fs::rename(case.scratch.join("aside"), path).unwrap();
     }
-    assert_eq!(image(&open(&dir)), step.after);
+    assert_eq!(image(&open(&dir)), case.after);
 }
 
 /// Damage is also detected in the head, which says what a cut left of the log, and in the group written with
 /// it.
 #[test]
 fn damage_in_what_a_cut_leaves_is_seen() {
-    let step = Step::of(&[append([command(41, 2), command(42, 2)]), cut(15)]);
-    let dir = step.scratch.join("after");
-    for path in step.segments("after") {
+    let case = MarkMove::of(&[append([command(41, 2), command(42, 2)]), cut(15)]);
+    let dir = case.scratch.join("after");
+    for path in case.segments("after") {
         let intact = fs::read(&path).unwrap();
         for at in (0..200).chain([6_000, 20_000]).filter(|at| *at < intact.len() && intact[*at] != 0) {
             let mut bytes = intact.clone();
@@ -398,14 +398,14 @@ fn damage_in_what_a_cut_leaves_is_seen() {
                 // Damage in the very last frame looks like a torn write, which the anchor detects.
                 Ok(log) => assert_eq!(
                     (log.last_index(), &path),
-                    (40, step.segments("after").last().unwrap()),
+                    (40, case.segments("after").last().unwrap()),
                     "byte {at}"
                 ),
             }
             fs::write(&path, &intact).unwrap();
         }
     }
-    assert_eq!(image(&open(&dir)), step.after);
+    assert_eq!(image(&open(&dir)), case.after);
 }
 
 #[test]
@@ -508,13 +508,13 @@ fn a_large_frame_begins_in_a_block_of_its_own() {
 /// A cut writes a new segment's head, but does not rewrite the entries it keeps.
 #[test]
 fn a_cut_writes_none_of_what_it_keeps() {
-    let step = Step::of(&[cut(1)]);
-    assert!(step.segments("after").len() > 4);
-    let newest = step.segments("after").pop().unwrap();
+    let case = MarkMove::of(&[cut(1)]);
+    assert!(case.segments("after").len() > 4);
+    let newest = case.segments("after").pop().unwrap();
     let text = fs::read(newest).unwrap();
     let written = text.iter().rposition(|byte| *byte != 0).unwrap();
     assert!(written < 200, "{written} bytes");
-    assert_eq!(step.after.tail.len(), 39);
+    assert_eq!(case.after.tail.len(), 39);
 }
 
 #[test]
@@ -690,14 +690,18 @@ fn random_batch(random: &mut Rng, model: &mut Model) -> Batch {
         .then_some(HardState { term: Term(term), vote: None });
     let install = (random.u64(..25) == 0).then(|| {
         let index = model.mark.index + random.u64(..model.entries.len() as u64 + 3);
-        let own = model.at(index).filter(|_| random.bool());
-        Install { mark: own.unwrap_or(LogId::new(Term(term), index)), generation: model.generation + 1 }
+        let existing_id = model.at(index).filter(|_| random.bool());
+        Install {
+            mark: existing_id.unwrap_or(LogId::new(Term(term), index)),
+            generation: model.generation + 1,
+        }
     });
     if let Some(Install { mark, generation }) = install {
         if model.at(mark.index) == Some(mark) {
-            model.forget_up_to(mark)
+            model.forget_up_to(mark);
         } else {
-            (model.entries, model.mark) = (Vec::new(), mark)
+            model.entries = Vec::new();
+            model.mark = mark;
         }
         model.generation = generation;
     }
