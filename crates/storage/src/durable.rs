@@ -45,11 +45,12 @@ pub(crate) fn start_writeback(file: &File) {
     let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
 }
 
-/// Creates `dir` and its missing parents, and makes their names durable.
+/// Creates `dir` and its missing parents, and makes their names durable. Does nothing if `dir` exists.
 pub fn create_dirs(dir: &Path) -> Result<(), Error> {
     if dir.is_dir() {
         return Ok(());
     }
+
     let parent = parent_of(dir);
     create_dirs(parent)?;
     create_dir_unsynced(dir)?;
@@ -75,6 +76,7 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
         sync_file: FileSync::Data,
         sync_directory: true,
     };
+
     atomic_file::replace_file(path, bytes, options).map_err(|error| match error {
         atomic_file::Error::Write(source) => Error::io("cannot write", &temporary)(source),
         atomic_file::Error::Rename(source) => Error::io("cannot rename", &temporary)(source),
@@ -88,7 +90,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), Error> {
     sync_dir(parent_of(to))
 }
 
-/// Removes a file durably. It is no error if there is none.
+/// Removes a file durably. A missing file is not an error.
 pub(crate) fn unlink(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

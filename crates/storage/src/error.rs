@@ -8,6 +8,7 @@ use std::{
 /// A fault of the disk, the file system or the data found there. None of these is a bug in this program.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// A system call failed. `what` says what was tried, such as "cannot write".
     #[error("{what} {}: {source}", path.display())]
     Io { what: &'static str, path: PathBuf, source: io::Error },
 
@@ -16,6 +17,7 @@ pub enum Error {
     #[error("{what}: {message}")]
     Engine { what: &'static str, message: String },
 
+    /// Stored data is missing, or fails a checksum or a consistency check. `what` names the data.
     #[error("{what} is damaged: {detail}")]
     Corrupt { what: String, detail: String },
 
@@ -31,22 +33,28 @@ pub enum Error {
     )]
     DamagedValue { key: Vec<u8>, detail: String },
 
+    /// A command needs an existing node, but the data directory is missing or holds none.
     #[error("no node lives in {}; name its directory with --data-dir", path.display())]
     Uninhabited { path: PathBuf },
 
+    /// The data is in a format that only a newer version can read.
     #[error("{} was written by a newer rusty-kv (format {found}, this program knows up to {known}); install \
              the newer version again", path.display())]
     Newer { path: PathBuf, found: u8, known: u8 },
 
+    /// Another process holds the lock of the data directory.
     #[error("{} is in use by another rusty-kvd; stop it first or give this one another \
              --data-dir", path.display())]
     Locked { path: PathBuf },
 
+    /// The parts of a data directory do not belong together, or one of them is missing.
+    ///
     /// `forgot` is true if the missing part can only have been lost by the disk. Otherwise parts of different
     /// nodes were mixed or a part is not mounted, and an operator must decide what to do.
     #[error("{} does not belong together: {detail}", path.display())]
     Foreign { path: PathBuf, detail: String, forgot: bool },
 
+    /// The caller named another cluster than the directory's, which is called `name`.
     #[error("the cluster of {} is called \"{name}\"", path.display())]
     OtherName { path: PathBuf, name: String },
 
@@ -54,6 +62,7 @@ pub enum Error {
     #[error("the node in {} must not come up under its id again: {reason}", path.display())]
     Suspect { path: PathBuf, reason: String },
 
+    /// The disk is full, or a quota is used up.
     #[error("no space left for {what} {}", path.display())]
     NoSpace { what: &'static str, path: PathBuf },
 
@@ -68,16 +77,17 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether a start that fails with this error has found that the disk lost or damaged its data. The node
-    /// can then go on only under a new id, with its old files set aside. With [`Error::DamagedTables`] and a
-    /// sound log there is a better way, which the caller tries first.
+    /// Returns whether this error, met at startup, means that the disk has lost or damaged data.
+    ///
+    /// The node can then go on only under a new id, with its old files set aside. The exception is
+    /// [`Error::DamagedTables`] with a sound log: there the caller first tries to replace only the state.
     pub fn is_amnesia(&self) -> bool {
         use Error::{Corrupt, DamagedTables, Foreign, Suspect};
         matches!(self, Corrupt { .. } | DamagedTables { .. } | Suspect { .. } | Foreign { forgot: true, .. })
     }
 
-    /// Converts the error of a failed call on `path`; `what` says what was tried ("cannot write"). A full
-    /// disk gets its own variant.
+    /// Returns a closure for `map_err` that converts the error of a failed call on `path`. `what` says what
+    /// was tried ("cannot write"). A full disk becomes `NoSpace`.
     pub fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
         move |source| match source.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {

@@ -3,7 +3,8 @@
 //! There are two stores with different guarantees. What Raft needs to stay safe is synced before anyone else
 //! learns of it. What can be rebuilt from the log is written without a sync.
 //!
-//! - [`LogStore`] (`raft/`): log, hard state, formation. Every write is one atomic, synced batch.
+//! - [`LogStore`] (`raft/`): the log, the hard state (term and vote) and the formation (the node's id and
+//!   cluster). Every write is one atomic, synced batch.
 //! - [`StateStore`] (`state.<g>/`): everything that applying an entry writes. Batches are atomic, but durable
 //!   only after [`StateStore::flush`] or when the engine flushes by itself. A crash falls back to an earlier
 //!   batch, never to half of one.
@@ -13,13 +14,14 @@
 //! - [`CacheFile`]: a cache of fixed size that is never synced.
 //! - [`Anchor`]: a small file beside the log that records how far the log once reached.
 //! - [`detect_loss`]: uses the anchor to prove that a disk has lost synced data.
-//! - [`SpaceMonitor`] and [`Reserve`]: how much free space is left, the marks below which writes are refused, and
-//!   space set aside for a full disk.
+//! - [`SpaceMonitor`] and [`Reserve`]: how much free space is left, the marks below which writes are refused,
+//!   and space set aside for a full disk.
 //! - [`DataDir`]: one node's directory, which holds all of the above. It is created atomically, locked while
 //!   in use, and refused when parts are missing.
 //!
-//! The state on a disk is implemented in `storage-rocks`, so that this crate needs no C++. The feature
-//! `testing` adds stores in memory, and the `contract` that tests every implementation.
+//! An *engine* is an implementation of one of the two stores. The log's engine is `SegmentLog`. The state's
+//! is in `storage-rocks`, so that this crate needs no C++. The feature `testing` adds engines in memory, and
+//! the `contract` that tests every engine.
 //!
 //! This crate does not know what the bytes mean (see `replica`), and it starts no threads: every call here
 //! may block for seconds, so the caller provides the thread.

@@ -1,4 +1,4 @@
-//! Collects what a start needs to know about a log, entry by entry.
+//! Builds the `LogImage` of the in-memory log, and checks the order of its entries on the way.
 
 use std::{collections::VecDeque, path::Path};
 
@@ -14,13 +14,15 @@ pub(crate) struct ImageReader<'a> {
     path: &'a Path,
     tail_bytes_max: usize,
     tail_bytes: usize,
+    /// The newest entries that fit into `tail_bytes_max`. The last entry stays even if it is larger.
     tail: VecDeque<Entry>,
     terms: Terms,
+    /// The image so far. `finish` fills in its `terms` and `tail`.
     image: LogImage,
 }
 
 impl<'a> ImageReader<'a> {
-    /// `path` names the log in errors.
+    /// Starts with an empty log at the mark in `meta`. `path` names the log in errors.
     pub fn new(
         path: &'a Path,
         tail_bytes_max: usize,
@@ -39,6 +41,7 @@ impl<'a> ImageReader<'a> {
             memberships: Vec::new(),
             formation,
         };
+
         let terms = Terms::new(mark, mark.index);
         ImageReader { path, tail_bytes_max, tail_bytes: 0, tail: VecDeque::new(), terms, image }
     }
@@ -58,11 +61,13 @@ impl<'a> ImageReader<'a> {
         if entry.id.term < image.last.term {
             return Err(damaged(format!("entry {} follows {}, of a later term", entry.id, image.last)));
         }
+
         self.terms.push(entry.id);
         if let Payload::Membership(membership) = &entry.payload {
             image.memberships.push((entry.id, membership.clone()));
         }
         image.last = entry.id;
+
         self.tail_bytes += entry.size_bytes();
         self.tail.push_back(entry);
         while self.tail_bytes > self.tail_bytes_max && self.tail.len() > 1 {

@@ -1,5 +1,8 @@
 //! Storage of the log, the hard state and the formation, which must be on the disk before anyone else learns
 //! of them.
+//!
+//! A *cut* removes old entries from the front of the log, and a *truncation* removes entries from its end.
+//! The *mark* is the position just before the first entry that the log still has.
 
 use raft::{Batch, Entry, HardState, Index, LogId, Membership, NodeId, Term, Terms};
 
@@ -24,37 +27,37 @@ pub trait LogStore: Send + Sync + 'static {
     /// Writes the batches in order, as ONE atomic batch with ONE sync.
     fn persist(&self, batches: &[Batch]) -> Result<(), Error>;
 
-    /// Makes the next `persist` faster, if the engine can. Call it when no batch is waiting. Calling it again
-    /// before the next `persist` does nothing.
+    /// Uses idle time to make the next `persist` faster, if the engine can. Call it when no batch is waiting.
+    /// Calling it again before the next `persist` does nothing.
     fn prepare(&self) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Entries `first..=last`; fewer if they exceed `max_bytes`, but at least one. An index outside the log
-    /// is an error.
+    /// Reads the entries `first..=last`; fewer if they exceed `max_bytes`, but at least one. Fails with
+    /// `NotInLog` when it comes to an index outside the log.
     fn entries(&self, first: Index, last: Index, max_bytes: usize) -> Result<Vec<Entry>, Error>;
 
     /// Replaces the formation record atomically and syncs it.
     fn save_formation(&self, formation: &Formation) -> Result<(), Error>;
 
-    /// Approximate size of the log on the disk. Cheap.
+    /// Returns the approximate size of the log on the disk. Cheap.
     fn size_bytes(&self) -> u64;
 
-    /// Returns an error once the engine has failed in the background. Cheap, as it is called every second.
+    /// Returns an error once any write has failed. Cheap, as it is called every second.
     fn check(&self) -> Result<(), Error>;
 }
 
-/// The result of [`LogStore::load`].
+/// Everything that a node needs from its log to restart, as returned by [`LogStore::load`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogImage {
     pub hard: HardState,
-    /// The id of the entry before the first one that the log holds; `LogId::ZERO` until the log has been cut.
+    /// The id of the entry before the first one in the log; `LogId::ZERO` until the log has been cut.
     pub mark: LogId,
     /// The generation of the state that belongs to this log.
     pub generation: u64,
     /// The id of the last entry, or `mark` if there is none.
     pub last: LogId,
-    /// The first index and the term of each run; see [`LogImage::terms`].
+    /// The first index and the term of each run of entries that share a term; see [`LogImage::terms`].
     pub terms: Vec<(Index, Term)>,
     /// The newest entries, without gaps, ending at `last`.
     pub tail: Vec<Entry>,
@@ -64,20 +67,21 @@ pub struct LogImage {
 }
 
 impl LogImage {
-    /// The terms of the whole log.
+    /// Returns an index of the terms of the whole log, including the entries before `tail`.
     pub fn terms(&self) -> Terms {
         Terms::of_runs(self.mark, self.last, self.terms.clone())
     }
 }
 
-/// The node's promise to form a cluster, and the cluster that came of it. Written when the data directory is
-/// created, then at most twice in normal operation.
+/// The node's identity, its promise to form a cluster, and the cluster that it belongs to. Written when the
+/// data directory is created, then at most twice in normal operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Formation {
     pub node: NodeId,
     pub cluster_name: String,
-    /// The sorted node ids this node has promised to form a cluster with.
+    /// The sorted ids of the nodes that this node has promised to form a cluster with, if any.
     pub promised: Option<Vec<NodeId>>,
+    /// The node's cluster; `None` until the node belongs to one.
     pub started: Option<Started>,
 }
 

@@ -1,9 +1,11 @@
 //! Detects that a disk has lost synced data.
 //!
 //! No database notices that its disk lost synced data at the end of the log: it opens without that data, at
-//! an earlier term or without a vote. So each start compares the log with the anchor, which is written
-//! separately, and with the state. Each [`DataLoss`] proves that something is missing. A node with one has
-//! lost data that other nodes may rely on, and must never speak under its id again.
+//! an earlier term or without a vote. So at startup the log is compared with the state, and with the
+//! *anchor*: a separate file that records the term, the vote and how far the log once reached.
+//!
+//! Each [`DataLoss`] proves that something is missing. Other nodes may rely on the missing data, so the node
+//! must never use its id again.
 //!
 //! Invariants:
 //! - a disk that keeps its synced data never shows a loss: the anchor is written after the log and
@@ -20,7 +22,10 @@ use raft::{LogId, NodeId, Term};
 
 use crate::{AnchorRecord, LogImage};
 
-/// What the disk has lost.
+/// Evidence that the disk has lost synced data.
+///
+/// `reached` and `known` come from the anchor, `applied` from the state, and `last`, `found` and `mark` from
+/// the log. The mark is the position just before the log's first entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataLoss {
     /// The log, including its mark, ends before the position that it once reached.
@@ -40,12 +45,14 @@ pub enum DataLoss {
     StateTooOld { applied: LogId, mark: LogId },
 }
 
-/// The loss that `anchor` and the state prove, if any.
+/// Compares the log with the anchor and with the state's `applied` position. Returns the first loss that they
+/// prove, or `None` if all three agree.
 pub fn detect_loss(anchor: &AnchorRecord, image: &LogImage, applied: LogId) -> Option<DataLoss> {
     let LogImage { hard, mark, last, .. } = image;
     let known = anchor.hard;
     let reached = anchor.reached;
     let forgotten_vote = || known.vote.filter(|vote| known.term == hard.term && hard.vote != Some(*vote));
+
     if reached.index > last.index {
         Some(DataLoss::LogTooShort { reached, last: *last })
     } else if let Some(found) = conflicting_entry(image, reached) {
@@ -63,8 +70,9 @@ pub fn detect_loss(anchor: &AnchorRecord, image: &LogImage, applied: LogId) -> O
     }
 }
 
-/// The entry that the log holds in place of `id`, if it is a different one. The log must reach `id.index`.
-/// For positions before its mark the log only shows that their terms were no later than the mark's.
+/// Returns the entry that the log holds in place of `id`, if it is a different one. The log must reach
+/// `id.index`. Before the mark, the log only shows that no term was later than the mark's, so a later term
+/// conflicts with the mark itself.
 fn conflicting_entry(image: &LogImage, id: LogId) -> Option<LogId> {
     let mark = image.mark;
     if id.index < mark.index {
@@ -139,6 +147,7 @@ mod tests {
         AnchorRecord { cluster_id: None, node: NodeId(1), hard: image().hard, reached }
     }
 
+    /// An anchor at the end of `image()`, with this term and vote.
     fn with_hard(term: u64, vote: Option<u64>) -> AnchorRecord {
         AnchorRecord { hard: HardState { term: Term(term), vote: vote.map(NodeId) }, ..anchor(id(30, 4)) }
     }
@@ -161,9 +170,11 @@ mod tests {
                 "anchor at {reached}, applied {applied}"
             );
         }
+
         for older in [with_hard(5, None), with_hard(4, Some(9)), with_hard(0, None)] {
             assert_eq!(detect_loss(&older, &image(), id(30, 4)), None, "{older:?}");
         }
+
         let blank = LogImage {
             hard: HardState::default(),
             mark: LogId::ZERO,
@@ -192,6 +203,7 @@ mod tests {
             DataLoss::LogTooShort { reached, last },
             text,
         );
+
         let empty = LogImage { last: id(10, 2), terms: vec![], ..image() };
         let suspect = detect_loss(&anchor(id(11, 2)), &empty, id(10, 2));
         assert_eq!(
@@ -210,6 +222,7 @@ mod tests {
             DataLoss::OtherEntry { reached: id(20, 3), found },
             text,
         );
+
         for (reached, found) in
             [(id(30, 5), id(30, 4)), (id(30, 2), id(30, 4)), (id(10, 1), id(10, 2)), (id(9, 3), id(10, 2))]
         {
@@ -232,6 +245,7 @@ mod tests {
         let other = DataLoss::VoteForgotten { term: Term(5), known: NodeId(8), found: Some(NodeId(7)) };
         assert_eq!(detect_loss(&with_hard(5, Some(8)), &image(), id(30, 4)), Some(other));
         assert!(other.to_string().contains("in term 5, and now for"), "{other}");
+
         let silent = LogImage { hard: HardState { term: Term(5), vote: None }, ..image() };
         let gone = DataLoss::VoteForgotten { term: Term(5), known: NodeId(8), found: None };
         assert_eq!(detect_loss(&with_hard(5, Some(8)), &silent, id(30, 4)), Some(gone));
@@ -247,6 +261,7 @@ mod tests {
             DataLoss::AppliedBeyondLog { applied, last },
             text,
         );
+
         let (applied, found) = (id(25, 3), id(25, 4));
         let text = "entry 25@3 was applied, and the log now holds 25@4 there";
         assert_loss(

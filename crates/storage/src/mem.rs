@@ -30,21 +30,24 @@ pub struct MemState(Arc<Mutex<StateDisk>>);
 
 type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
+/// The contents of a `MemLog`, all of which count as durable.
 #[derive(Debug)]
 struct LogDisk {
     formation: Formation,
     hard: HardState,
     generation: u64,
     terms: Terms,
-    /// Encoded, by index.
+    /// The encoded entries, by index.
     entries: BTreeMap<Index, Vec<u8>>,
     fault: FailableDisk,
 }
 
+/// The contents of a `MemState`, including the writes that are not flushed yet.
 #[derive(Debug, Default)]
 struct StateDisk {
     pairs: Pairs,
     applied: LogId,
+    /// The applied position at the last flush, to which a crash falls back.
     flushed: LogId,
     /// The previous value of each key written since the last flush, oldest first, so that a crash can undo
     /// the writes.
@@ -63,6 +66,7 @@ struct FailableDisk {
 }
 
 impl FailableDisk {
+    /// Simulates the outcome of a write: fails if the disk is broken, and then poisons all later writes.
     fn try_write(&self) -> Result<(), Error> {
         self.poison.run(|| {
             if self.broken {
@@ -75,7 +79,7 @@ impl FailableDisk {
 }
 
 impl MemLog {
-    /// A new log that holds only this formation.
+    /// Creates a log that holds only this formation.
     pub fn create(formation: &Formation) -> MemLog {
         MemLog(Arc::new(Mutex::new(LogDisk {
             formation: formation.clone(),
@@ -92,7 +96,7 @@ impl MemLog {
         self.disk().fault = FailableDisk::default();
     }
 
-    /// From now on every write fails, until a crash.
+    /// Makes every write fail, until the next crash.
     pub fn break_disk(&self) {
         self.disk().fault.broken = true;
     }
@@ -117,6 +121,7 @@ impl LogStore for MemLog {
     fn persist(&self, batches: &[Batch]) -> Result<(), Error> {
         let disk = &mut *self.disk();
         disk.fault.try_write()?;
+
         for batch in batches {
             disk.hard = batch.hard.unwrap_or(disk.hard);
             if let Some(Install { mark, generation }) = batch.install {
@@ -135,6 +140,8 @@ impl LogStore for MemLog {
                 disk.terms.cut(cut);
             }
         }
+
+        // Cuts, truncations and snapshots have changed only `terms` so far.
         let live_indexes = disk.terms.mark().index + 1..=disk.terms.last();
         disk.entries.retain(|index, _| live_indexes.contains(index));
         Ok(())
@@ -146,6 +153,7 @@ impl LogStore for MemLog {
         if first <= disk.terms.mark().index {
             return Err(Error::NotInLog { index: first });
         }
+
         let mut stored = disk.entries.range(first..);
         let mut entries: Vec<Entry> = Vec::new();
         let mut bytes = 0;
@@ -178,7 +186,7 @@ impl LogStore for MemLog {
 }
 
 impl MemState {
-    /// An empty state that has applied no entry.
+    /// Creates an empty state that has applied no entry.
     pub fn new() -> MemState {
         MemState::default()
     }
@@ -192,11 +200,12 @@ impl MemState {
                 None => drop(disk.pairs.remove(&key)),
             }
         }
+
         disk.applied = disk.flushed;
         disk.fault = FailableDisk::default();
     }
 
-    /// A copy of the current state that must not be written.
+    /// Returns a copy of the current state that panics when it is written or flushed.
     pub(crate) fn frozen(&self) -> MemState {
         let disk = self.disk();
         let pairs = disk.pairs.clone();
@@ -210,12 +219,12 @@ impl MemState {
         })))
     }
 
-    /// Whether it was ever flushed.
+    /// Returns whether the state was ever flushed.
     pub(crate) fn was_flushed(&self) -> bool {
         self.disk().was_flushed
     }
 
-    /// From now on every write and flush fails, until a crash.
+    /// Makes every write and flush fail, until the next crash.
     pub fn break_disk(&self) {
         self.disk().fault.broken = true;
     }
@@ -259,6 +268,7 @@ impl StateStore for MemState {
         let disk = &mut *self.disk();
         assert!(!disk.frozen, "a checkpoint is written to");
         disk.fault.try_write()?;
+
         disk.undo.extend(apply(&mut disk.pairs, writes.to_vec()));
         disk.applied = applied;
         Ok(())
@@ -268,6 +278,7 @@ impl StateStore for MemState {
         let mut disk = self.disk();
         assert!(!disk.frozen, "a checkpoint is flushed");
         disk.fault.try_write()?;
+
         disk.undo.clear();
         disk.flushed = disk.applied;
         disk.was_flushed = true;
@@ -289,13 +300,14 @@ impl StateStore for MemState {
     }
 }
 
+/// Returns all pairs in the key range of `scan`, ignoring its limits.
 fn in_range<'a>(pairs: &'a Pairs, scan: &Scan) -> Range<'a, Vec<u8>, Vec<u8>> {
     // `range` panics if the end is before the start.
     let end = scan.end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(&scan.start)));
     pairs.range::<Vec<u8>, _>((Bound::Included(&scan.start), end))
 }
 
-/// Applies the writes in order and returns what each key held before.
+/// Applies the writes in order. Returns each key with its previous value, or `None` if it had none.
 fn apply(pairs: &mut Pairs, writes: Vec<Write>) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
     let apply_one = |write| match write {
         Write::Put(key, value) => (key.clone(), pairs.insert(key, value)),
@@ -307,7 +319,7 @@ fn apply(pairs: &mut Pairs, writes: Vec<Write>) -> Vec<(Vec<u8>, Option<Vec<u8>>
     writes.into_iter().map(apply_one).collect()
 }
 
-/// Used in error messages in place of a directory.
+/// Returns the path that error messages show in place of a directory.
 fn placeholder_path() -> &'static Path {
     Path::new("memory")
 }

@@ -15,6 +15,7 @@ pub struct MemGenerations(Arc<Mutex<BTreeMap<u64, Generation>>>);
 #[derive(Debug)]
 struct Generation {
     state: MemState,
+    /// Whether `stage` created this generation. If so, it survives a crash only once it was flushed.
     staged: bool,
     /// The handle given to callers, shared as long as one of them holds it.
     handle: Weak<MemState>,
@@ -25,6 +26,7 @@ impl Generation {
         Generation { state: MemState::new(), staged, handle: Weak::new() }
     }
 
+    /// Returns the handle that callers already hold, or else a new one.
     fn share(&mut self) -> Arc<dyn StateStore> {
         self.handle.upgrade().unwrap_or_else(|| {
             let handle = Arc::new(self.state.clone());
@@ -39,7 +41,7 @@ impl Generation {
 }
 
 impl MemGenerations {
-    /// Holds no state yet.
+    /// Creates a disk that holds no state yet.
     pub fn new() -> MemGenerations {
         MemGenerations::default()
     }
@@ -55,7 +57,8 @@ impl MemGenerations {
         }
     }
 
-    /// A handle to the state itself, for tests that break or inspect it.
+    /// Returns a generation's state, if it exists, for tests that break or inspect it. This does not count as
+    /// opening the generation.
     pub fn state(&self, generation: u64) -> Option<MemState> {
         self.generations().get(&generation).map(|generation| generation.state.clone())
     }
@@ -85,6 +88,7 @@ impl StateGenerations for MemGenerations {
         if let Some(leftover) = generations.get(&generation) {
             leftover.assert_closed(generation);
         }
+
         let mut staged = Generation::new(true);
         let handle = staged.share();
         generations.insert(generation, staged);
@@ -106,6 +110,7 @@ impl StateGenerations for MemGenerations {
         if generation > 0 && !generations.contains_key(&generation) {
             return Err(missing(generation));
         }
+
         generations.retain(|number, _| *number == generation);
         Ok(())
     }

@@ -4,6 +4,10 @@
 //! compacts tables, on SD cards that wear out from writes. A Raft log is only appended to, read back in order
 //! and cut at its ends. So append-only files are enough for it, with one write and one sync per persist.
 //!
+//! A *frame* is the checksummed record of one *group*: the batches of one persist. A *segment* is a file of
+//! frames. A *cut* removes entries from the front of the log, and the *mark* is the position just before the
+//! first entry that is left. The *generation* is the number of the state that belongs to the log.
+//!
 //! `raft/` holds:
 //!
 //! | name | what |
@@ -69,38 +73,40 @@ use crate::{
     write_poison::WritePoison,
 };
 
-/// A segment that has reached this size gets a successor. Frames are never split, so a segment can exceed it
-/// by one group of batches. With the default settings the log is cut every 32 MiB, and each cut ends a segment. So
-/// three segments are filled between two cuts, none of them much shorter than the others, and their files are
-/// worth reusing.
+/// The size at which a segment gets a successor. Frames are never split, so a segment can exceed it by one
+/// group of batches.
+///
+/// With the default settings the log is cut every 32 MiB, and each cut ends a segment. So three segments are
+/// filled between two cuts, none of them much shorter than the others, and their files are worth reusing.
 const SEGMENT_BYTES: u64 = 12 << 20;
 const FORMATION: &str = "formation";
-/// Largest size of a small frame. The sync of a small frame costs a transaction of the file system's journal
-/// for few bytes, which zeros written ahead avoid. For larger frames they would cost more than they save,
+/// The largest frame that counts as small. Syncing into a new block costs a transaction of the file system's
+/// journal, which writing zeros ahead avoids. For larger frames the zeros would cost more than they save,
 /// because each byte would be written twice.
 const SMALL_FRAME_BYTES: usize = 4 << 10;
 /// Zeros are written ahead only after this many small frames in a row, not after a few small ones between
 /// large ones.
 const SMALL_FRAMES: u32 = 16;
-/// Frames from this size on are padded to the end of their last block. The next frame then begins in a new block, so
-/// this one is not written again, and no power cut can tear it. Smaller frames share blocks, because the log would
-/// grow too much otherwise.
+/// Frames from this size on are padded to the end of their last block. The next frame then begins in a new
+/// block, so the synced block is not written again, and no power cut can tear it. Smaller frames share
+/// blocks, because the log would grow too much otherwise.
 const PADDED_FRAME_BYTES: usize = 16 << 10;
 /// Buffer capacity that is kept after a large group has been written.
 const BUFFER_KEPT_BYTES: usize = 1 << 20;
 
-/// `raft/`: see [`LogStore`].
+/// The [`LogStore`] on a disk: append-only segment files in the directory `raft/`.
 pub struct SegmentLog {
     dir: PathBuf,
     segment_bytes: u64,
     /// Locked during the whole of a persist, so that groups keep their order.
     writer: Mutex<Writer>,
-    /// What is durable, and where. Never locked during a write or a sync, so that readers do not wait for
-    /// them.
+    /// The readers' view of the log. Never locked during a write or a sync, so that readers do not wait for
+    /// either.
     map: Mutex<LogMap>,
     poison: WritePoison,
 }
 
+/// The newest segment, and the state of the log that the next group continues.
 struct Writer {
     segment: Segment,
     /// The position of the next frame in the segment.
@@ -111,6 +117,7 @@ struct Writer {
     meta: LogMeta,
     terms: Terms,
     memberships: Memberships,
+    /// The buffer in which frames are encoded, reused between writes.
     buffer: Vec<u8>,
     /// Number of small frames since the last larger one.
     small_frames: u32,
@@ -120,15 +127,19 @@ struct Writer {
 /// The configuration entries of the log, in order.
 type Memberships = Vec<(LogId, Membership)>;
 
+/// Returns the id and the membership of a configuration entry, or `None` for any other entry.
 fn membership_of(entry: &Entry) -> Option<(LogId, Membership)> {
     let Payload::Membership(membership) = &entry.payload else { return None };
     Some((entry.id, membership.clone()))
 }
 
+/// Tells readers which entries are durable, and where they are stored.
 struct LogMap {
+    /// All segments of the log, oldest first. The last one is being written.
     segments: Vec<ClosedSegment>,
     positions: Positions,
     meta: LogMeta,
+    /// The index of the last durable entry, or of the mark if there is none.
     last: Index,
 }
 
@@ -146,6 +157,7 @@ impl SegmentLog {
     fn create_with(dir: &Path, formation: &Formation, segment_bytes: u64) -> Result<SegmentLog, Error> {
         durable::create_dirs(dir)?;
         durable::replace_file(&dir.join(FORMATION), &codec::seal(formation))?;
+
         let head = SegmentHead {
             meta: LogMeta { generation: 0, mark: LogId::ZERO },
             hard: HardState::default(),
@@ -153,11 +165,13 @@ impl SegmentLog {
             oldest: 0,
         };
         Segment::create(dir, None, 0, &head, None)?;
+
         SegmentLog::open_with(dir, segment_bytes)
     }
 
     fn open_with(dir: &Path, segment_bytes: u64) -> Result<SegmentLog, Error> {
         let scan = StartupScan::run(dir)?;
+
         let writer = Writer {
             segment: scan.newest,
             offset: scan.end,
@@ -176,6 +190,7 @@ impl SegmentLog {
             meta: scan.meta,
             last: writer.terms.last(),
         };
+
         Ok(SegmentLog {
             dir: dir.into(),
             segment_bytes,
@@ -185,20 +200,22 @@ impl SegmentLog {
         })
     }
 
-    /// The generation of the state that belongs to this log.
+    /// Returns the generation of the state that belongs to this log.
     pub fn generation(&self) -> u64 {
         self.map().meta.generation
     }
 
+    /// Reads the formation record from the disk.
     pub fn formation(&self) -> Result<Formation, Error> {
         SegmentLog::formation_in(&self.dir)
     }
 
+    /// Returns whether `dir` has a formation file, intact or not.
     pub(crate) fn has_formation_in(dir: &Path) -> bool {
         dir.join(FORMATION).is_file()
     }
 
-    /// The formation record of the log in `dir`, even if the rest of the log is damaged.
+    /// Reads the formation record of the log in `dir`, even if the rest of the log is damaged.
     pub(crate) fn formation_in(dir: &Path) -> Result<Formation, Error> {
         let path = dir.join(FORMATION);
         match fs::read(&path) {
@@ -210,11 +227,12 @@ impl SegmentLog {
         }
     }
 
+    /// Returns the durable term and vote. Waits for a persist that is in progress.
     pub fn hard_state(&self) -> HardState {
         self.writer().hard
     }
 
-    /// The index of the last entry, or of the mark if there is none.
+    /// Returns the index of the last entry, or of the mark if there is none.
     pub fn last_index(&self) -> Index {
         self.map().last
     }
@@ -227,12 +245,14 @@ impl SegmentLog {
         self.persist(&[Batch { hard: Some(HardState::default()), ..Batch::default() }])
     }
 
+    /// Makes a group durable, and then advances the writer's state past it.
     fn write(&self, writer: &mut Writer, group: BatchGroup<'_>) -> Result<(), Error> {
         if group.changes_meta(writer.meta) {
             self.write_as_segment(writer, &group)?
         } else {
             self.write_as_frame(writer, &group)?
         }
+
         writer.hard = group.hard.unwrap_or(writer.hard);
         writer.meta = group.meta;
         writer.memberships.retain(|(id, _)| (group.meta.mark.index + 1..=group.keep).contains(&id.index));
@@ -241,6 +261,7 @@ impl SegmentLog {
         Ok(())
     }
 
+    /// Appends the group as one frame and syncs it. Starts a new segment first if the current one is full.
     fn write_as_frame(&self, writer: &mut Writer, group: &BatchGroup<'_>) -> Result<(), Error> {
         if writer.offset >= self.segment_bytes {
             let oldest = self.map().segments[0].sequence;
@@ -249,6 +270,7 @@ impl SegmentLog {
             let (segment, _) = self.begin_segment(writer, &head, None)?;
             self.map().segments.push(segment);
         }
+
         writer.buffer.clear();
         frame::encode(&mut writer.buffer, writer.segment.salt(), writer.sequence, |frame| {
             group.encode(frame);
@@ -257,6 +279,8 @@ impl SegmentLog {
             }
         });
         writer.segment.append(writer.offset, &mut writer.buffer)?;
+
+        // The frame is durable now, so readers may see its entries.
         let mut map = self.map();
         let position = Position {
             first: group.keep + 1,
@@ -269,6 +293,7 @@ impl SegmentLog {
         writer.offset += writer.buffer.len() as u64;
         map.segments.last_mut().expect("one is written to").length = writer.offset;
         drop(map);
+
         writer.sequence += 1;
         writer.small_frames =
             if writer.buffer.len() <= SMALL_FRAME_BYTES { writer.small_frames.saturating_add(1) } else { 0 };
@@ -276,17 +301,19 @@ impl SegmentLog {
         Ok(())
     }
 
-    /// Writes the whole group as one new segment, so that a crash leaves either the old log or the new one.
+    /// Writes a group that changes the mark or the generation as one new segment, so that a crash leaves
+    /// either the old log or the new one. Then removes or recycles the segments that are no longer needed.
     fn write_as_segment(&self, writer: &mut Writer, group: &BatchGroup<'_>) -> Result<(), Error> {
         let old_last = writer.terms.last();
         let sequence = writer.sequence;
-        // Readers may only see what is durable, so they keep the old positions until this call has written the
-        // new ones.
+
+        // Change a copy of the positions: readers must keep the old ones until the new segment is durable.
         let mut positions = self.map().positions.clone();
         if group.keep < old_last {
             positions.truncate(group.keep);
         }
         positions.cut(group.meta.mark.index, group.keep);
+
         let oldest = positions.oldest_segment().unwrap_or(sequence);
         let head = SegmentHead {
             meta: group.meta,
@@ -303,6 +330,8 @@ impl SegmentLog {
                 group.keep,
             );
         }
+
+        // Switch readers to the new log before any file of the old one is removed.
         let mut map = self.map();
         map.segments.push(segment);
         let obsolete_count = map.segments.partition_point(|segment| segment.sequence < oldest);
@@ -311,11 +340,12 @@ impl SegmentLog {
         map.meta = group.meta;
         map.last = group.terms.last();
         drop(map);
+
         obsolete.iter().try_for_each(|segment| writer.spares.add(segment))
     }
 
-    /// Starts a new segment and continues writing there. Returns its name and the position of the frame after
-    /// its head.
+    /// Starts a new segment and moves the writer to it. Returns the segment's entry for the map, and the
+    /// offset of the frame after its head.
     fn begin_segment(
         &self,
         writer: &mut Writer,
@@ -324,7 +354,8 @@ impl SegmentLog {
     ) -> Result<(ClosedSegment, u64), Error> {
         let (segment, progress) =
             Segment::create(&self.dir, writer.spares.take(), writer.sequence, head, first_group)?;
-        // Give back the space that was allocated in advance.
+
+        // Give back the space that the previous segment allocated in advance.
         writer.segment.truncate(writer.offset)?;
         writer.segment = segment;
         writer.offset = progress.end;
@@ -332,18 +363,20 @@ impl SegmentLog {
         Ok((writer.segment.to_closed(), progress.head_end))
     }
 
-    /// Passes the existing entries from `first` to `last` to `take`, until `take` returns `false`.
+    /// Passes the existing entries from `first` to `last` to `visit`, until `visit` returns `false`.
     fn read(
         &self,
         first: Index,
         last: Index,
         mut visit: impl FnMut(Entry) -> Result<bool, Error>,
     ) -> Result<(), Error> {
+        // Holding a `ClosedSegment` keeps its file from being reused while it is read without the lock.
         let ranges: Vec<(EntryRange, ClosedSegment)> = {
             let map = self.map();
             let ranges = map.positions.within(first, last.min(map.last)).into_iter();
             ranges.map(|range| (range, map.segment(range.position.segment))).collect()
         };
+
         let mut next = first;
         let mut open_segment: Option<Segment> = None;
         for (range, closed) in ranges {
@@ -352,6 +385,7 @@ impl SegmentLog {
                 None => closed.open().map_err(|error| self.map_open_error(&closed, next, error))?,
             };
             let segment = open_segment.insert(segment);
+
             let mut frames = FrameReader::new(segment, range.position.offset, range.position.sequence);
             while next <= range.last {
                 let damaged = || codec::corrupt(&self.dir, "log", &format!("entry {next} cannot be read"));
@@ -374,17 +408,21 @@ impl SegmentLog {
         Ok(())
     }
 
-    /// The newest entries from `first` to `last` that fit into `max_bytes`, and at least one if there is any.
+    /// Returns the newest entries from `first` to `last` that fit into `max_bytes`, in ascending order, and
+    /// at least one if there is any.
     fn tail(&self, first: Index, last: Index, max_bytes: usize) -> Result<Vec<Entry>, Error> {
         let ranges = self.map().positions.within(first, last);
         let mut tail = Vec::new();
         let mut bytes = 0;
+
+        // Frames can only be read forwards, so go backwards one whole range at a time.
         'ranges: for range in ranges.into_iter().rev() {
             let mut entries = Vec::new();
             self.read(range.position.first.max(first), range.last, |entry| {
                 entries.push(entry);
                 Ok(true)
             })?;
+
             for entry in entries.into_iter().rev() {
                 bytes += entry.size_bytes();
                 if bytes > max_bytes && !tail.is_empty() {
@@ -393,12 +431,13 @@ impl SegmentLog {
                 tail.push(entry);
             }
         }
+
         tail.reverse();
         Ok(tail)
     }
 
-    /// The error for entry `index` when its segment cannot be opened: the segment may have been removed since
-    /// its name was looked up.
+    /// Turns a failure to open the segment of entry `index` into `NotInLog` if the segment has been removed
+    /// from the log since it was looked up. Otherwise returns `error`.
     fn map_open_error(&self, closed: &ClosedSegment, index: Index, error: Error) -> Error {
         match self.map().find(closed.sequence) {
             Some(_) => error,
@@ -416,6 +455,7 @@ impl SegmentLog {
 }
 
 impl LogMap {
+    /// Returns a reader's handle to the segment that starts at `sequence`. Panics if there is none.
     fn segment(&self, sequence: u64) -> ClosedSegment {
         self.find(sequence).expect("a run lies in a segment").clone()
     }
@@ -428,7 +468,7 @@ impl LogMap {
 
 impl LogStore for SegmentLog {
     fn load(&self, tail_bytes: usize) -> Result<LogImage, Error> {
-        // Opening has verified all entries. Reading them twice would make a start grow with the log.
+        // Opening has verified all entries. Read only the tail, so that startup does not read the log twice.
         let writer = self.writer();
         let LogMeta { generation, mark } = writer.meta;
         Ok(LogImage {
@@ -454,6 +494,7 @@ impl LogStore for SegmentLog {
 
     fn prepare(&self) -> Result<(), Error> {
         let writer = self.writer();
+        // Writing zeros ahead pays only for small frames, and only if the next one goes into this segment.
         if writer.small_frames < SMALL_FRAMES || writer.offset >= self.segment_bytes {
             return Ok(());
         }
@@ -462,6 +503,7 @@ impl LogStore for SegmentLog {
 
     fn entries(&self, first: Index, last: Index, max_bytes: usize) -> Result<Vec<Entry>, Error> {
         assert!(first <= last, "entries {first}..={last} asked for");
+
         let (mark, end) = {
             let map = self.map();
             (map.meta.mark.index, map.last)
@@ -469,6 +511,7 @@ impl LogStore for SegmentLog {
         if first <= mark || first > end {
             return Err(Error::NotInLog { index: first });
         }
+
         let mut entries = Vec::new();
         let mut bytes = 0;
         let mut is_full = false;
@@ -480,6 +523,8 @@ impl LogStore for SegmentLog {
             }
             Ok(!is_full && entries.len() as u64 <= last - first)
         })?;
+
+        // Only `max_bytes` may shorten the result. Otherwise the log lacks a requested entry.
         if is_full || entries.len() as u64 > last - first {
             Ok(entries)
         } else {
@@ -500,17 +545,19 @@ impl LogStore for SegmentLog {
     }
 }
 
-/// What a start finds in the directory.
+/// The state of a log, as recovered by reading all of its segments at startup.
 struct StartupScan {
     segments: Vec<ClosedSegment>,
+    /// The last of `segments`, open for writing.
     newest: Segment,
     positions: Positions,
     meta: LogMeta,
     terms: Terms,
     memberships: Memberships,
     hard: HardState,
-    /// The sequence number of the next frame; `end` is its position in the newest segment.
+    /// The sequence number of the next frame.
     sequence: u64,
+    /// The offset of the next frame in the newest segment.
     end: u64,
 }
 
@@ -520,20 +567,25 @@ impl StartupScan {
         let mut files = segment::list(dir)?;
         let damaged = |detail: &str| codec::corrupt(dir, "log", detail);
         let (newest_sequence, newest_path) = files.pop().ok_or_else(|| damaged("it has no segment"))?;
-        // Older segments were synced before this one was started.
+
+        // Read the newest segment from the disk, not from the page cache. Older segments were synced before
+        // it was started.
         File::open(&newest_path)
             .and_then(|file| durable::sync_and_evict(&file))
             .map_err(Error::io("cannot sync", &newest_path))?;
         let newest = Segment::open(&newest_path, newest_sequence)?;
         let oldest = newest.1.oldest;
-        // These were left by a cut that was interrupted.
+
+        // Segments before the oldest needed one were left by an interrupted cut. They are removed unread.
         let obsolete_count = files.partition_point(|(sequence, _)| *sequence < oldest);
         let obsolete: Vec<_> = files.drain(..obsolete_count).collect();
+
         let mut reader = ScanReader::new(dir, oldest);
         for (sequence, path) in files {
             reader.read_older(Segment::open(&path, sequence)?)?;
         }
         let scan = reader.read_newest(newest)?;
+
         // A segment's name is synced before anything more is written to it, but a killed process may not have
         // got that far.
         durable::sync_dir(dir)?;
@@ -542,7 +594,7 @@ impl StartupScan {
     }
 }
 
-/// The part of a log that has been read so far, from the oldest segment on.
+/// Replays the segments from the oldest on, and holds the state of the log that has been read so far.
 struct ScanReader<'a> {
     dir: &'a Path,
     segments: Vec<ClosedSegment>,
@@ -559,7 +611,7 @@ struct ScanReader<'a> {
 type OpenSegment = (Segment, SegmentHead, u64);
 
 impl<'a> ScanReader<'a> {
-    /// `oldest` is the sequence number that the first segment must have.
+    /// Starts with an empty log. `oldest` is the sequence number that the first segment must have.
     fn new(dir: &'a Path, oldest: u64) -> ScanReader<'a> {
         let meta = LogMeta { generation: 0, mark: LogId::ZERO };
         let hard = HardState::default();
@@ -588,9 +640,12 @@ impl<'a> ScanReader<'a> {
         self.sync_and_add(&segment)
     }
 
+    /// Reads the newest segment, truncates it after its last intact frame, and completes the scan.
     fn read_newest(mut self, (segment, head, start): OpenSegment) -> Result<StartupScan, Error> {
         self.apply_head(&segment, &head)?;
         let end = self.read_frames(&segment, start)?;
+
+        // Only the last write can be torn, so a later frame proves damage.
         if segment.has_frame_after(end, self.sequence)? {
             return Err(self.damaged(&format!(
                 "{segment}: frame {} cannot be read, but a later one can",
@@ -599,9 +654,11 @@ impl<'a> ScanReader<'a> {
         }
         segment.truncate(end)?;
         self.sync_and_add(&segment)?;
+
         if !self.terms.is_complete() {
             return Err(self.damaged(&format!("the entries after its mark {} are missing", self.meta.mark)));
         }
+
         let ScanReader { segments, positions, meta, terms, memberships, hard, sequence, .. } = self;
         Ok(StartupScan {
             segments,
@@ -622,15 +679,19 @@ impl<'a> ScanReader<'a> {
         Ok(())
     }
 
+    /// Checks that a segment continues the log read so far, and applies the cut, snapshot or truncation that
+    /// its head records.
     fn apply_head(&mut self, segment: &Segment, head: &SegmentHead) -> Result<(), Error> {
         if segment.sequence() != self.sequence {
             return Err(self.damaged(&format!("{segment} should begin with frame {}", self.sequence)));
         }
+
         if self.segments.is_empty() {
             // The log began in earlier segments that are no longer needed.
             self.meta = head.meta;
             self.terms = Terms::new(head.meta.mark, head.last);
         }
+
         let last = self.terms.last();
         let before = self.meta;
         let after = head.meta;
@@ -646,7 +707,9 @@ impl<'a> ScanReader<'a> {
         if !continues_log {
             return Err(self.damaged(&format!("{segment} does not continue the segment before it")));
         }
+
         if head.last > last {
+            // A snapshot beyond the end of the log has replaced all entries.
             self.positions = Positions::default();
             self.terms = Terms::new(after.mark, head.last);
         }
@@ -657,13 +720,14 @@ impl<'a> ScanReader<'a> {
         self.memberships.retain(|(id, _)| id.index <= head.last);
         self.positions.cut(after.mark.index, head.last);
         self.terms.move_mark(after.mark);
+
         self.meta = after;
         self.hard = head.hard;
         self.sequence += 1;
         Ok(())
     }
 
-    /// Reads the frames from `start` on. Returns the position of the first one that cannot be read.
+    /// Verifies and replays the frames from offset `start` on. Returns the offset after the last intact one.
     fn read_frames(&mut self, segment: &Segment, start: u64) -> Result<u64, Error> {
         let mut frames = FrameReader::new(segment, start, self.sequence);
         loop {
@@ -673,16 +737,19 @@ impl<'a> ScanReader<'a> {
             let FrameBody::Group(group) = FrameBody::decode(self.dir, body)? else {
                 return Err(self.damaged(&format!("{segment} has two heads")));
             };
+
             let last = self.terms.last();
             if group.keep > last || group.keep < self.meta.mark.index {
                 return Err(
                     self.damaged(&format!("frame {sequence} in {segment} does not continue entry {last}"))
                 );
             }
+
             let position = Position { first: group.keep + 1, segment: segment.sequence(), offset, sequence };
             self.positions.put(position, group.count, last);
             self.terms.truncate(group.keep + 1);
             self.memberships.retain(|(id, _)| id.index <= group.keep);
+
             for (index, bytes) in group.entries(self.dir) {
                 let entry = codec::decode_entry(self.dir, index, bytes?)?;
                 if let Some(before) = self.terms.at(index - 1).filter(|before| before.term > entry.id.term) {
@@ -693,6 +760,7 @@ impl<'a> ScanReader<'a> {
                 self.terms.push(entry.id);
                 self.memberships.extend(membership_of(&entry));
             }
+
             self.hard = group.hard.unwrap_or(self.hard);
             self.sequence += 1;
         }

@@ -1,9 +1,9 @@
-//! How much free space is left, and the marks below which writes are refused.
+//! Measures the free space, and defines the marks below which writes are refused.
 //!
-//! There are two marks for the free space of the data directory's file system. Below `low`, the node takes in
-//! no new data on its own initiative. Below `floor`, a quarter of `low`, it does not accept what other nodes
-//! send either. Both are checked before writing. A database that runs into a full disk ends the process, so
-//! the marks must be reached well before that.
+//! There are two marks for the free space of the data directory's file system. Below the *low mark*, the node
+//! takes in no new data on its own initiative. Below the *floor*, a quarter of the low mark, it does not
+//! accept data from other nodes either. Both are checked before writing. A database that runs into a full
+//! disk ends the process, so the marks must be reached well before that.
 
 use std::path::{Path, PathBuf};
 
@@ -21,13 +21,14 @@ pub struct SpaceMonitor {
 pub struct SpaceReport {
     /// Bytes that an unprivileged process may still use.
     pub free_bytes: u64,
-    /// The rest of the file system, whoever uses it.
+    /// The size of the file system minus `free_bytes`, which includes the files of other programs.
     pub used_bytes: u64,
     pub low_mark_bytes: u64,
     pub floor_bytes: u64,
     pub state: SpaceState,
 }
 
+/// How the free space compares with the two marks, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SpaceState {
     Enough,
@@ -37,12 +38,12 @@ pub enum SpaceState {
     Floor,
 }
 
-/// What the frozen copies of a state take on the disk.
+/// The disk space that the frozen copies (checkpoints) of a state take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FrozenSize {
-    /// Including the files that they share with the state.
+    /// The size of all their files, including those that they share with the state.
     pub total_bytes: u64,
-    /// What dropping them would free.
+    /// The space that dropping the copies would free.
     pub exclusive_bytes: u64,
 }
 
@@ -51,15 +52,17 @@ pub struct FrozenSize {
 const LOW_MARK_BYTES: u64 = 512 << 20;
 const LOW_MARK_PERCENT: u64 = 5;
 const LOW_MARK_MAX_PERCENT: u64 = 25;
-/// The floor is 1/n of the low mark.
+/// The floor is the low mark divided by this.
 pub const FLOOR_DIVISOR: u64 = 4;
 
 impl SpaceMonitor {
-    /// `low_override` replaces the low mark that is derived from the disk's size.
+    /// Creates a monitor for the file system that holds `dir`. `low_override` sets the low mark in bytes;
+    /// with `None`, the mark is derived from the disk's size.
     pub fn new(dir: &Path, low_override: Option<u64>) -> SpaceMonitor {
         SpaceMonitor { dir: dir.into(), low_override }
     }
 
+    /// Measures the free space now, and compares it with the marks.
     pub fn read(&self) -> Result<SpaceReport, Error> {
         let (free_bytes, disk_bytes) = free_and_total_bytes(&self.dir)?;
         let low_mark_bytes = self.low_override.unwrap_or_else(|| low_mark(disk_bytes));
@@ -68,7 +71,7 @@ impl SpaceMonitor {
 }
 
 impl SpaceReport {
-    /// Free space above the low mark; negative below it.
+    /// Returns the free space above the low mark, or a negative number below the mark.
     pub fn spare_bytes(&self) -> i64 {
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         signed(self.free_bytes) - signed(self.low_mark_bytes)
@@ -83,6 +86,7 @@ impl SpaceReport {
         } else {
             SpaceState::Enough
         };
+
         let used_bytes = disk_bytes.saturating_sub(free_bytes);
         SpaceReport { free_bytes, used_bytes, low_mark_bytes, floor_bytes, state }
     }
@@ -93,7 +97,7 @@ fn low_mark(disk_bytes: u64) -> u64 {
     LOW_MARK_BYTES.max(percent(LOW_MARK_PERCENT)).min(percent(LOW_MARK_MAX_PERCENT))
 }
 
-/// Free bytes and size of the file system that holds `dir`.
+/// Returns the free bytes and the size of the file system that holds `dir`.
 pub(crate) fn free_and_total_bytes(dir: &Path) -> Result<(u64, u64), Error> {
     let disk = rustix::fs::statvfs(dir)
         .map_err(|error| Error::io("cannot read the free space of", dir)(error.into()))?;

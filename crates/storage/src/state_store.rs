@@ -13,35 +13,36 @@ use crate::{Error, SpaceReport};
 /// - after a crash the state is that of an earlier batch: the last flushed one or a later one;
 /// - `applied` is written with each batch and therefore always matches the data.
 pub trait StateStore: Send + Sync + 'static {
-    /// The log position that the visible state corresponds to.
+    /// Returns the log position that the visible state corresponds to.
     fn applied(&self) -> Result<LogId, Error>;
 
-    /// The log position that would survive a power cut right now.
+    /// Returns the log position that would survive a power cut right now.
     fn applied_durable(&self) -> Result<LogId, Error>;
 
     /// Passes the key's value, if there is one, to `visit` without copying it.
     fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error>;
 
+    /// Returns a copy of the key's value, or `None` if there is no such key.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let mut copy = None;
         self.with_value(key, &mut |value| copy = Some(value.to_vec()))?;
         Ok(copy)
     }
 
-    /// Like [`get`](StateStore::get), but a damaged value is an error even if the [`Fallback`](crate::Fallback) has
-    /// a copy.
+    /// Like [`get`](StateStore::get), but a damaged value is an error even if the
+    /// [`Fallback`](crate::Fallback) has a copy.
     fn get_local(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         self.get(key)
     }
 
-    /// The pairs with keys in `start..end` (without `end`: to the last key), in byte order, until a limit of
-    /// `scan` is reached. They come from one consistent view of the state.
+    /// Returns the pairs in the key range of `scan`, in byte order, until one of its limits is reached. The
+    /// pairs come from one consistent view of the state.
     fn scan(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
         self.scan_joined(scan, &|_| None)
     }
 
-    /// Like [`scan`](StateStore::scan). If `rest` finds in a value the key of another one, that value is appended to
-    /// it, from the same view.
+    /// Like [`scan`](StateStore::scan), but joins values that are stored in two records. If `rest` returns a
+    /// key for a value, that key's value is read from the same view and appended.
     fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error>;
 
     /// Like [`scan`](StateStore::scan), in descending order: from the last key before `end` down to `start`.
@@ -50,30 +51,33 @@ pub trait StateStore: Send + Sync + 'static {
     /// Applies all writes and sets `applied`, as one atomic batch.
     fn write(&self, writes: &[Write], applied: LogId) -> Result<(), Error>;
 
-    /// Announces the size of a value that is about to be deleted unread, for the estimate of reclaimable space.
+    /// Announces the size of a value that is about to be deleted without being read, for the estimate of
+    /// reclaimable space.
     fn expect_delete(&self, _key: &[u8], _size: u64) {}
 
     /// Makes everything written so far durable.
     fn flush(&self) -> Result<(), Error>;
 
-    /// Makes everything up to `index` durable at least, and returns what is durable then. A state that has written
-    /// that much by itself is left alone: a flush for its last few entries would add a small table.
+    /// Flushes unless the state is already durable up to `index`, and returns the durable position. A
+    /// needless flush would add a small table for the last few entries.
     fn flush_up_to(&self, index: Index) -> Result<LogId, Error> {
         let durable = self.applied_durable()?;
         if durable.index >= index {
             return Ok(durable);
         }
+
         self.flush()?;
         self.applied_durable()
     }
 
-    /// A frozen copy of this state, as [`StateGenerations::checkpoint`](crate::StateGenerations::checkpoint) makes it. Only a
-    /// state that was opened as a generation can be copied.
+    /// Returns a read-only copy of this state, like
+    /// [`StateGenerations::checkpoint`](crate::StateGenerations::checkpoint). A state on a disk panics unless
+    /// it was opened as a generation.
     fn freeze(&self) -> Result<Arc<dyn StateStore>, Error> {
         panic!("a state without a home is copied");
     }
 
-    /// Like [`freeze`](StateStore::freeze), but the copy can be written. That never changes this state.
+    /// Like [`freeze`](StateStore::freeze), but the copy can be written, without changing this state.
     fn fork(&self) -> Result<Arc<dyn StateStore>, Error> {
         panic!("a state without a home is copied");
     }
@@ -81,7 +85,8 @@ pub trait StateStore: Send + Sync + 'static {
     /// Returns an error once the engine has failed in the background. Cheap, as it is called every second.
     fn check(&self) -> Result<(), Error>;
 
-    /// What was found damaged in the files of this state, by this process or an earlier one. Cheap.
+    /// Describes the damage that this process or an earlier one has found in the files of this state. `None`
+    /// if no damage is known. Cheap.
     fn damage(&self) -> Option<String> {
         None
     }
@@ -89,8 +94,8 @@ pub trait StateStore: Send + Sync + 'static {
     /// Marks the whole state as damaged, so that the next start replaces it.
     fn mark_damaged(&self, _detail: &str) {}
 
-    /// The numbers of the files with values that are missing or truncated. Only reading all records shows which values
-    /// those are.
+    /// Returns the file numbers of the value files that are missing or truncated. Only reading all records
+    /// shows which values are affected.
     fn lost_files(&self) -> Vec<u64> {
         Vec::new()
     }
@@ -98,25 +103,26 @@ pub trait StateStore: Send + Sync + 'static {
     /// Makes the following reads come from the disk instead of a cache.
     fn drop_caches(&self) {}
 
-    /// Whether deleted and replaced values still take so much of the disk that
-    /// [`reclaim_space`](StateStore::reclaim_space) is worth the writing. Cheap, as it is called every second.
+    /// Returns whether deleted and replaced values take so much of the disk that
+    /// [`reclaim_space`](StateStore::reclaim_space) is worth its writes. Cheap, as it is called every second.
     fn has_reclaimable_space(&self, _space: &SpaceReport) -> bool {
         false
     }
 
-    /// What the copies from [`freeze`](StateStore::freeze) take on the disk. Cheap while there is none.
+    /// Returns the disk space that the copies from [`freeze`](StateStore::freeze) take. Cheap while there is
+    /// no copy.
     fn frozen_size(&self) -> crate::FrozenSize {
         crate::FrozenSize::default()
     }
 
-    /// An estimate of what [`reclaim_space`](StateStore::reclaim_space) frees, if it is running or worth running. Cheap,
-    /// as it is called every second.
+    /// Estimates how many bytes [`reclaim_space`](StateStore::reclaim_space) will free; 0 unless it is
+    /// running or worth running. Cheap, as it is called every second.
     fn reclaimable_bytes(&self, _space: &SpaceReport) -> u64 {
         0
     }
 
-    /// How many bytes were deleted beyond those that were written since. `None` if the disk is too full to put off
-    /// giving them back. Cheap, as it is called every second.
+    /// Returns how many deleted bytes can wait to be reclaimed: those that exceed the bytes written since.
+    /// `None` if the disk is too full to wait. Cheap, as it is called every second.
     fn deferrable_bytes(&self, _space: &SpaceReport) -> Option<u64> {
         None
     }
@@ -128,7 +134,8 @@ pub trait StateStore: Send + Sync + 'static {
 }
 
 impl dyn StateStore + '_ {
-    /// The result of `visit` on the key's value, which is not copied. `None` if there is no such key.
+    /// Calls `visit` on the key's value without copying it, and returns the result. `None` if there is no
+    /// such key.
     pub fn peek<T>(&self, key: &[u8], visit: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, Error> {
         let mut visit = Some(visit);
         let mut result = None;
@@ -137,7 +144,7 @@ impl dyn StateStore + '_ {
     }
 }
 
-/// Finds in a value the key of the one that continues it.
+/// Given a value, returns the key under which its rest is stored, or `None` if there is nothing to append.
 pub type JoinKeyFn<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + 'a;
 
 /// A key and its value.
@@ -163,7 +170,8 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// Takes pairs until a limit is reached, and reads none beyond that.
+    /// Collects `pairs` until `max_items` or `max_bytes` is reached, and reads none beyond that. The caller
+    /// restricts `pairs` to the key range.
     pub fn collect(&self, mut pairs: impl Iterator<Item = Result<Pair, Error>>) -> Result<Vec<Pair>, Error> {
         let mut page = Vec::new();
         let mut bytes = 0;

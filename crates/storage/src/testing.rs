@@ -1,4 +1,5 @@
-//! Temporary directories, simulated kills and a state that counts its calls, for the tests of this crate and of others.
+//! Temporary directories, simulated kills and a state that counts its calls, for the tests of this crate and
+//! of others.
 
 use std::{
     fs,
@@ -40,21 +41,25 @@ impl Deref for Scratch {
 /// and does not close it first, because a flush on close would hide what a kill loses.
 pub struct Killable<T> {
     scratch: Scratch,
+    /// The number of crashes so far, which is also the name of the engine's current directory.
     crashes: u32,
     pub engine: T,
     open: fn(&Path) -> T,
 }
 
 impl<T> Killable<T> {
+    /// Creates an engine in a temporary directory with `create`. `open` reopens it after each crash.
     pub fn new(create: fn(&Path) -> T, open: fn(&Path) -> T) -> Killable<T> {
         let scratch = Scratch::create();
         Killable { engine: create(&scratch.join("0")), scratch, crashes: 0, open }
     }
 
+    /// Returns the engine's current directory, which changes with every crash.
     pub fn dir(&self) -> PathBuf {
         self.scratch.join(self.crashes.to_string())
     }
 
+    /// Simulates a kill and a restart: copies the files to a new directory, and opens the engine there.
     pub fn crash(&mut self) {
         let old_dir = self.dir();
         self.crashes += 1;

@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 
 use crate::Error;
 
+/// Remembers the message of a store's first failed write, and fails all later writes with it.
 #[derive(Debug, Default)]
 pub struct WritePoison(OnceLock<String>);
 

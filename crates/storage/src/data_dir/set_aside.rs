@@ -33,7 +33,7 @@ const LOST_NAME: &str = "the cluster's name is lost with it; move the directory 
                          board then is a new node";
 
 impl DataDir {
-    /// Whether the files of an earlier node are set aside here.
+    /// Returns whether the data directory at `path` holds an `aside.<n>` of an earlier node.
     pub fn has_set_aside(path: &Path) -> Result<bool, Error> {
         Ok(names_in(path)?.iter().any(|name| name.starts_with(ASIDE_PREFIX)))
     }
@@ -44,12 +44,13 @@ impl DataDir {
         let mut has_cleared = false;
         for aside in names_in(path)?.iter().filter(|name| name.starts_with(ASIDE_PREFIX)) {
             let aside = path.join(aside);
-            // One of the two may be what was damaged.
+            // Either the formation record or the anchor may be damaged, so try both.
             let id_in_log = || Some(SegmentLog::formation_in(&aside.join(RAFT)).ok()?.started?.cluster_id);
             let id_in_anchor = || Anchor::open(&aside.join(ANCHOR)).ok()?.read().cluster_id;
             if id_in_log().or_else(id_in_anchor) != Some(cluster_id) {
                 continue;
             }
+
             let states = names_in(&aside)?.into_iter().filter(|name| is_state(OsStr::new(name)));
             for part in states.chain([RAFT.into()]).map(|name| aside.join(name)).filter(|part| part.is_dir())
             {
@@ -68,10 +69,13 @@ impl DataDir {
             return Err(Error::Uninhabited { path: path.into() });
         }
         let _lock = lock(path)?;
+
         let (aside, newcomer) = match unfinished_aside(path)? {
             Some(unfinished) => unfinished,
             None => begin_aside(path, new_node)?,
         };
+
+        // If an interrupted call has already created the new node's log, that log must not be moved.
         let has_new_log =
             SegmentLog::formation_in(&path.join(RAFT)).is_ok_and(|formation| formation.node == newcomer.node);
         if !has_new_log {
@@ -79,6 +83,7 @@ impl DataDir {
             create_log(path, newcomer.node, &newcomer.cluster_name)?;
         }
         Anchor::create(&path.join(ANCHOR), AnchorRecord::blank(newcomer.node))?;
+
         durable::replace_file(&path.join(UNVERIFIED), b"")?;
         durable::unlink(&unfinished_path(&aside))?;
         log::warn!(aside:% = aside.display(), node:% = newcomer.node; "a suspect's files are set aside; a \
@@ -87,7 +92,8 @@ impl DataDir {
     }
 }
 
-/// The directory that a suspect's files are being moved to, and the identity of the node that replaces it.
+/// Returns the directory that a suspect's files are being moved to, and the identity of the node that
+/// replaces it. `None` if no setting aside is in progress.
 pub(super) fn unfinished_aside(path: &Path) -> Result<Option<(PathBuf, Formation)>, Error> {
     for name in names_in(path)? {
         if let Some(aside) =
@@ -101,14 +107,15 @@ pub(super) fn unfinished_aside(path: &Path) -> Result<Option<(PathBuf, Formation
     Ok(None)
 }
 
-/// Steps 1 and 2 of setting aside.
+/// Runs steps 1 and 2. Returns the empty `aside.<n>/` and the identity of the new node.
 fn begin_aside(path: &Path, new_node: NodeId) -> Result<(PathBuf, Formation), Error> {
     if is_blank(path)? {
         return Err(Error::Uninhabited { path: path.into() });
     }
+
     let cluster_name = match SegmentLog::formation_in(&path.join(RAFT)) {
         Ok(formation) => formation.cluster_name,
-        // A start gives a node that belongs to no cluster the configured name.
+        // The name may stay empty: at startup, a node without a cluster takes the configured name.
         Err(Error::Corrupt { .. }) if SegmentLog::has_formation_in(&path.join(RAFT)) => String::new(),
         Err(Error::Corrupt { what, detail }) => {
             return Err(Error::Corrupt { what, detail: format!("{detail}; {LOST_NAME}") });
@@ -116,6 +123,7 @@ fn begin_aside(path: &Path, new_node: NodeId) -> Result<(PathBuf, Formation), Er
         Err(error) => return Err(error),
     };
     let newcomer = Formation { node: new_node, cluster_name, promised: None, started: None };
+
     // The newest directory must have the highest number, even if older ones were deleted. An empty one was
     // left by a crash and is used again.
     let last =
@@ -123,12 +131,13 @@ fn begin_aside(path: &Path, new_node: NodeId) -> Result<(PathBuf, Formation), Er
     let aside_path = |number: u64| path.join(format!("{ASIDE_PREFIX}{number}"));
     let is_empty = |aside: &PathBuf| fs::read_dir(aside).is_ok_and(|mut items| items.next().is_none());
     let aside = last.map(aside_path).filter(is_empty).unwrap_or_else(|| aside_path(last.unwrap_or(0) + 1));
+
     durable::create_dirs(&aside)?;
     durable::replace_file(&unfinished_path(&aside), &codec::seal(&newcomer))?;
     Ok((aside, newcomer))
 }
 
-/// Step 3 of setting aside, or what remains of it after a crash.
+/// Moves the old node's files into `aside` (step 3), or those that are still left after a crash.
 fn move_parts(path: &Path, aside: &Path) -> Result<(), Error> {
     for name in names_in(path)? {
         if [RAFT, ANCHOR, SUSPECT, PEERS].contains(&name.as_str()) || is_state(OsStr::new(&name)) {
@@ -136,10 +145,12 @@ fn move_parts(path: &Path, aside: &Path) -> Result<(), Error> {
             fs::rename(&part, aside.join(&name)).map_err(Error::io("cannot move", &part))?;
         }
     }
+
     durable::sync_dir(aside)?;
     durable::sync_dir(path)
 }
 
+/// Returns the path of the marker file `aside.<n>.unfinished`.
 fn unfinished_path(aside: &Path) -> PathBuf {
     let mut path = aside.as_os_str().to_owned();
     path.push(UNFINISHED_SUFFIX);
@@ -162,7 +173,7 @@ mod tests {
 
     const NEW: NodeId = NodeId(21);
 
-    /// The directory of a stopped node that has every kind of file, including a blob.
+    /// Creates the directory of a stopped node that has every kind of file, including a blob.
     fn used_dir() -> Scratch {
         let scratch = Scratch::create();
         let opened = open(&scratch, ME).unwrap();
@@ -175,15 +186,18 @@ mod tests {
         scratch
     }
 
+    /// Asserts that `path` holds the blank node `NEW` with the old blobs, and `aside` the old node's files.
     fn assert_new_node(path: &Path, aside: &Path) {
         let opened = open(path, ME).unwrap();
         assert!(!opened.created);
         assert_eq!(opened.formation, Formation { node: NEW, promised: None, ..promise() });
         assert_eq!(*opened.anchor.read(), AnchorRecord::blank(NEW));
         assert_eq!((opened.log.last_index(), opened.log.hard_state()), (0, HardState::default()));
+
         assert_eq!(fs::read(path.join(BLOBS).join("x")).unwrap(), b"blob");
         assert!(path.join(RESERVE).exists());
         assert!(opened.dir.has_unverified_blobs(), "who is killed while reading them reads them again");
+
         for moved in [PEERS, SUSPECT, "state.0"] {
             assert!(!path.join(moved).exists(), "{moved} is the old node's");
         }
@@ -198,6 +212,7 @@ mod tests {
         let running = open(&scratch, ME).unwrap();
         DataDir::condemn(running.dir.path(), "node 3 remembers more").unwrap();
         drop(running);
+
         for _ in 0..2 {
             let error = open(&scratch, ME).map(|_| ()).unwrap_err();
             assert!(
@@ -208,6 +223,7 @@ mod tests {
         }
         let forget = DataDir::forget_formation(&scratch, OTHER, &MemGenerations::new());
         assert!(matches!(forget, Err(Error::Suspect { .. })));
+
         let aside = DataDir::set_aside(&scratch, NEW).unwrap();
         assert_eq!(aside, scratch.join("aside.1"));
         assert_new_node(&scratch, &aside);
@@ -223,11 +239,13 @@ mod tests {
         fs::create_dir(scratch.join("aside.2")).unwrap();
         fs::write(scratch.join(PEERS), "").unwrap();
         fs::create_dir(scratch.join("state.0")).unwrap();
+
         let aside = DataDir::set_aside(&scratch, NEW).unwrap();
         assert_eq!(aside, scratch.join("aside.2"), "an empty one is free");
         assert_new_node(&scratch, &aside);
         assert_eq!(SegmentLog::open(&aside.join(RAFT)).unwrap().formation().unwrap().node, OTHER);
         assert!(scratch.join("aside.1").join(RAFT).exists());
+
         fs::remove_dir_all(scratch.join("aside.1")).unwrap();
         assert_eq!(
             DataDir::set_aside(&scratch, OTHER).unwrap(),
@@ -240,6 +258,7 @@ mod tests {
     fn interrupted_set_aside_is_completed() {
         let start = used_dir();
         DataDir::condemn(&start, "why").unwrap();
+
         // Running the first few of these steps leaves what a crash at that point would leave.
         let steps: [&dyn Fn(&Path); 8] = [
             &|path| fs::create_dir(path.join("aside.1")).unwrap(),
@@ -251,12 +270,14 @@ mod tests {
             &|path| fs::create_dir(path.join(RAFT_TEMP)).unwrap(),
             &|path| create_log(path, NEW, "home").unwrap(),
         ];
+
         for done in 0..=steps.len() {
             let scratch = Scratch::create();
             copy_as_killed(&start, &scratch);
             steps[..done].iter().for_each(|step| step(&scratch));
             let error = open(&scratch, ME).map(|_| ()).unwrap_err();
             assert!(matches!(error, Error::Suspect { .. }), "after {done} steps: {error}");
+
             // The finishing call brings a new id of its own, which is ignored if an earlier call has already
             // recorded one.
             let brought = if done < 2 { NEW } else { OTHER };
@@ -275,6 +296,7 @@ mod tests {
         fs::remove_file(lost_anchor.join(ANCHOR)).unwrap();
         let spoilt_anchor = used_dir();
         fs::write(spoilt_anchor.join(ANCHOR), "rot").unwrap();
+
         for scratch in [spoilt_log, lost_log_file, lost_anchor, spoilt_anchor] {
             let error = open(&scratch, ME).map(|_| ()).unwrap_err();
             assert!(error.is_amnesia(), "{error}");
@@ -299,8 +321,10 @@ mod tests {
         Anchor::create(&scratch.join(ANCHOR), record).unwrap();
         let aside = DataDir::set_aside(&scratch, NEW).unwrap();
         let has_data = || [RAFT, "state.0"].map(|name| aside.join(name).exists());
+
         assert!(!DataDir::clear_set_aside(&scratch, [8; 16]).unwrap());
         assert_eq!(has_data(), [true; 2]);
+
         assert!(DataDir::clear_set_aside(&scratch, [7; 16]).unwrap());
         assert_eq!(has_data(), [false; 2]);
         assert!(DataDir::has_set_aside(&scratch).unwrap(), "the node must still not form a cluster");
@@ -314,10 +338,12 @@ mod tests {
         let error = open(&unmounted, ME).map(|_| ()).unwrap_err();
         assert!(!error.is_amnesia(), "{error}");
         assert!(matches!(DataDir::set_aside(&unmounted, NEW), Err(Error::Foreign { .. })));
+
         let nameless = used_dir();
         fs::remove_file(nameless.join(RAFT).join("formation")).unwrap();
         let error = DataDir::set_aside(&nameless, NEW).unwrap_err();
         assert!(error.to_string().contains("name is lost"), "{error}");
+
         for nobody in [Scratch::create().join("mistyped"), Scratch::create().to_path_buf()] {
             assert!(matches!(DataDir::set_aside(&nobody, NEW), Err(Error::Uninhabited { .. })));
         }

@@ -1,13 +1,22 @@
 //! The format of a frame, which holds everything persisted together.
 //!
-//! The fields, with little-endian numbers: length of the body (4 bytes), CRC-32 of the body (4), sequence
-//! number (8), CRC-32 of these three (4), zeros (4), the body, and zeros up to the next multiple of 8. Both
-//! CRCs also cover the segment's random salt, so that no stored value can be made to look like a frame. The
-//! header has a CRC of its own because the bytes after a damaged frame are searched for headers, and stored
-//! values must not be able to slow that search down.
+//! | bytes | field (numbers are little-endian) |
+//! |---|---|
+//! | 4 | length of the body |
+//! | 4 | CRC-32 of the body |
+//! | 8 | sequence number |
+//! | 4 | CRC-32 of the three fields above |
+//! | 4 | zeros |
+//! | length | body |
+//! | 0 to 7 | zeros, up to the next multiple of 8 |
 //!
-//! A body consists of a format byte, a kind byte and a postcard struct. In a group, the entries follow, each
-//! preceded by its length, and perhaps zeros.
+//! A body consists of a format byte, a kind byte and a postcard struct. There are two kinds: the *head* that
+//! starts a segment, and a *group* of batches. In a group, the entries follow, each preceded by its length,
+//! and then any zeros that pad the frame to the end of a block.
+//!
+//! Both CRCs of a group also cover the segment's random salt, which the head records, so that no stored value
+//! can be made to look like a frame. The header has a CRC of its own because the bytes after a damaged frame
+//! are searched for headers, and stored values must not be able to slow that search down.
 
 use std::path::Path;
 
@@ -21,6 +30,8 @@ use crate::{
 
 pub(super) const HEADER_BYTES: usize = 24;
 pub(super) const ALIGNMENT_BYTES: usize = 8;
+
+// The values of a body's kind byte.
 const HEAD: u8 = 1;
 const GROUP: u8 = 2;
 
@@ -37,28 +48,33 @@ pub(super) struct SegmentHead {
 
 /// The net effect of batches that are persisted together.
 pub(super) struct BatchGroup<'a> {
+    /// The newest hard state in the batches; `None` if none of them has one.
     pub hard: Option<HardState>,
     /// The entries after this index are replaced by `entries`.
     pub keep: Index,
     pub entries: Vec<&'a Entry>,
-    /// The state of the log after the group.
+    /// The mark and the generation after the group.
     pub meta: LogMeta,
+    /// The terms of the whole log after the group.
     pub terms: Terms,
 }
 
-/// A group read back.
+/// A `BatchGroup` as read back from a frame, with its entries still encoded.
 pub(super) struct StoredGroup<'a> {
     pub hard: Option<HardState>,
+    /// The group's `count` entries replace all entries after this index.
     pub keep: Index,
     pub count: usize,
     entries: &'a [u8],
 }
 
+/// The decoded body of a frame.
 pub(super) enum FrameBody<'a> {
     Head { salt: u64, head: SegmentHead },
     Group(StoredGroup<'a>),
 }
 
+/// The stored form of a `SegmentHead`, with the segment's salt.
 #[derive(Serialize, Deserialize)]
 struct HeadRecord {
     salt: u64,
@@ -68,6 +84,7 @@ struct HeadRecord {
     oldest: u64,
 }
 
+/// The stored form of a group, which `count` entries follow.
 #[derive(Serialize, Deserialize)]
 struct GroupRecord {
     hard: Option<HardStateRecord>,
@@ -75,7 +92,7 @@ struct GroupRecord {
     count: u64,
 }
 
-/// A frame's first bytes.
+/// The decoded header of a frame. `length` and `crc` describe the body.
 #[derive(Clone, Copy)]
 pub(super) struct FrameHeader {
     pub length: usize,
@@ -84,13 +101,14 @@ pub(super) struct FrameHeader {
 }
 
 impl FrameHeader {
-    /// The header at the start of `bytes`, if there is one.
+    /// Decodes the header at the start of `bytes`. `None` if it is incomplete or fails its own CRC.
     pub fn decode(salt: u64, bytes: &[u8]) -> Option<FrameHeader> {
         let (fields, rest) = bytes.split_first_chunk::<16>()?;
         let header_crc = rest.first_chunk::<8>()?;
         if *header_crc != header_checksum(salt, fields) {
             return None;
         }
+
         let u32_at = |from: usize| {
             u32::from_le_bytes([fields[from], fields[from + 1], fields[from + 2], fields[from + 3]])
         };
@@ -98,11 +116,12 @@ impl FrameHeader {
         Some(FrameHeader { length: u32_at(0) as usize, crc: u32_at(4), sequence })
     }
 
-    /// The size of the whole frame, with header and padding.
+    /// Returns the size of the whole frame, with header and padding.
     pub fn frame_bytes(&self) -> usize {
         (HEADER_BYTES + self.length).next_multiple_of(ALIGNMENT_BYTES)
     }
 
+    /// Returns whether `body` has the CRC that this header records.
     pub fn matches_body(&self, salt: u64, body: &[u8]) -> bool {
         self.crc == checksum(salt, body)
     }
@@ -110,9 +129,11 @@ impl FrameHeader {
 
 /// Appends a frame to `buffer`; the function `body` writes its body.
 pub(super) fn encode(buffer: &mut Vec<u8>, salt: u64, sequence: u64, body: impl FnOnce(&mut Vec<u8>)) {
+    // The header depends on the body, so leave room for it and fill it in afterwards.
     let start = buffer.len();
     buffer.resize(start + HEADER_BYTES, 0);
     body(buffer);
+
     let body_start = start + HEADER_BYTES;
     let length = u32::try_from(buffer.len() - body_start).expect("a group of batches is far below 4 GiB");
     let crc = checksum(salt, &buffer[body_start..]);
@@ -122,6 +143,7 @@ pub(super) fn encode(buffer: &mut Vec<u8>, salt: u64, sequence: u64, body: impl 
     header[8..16].copy_from_slice(&sequence.to_le_bytes());
     let header_crc = header_checksum(salt, &header[..16]);
     header[16..].copy_from_slice(&header_crc);
+
     buffer.resize(start + (buffer.len() - start).next_multiple_of(ALIGNMENT_BYTES), 0);
 }
 
@@ -132,11 +154,13 @@ fn checksum(salt: u64, body: &[u8]) -> u32 {
     crc.finalize()
 }
 
+/// Returns the last 8 bytes of a header: the CRC of `fields`, and four zeros.
 fn header_checksum(salt: u64, fields: &[u8]) -> [u8; 8] {
     u64::from(checksum(salt, fields)).to_le_bytes()
 }
 
 impl SegmentHead {
+    /// Appends the body of a head frame to `buffer`.
     pub fn encode(&self, salt: u64, buffer: &mut Vec<u8>) {
         let record = HeadRecord {
             salt,
@@ -151,10 +175,11 @@ impl SegmentHead {
 }
 
 impl<'a> BatchGroup<'a> {
-    /// The net effect of `batches`, in order, on the log that `meta` and `terms` describe.
+    /// Computes the net effect of `batches`, in order, on the log that `meta` and `terms` describe.
     pub fn of(batches: &'a [Batch], meta: LogMeta, terms: &Terms) -> BatchGroup<'a> {
         let mut group =
             BatchGroup { hard: None, keep: terms.last(), entries: Vec::new(), meta, terms: terms.clone() };
+
         for batch in batches {
             group.hard = batch.hard.or(group.hard);
             if let Some(install) = batch.install {
@@ -176,6 +201,7 @@ impl<'a> BatchGroup<'a> {
         group
     }
 
+    /// Applies a snapshot. The entries after its mark stay only if the log holds the very entry at the mark.
     fn install(&mut self, install: Install) {
         let Install { mark, generation } = install;
         assert!(
@@ -183,6 +209,7 @@ impl<'a> BatchGroup<'a> {
             "a snapshot of generation {generation} over {}",
             self.meta.generation
         );
+
         self.meta.generation = generation;
         if !self.terms.install(mark) {
             self.entries.clear();
@@ -191,13 +218,15 @@ impl<'a> BatchGroup<'a> {
         self.advance_to_mark();
     }
 
+    /// Drops the entries after `last`, whether they are in this group or already in the log.
     fn keep_up_to(&mut self, last: Index) {
         let kept_count = usize::try_from(last.saturating_sub(self.keep)).unwrap_or(usize::MAX);
         self.entries.truncate(kept_count);
         self.keep = self.keep.min(last);
     }
 
-    /// Drops entries of this group that are already before the new mark, so that they are not written at all.
+    /// Takes over the mark from `terms`, and drops the group's entries up to it, so that they are not written
+    /// at all.
     fn advance_to_mark(&mut self) {
         self.meta.mark = self.terms.mark();
         let cut_count = self.meta.mark.index.saturating_sub(self.keep);
@@ -205,15 +234,17 @@ impl<'a> BatchGroup<'a> {
         self.keep += cut_count;
     }
 
-    /// Whether the group changes the mark or the generation, which only the head of a segment can record.
+    /// Returns whether the group changes the mark or the generation, which only a segment's head can record.
     pub fn changes_meta(&self, before: LogMeta) -> bool {
         self.meta != before
     }
 
+    /// Returns whether there is nothing to write to a log that has the metadata `before` and ends at `last`.
     pub fn changes_nothing(&self, before: LogMeta, last: Index) -> bool {
         !self.changes_meta(before) && self.hard.is_none() && self.keep == last && self.entries.is_empty()
     }
 
+    /// Appends the body of a group frame to `buffer`.
     pub fn encode(&self, buffer: &mut Vec<u8>) {
         let record = GroupRecord {
             hard: self.hard.map(|hard| hard.to_mirror()),
@@ -222,7 +253,9 @@ impl<'a> BatchGroup<'a> {
         };
         buffer.extend([FORMAT, GROUP]);
         codec::append(buffer, &record);
+
         for entry in &self.entries {
+            // The length prefix is filled in once the entry is encoded.
             let start = buffer.len();
             buffer.extend([0; 4]);
             codec::append_entry(buffer, entry);
@@ -238,6 +271,7 @@ impl<'a> FrameBody<'a> {
         let damaged = || codec::corrupt(path, "log", "a frame cannot be decoded");
         let (format, rest) = bytes.split_first().ok_or_else(damaged)?;
         codec::check_version(path, *format)?;
+
         match rest.split_first() {
             Some((&HEAD, body)) => {
                 let record: HeadRecord = postcard::from_bytes(body).map_err(|_| damaged())?;
@@ -262,7 +296,7 @@ impl<'a> FrameBody<'a> {
 }
 
 impl<'a> StoredGroup<'a> {
-    /// The index and the encoded bytes of each entry.
+    /// Iterates over the index and the encoded bytes of each entry. `path` names the log in errors.
     pub fn entries(&self, path: &Path) -> impl Iterator<Item = (Index, Result<&'a [u8], Error>)> {
         let mut rest = self.entries;
         (1..=self.count as u64).map(move |offset| {

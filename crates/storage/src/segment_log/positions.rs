@@ -1,13 +1,17 @@
-//! Remembers where in the segments the log's entries are.
+//! A sparse index of where in the segments the log's entries are.
+//!
+//! The log is divided into *ranges* of consecutive frames. Only the position of each range's first frame is
+//! kept, and the other entries are found by reading on from there.
 //!
 //! Invariants:
-//! - positions are sorted by their first index. Between one position and the next, both the frames in the segment
-//!   and the entries in the log are consecutive, with no truncation in between;
-//! - their number is bounded by the size of the log, not by the number of its entries, because a range covers
-//!   up to 64 KiB.
+//! - positions are sorted by their first index. Between one position and the next, both the frames in the
+//!   segment and the entries in the log are consecutive, with no truncation in between;
+//! - their number is bounded by the size of the log, not by the number of its entries, because the frames
+//!   that begin within 64 KiB share a range.
 
 use raft::Index;
 
+/// A frame that begins at least this far after the start of the last range starts a new one.
 const RANGE_BYTES: u64 = 64 << 10;
 
 /// The position of a frame whose first entry is `first`.
@@ -16,6 +20,7 @@ pub(super) struct Position {
     pub first: Index,
     /// The segment's first sequence number.
     pub segment: u64,
+    /// The byte offset of the frame in the segment.
     pub offset: u64,
     /// The sequence number of the frame.
     pub sequence: u64,
@@ -28,17 +33,18 @@ pub(super) struct EntryRange {
     pub last: Index,
 }
 
+/// The starting positions of all ranges of a log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Positions {
     positions: Vec<Position>,
-    /// Whether the next entries must start a new range, because they do not follow the last one's entries in
-    /// the file.
+    /// Whether the next entries must start a new range, because truncated entries may lie between them and
+    /// the last range's entries in the file.
     needs_new_range: bool,
 }
 
 impl Positions {
-    /// Records that a frame with `count` entries was appended at `position` to a log that ended at `last`. Its
-    /// entries replace everything from its first index on.
+    /// Records that a frame with `count` entries was appended at `position` to a log that ended at `last`.
+    /// Its entries replace everything from its first index on.
     pub fn put(&mut self, position: Position, count: usize, last: Index) {
         if position.first <= last {
             self.truncate(position.first - 1);
@@ -46,6 +52,7 @@ impl Positions {
         if count == 0 {
             return;
         }
+
         let can_extend = |range: &Position| {
             range.segment == position.segment && position.offset - range.offset < RANGE_BYTES
         };
@@ -63,7 +70,8 @@ impl Positions {
         self.needs_new_range = true;
     }
 
-    /// Removes the entries up to `mark` from a log that ends at `last`.
+    /// Removes the entries up to `mark` from a log that ends at `last`. The range that holds the first
+    /// remaining entry stays whole, so it may begin before that entry.
     pub fn cut(&mut self, mark: Index, last: Index) {
         if last <= mark {
             self.positions.clear();
@@ -74,15 +82,18 @@ impl Positions {
         }
     }
 
-    /// The segment of the first entry, if there is one.
+    /// Returns the sequence number of the segment with the first entry, or `None` if the log is empty.
     pub fn oldest_segment(&self) -> Option<u64> {
         self.positions.first().map(|position| position.segment)
     }
 
-    /// The ranges that hold the entries from `first` to `last`, which must not be after the end of the log.
+    /// Returns the ranges that hold the entries from `first` to `last`. The first range may begin before
+    /// `first`. `last` must not be after the end of the log.
     pub fn within(&self, first: Index, last: Index) -> Vec<EntryRange> {
         let begin = self.positions.partition_point(|position| position.first <= first).saturating_sub(1);
         let end = self.positions.partition_point(|position| position.first <= last).max(begin);
+
+        // Each range ends just before the next one begins.
         let ends = self.positions.iter().skip(begin + 1).map(|next| (next.first - 1).min(last)).chain([last]);
         self.positions[begin..end]
             .iter()
@@ -100,6 +111,7 @@ mod tests {
         Position { first, segment, offset, sequence: segment + offset }
     }
 
+    /// Returns the first and the last index of each range that `within` finds.
     fn ranges(positions: &Positions, first: Index, last: Index) -> Vec<(Index, Index)> {
         positions.within(first, last).iter().map(|range| (range.position.first, range.last)).collect()
     }
@@ -124,6 +136,7 @@ mod tests {
         positions.put(at(9, 9, 0), 1, 8);
         assert_eq!(ranges(&positions, 1, 9), [(1, 7), (8, 8), (9, 9)]);
         assert_eq!(ranges(&positions, 8, 9), [(8, 8), (9, 9)]);
+
         positions.put(at(1, 9, 100), 0, 9);
         assert_eq!(ranges(&positions, 1, 0), []);
     }
@@ -134,16 +147,19 @@ mod tests {
         for segment in 0..3 {
             positions.put(at(segment * 5 + 1, segment, 0), 5, segment * 5);
         }
+
         positions.cut(4, 15);
         assert_eq!(
             (ranges(&positions, 5, 15), positions.oldest_segment()),
             (vec![(1, 5), (6, 10), (11, 15)], Some(0))
         );
+
         positions.cut(5, 15);
         assert_eq!(
             (ranges(&positions, 6, 15), positions.oldest_segment()),
             (vec![(6, 10), (11, 15)], Some(1))
         );
+
         positions.cut(15, 15);
         assert_eq!(positions.oldest_segment(), None);
     }

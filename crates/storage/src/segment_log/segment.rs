@@ -1,4 +1,8 @@
-//! A segment: one file of frames.
+//! Creates, writes and reads a segment: one file of the log.
+//!
+//! A segment is a sequence of frames (see `frame`), and is named by the sequence number of the first one, its
+//! *head*. The frames may be followed by zeros or, in a reused file, by the remains of an earlier segment. So
+//! a segment ends at the first frame that cannot be read, which may be before the end of the file.
 
 use std::{
     fmt,
@@ -25,17 +29,21 @@ const TEMP_NAME: &str = "log.new";
 const ALLOCATE_STEP_BYTES: u64 = 1 << 20;
 /// Number of zeros that are written ahead of the frames at a time.
 const ZEROS_BYTES: u64 = 256 << 10;
+/// The assumed block size of the file system.
 pub(super) const BLOCK_BYTES: u64 = 4 << 10;
-/// A little more than a run of `positions`, so that reading one reads little of the next.
+/// The size of one read. It is a little more than a range in `positions`, so that reading one range reads
+/// little of the next.
 const READ_STEP_BYTES: usize = 80 << 10;
 /// The head is encoded without a salt, because it has to be read before the salt is known.
 const NO_SALT: u64 = 0;
 
+/// An open segment file.
 pub(super) struct Segment {
     path: PathBuf,
     file: File,
     /// The sequence number of its first frame.
     sequence: u64,
+    /// A random number that the CRCs of all frames after the head cover.
     salt: u64,
     /// Size of the space allocated for the file.
     allocated: AtomicU64,
@@ -46,26 +54,29 @@ pub(super) struct Segment {
     pub writes: std::sync::Mutex<Vec<std::ops::Range<u64>>>,
 }
 
-/// How far a new segment was written.
+/// The offsets at which the first frames of a new segment end.
 pub(super) struct WriteProgress {
     pub head_end: u64,
+    /// The end of the last frame; equal to `head_end` if only the head was written.
     pub end: u64,
 }
 
-/// A segment that is not open. A log has many segments, but a process may have only few files open.
+/// A handle to a segment that does not keep its file open. A log has many segments, but a process may have
+/// only few files open.
 #[derive(Clone)]
 pub(super) struct ClosedSegment {
     path: PathBuf,
     /// The sequence number of its first frame.
     pub sequence: u64,
     salt: u64,
-    /// The length of the file when it was last checked.
+    /// The length of the file when this handle was made, or the end of the last frame appended since.
     pub length: u64,
-    /// Shared with the readers that looked up this name, to count them.
+    /// Counts the clones of this handle, which readers hold while they read.
     readers: Arc<()>,
 }
 
 impl ClosedSegment {
+    /// Opens the segment for reading only.
     pub fn open(&self) -> Result<Segment, Error> {
         let ClosedSegment { path, sequence, salt, .. } = self.clone();
         let file = File::open(&path).map_err(Error::io("cannot open", &path))?;
@@ -76,8 +87,8 @@ impl ClosedSegment {
         &self.path
     }
 
-    /// Whether the segment may still have readers, each of which holds a copy of its name. Only meaningful
-    /// once the name can no longer be looked up.
+    /// Returns whether a reader still holds a clone of this handle. Only meaningful once the segment has left
+    /// the log's map, so that no new reader can look it up.
     pub fn may_have_readers(&self) -> bool {
         Arc::strong_count(&self.readers) > 1
     }
@@ -89,6 +100,7 @@ impl ClosedSegment {
     }
 }
 
+/// Removes a file without syncing its directory. A missing file is not an error.
 pub(super) fn remove(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -96,7 +108,7 @@ pub(super) fn remove(path: &Path) -> Result<(), Error> {
     }
 }
 
-/// All segments in `dir` with their first sequence numbers, in ascending order.
+/// Lists the segments in `dir` with their first sequence numbers, in ascending order.
 pub(super) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, Error> {
     let mut segments = Vec::new();
     for item in fs::read_dir(dir).map_err(Error::io("cannot read", dir))? {
@@ -106,6 +118,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, Error> {
             segments.push((sequence, path));
         }
     }
+
     segments.sort_unstable();
     Ok(segments)
 }
@@ -124,10 +137,11 @@ impl Segment {
         }
     }
 
-    /// Creates a segment from a head and, if given, the frame after it. It gets its name only once it is
-    /// complete, and the name is durable on return. If there is a `spare`, it is overwritten: frames of the
-    /// earlier segment that remain after the new ones have another salt and lower sequence numbers, so they
-    /// are never taken for frames of this one.
+    /// Creates a segment from a head and, if given, its first group. The file gets its name only once both
+    /// are synced, and the name is durable on return.
+    ///
+    /// If there is a `spare` file, it is overwritten. Its remaining old frames have another salt and lower
+    /// sequence numbers, so they are never taken for frames of this segment.
     pub fn create(
         dir: &Path,
         spare: Option<PathBuf>,
@@ -142,11 +156,12 @@ impl Segment {
         if let Some(group) = first_group {
             frame::encode(&mut bytes, salt, sequence + 1, |body| group.encode(body));
         }
+
         let path = dir.join(format!("{PREFIX}{sequence:020}"));
         let is_new = spare.is_none();
         let temp = spare.unwrap_or_else(|| dir.join(TEMP_NAME));
         if is_new {
-            // Remove what a process left that died before the rename.
+            // A process that died before the rename may have left this file.
             durable::unlink(&temp)?;
         }
         let file = File::options()
@@ -158,26 +173,30 @@ impl Segment {
         let segment = Segment::new(temp.clone(), file, sequence, salt);
         let length = segment.file.metadata().map_err(Error::io("cannot read", &temp))?.len();
         segment.record_length(length);
+
         segment.append(0, &mut bytes)?;
         durable::rename(&temp, &path)?;
         Ok((Segment { path, ..segment }, WriteProgress { head_end, end: bytes.len() as u64 }))
     }
 
-    /// Opens the segment at `path`. Returns it with its head and the position of its next frame.
+    /// Opens the segment at `path` for reading and writing. Returns it with its head and the offset of the
+    /// frame after the head.
     pub fn open(path: &Path, sequence: u64) -> Result<(Segment, SegmentHead, u64), Error> {
         let file =
             File::options().read(true).write(true).open(path).map_err(Error::io("cannot open", path))?;
         let mut segment = Segment::new(path.into(), file, sequence, NO_SALT);
+
         let damaged = || codec::corrupt(path, "log segment", "its head cannot be read");
         let mut frames = FrameReader::new(&segment, 0, sequence);
         let body = frames.next()?.ok_or_else(damaged)?;
         let FrameBody::Head { salt, head } = FrameBody::decode(path, body)? else { return Err(damaged()) };
         let start = frames.offset();
+
         segment.salt = salt;
         Ok((segment, head, start))
     }
 
-    /// The data needed to open the segment again later.
+    /// Returns a handle with which the segment can be opened again later.
     pub fn to_closed(&self) -> ClosedSegment {
         let length = self.file.metadata().map_or(0, |meta| meta.len());
         ClosedSegment {
@@ -189,7 +208,7 @@ impl Segment {
         }
     }
 
-    /// The sequence number of its first frame.
+    /// Returns the sequence number of the segment's first frame.
     pub fn sequence(&self) -> u64 {
         self.sequence
     }
@@ -199,7 +218,7 @@ impl Segment {
     }
 
     /// Writes a frame durably, and zeros up to the end of its last block, because a block that is written
-    /// completely need not be read first.
+    /// completely need not be read first. `frame` is unchanged on return.
     pub fn append(&self, offset: u64, frame: &mut Vec<u8>) -> Result<(), Error> {
         let length = frame.len();
         fill_last_block(offset, frame);
@@ -214,6 +233,7 @@ impl Segment {
         // Ignore a failure: not every file system can allocate space in advance, and a full one may still
         // have space for these bytes. The write itself reports a full disk.
         let _ = self.allocate(end);
+
         #[cfg(test)]
         self.writes.lock().unwrap().push(offset..end);
         self.file.write_all_at(bytes, offset).map_err(Error::io("cannot write", &self.path))?;
@@ -221,17 +241,19 @@ impl Segment {
         self.sync()
     }
 
-    /// Records that the file ends here and holds data up to its end.
+    /// Records that the file ends at `end`, and that all of its blocks hold data.
     fn record_length(&self, end: u64) {
         self.allocated.store(end, Ordering::Relaxed);
         self.filled.store(end, Ordering::Relaxed);
     }
 
+    /// Allocates disk space up to at least `end`, in steps of `ALLOCATE_STEP_BYTES`.
     fn allocate(&self, end: u64) -> io::Result<()> {
         let allocated = self.allocated.load(Ordering::Relaxed);
         if end <= allocated {
             return Ok(());
         }
+
         let new_end = end.next_multiple_of(ALLOCATE_STEP_BYTES);
         fallocate(&self.file, FallocateFlags::empty(), allocated, new_end - allocated)?;
         // Count only space that the file really has, because writing zeros ahead must never run into a full
@@ -240,13 +262,14 @@ impl Segment {
         Ok(())
     }
 
-    /// Writes zeros after the frames, which end at `end`, unless enough blocks for the next frames already
-    /// hold data.
+    /// Writes zeros after the frames, which end at `end`, so that syncing the next frames needs no new
+    /// blocks. Does nothing if enough blocks ahead already hold data, or if the space cannot be allocated.
     pub fn fill_ahead(&self, end: u64) -> Result<(), Error> {
         let filled = self.filled.load(Ordering::Relaxed).next_multiple_of(BLOCK_BYTES);
         if filled >= end + ZEROS_BYTES / 4 || self.allocate(filled + ZEROS_BYTES).is_err() {
             return Ok(());
         }
+
         // Write block by block: newer kernels keep data written at once as one unit, and then account for,
         // and perhaps write, the whole unit again for each frame in it.
         for block in (filled..filled + ZEROS_BYTES).step_by(BLOCK_BYTES as usize) {
@@ -254,11 +277,12 @@ impl Segment {
                 .write_all_at(&[0; BLOCK_BYTES as usize], block)
                 .map_err(Error::io("cannot write", &self.path))?;
         }
+
         self.filled.store(filled + ZEROS_BYTES, Ordering::Relaxed);
         self.sync()
     }
 
-    /// End of the blocks that hold data.
+    /// Returns the end of the blocks that hold data.
     #[cfg(test)]
     pub fn filled(&self) -> u64 {
         self.filled.load(Ordering::Relaxed)
@@ -272,21 +296,23 @@ impl Segment {
         })
     }
 
-    /// Truncates the file at `end`.
+    /// Sets the length of the file to `end`, without syncing it.
     pub fn truncate(&self, end: u64) -> Result<(), Error> {
         self.record_length(end);
         self.file.set_len(end).map_err(Error::io("cannot shorten", &self.path))
     }
 
-    /// Whether a frame with a sequence number above `sequence` begins anywhere after `offset`, even an
-    /// incomplete one. If so, the frame before it was once synced.
+    /// Returns whether a frame with a sequence number above `sequence` begins at or after `offset`, even an
+    /// incomplete one. If so, frame `sequence` was once synced.
     pub fn has_frame_after(&self, offset: u64, sequence: u64) -> Result<bool, Error> {
         let mut bytes = Vec::new();
         let mut chunk_offset = offset;
         loop {
+            // Chunks overlap, so that a header across their boundary is found too.
             bytes.resize(READ_STEP_BYTES + HEADER_BYTES, 0);
             let read = read_at(&self.file, &mut bytes, chunk_offset)
                 .map_err(Error::io("cannot read", &self.path))?;
+
             let has_later_header_at = |start: usize| {
                 FrameHeader::decode(self.salt, &bytes[start..read])
                     .is_some_and(|header| header.sequence > sequence)
@@ -294,6 +320,7 @@ impl Segment {
             if (0..read.min(READ_STEP_BYTES)).step_by(ALIGNMENT_BYTES).any(has_later_header_at) {
                 return Ok(true);
             }
+
             if read <= READ_STEP_BYTES {
                 return Ok(false);
             }
@@ -322,16 +349,17 @@ pub(super) struct FrameReader<'a> {
 }
 
 impl<'a> FrameReader<'a> {
+    /// Starts reading at `offset`, where the frame with the number `sequence` is expected.
     pub fn new(segment: &'a Segment, offset: u64, sequence: u64) -> FrameReader<'a> {
         FrameReader { segment, sequence, offset, buffer: Vec::new(), buffered_at: offset, length: None }
     }
 
-    /// The position of the next frame.
+    /// Returns the offset of the next frame.
     pub fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// The next frame's body; `None` if there is no complete frame with the next sequence number.
+    /// Reads the next frame's body. `None` if there is no intact frame with the next sequence number.
     pub fn next(&mut self) -> Result<Option<&[u8]>, Error> {
         let salt = self.segment.salt;
         let Some(header) = FrameHeader::decode(salt, self.peek(HEADER_BYTES)?) else { return Ok(None) };
@@ -339,12 +367,14 @@ impl<'a> FrameReader<'a> {
         if header.sequence != self.sequence || header.length == 0 || too_long {
             return Ok(None);
         }
+
         let frame = self.peek(header.frame_bytes())?;
         let intact = frame.len() >= HEADER_BYTES + header.length
             && header.matches_body(salt, &frame[HEADER_BYTES..HEADER_BYTES + header.length]);
         if !intact {
             return Ok(None);
         }
+
         let start = (self.offset - self.buffered_at) as usize + HEADER_BYTES;
         self.offset += header.frame_bytes() as u64;
         self.sequence += 1;
@@ -362,18 +392,20 @@ impl<'a> FrameReader<'a> {
         }
     }
 
-    /// Up to `wanted` bytes at the current offset; fewer only at the end of the file.
+    /// Returns `wanted` bytes at the current offset without advancing it; fewer only at the end of the file.
     fn peek(&mut self, wanted: usize) -> Result<&[u8], Error> {
         let start = (self.offset - self.buffered_at) as usize;
         if self.buffer.len() < start + wanted {
             self.buffer.drain(..start.min(self.buffer.len()));
             self.buffered_at = self.offset;
+
             let buffered = self.buffer.len();
             self.buffer.resize(wanted.max(READ_STEP_BYTES), 0);
             let read =
                 read_at(&self.segment.file, &mut self.buffer[buffered..], self.offset + buffered as u64);
             self.buffer.truncate(buffered + read.map_err(Error::io("cannot read", &self.segment.path))?);
         }
+
         let start = (self.offset - self.buffered_at) as usize;
         Ok(&self.buffer[start..self.buffer.len().min(start + wanted)])
     }
@@ -385,7 +417,7 @@ pub(super) fn fill_last_block(offset: u64, frame: &mut Vec<u8>) {
     frame.resize((end - offset) as usize, 0);
 }
 
-/// Fills `bytes`, or as much of it as the file has data for.
+/// Fills `bytes` from `offset` on. Returns how many bytes were read: fewer only at the end of the file.
 fn read_at(file: &File, bytes: &mut [u8], offset: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < bytes.len() {

@@ -63,13 +63,15 @@ impl LogDisk for SegmentLogDisk {
     }
 
     fn lose(&self, index: Index) {
+        // A frame cannot have a gap, so the next entry takes the place of the lost one.
         self.rewrite(index, |entries, at| entries[at] = entries[at + 1].clone());
     }
 }
 
 impl SegmentLogDisk {
     /// Rewrites the frame that holds an entry and corrects the frame's checksum, so that only the checks of
-    /// the entry itself can detect the change.
+    /// the entry itself can detect the change. `change` gets the frame's encoded entries, and the position of
+    /// entry `index` among them.
     fn rewrite(&self, index: Index, change: impl FnOnce(&mut Vec<Vec<u8>>, usize)) {
         let log = self.log();
         let (range, segment) = {
@@ -80,6 +82,7 @@ impl SegmentLogDisk {
         let (segment, ..) =
             Segment::open(&self.0.dir().join(format!("log.{:020}", segment.sequence)), segment.sequence)
                 .unwrap();
+
         let mut frames = FrameReader::new(&segment, range.position.offset, range.position.sequence);
         for sequence in range.position.sequence.. {
             let offset = frames.offset();
@@ -92,6 +95,7 @@ impl SegmentLogDisk {
             if index > group.keep + group.count as u64 {
                 continue;
             }
+
             let entries_bytes: usize = entries.iter().map(|entry| 4 + entry.len()).sum();
             change(&mut entries, (index - group.keep - 1) as usize);
             let mut rewritten = Vec::new();
@@ -115,6 +119,7 @@ fn newest_segment(dir: &Path) -> PathBuf {
     segment::list(dir).unwrap().pop().unwrap().1
 }
 
+/// Loads the log with all of its entries in the tail.
 fn image(log: &SegmentLog) -> LogImage {
     log.load(usize::MAX).unwrap()
 }
@@ -135,6 +140,7 @@ fn a_last_write_torn_anywhere_is_dropped_and_the_rest_kept() {
     let log = create(&dir);
     log.persist(&[append([command(1, 1), command(2, 1)])]).unwrap();
     let intact = log.writer().offset as usize;
+
     let hard = HardState { term: Term(9), vote: None };
     log.persist(&[Batch {
         hard: Some(hard),
@@ -145,6 +151,7 @@ fn a_last_write_torn_anywhere_is_dropped_and_the_rest_kept() {
     .unwrap();
     let end = log.writer().offset as usize;
     drop(log);
+
     let path = newest_segment(&dir);
     let bytes = fs::read(&path).unwrap();
     for cut in intact..end {
@@ -162,6 +169,7 @@ fn a_last_write_torn_anywhere_is_dropped_and_the_rest_kept() {
                 "cut at {cut}"
             );
         }
+
         let log = open(&dir);
         let next = command(log.last_index() + 1, 9);
         log.persist(&[append([next.clone()])]).unwrap();
@@ -179,6 +187,7 @@ fn last_write_without_its_first_page_is_dropped() {
     let start = log.writer().offset;
     log.persist(&[append([large(2), large(3), large(4)])]).unwrap();
     drop(log);
+
     let path = newest_segment(&dir);
     let mut bytes = fs::read(&path).unwrap();
     bytes[start as usize..].chunks_mut(4_096).step_by(2).for_each(|page| page.fill(0));
@@ -198,12 +207,14 @@ fn every_flipped_bit_is_detected() {
     log.persist(&[append([command(3, 1)])]).unwrap();
     let (intact, end) = (image(&log), log.writer().offset as usize);
     drop(log);
+
     let path = newest_segment(&dir);
     let bytes = fs::read(&path).unwrap()[..end].to_vec();
     for at in 0..end {
         let mut flipped = bytes.clone();
         flipped[at] ^= 1 << (at % 8);
         fs::write(&path, &flipped).unwrap();
+
         match SegmentLog::open(&dir) {
             Err(Error::Corrupt { .. }) => {}
             // A flipped bit in the last frame looks like a torn write, which the anchor detects. One in
@@ -228,11 +239,13 @@ fn damage_before_a_torn_write_is_no_torn_write() {
     let torn = log.writer().offset;
     log.persist(&[append([large(3)])]).unwrap();
     drop(log);
+
     let path = newest_segment(&dir);
     let mut bytes = fs::read(&path).unwrap();
     bytes.truncate(torn as usize + 1_000);
     fs::write(&path, &bytes).unwrap();
     assert_eq!(image(&open(&dir)).last.index, 2);
+
     bytes[synced as usize + frame::HEADER_BYTES + 3] ^= 1;
     fs::write(&path, &bytes).unwrap();
     assert!(matches!(SegmentLog::open(&dir).map(|_| ()), Err(Error::Corrupt { .. })));
@@ -247,6 +260,7 @@ fn a_missing_segment_is_seen() {
         log.persist(&[append([large(index)])]).unwrap();
     }
     drop(log);
+
     let segments = segment::list(&dir).unwrap();
     assert!(segments.len() > 3);
     // Without its newest segment a log is merely shorter, which the anchor detects.
@@ -255,6 +269,7 @@ fn a_missing_segment_is_seen() {
         assert!(matches!(SegmentLog::open(&dir).map(|_| ()), Err(Error::Corrupt { .. })));
         fs::rename(scratch.join("aside"), path).unwrap();
     }
+
     assert_eq!(image(&open(&dir)).tail.len(), 40);
 }
 
@@ -264,6 +279,7 @@ fn a_segment_that_never_got_its_name_is_not_missed() {
     let dir = scratch.join("raft");
     create(&dir).persist(&[append([command(1, 1)])]).unwrap();
     fs::write(dir.join("log.new"), "half a head").unwrap();
+
     let log = open(&dir);
     for index in 2..=30 {
         log.persist(&[append([large(index)])]).unwrap();
@@ -280,17 +296,21 @@ struct MarkMove {
 }
 
 impl MarkMove {
+    /// Fills a log with 40 large entries and persists `group`. Leaves copies of the files in the directories
+    /// `before` and `after`.
     fn of(group: &[Batch]) -> MarkMove {
         let scratch = Scratch::create();
         let log = create(&scratch.join("live"));
         (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
         copy_as_killed(&scratch.join("live"), &scratch.join("before"));
         let before = image(&log);
+
         log.persist(group).unwrap();
         copy_as_killed(&scratch.join("live"), &scratch.join("after"));
         MarkMove { before, after: image(&log), scratch }
     }
 
+    /// Lists the segment files of the copy `dir`, oldest first.
     fn segments(&self, dir: &str) -> Vec<PathBuf> {
         segment::list(&self.scratch.join(dir)).unwrap().into_iter().map(|(_, path)| path).collect()
     }
@@ -327,6 +347,7 @@ fn crash_before_segment_rename_keeps_old_log() {
             fs::write(dir.join("log.new"), &temp[..written]).unwrap();
             assert_eq!(image(&open(&dir)), case.before, "{group:?}");
         }
+
         open(&dir).persist(&group).unwrap();
         assert_eq!(image(&open(&dir)), case.after, "{group:?}");
     }
@@ -344,6 +365,7 @@ fn crash_after_segment_rename_keeps_new_log() {
             .filter(|path| kept.iter().all(|kept| kept.file_name() != path.file_name()))
             .collect();
         assert!(removed.len() > 2, "{group:?} removed {removed:?}");
+
         let every_other = removed.iter().step_by(2).cloned().collect();
         for (number, left) in
             [removed.clone(), removed[..1].to_vec(), removed[1..].to_vec(), every_other].iter().enumerate()
@@ -355,6 +377,7 @@ fn crash_after_segment_rename_keeps_new_log() {
             }
             // Segments that are not needed may even be damaged.
             fs::write(dir.join(left[0].file_name().unwrap()), "rot").unwrap();
+
             let log = open(&dir);
             assert_eq!(image(&log), case.after, "{group:?}");
             assert_eq!(segment::list(&dir).unwrap().len(), kept.len(), "leftovers are removed");
@@ -371,11 +394,13 @@ fn missing_segment_after_a_cut_is_detected() {
     let dir = case.scratch.join("after");
     let segments = case.segments("after");
     assert!(segments.len() > 3);
+
     for path in &segments[..segments.len() - 1] {
         fs::rename(path, case.scratch.join("aside")).unwrap();
         assert!(matches!(SegmentLog::open_with(&dir, SEGMENT_BYTES).map(|_| ()), Err(Error::Corrupt { .. })));
         fs::rename(case.scratch.join("aside"), path).unwrap();
     }
+
     assert_eq!(image(&open(&dir)), case.after);
 }
 
@@ -385,12 +410,14 @@ fn missing_segment_after_a_cut_is_detected() {
 fn damage_in_what_a_cut_leaves_is_seen() {
     let case = MarkMove::of(&[append([command(41, 2), command(42, 2)]), cut(15)]);
     let dir = case.scratch.join("after");
+
     for path in case.segments("after") {
         let intact = fs::read(&path).unwrap();
         for at in (0..200).chain([6_000, 20_000]).filter(|at| *at < intact.len() && intact[*at] != 0) {
             let mut bytes = intact.clone();
             bytes[at] ^= 1;
             fs::write(&path, bytes).unwrap();
+
             match SegmentLog::open_with(&dir, SEGMENT_BYTES) {
                 Err(error) => {
                     assert!(matches!(error, Error::Corrupt { .. }), "byte {at} of {path:?}: {error}")
@@ -405,6 +432,7 @@ fn damage_in_what_a_cut_leaves_is_seen() {
             fs::write(&path, &intact).unwrap();
         }
     }
+
     assert_eq!(image(&open(&dir)), case.after);
 }
 
@@ -416,6 +444,7 @@ fn a_log_that_is_cut_again_and_again_stays_small() {
     let bytes = || -> u64 {
         segment::list(&dir).unwrap().iter().map(|(_, path)| path.metadata().unwrap().len()).sum()
     };
+
     for index in 1..=400 {
         log.persist(&[append([large(index)])]).unwrap();
         if index % 10 == 0 {
@@ -435,6 +464,7 @@ fn removed_segments_are_written_again_unless_somebody_reads_them() {
     let dir = scratch.join("raft");
     let log = create(&dir);
     (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
+
     let inode = |path: &Path| fs::metadata(path).unwrap().ino();
     let old: Vec<u64> = segment::list(&dir).unwrap().iter().map(|(_, path)| inode(path)).collect();
     // The file system reuses the inode of a removed file for the next new one, but not while the file is
@@ -442,8 +472,10 @@ fn removed_segments_are_written_again_unless_somebody_reads_them() {
     let _open: Vec<fs::File> =
         segment::list(&dir).unwrap().iter().map(|(_, path)| fs::File::open(path).unwrap()).collect();
     let reader = log.map().segments[0].clone();
+
     log.persist(&[cut(38)]).unwrap();
     (41..=80).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
+
     let new: Vec<u64> = segment::list(&dir).unwrap().iter().map(|(_, path)| inode(path)).collect();
     assert_eq!(
         new.iter().filter(|inode| old[1..old.len() - 1].contains(inode)).count(),
@@ -454,16 +486,18 @@ fn removed_segments_are_written_again_unless_somebody_reads_them() {
         !dir.join(format!("spare.{:020}", reader.sequence)).exists() && !new.contains(&old[0]),
         "it may be read"
     );
+
     drop(log);
     assert_eq!(image(&open(&dir)).last.index, 80);
 }
 
-/// Without these zeros, each sync of a small frame would cost a transaction in the file system's journal.
+/// Without the zeros, each sync of a small frame would cost a transaction in the file system's journal.
 #[test]
 fn zeros_are_written_ahead_of_small_frames_and_not_of_large_ones() {
     let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = SegmentLog::create(&dir, &formation()).unwrap();
+
     let mut index = 0;
     let mut is_preallocated = |entry: fn(Index, u64) -> Entry| {
         index += 1;
@@ -474,17 +508,20 @@ fn zeros_are_written_ahead_of_small_frames_and_not_of_large_ones() {
         assert_eq!(log.writer().segment.filled(), filled, "once is enough");
         filled > log.writer().offset + (64 << 10)
     };
+
     assert!((1..SMALL_FRAMES).all(|_| !is_preallocated(command)));
     assert!(is_preallocated(command));
+
     // Large frames use up the zeros already written.
     while is_preallocated(|index, _| large(index)) {}
     assert!((1..SMALL_FRAMES).all(|_| !is_preallocated(command)));
     assert!(is_preallocated(command));
+
     drop(log);
     assert_eq!(image(&SegmentLog::open(&dir).unwrap()).last.index, index);
 }
 
-/// Otherwise each sync would write the last block of the frame before again, and could damage it.
+/// If frames shared a block, each sync would write the end of the previous frame again, and could damage it.
 #[test]
 fn a_large_frame_begins_in_a_block_of_its_own() {
     let scratch = Scratch::create();
@@ -492,6 +529,7 @@ fn a_large_frame_begins_in_a_block_of_its_own() {
     let log = SegmentLog::create(&dir, &formation()).unwrap();
     let frame_of = |first: Index| append((first..first + 4).map(large));
     log.persist(&[frame_of(1)]).unwrap();
+
     for frame in 1..100 {
         let start = log.writer().offset;
         log.writer().segment.writes.lock().unwrap().clear();
@@ -501,6 +539,7 @@ fn a_large_frame_begins_in_a_block_of_its_own() {
         let own_blocks = start..writer.offset;
         assert_eq!(*writer.segment.writes.lock().unwrap(), [own_blocks]);
     }
+
     drop(log);
     assert_eq!(image(&SegmentLog::open(&dir).unwrap()).last.index, 400);
 }
@@ -522,6 +561,7 @@ fn read_during_cut_gets_entries_or_not_in_log() {
     let scratch = Scratch::create();
     let log = Arc::new(create(&scratch.join("raft")));
     (1..=200).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
+
     let reader = {
         let log = log.clone();
         std::thread::spawn(move || {
@@ -535,13 +575,14 @@ fn read_during_cut_gets_entries_or_not_in_log() {
             }
         })
     };
+
     (1..=200).step_by(3).for_each(|index| log.persist(&[cut(index)]).unwrap());
     log.persist(&[cut(200)]).unwrap();
     reader.join().unwrap();
 }
 
-/// The positions that the reader looked up then belong to another history, even where the new one holds an
-/// entry with the same index.
+/// After the install, the positions that the reader looked up belong to another history, even where the new
+/// one holds an entry with the same index.
 #[test]
 fn read_during_snapshot_install_gets_not_in_log() {
     let scratch = Scratch::create();
@@ -549,6 +590,7 @@ fn read_during_snapshot_install_gets_not_in_log() {
     (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
     let install =
         Batch { install: Some(Install { mark: LogId::new(Term(2), 10), generation: 1 }), ..Batch::default() };
+
     let mut read = Vec::new();
     let end = log.read(1, 40, |entry| {
         if read.is_empty() {
@@ -557,6 +599,7 @@ fn read_during_snapshot_install_gets_not_in_log() {
         read.push(entry);
         Ok(true)
     });
+
     assert!(matches!(end, Err(Error::NotInLog { .. })), "{end:?}");
     assert!(!read.is_empty() && read.iter().all(|entry| entry.id.term == Term(1)), "never a mixture of both");
 }
@@ -570,6 +613,7 @@ fn a_value_that_looks_like_a_frame_is_none() {
     let log = create(&dir);
     log.persist(&[append([command(1, 1)])]).unwrap();
     let start = log.writer().offset;
+
     let mut forged = Vec::new();
     for shift in 0..frame::ALIGNMENT_BYTES {
         forged.resize(forged.len().next_multiple_of(64) + shift, 0);
@@ -580,9 +624,11 @@ fn a_value_that_looks_like_a_frame_is_none() {
             BatchGroup::of(&group, meta, &Terms::new(LogId::ZERO, 1)).encode(body)
         });
     }
+
     let entry = Entry { id: LogId::new(Term(1), 2), payload: Payload::Command(Arc::from(forged)) };
     log.persist(&[append([entry])]).unwrap();
     drop(log);
+
     let path = newest_segment(&dir);
     let mut bytes = fs::read(&path).unwrap();
     bytes[start as usize + 4] ^= 1;
@@ -600,11 +646,13 @@ fn it_agrees_with_a_list_in_memory() {
         let mut dir = scratch.join("0");
         let mut log = SegmentLog::create_with(&dir, &formation(), 4 << 10).unwrap();
         let mut model = Model::default();
+
         for step in 1..=150 {
             let before = model.clone();
             let batches: Vec<Batch> =
                 (0..random.u64(1..=3)).map(|_| random_batch(&mut random, &mut model)).collect();
             log.persist(&batches).unwrap();
+
             if random.u64(..10) == 0 {
                 let next = scratch.join(step.to_string());
                 copy_as_killed(&dir, &next);
@@ -622,6 +670,7 @@ fn it_agrees_with_a_list_in_memory() {
                 dir = next;
                 log = SegmentLog::open_with(&dir, 4 << 10).unwrap();
             }
+
             let found = image(&log);
             let found = Model {
                 entries: found.tail,
@@ -635,6 +684,7 @@ fn it_agrees_with_a_list_in_memory() {
                 found.entries.len(),
                 model.entries.len()
             );
+
             if !model.entries.is_empty() {
                 let count = model.entries.len() as u64;
                 let from = random.u64(..count);
@@ -655,6 +705,7 @@ fn newer_frame_format_is_not_damage() {
     let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
+
     let mut newer = Vec::new();
     let writer = log.writer();
     frame::encode(&mut newer, writer.segment.salt(), writer.sequence, |body| {
@@ -663,6 +714,7 @@ fn newer_frame_format_is_not_damage() {
     writer.segment.append(writer.offset, &mut newer).unwrap();
     drop(writer);
     drop(log);
+
     assert!(matches!(SegmentLog::open(&dir).map(|_| ()), Err(Error::Newer { .. })));
 }
 
@@ -677,17 +729,19 @@ fn a_new_segment_continues_the_term_and_vote_of_the_one_before() {
         log.persist(&[append([large(index)])]).unwrap();
     }
     drop(log);
+
     let newest = newest_segment(&dir);
     let (_, head, _) = Segment::open(&newest, segment::list(&dir).unwrap().pop().unwrap().0).unwrap();
     assert_eq!(head.hard, hard);
     assert_eq!(open(&dir).hard_state(), hard);
 }
 
-/// A random batch that is valid for the log in `model`, which is updated.
+/// Returns a random batch that is valid for the log in `model`, and applies the batch to `model`.
 fn random_batch(random: &mut Rng, model: &mut Model) -> Batch {
     let term = model.hard.term.0.max(1) + random.u64(..2);
     let hard = (random.u64(..3) == 0 || term > model.hard.term.0)
         .then_some(HardState { term: Term(term), vote: None });
+
     let install = (random.u64(..25) == 0).then(|| {
         let index = model.mark.index + random.u64(..model.entries.len() as u64 + 3);
         let existing_id = model.at(index).filter(|_| random.bool());
@@ -705,12 +759,14 @@ fn random_batch(random: &mut Rng, model: &mut Model) -> Batch {
         }
         model.generation = generation;
     }
+
     let truncate = (random.u64(..4) == 0 && !model.entries.is_empty())
         .then(|| random.u64(1..=model.entries.len() as u64 + 2));
     if let Some(from) = truncate {
         model.entries.truncate(from as usize - 1);
     }
     let truncate = truncate.map(|from| model.mark.index + from);
+
     let first = model.mark.index + model.entries.len() as u64 + 1;
     let entries: Vec<Entry> = (first..first + random.u64(..5))
         .map(|index| {
@@ -719,16 +775,18 @@ fn random_batch(random: &mut Rng, model: &mut Model) -> Batch {
         })
         .collect();
     model.entries.extend(entries.iter().cloned());
+
     let cut = (random.u64(..12) == 0)
         .then(|| model.at(model.mark.index + random.u64(..=model.entries.len() as u64)).unwrap());
     if let Some(cut) = cut {
         model.forget_up_to(cut);
     }
+
     model.hard = hard.unwrap_or(model.hard);
     Batch { hard, install, truncate, entries, cut }
 }
 
-/// What a log should hold.
+/// The contents that a log is expected to have.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Model {
     entries: Vec<Entry>,
@@ -738,6 +796,7 @@ struct Model {
 }
 
 impl Model {
+    /// Returns the id at `index`, which must not be before the mark. `None` beyond the end of the log.
     fn at(&self, index: Index) -> Option<LogId> {
         if index == self.mark.index {
             Some(self.mark)
@@ -758,8 +817,10 @@ fn opening_verifies_every_entry_and_loading_reads_only_the_tail() {
     for index in 1..=20 {
         disk.log().persist(&[append([large(index)])]).unwrap();
     }
+
     disk.tamper(1, |bytes| *bytes.last_mut().unwrap() ^= 1);
     assert_eq!(disk.log().load(1).unwrap().tail, [large(20)]);
+
     let copy = Scratch::create();
     copy_as_killed(&disk.0.dir(), &copy);
     assert!(matches!(SegmentLog::open(&copy), Err(Error::Corrupt { .. })));
