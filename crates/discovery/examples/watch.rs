@@ -13,9 +13,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
-    let mut number = || args.next().ok_or("usage: watch ID PORT SECONDS [INTERFACE...]");
-    let (node_id, port, seconds): (u64, u16, u64) =
-        (number()?.parse()?, number()?.parse()?, number()?.parse()?);
+    let mut next_arg = || args.next().ok_or("usage: watch ID PORT SECONDS [INTERFACE...]");
+    let node_id: u64 = next_arg()?.parse()?;
+    let port: u16 = next_arg()?.parse()?;
+    let seconds: u64 = next_arg()?.parse()?;
     let discovery = Discovery::start(Scope::from_names(args.collect()))?;
     let mut record = Record {
         protocol_version: PROTOCOL_VERSION,
@@ -46,8 +47,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     tokio::select! { () = changes => {}, () = print => {} }
-    let leaving = Instant::now();
+    let shutdown_start = Instant::now();
     discovery.shutdown().await;
-    println!("shut down in {} ms", leaving.elapsed().as_millis());
+    println!("shut down in {} ms", shutdown_start.elapsed().as_millis());
     Ok(())
 }

@@ -23,7 +23,7 @@ pub(crate) fn service_info(record: &Record, listen: SocketAddr) -> mdns_sd::Resu
         ServiceInfo::new(SERVICE_TYPE, &instance, &host, (), listen.port(), &txt[..])?.enable_addr_auto();
     info.set_requires_probe(false);
     info.set_interfaces(vec![IfKind::Predicate(IfPredicate::new(move |interface| {
-        answers(listen, interface.ip())
+        listener_accepts(listen, interface.ip())
     }))]);
     Ok(info)
 }
@@ -35,7 +35,7 @@ pub(crate) fn instance_name(node_id: u64) -> String {
 }
 
 /// Whether a listener bound to `listen` accepts connections to `address`.
-fn answers(listen: SocketAddr, address: std::net::IpAddr) -> bool {
+fn listener_accepts(listen: SocketAddr, address: std::net::IpAddr) -> bool {
     match listen {
         SocketAddr::V4(v4) if v4.ip().is_unspecified() => address.is_ipv4(),
         SocketAddr::V6(v6) if v6.ip().is_unspecified() => true,
@@ -58,7 +58,7 @@ mod tests {
             ("192.168.1.5:1", "10.0.0.5", false),
         ] {
             assert_eq!(
-                answers(listen.parse().unwrap(), address.parse().unwrap()),
+                listener_accepts(listen.parse().unwrap(), address.parse().unwrap()),
                 claimed,
                 "{listen} {address}"
             );

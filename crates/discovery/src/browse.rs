@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::announce::{SERVICE_TYPE, instance_name};
 use crate::mdns_state::MdnsState;
-use crate::record::hex;
+use crate::record::parse_hex;
 use crate::sighting::{Refusal, Sighting};
 
 /// Most nodes known at a time. A LAN has a handful; the bound is against floods.
@@ -51,7 +51,7 @@ pub struct Browser {
     channel: Option<Receiver<ServiceEvent>>,
     /// The channel of the repeated query. It is read once `channel` has been emptied and closed, so that no
     /// departure is lost between the two.
-    successor: Option<Receiver<ServiceEvent>>,
+    next_channel: Option<Receiver<ServiceEvent>>,
     requery_at: Instant,
     reopen_at: Instant,
     reopen_pause: Duration,
@@ -64,7 +64,7 @@ impl Browser {
         let mut browser = Browser {
             mdns,
             channel: None,
-            successor: None,
+            next_channel: None,
             requery_at: Instant::now(),
             reopen_at: Instant::now(),
             reopen_pause: REOPEN_PAUSE_MIN,
@@ -97,7 +97,7 @@ impl Browser {
                 biased;
                 received = channel.recv_async() => received,
                 () = tokio::time::sleep_until(self.requery_at) => {
-                    self.successor = self.query().ok();
+                    self.next_channel = self.query().ok();
                     continue;
                 }
             };
@@ -107,7 +107,7 @@ impl Browser {
                         return Some(event);
                     }
                 }
-                Err(_closed) => self.channel = self.successor.take(),
+                Err(_closed) => self.channel = self.next_channel.take(),
             }
         }
     }
@@ -126,7 +126,7 @@ impl Browser {
     /// Queries the network and has the engine repeat what it knows. This closes the channel opened before.
     fn query(&mut self) -> mdns_sd::Result<Receiver<ServiceEvent>> {
         self.requery_at = Instant::now() + QUERY_INTERVAL;
-        self.mdns.engine.browse(SERVICE_TYPE)
+        self.mdns.daemon.browse(SERVICE_TYPE)
     }
 
     fn handle(&mut self, event: ServiceEvent) -> Option<Event> {
@@ -134,11 +134,11 @@ impl Browser {
             ServiceEvent::ServiceResolved(service) => {
                 self.reopen_pause = REOPEN_PAUSE_MIN;
                 let instance = instance_of(&service.fullname);
-                let reading = Sighting::read(&self.mdns.scope, instance, &service);
+                let parsed = Sighting::read(&self.mdns.scope, instance, &service);
                 if self.mdns.own_id().is_some_and(|own| instance == instance_name(own)) {
-                    return reading.ok().filter(|_| self.includes_own_id).map(Event::Seen);
+                    return if self.includes_own_id { parsed.ok().map(Event::Seen) } else { None };
                 }
-                self.known.record_announcement(instance, reading)
+                self.known.record_announcement(instance, parsed)
             }
             ServiceEvent::ServiceRemoved(_, fullname) => self.known.record_departure(instance_of(&fullname)),
             _ => None,
@@ -148,7 +148,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        let _ended_already_or_busy = self.mdns.engine.stop_browse(SERVICE_TYPE);
+        let _ended_already_or_busy = self.mdns.daemon.stop_browse(SERVICE_TYPE);
         self.mdns.browsing.store(false, Ordering::SeqCst);
     }
 }
@@ -166,35 +166,36 @@ struct KnownNodes {
 }
 
 impl KnownNodes {
-    fn record_announcement(&mut self, instance: &str, reading: Result<Sighting, Refusal>) -> Option<Event> {
-        let before = self.nodes.get(instance);
-        if before == Some(&reading) {
+    fn record_announcement(&mut self, instance: &str, parsed: Result<Sighting, Refusal>) -> Option<Event> {
+        let previous = self.nodes.get(instance);
+        if previous == Some(&parsed) {
             return None;
         }
-        if before.is_none() && self.nodes.len() == KNOWN_LIMIT {
-            if !std::mem::replace(&mut self.logged_full, true) {
+        if previous.is_none() && self.nodes.len() == KNOWN_LIMIT {
+            if !self.logged_full {
+                self.logged_full = true;
                 log::warn!(limit = KNOWN_LIMIT; "more nodes announce themselves than are kept; the rest is \
                                                  ignored");
             }
             return None;
         }
-        let before = self.nodes.insert(instance.to_string(), reading.clone());
-        match (before, reading) {
-            (_, Ok(sighting)) => Some(Event::Seen(sighting)),
-            (before, Err(why)) => {
+        let previous = self.nodes.insert(instance.to_string(), parsed.clone());
+        match parsed {
+            Ok(sighting) => Some(Event::Seen(sighting)),
+            Err(why) => {
                 if self.refusals_logged < REFUSALS_LOGGED_MAX {
                     self.refusals_logged += 1;
                     log::warn!(instance:% = instance.escape_debug(), why:%; "announcement refused");
                 }
-                before.and_then(Result::ok).map(|sighting| Event::Gone(sighting.record.node_id))
+                previous.and_then(Result::ok).map(|sighting| Event::Gone(sighting.record.node_id))
             }
         }
     }
 
     fn record_departure(&mut self, instance: &str) -> Option<Event> {
-        let reading = self.nodes.remove(instance)?;
-        let node_id = hex(instance, 16)? as u64;
-        reading.ok().map(|_| Event::Gone(node_id))
+        let parsed = self.nodes.remove(instance)?;
+        let node_id = parse_hex(instance, 16)? as u64;
+        parsed.is_ok().then_some(Event::Gone(node_id))
     }
 }
 
@@ -274,9 +275,9 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(20);
 
     /// A node on loopback whose id contains this process's id.
-    fn newcomer(which: u64) -> (Discovery, Record) {
+    fn start_newcomer(id_prefix: u64) -> (Discovery, Record) {
         let discovery = Discovery::start(Scope::Loopback).unwrap();
-        let record = sighting(which << 32 | u64::from(std::process::id()), State::Blank).record;
+        let record = sighting(id_prefix << 32 | u64::from(std::process::id()), State::Blank).record;
         discovery.announce(&record, "127.0.0.1:4711".parse().unwrap()).unwrap();
         (discovery, record)
     }
@@ -296,8 +297,8 @@ mod tests {
     async fn a_closed_browse_opens_again_and_none_follows_the_end() {
         let discovery = Discovery::start(Scope::Loopback).unwrap();
         let mut browser = discovery.browse();
-        discovery.mdns.engine.stop_browse(SERVICE_TYPE).unwrap();
-        let (_other, record) = newcomer(0x7e57);
+        discovery.mdns.daemon.stop_browse(SERVICE_TYPE).unwrap();
+        let (_other, record) = start_newcomer(0x7e57);
         timeout(TIMEOUT, next_about(&mut browser, record.node_id)).await.expect("the newcomer is seen");
 
         discovery.shutdown().await;
@@ -309,7 +310,7 @@ mod tests {
     async fn asking_again_repeats_nothing_and_loses_nothing() {
         let discovery = Discovery::start(Scope::Loopback).unwrap();
         let mut browser = discovery.browse();
-        let (other, record) = newcomer(0x7e58);
+        let (other, record) = start_newcomer(0x7e58);
         timeout(TIMEOUT, next_about(&mut browser, record.node_id)).await.expect("the newcomer is seen");
 
         for _ in 0..3 {
@@ -319,7 +320,7 @@ mod tests {
                 let repeated =
                     timeout(Duration::from_millis(500), next_about(&mut browser, record.node_id)).await;
                 assert!(repeated.is_err(), "{repeated:?}");
-                if browser.requery_at > now && browser.successor.is_none() {
+                if browser.requery_at > now && browser.next_channel.is_none() {
                     break;
                 }
                 assert!(now.elapsed() < TIMEOUT, "it does not ask, or does not read the new answers");

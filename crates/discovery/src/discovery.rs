@@ -41,24 +41,24 @@ impl Discovery {
     }
 
     /// The same, but `borrowed` never counts as this machine's address, because it moves between machines.
-    pub fn start_without(scope: Scope, borrowed: Option<IpAddr>) -> Result<Discovery, Error> {
-        let discovery = Discovery::open(scope, borrowed)?;
+    pub fn start_without(scope: Scope, shared_address: Option<IpAddr>) -> Result<Discovery, Error> {
+        let discovery = Discovery::open(scope, shared_address)?;
         log::info!(interfaces = discovery.mdns.scope.interfaces().as_str(); "mDNS started");
         Ok(discovery)
     }
 
-    pub(crate) fn open(scope: Scope, borrowed: Option<IpAddr>) -> Result<Discovery, Error> {
+    pub(crate) fn open(scope: Scope, shared_address: Option<IpAddr>) -> Result<Discovery, Error> {
         probe_port().map_err(|errno| Error::Port { interfaces: scope.interfaces(), source: errno.into() })?;
-        let engine = ServiceDaemon::new().map_err(|why| engine_error(&scope, why))?;
-        let chosen = scope.clone();
-        let admitted = IfPredicate::new(move |interface| {
-            Some(interface.ip()) != borrowed && chosen.admits(&interface.name, interface.ip())
+        let daemon = ServiceDaemon::new().map_err(|why| engine_error(&scope, why))?;
+        let predicate_scope = scope.clone();
+        let is_admitted = IfPredicate::new(move |interface| {
+            Some(interface.ip()) != shared_address && predicate_scope.admits(&interface.name, interface.ip())
         });
-        engine
+        daemon
             .disable_interface(IfKind::All)
-            .and_then(|()| engine.enable_interface(IfKind::Predicate(admitted)))
+            .and_then(|()| daemon.enable_interface(IfKind::Predicate(is_admitted)))
             .map_err(|why| engine_error(&scope, why))?;
-        let mdns = MdnsState { engine, scope, browsing: AtomicBool::new(false), announced: Mutex::new(None) };
+        let mdns = MdnsState { daemon, scope, browsing: AtomicBool::new(false), announced: Mutex::new(None) };
         Ok(Discovery { mdns: Arc::new(mdns) })
     }
 
@@ -85,8 +85,8 @@ impl Discovery {
 
     /// Opens the browse. The previous one must have been dropped.
     pub fn browse(&self) -> Browser {
-        let open = self.mdns.browsing.swap(true, Ordering::SeqCst);
-        assert!(!open, "a second browse would silence the first");
+        let was_browsing = self.mdns.browsing.swap(true, Ordering::SeqCst);
+        assert!(!was_browsing, "a second browse would silence the first");
         Browser::new(self.mdns.clone())
     }
 
@@ -95,7 +95,7 @@ impl Discovery {
     pub async fn shutdown(&self) {
         let goodbye = async {
             loop {
-                match self.mdns.engine.shutdown() {
+                match self.mdns.daemon.shutdown() {
                     Ok(done) => return drop(done.recv_async().await),
                     Err(mdns_sd::Error::Again) => tokio::time::sleep(BUSY_PAUSE).await,
                     Err(_) => return,
@@ -109,14 +109,14 @@ impl Discovery {
 
     fn register(&self, record: &Record, listen: SocketAddr) -> Result<(), Error> {
         service_info(record, listen)
-            .and_then(|info| self.mdns.engine.register(info))
+            .and_then(|info| self.mdns.daemon.register(info))
             .map_err(|why| engine_error(&self.mdns.scope, why))
     }
 }
 
 impl Drop for Discovery {
     fn drop(&mut self) {
-        let _ended_already_or_busy = self.mdns.engine.shutdown();
+        let _ended_already_or_busy = self.mdns.daemon.shutdown();
     }
 }
 

@@ -35,11 +35,11 @@ pub async fn find(
         }
         false
     };
-    let ended = tokio::time::timeout(limit, collect).await == Ok(false);
+    let daemon_stopped = tokio::time::timeout(limit, collect).await == Ok(false);
     if !nodes.is_empty() {
         return Ok(nodes.into_values().collect());
     }
-    if ended {
+    if daemon_stopped {
         return Err(engine_error(&scope, mdns_sd::Error::DaemonShutdown));
     }
     Err(Error::Silence { interfaces: scope.interfaces(), waited: limit })

@@ -39,10 +39,10 @@ pub fn parse_peers(list: &str) -> Result<Vec<Peer>, BadPeer> {
     for item in list.split(',') {
         let peer: Peer = item.parse()?;
         if peers.contains(&peer) {
-            return Err(bad(item, "it is named twice"));
+            return Err(bad_peer(item, "it is named twice"));
         }
         if peers.len() == PEERS_LIMIT {
-            return Err(bad(item, "the list is too long, and must have at most 32"));
+            return Err(bad_peer(item, "the list is too long, and must have at most 32"));
         }
         peers.push(peer);
     }
@@ -53,7 +53,7 @@ impl FromStr for Peer {
     type Err = BadPeer;
 
     fn from_str(item: &str) -> Result<Peer, BadPeer> {
-        let refuse = |why| bad(item, why);
+        let refuse = |why| bad_peer(item, why);
         let trimmed = item.trim();
         let address = match trimmed.split_once("://") {
             None => trimmed,
@@ -61,7 +61,7 @@ impl FromStr for Peer {
             Some(("https", _)) => return Err(refuse("https is not supported")),
             Some(_) => return Err(refuse("the scheme is not http")),
         };
-        let (host, port) = split(address).map_err(refuse)?;
+        let (host, port) = split_host_and_port(address).map_err(refuse)?;
         check_host(host).map_err(refuse)?;
         let port = match port {
             None => DEFAULT_PORT,
@@ -83,11 +83,11 @@ impl fmt::Display for Peer {
     }
 }
 
-fn bad(item: &str, why: &'static str) -> BadPeer {
+fn bad_peer(item: &str, why: &'static str) -> BadPeer {
     BadPeer { piece: item.chars().take(HOST_BYTES).collect(), why }
 }
 
-fn split(address: &str) -> Result<(&str, Option<&str>), &'static str> {
+fn split_host_and_port(address: &str) -> Result<(&str, Option<&str>), &'static str> {
     if let Some(rest) = address.strip_prefix('[') {
         let (host, after) = rest.split_once(']').ok_or("the bracket is not closed")?;
         if !is_ipv6(host) {
@@ -112,8 +112,8 @@ fn split(address: &str) -> Result<(&str, Option<&str>), &'static str> {
 /// Whether the text is an IPv6 address, possibly with its interface: `fe80::1%eth0`.
 fn is_ipv6(host: &str) -> bool {
     let (address, zone) = host.split_once('%').map_or((host, None), |(address, zone)| (address, Some(zone)));
-    let zone_good = zone.is_none_or(|zone| !zone.is_empty() && zone.chars().all(is_host_char));
-    zone_good && address.parse::<Ipv6Addr>().is_ok()
+    let is_zone_valid = zone.is_none_or(|zone| !zone.is_empty() && zone.chars().all(is_host_char));
+    is_zone_valid && address.parse::<Ipv6Addr>().is_ok()
 }
 
 fn check_host(host: &str) -> Result<(), &'static str> {
@@ -134,8 +134,8 @@ fn is_host_char(c: char) -> bool {
 }
 
 fn parse_port(text: &str) -> Option<u16> {
-    let digits = text.bytes().all(|b| b.is_ascii_digit());
-    text.parse().ok().filter(|port| digits && *port != 0)
+    let has_only_digits = text.bytes().all(|b| b.is_ascii_digit());
+    text.parse().ok().filter(|port| has_only_digits && *port != 0)
 }
 
 #[cfg(test)]

@@ -34,7 +34,12 @@ pub struct HostName {
 impl HostName {
     /// Prepares `label`.local for the node that listens on `port`. Nothing is sent yet.
     pub fn new(discovery: &Discovery, label: &str, node_id: u64, port: u16) -> HostName {
-        HostName { mdns: discovery.mdns.clone(), host: host(label), instance: instance_name(node_id), port }
+        HostName {
+            mdns: discovery.mdns.clone(),
+            host: local_host_name(label),
+            instance: instance_name(node_id),
+            port,
+        }
     }
 
     /// Announces the name now and a second later, and answers queries from then on. Each address is used on
@@ -44,7 +49,7 @@ impl HostName {
         ServiceInfo::new(SERVICE_TYPE, &self.instance, &self.host, addresses, self.port, no_text)
             .and_then(|mut info| {
                 info.set_requires_probe(false);
-                self.mdns.engine.register(info)
+                self.mdns.daemon.register(info)
             })
             .map_err(|why| engine_error(&self.mdns.scope, why))
     }
@@ -60,23 +65,23 @@ impl Drop for HostName {
 pub async fn resolve(scope: Scope, label: &str, time: Duration) -> Result<BTreeSet<IpAddr>, Error> {
     // A new engine has no cache, so only hosts that answer now count.
     let discovery = Discovery::open(scope.clone(), None)?;
-    let failed = |why| engine_error(&scope, why);
-    let events = discovery.mdns.engine.resolve_hostname(&host(label), None).map_err(failed)?;
-    let mut found = BTreeSet::new();
+    let to_error = |why| engine_error(&scope, why);
+    let events = discovery.mdns.daemon.resolve_hostname(&local_host_name(label), None).map_err(to_error)?;
+    let mut all_addresses = BTreeSet::new();
     let collect = async {
         while let Ok(event) = events.recv_async().await {
             if let HostnameResolutionEvent::AddressesFound(_, addresses) = event {
-                let free = RESOLVED_MAX - found.len();
-                found.extend(addresses.iter().map(|address| address.to_ip_addr()).take(free));
+                let slots_left = RESOLVED_MAX - all_addresses.len();
+                all_addresses.extend(addresses.iter().map(|address| address.to_ip_addr()).take(slots_left));
             }
         }
     };
     match tokio::time::timeout(time, collect).await {
-        Ok(()) => Err(failed(mdns_sd::Error::DaemonShutdown)),
-        Err(_elapsed) => Ok(found),
+        Ok(()) => Err(to_error(mdns_sd::Error::DaemonShutdown)),
+        Err(_elapsed) => Ok(all_addresses),
     }
 }
 
-fn host(label: &str) -> String {
+fn local_host_name(label: &str) -> String {
     format!("{label}.local.")
 }

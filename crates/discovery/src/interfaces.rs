@@ -97,12 +97,12 @@ impl Scope {
     }
 
     fn interfaces_among(&self, all: &[Interface]) -> String {
-        let up: BTreeMap<&str, bool> =
+        let is_p2p_by_name: BTreeMap<&str, bool> =
             self.up_among(all).map(|interface| (interface.name.as_str(), interface.is_p2p())).collect();
         let missing = match self {
             Scope::Named(names) => names
                 .iter()
-                .filter(|name| !up.contains_key(name.as_str()))
+                .filter(|name| !is_p2p_by_name.contains_key(name.as_str()))
                 .map(|name| format!("{name} (not up)"))
                 .collect(),
             _ => Vec::new(),
@@ -110,8 +110,8 @@ impl Scope {
         let describe = |(name, is_p2p): (&str, bool)| {
             if is_p2p { format!("{name} (point-to-point: no mDNS)") } else { String::from(name) }
         };
-        let all: Vec<String> = up.into_iter().map(describe).chain(missing).collect();
-        if all.is_empty() { "none is up".to_string() } else { all.join(", ") }
+        let descriptions: Vec<String> = is_p2p_by_name.into_iter().map(describe).chain(missing).collect();
+        if descriptions.is_empty() { "none is up".to_string() } else { descriptions.join(", ") }
     }
 }
 

@@ -9,7 +9,7 @@ use mdns_sd::ServiceDaemon;
 use crate::interfaces::Scope;
 
 pub(crate) struct MdnsState {
-    pub engine: ServiceDaemon,
+    pub daemon: ServiceDaemon,
     pub scope: Scope,
     pub browsing: AtomicBool,
     pub announced: Mutex<Option<OwnAnnouncement>>,

@@ -38,7 +38,7 @@ impl NodeName {
     /// an empty one becomes `unnamed`.
     pub fn from_hostname(hostname: &str) -> NodeName {
         let name: String =
-            hostname.chars().map(|c| if allowed(c) { c } else { '-' }).take(NODE_NAME_BYTES).collect();
+            hostname.chars().map(|c| if is_name_char(c) { c } else { '-' }).take(NODE_NAME_BYTES).collect();
         NodeName(if name.is_empty() { "unnamed".to_string() } else { name })
     }
 
@@ -51,7 +51,7 @@ impl FromStr for ClusterName {
     type Err = BadName;
 
     fn from_str(text: &str) -> Result<ClusterName, BadName> {
-        checked(text, CLUSTER_NAME_BYTES).map(ClusterName)
+        validate(text, CLUSTER_NAME_BYTES).map(ClusterName)
     }
 }
 
@@ -59,7 +59,7 @@ impl FromStr for NodeName {
     type Err = BadName;
 
     fn from_str(text: &str) -> Result<NodeName, BadName> {
-        checked(text, NODE_NAME_BYTES).map(NodeName)
+        validate(text, NODE_NAME_BYTES).map(NodeName)
     }
 }
 
@@ -75,13 +75,17 @@ impl fmt::Display for NodeName {
     }
 }
 
-fn checked(text: &str, limit: usize) -> Result<String, BadName> {
-    let good = (1..=limit).contains(&text.len()) && text.chars().all(allowed);
+fn validate(text: &str, limit: usize) -> Result<String, BadName> {
+    let is_valid = (1..=limit).contains(&text.len()) && text.chars().all(is_name_char);
     // Untrusted text is cut so that it cannot fill a log line.
-    good.then(|| text.to_string()).ok_or_else(|| BadName { text: text.chars().take(limit).collect(), limit })
+    if is_valid {
+        Ok(text.to_string())
+    } else {
+        Err(BadName { text: text.chars().take(limit).collect(), limit })
+    }
 }
 
-fn allowed(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-')
 }
 

@@ -66,12 +66,13 @@ impl Record {
             protocol_version: text("v")?
                 .parse()
                 .map_err(|_| Malformed::Field { key: "v", expected: "a version number" })?,
-            cluster_name: name("c", text("c")?)?,
-            cluster_id: optional("i", text("i")?, "32 hex digits", 32)?.map(u128::to_be_bytes),
-            node_id: hex(text("n")?, 16).ok_or(Malformed::Field { key: "n", expected: NODE_ID_FORM })? as u64,
-            node_name: name("h", text("h")?)?,
+            cluster_name: parse_name("c", text("c")?)?,
+            cluster_id: parse_optional_hex("i", text("i")?, "32 hex digits", 32)?.map(u128::to_be_bytes),
+            node_id: parse_hex(text("n")?, 16).ok_or(Malformed::Field { key: "n", expected: NODE_ID_FORM })?
+                as u64,
+            node_name: parse_name("h", text("h")?)?,
             state: text("s")?.parse()?,
-            board_hint: optional("b", text("b")?, "16 hex digits", 16)?.map(|hint| hint as u64),
+            board_hint: parse_optional_hex("b", text("b")?, "16 hex digits", 16)?.map(|hint| hint as u64),
         })
     }
 
@@ -116,12 +117,12 @@ const NODE_ID_FORM: &str = "16 hex digits";
 
 /// Parses exactly `digits` lower-case hex digits. A number has only one spelling, so equal records are equal
 /// bytes.
-pub(crate) fn hex(text: &str, digits: usize) -> Option<u128> {
-    let form = text.len() == digits && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
-    form.then(|| u128::from_str_radix(text, 16).expect("hex digits of at most 128 bits"))
+pub(crate) fn parse_hex(text: &str, digits: usize) -> Option<u128> {
+    let is_well_formed = text.len() == digits && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
+    is_well_formed.then(|| u128::from_str_radix(text, 16).expect("hex digits of at most 128 bits"))
 }
 
-fn optional(
+fn parse_optional_hex(
     key: &'static str,
     text: &str,
     expected: &'static str,
@@ -130,10 +131,10 @@ fn optional(
     if text.is_empty() {
         return Ok(None);
     }
-    hex(text, digits).map(Some).ok_or(Malformed::Field { key, expected })
+    parse_hex(text, digits).map(Some).ok_or(Malformed::Field { key, expected })
 }
 
-fn name<N: FromStr<Err = BadName>>(key: &'static str, text: &str) -> Result<N, Malformed> {
+fn parse_name<N: FromStr<Err = BadName>>(key: &'static str, text: &str) -> Result<N, Malformed> {
     text.parse().map_err(|why| Malformed::Name { key, why })
 }
 

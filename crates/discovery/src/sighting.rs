@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use mdns_sd::{ResolvedService, ScopedIp};
 
 use crate::interfaces::Scope;
-use crate::record::{Malformed, Record, hex};
+use crate::record::{Malformed, Record, parse_hex};
 
 /// Most addresses kept for one node. IPv4 addresses are kept first, the rest is dropped.
 const ADDRESSES_LIMIT: usize = 8;
@@ -49,28 +49,33 @@ impl Sighting {
         let record = Record::parse(|key| service.get_property_val(key).flatten())?;
         // The instance name must be the node id, because a goodbye carries only the name and has to identify
         // the node that left.
-        if hex(instance, 16) != Some(record.node_id.into()) {
+        if parse_hex(instance, 16) != Some(record.node_id.into()) {
             return Err(Refusal::Name);
         }
         if service.port == 0 {
             return Err(Refusal::Port);
         }
-        let addresses = usable(scope, service.port, service.addresses.iter().flat_map(scoped));
+        let addresses =
+            usable_addresses(scope, service.port, service.addresses.iter().flat_map(scoped_addresses));
         if addresses.is_empty() { Err(Refusal::Unreachable) } else { Ok(Sighting { record, addresses }) }
     }
 }
 
-fn scoped(address: &ScopedIp) -> Vec<ScopedAddress> {
+fn scoped_addresses(address: &ScopedIp) -> Vec<ScopedAddress> {
     let ip = address.to_ip_addr();
-    let on = match address {
+    let interfaces = match address {
         ScopedIp::V4(v4) => v4.interface_ids(),
         ScopedIp::V6(v6) => std::slice::from_ref(v6.scope_id()),
         _ => &[],
     };
-    on.iter().map(|id| ScopedAddress { ip, interface: id.name.clone(), index: id.index }).collect()
+    interfaces.iter().map(|id| ScopedAddress { ip, interface: id.name.clone(), index: id.index }).collect()
 }
 
-fn usable(scope: &Scope, port: u16, scoped: impl Iterator<Item = ScopedAddress>) -> Vec<SocketAddr> {
+fn usable_addresses(
+    scope: &Scope,
+    port: u16,
+    scoped: impl Iterator<Item = ScopedAddress>,
+) -> Vec<SocketAddr> {
     let mut addresses: Vec<SocketAddr> = scoped
         .filter(|scoped| scope.admits(&scoped.interface, scoped.ip))
         .filter_map(|scoped| match scoped.ip {
@@ -106,7 +111,7 @@ mod tests {
             interface: interface.to_string(),
             index: *index,
         });
-        usable(&scope, 50051, scoped).iter().map(SocketAddr::to_string).collect()
+        usable_addresses(&scope, 50051, scoped).iter().map(SocketAddr::to_string).collect()
     }
 
     #[test]

@@ -54,7 +54,7 @@ impl Node {
                 .await
                 .unwrap_or_else(|_| panic!("still waiting for {expected:?}"))
                 .unwrap();
-            if !ours.contains(&about(&event)) {
+            if !ours.contains(&node_id_of(&event)) {
                 continue;
             }
             let at = expected.iter().position(|wanted| *wanted == event);
@@ -66,14 +66,14 @@ impl Node {
         let quiet = async {
             loop {
                 let event = self.browser.next().await.unwrap();
-                assert!(!ours.contains(&about(&event)), "{event:?}");
+                assert!(!ours.contains(&node_id_of(&event)), "{event:?}");
             }
         };
         let _elapsed = timeout(during, quiet).await;
     }
 }
 
-fn about(event: &Event) -> u64 {
+fn node_id_of(event: &Event) -> u64 {
     match event {
         Event::Seen(sighting) => sighting.record.node_id,
         Event::Gone(node_id) => *node_id,

@@ -4,7 +4,7 @@ use rocksdb::{DBRawIterator, ErrorKind, ReadOptions};
 use storage::{Error, Pair};
 
 use crate::{
-    damaged_values::{SnapshotView, is_of_value},
+    damaged_values::{SnapshotView, is_value_damage},
     engine_error,
     tombstone_ranges::{KeyRange, TOMBSTONES_MAX},
 };
@@ -110,7 +110,7 @@ impl<'a> Cursor<'a> {
         }
         // This is the end of the section or unreadable data; only the status says which.
         match iterator.status().map_err(engine_error("cannot read", self.view.path)) {
-            Err(error) if is_of_value(&error) => self.read_damaged()?.map(Some).ok_or(error),
+            Err(error) if is_value_damage(&error) => self.read_damaged()?.map(Some).ok_or(error),
             status => status.map(|()| None),
         }
     }

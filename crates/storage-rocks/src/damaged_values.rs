@@ -25,13 +25,13 @@ impl SnapshotView<'_> {
     /// The value of a key, from the fallback if it is damaged here.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let error = match self.snapshot.get(key).map_err(engine_error("cannot read", self.path)) {
-            Err(error) if is_of_value(&error) => error,
+            Err(error) if is_value_damage(&error) => error,
             read => return read,
         };
         let Some(fallback) = self.fallback.get() else { return Err(error) };
         match fallback.fetch(&key[1..], self.applied()?.index) {
             FallbackResult::Copy(value) => Ok(Some(value)),
-            FallbackResult::NoCopy => Err(of_value(&key[1..], error)),
+            FallbackResult::NoCopy => Err(narrow_to_value(&key[1..], error)),
             FallbackResult::StateDamaged => Err(error),
         }
     }
@@ -86,7 +86,7 @@ impl SnapshotView<'_> {
         let mut pairs = self.snapshot.raw_iterator_opt(options);
         pairs.seek(start);
         match pairs.status().map_err(engine_error("cannot read", self.path)) {
-            Err(error) if is_of_value(&error) => Ok(true),
+            Err(error) if is_value_damage(&error) => Ok(true),
             status => status.map(|()| pairs.valid()),
         }
     }
@@ -98,7 +98,7 @@ impl SnapshotView<'_> {
 }
 
 /// Whether RocksDB blames one of its blob files. It says so only in words, and the path may have any word in it.
-pub(super) fn is_of_value(error: &Error) -> bool {
+pub(super) fn is_value_damage(error: &Error) -> bool {
     let Error::DamagedTables { path, detail } = error else { return false };
     let detail = detail.replace(&*path.to_string_lossy(), "").to_lowercase();
     // The second is what it says about one field in the header of such a file.
@@ -106,10 +106,13 @@ pub(super) fn is_of_value(error: &Error) -> bool {
 }
 
 /// Narrows damage that was found at `key` down to its value, if that is where it is.
-pub(super) fn of_value(key: &[u8], error: Error) -> Error {
-    match (is_of_value(&error), error) {
-        (true, Error::DamagedTables { detail, .. }) => Error::DamagedValue { key: key.to_vec(), detail },
-        (_, error) => error,
+pub(super) fn narrow_to_value(key: &[u8], error: Error) -> Error {
+    let is_in_value_file = is_value_damage(&error);
+    match error {
+        Error::DamagedTables { detail, .. } if is_in_value_file => {
+            Error::DamagedValue { key: key.to_vec(), detail }
+        }
+        other => other,
     }
 }
 
@@ -157,7 +160,7 @@ mod tests {
     }
 
     /// A state in whose file of values one bit is changed. `at` finds the byte.
-    fn damaged(scratch: &Path, at: impl Fn(&[u8]) -> usize) -> RocksGenerations {
+    fn damaged_state(scratch: &Path, at: impl Fn(&[u8]) -> usize) -> RocksGenerations {
         // The path must not decide the kind of damage.
         let generations = RocksGenerations::new(&scratch.join("blob"), RocksTuning::default());
         let state = generations.open(0).unwrap();
@@ -184,7 +187,8 @@ mod tests {
         for ((key, value), offset) in pairs().into_iter().flat_map(|pair| [(pair.clone(), 100), (pair, -20)])
         {
             let scratch = Scratch::create();
-            let generations = damaged(&scratch, |file| start_of(&value, file).saturating_add_signed(offset));
+            let generations =
+                damaged_state(&scratch, |file| start_of(&value, file).saturating_add_signed(offset));
             let peer = Arc::new(Peer(AtomicBool::new(false)));
             generations.set_fallback(peer.clone());
             let (state, copy) = (generations.open(0).unwrap(), generations.checkpoint(0).unwrap());
@@ -207,7 +211,7 @@ mod tests {
     #[test]
     fn damage_outside_the_range_does_not_fail_a_scan() {
         let scratch = Scratch::create();
-        let state = damaged(&scratch, |file| start_of(&pairs()[2].1, file) + 100).open(0).unwrap();
+        let state = damaged_state(&scratch, |file| start_of(&pairs()[2].1, file) + 100).open(0).unwrap();
         let all = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
         let before = Scan { end: Some(KEYS[2].to_vec()), ..all.clone() };
         let after = Scan { start: KEYS[3].to_vec(), ..all.clone() };
@@ -220,7 +224,7 @@ mod tests {
     #[test]
     fn damaged_file_header_affects_only_values() {
         let scratch = Scratch::create();
-        let generations = damaged(&scratch, |_| 0);
+        let generations = damaged_state(&scratch, |_| 0);
         generations.set_fallback(Arc::new(Peer(AtomicBool::new(true))));
         let state = generations.open(0).unwrap();
         assert!(scan(&*state).unwrap() == pairs());
@@ -230,7 +234,7 @@ mod tests {
     #[test]
     fn without_a_fallback_the_state_is_damaged() {
         let scratch = Scratch::create();
-        let state = damaged(&scratch, |file| file.len() / 2).open(0).unwrap();
+        let state = damaged_state(&scratch, |file| file.len() / 2).open(0).unwrap();
         assert!(matches!(scan(&*state), Err(Error::DamagedTables { .. })));
         assert!(state.damage().is_some());
     }
@@ -239,7 +243,9 @@ mod tests {
     fn path_does_not_blame_a_value() {
         let error =
             |detail: &str| Error::DamagedTables { path: "/blobs/state.0".into(), detail: detail.into() };
-        assert!(!is_of_value(&error("block checksum mismatch in /blobs/state.0/000008.sst")));
-        assert!(is_of_value(&error("While pread offset 7: /blobs/state.0/000009.blob: Input/output error")));
+        assert!(!is_value_damage(&error("block checksum mismatch in /blobs/state.0/000008.sst")));
+        assert!(is_value_damage(&error(
+            "While pread offset 7: /blobs/state.0/000009.blob: Input/output error"
+        )));
     }
 }

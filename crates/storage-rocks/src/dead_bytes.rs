@@ -16,28 +16,28 @@ use std::{
 
 use storage::SpaceReport;
 
-use crate::{DatabaseSizes, KeyHash, is_short, separate::SEPARATE_MIN_BYTES};
+use crate::{DatabaseSizes, KeyHash, is_short_of_space, separate::SEPARATE_MIN_BYTES};
 
 /// Smaller values are not counted.
 const VALUE_MIN_BYTES: usize = 1 << 10;
 /// How many sizes of values that were read are remembered.
-const SEEN_MAX: usize = 4_096;
+const RECENT_SIZES_MAX: usize = 4_096;
 /// The bits of a slot that hold the size. The others identify the key.
 const SIZE_BITS: u32 = 24;
 
 /// A compaction rewrites the tables, so garbage in them must be at least this fraction of their size, and this
 /// many write buffers. Garbage in separate values must be as large as all tables: otherwise deleting pictures
 /// would write more than it frees.
-const PART_DIVISOR: u64 = 4;
+const TABLES_DIVISOR: u64 = 4;
 const BUFFERS_MIN: u64 = 4;
 /// The number of write buffers where the disk is short of space.
 const SHORT_BUFFERS_MIN: u64 = 1;
 
 pub(super) struct DeadBytes {
-    seen: Box<[AtomicU64]>,
+    recent_sizes: Box<[AtomicU64]>,
     /// The sizes of the values that the next batch deletes without reading them, by the hashes of their keys. A
     /// node that catches up deletes far more in one batch than `seen` holds.
-    expected: Mutex<HashMap<u64, usize>>,
+    expected_deletes: Mutex<HashMap<u64, usize>>,
     sum: Mutex<DeadSum>,
     /// What the running compaction reclaims.
     compacting: Mutex<StoredTotals>,
@@ -61,7 +61,7 @@ impl StoredTotals {
     }
 
     fn plus(self, sum: &DeadSum) -> StoredTotals {
-        let more = [sum.bytes, sum.unmatched_bytes, sum.unmatched_in_tables_bytes];
+        let more = [sum.bytes, sum.net_bytes, sum.net_in_tables_bytes];
         StoredTotals(std::array::from_fn(|at| self.0[at].saturating_add(more[at])))
     }
 }
@@ -71,24 +71,29 @@ pub(super) struct DeadSum {
     pub bytes: u64,
     /// The part for which no new values have come. They make up for the others: RocksDB compacts tables as new
     /// ones come, and that reclaims space as well.
-    pub unmatched_bytes: u64,
+    pub net_bytes: u64,
     /// The same for the values that lie in the tables.
-    pub unmatched_in_tables_bytes: u64,
+    pub net_in_tables_bytes: u64,
     /// The first and the last key.
     pub range: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl DeadBytes {
     pub fn new() -> DeadBytes {
-        let seen = (0..SEEN_MAX).map(|_| AtomicU64::new(0)).collect();
-        DeadBytes { seen, expected: Mutex::default(), sum: Mutex::default(), compacting: Mutex::default() }
+        let recent_sizes = (0..RECENT_SIZES_MAX).map(|_| AtomicU64::new(0)).collect();
+        DeadBytes {
+            recent_sizes,
+            expected_deletes: Mutex::default(),
+            sum: Mutex::default(),
+            compacting: Mutex::default(),
+        }
     }
 
     /// Goes on from the totals of an earlier process. Its values may have been anywhere between these keys.
     pub fn resume(&self, totals: StoredTotals, first: &[u8], last: &[u8]) {
-        let StoredTotals([bytes, unmatched_bytes, unmatched_in_tables_bytes]) = totals;
+        let StoredTotals([bytes, net_bytes, net_in_tables_bytes]) = totals;
         let range = (bytes > 0).then(|| (first.to_vec(), last.to_vec()));
-        *self.sum() = DeadSum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range };
+        *self.sum() = DeadSum { bytes, net_bytes, net_in_tables_bytes, range };
     }
 
     /// The space that is still taken, including what a running compaction is about to reclaim.
@@ -97,13 +102,13 @@ impl DeadBytes {
     }
 
     /// The next batch deletes a value of this size.
-    pub fn expect(&self, key: KeyHash, size: usize) {
-        lock(&self.expected).insert(key.0, size);
+    pub fn expect_delete(&self, key: KeyHash, size: usize) {
+        lock(&self.expected_deletes).insert(key.0, size);
     }
 
     /// Returns the sizes that were announced for the batch that is written now, and forgets them.
     pub fn take_expected(&self) -> HashMap<u64, usize> {
-        std::mem::take(&mut lock(&self.expected))
+        std::mem::take(&mut lock(&self.expected_deletes))
     }
 
     /// Remembers the size of a value that was read.
@@ -111,29 +116,28 @@ impl DeadBytes {
         if size >= VALUE_MIN_BYTES {
             let (slot, tag) = slot(key);
             let size = (size as u64).min((1 << SIZE_BITS) - 1);
-            self.seen[slot].store(tag | size, Ordering::Relaxed);
+            self.recent_sizes[slot].store(tag | size, Ordering::Relaxed);
         }
     }
 
     /// The key is deleted, or gets a value of this size.
-    pub fn write(&self, key: &[u8], hash: KeyHash, new_size: usize) {
+    pub fn record_write(&self, key: &[u8], hash: KeyHash, new_size: usize) {
         let (slot, tag) = slot(hash);
-        let seen = self.seen[slot].load(Ordering::Relaxed);
-        let is_known = seen != 0 && seen >> SIZE_BITS << SIZE_BITS == tag;
+        let entry = self.recent_sizes[slot].load(Ordering::Relaxed);
+        let is_known = entry != 0 && entry >> SIZE_BITS << SIZE_BITS == tag;
         if !is_known && new_size < VALUE_MIN_BYTES {
             return;
         }
         let mut sum = self.sum();
-        sum.unmatched_bytes = sum.unmatched_bytes.saturating_sub(new_size as u64);
+        sum.net_bytes = sum.net_bytes.saturating_sub(new_size as u64);
         let in_tables = |size: u64| if size < SEPARATE_MIN_BYTES { size } else { 0 };
-        sum.unmatched_in_tables_bytes =
-            sum.unmatched_in_tables_bytes.saturating_sub(in_tables(new_size as u64));
+        sum.net_in_tables_bytes = sum.net_in_tables_bytes.saturating_sub(in_tables(new_size as u64));
         if is_known {
-            self.seen[slot].store(0, Ordering::Relaxed);
-            let size = seen & ((1 << SIZE_BITS) - 1);
+            self.recent_sizes[slot].store(0, Ordering::Relaxed);
+            let size = entry & ((1 << SIZE_BITS) - 1);
             sum.bytes += size;
-            sum.unmatched_bytes += size;
-            sum.unmatched_in_tables_bytes += in_tables(size);
+            sum.net_bytes += size;
+            sum.net_in_tables_bytes += in_tables(size);
             sum.range = Some(match sum.range.take() {
                 Some((first, last)) if key < &first[..] => (key.to_vec(), last),
                 Some((first, last)) if key > &last[..] => (first, key.to_vec()),
@@ -157,14 +161,14 @@ impl DeadBytes {
 
     pub fn is_worth_compacting(&self, sizes: &DatabaseSizes, space: &SpaceReport) -> bool {
         let sum = self.sum();
-        let is_much = |bytes: u64, divisor: u64, buffers: u64| {
+        let reaches_threshold = |bytes: u64, divisor: u64, buffers: u64| {
             bytes >= (sizes.table_bytes / divisor).max(buffers * sizes.write_buffer_bytes)
         };
-        let is_enough = if is_short(space) {
+        let is_enough = if is_short_of_space(space) {
             sum.bytes >= sizes.short_threshold_bytes(SHORT_BUFFERS_MIN, space)
         } else {
-            is_much(sum.unmatched_in_tables_bytes, PART_DIVISOR, BUFFERS_MIN)
-                || is_much(sum.unmatched_bytes, 1, BUFFERS_MIN)
+            reaches_threshold(sum.net_in_tables_bytes, TABLES_DIVISOR, BUFFERS_MIN)
+                || reaches_threshold(sum.net_bytes, 1, BUFFERS_MIN)
         };
         is_enough && sizes.compaction_fits(0, space)
     }
@@ -178,9 +182,9 @@ impl DeadBytes {
     }
 
     /// The unmatched bytes, unless the disk is short of space, or would be while the tables are rewritten.
-    pub fn bytes_that_can_wait(&self, sizes: &DatabaseSizes, space: &SpaceReport) -> Option<u64> {
+    pub fn deferrable_bytes(&self, sizes: &DatabaseSizes, space: &SpaceReport) -> Option<u64> {
         let free_bytes = space.free_bytes.saturating_sub(sizes.table_bytes);
-        (!is_short(&SpaceReport { free_bytes, ..*space })).then(|| self.sum().unmatched_bytes)
+        (!is_short_of_space(&SpaceReport { free_bytes, ..*space })).then(|| self.sum().net_bytes)
     }
 
     fn sum(&self) -> MutexGuard<'_, DeadSum> {
@@ -194,7 +198,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The slot for the size of a key's value, and the tag that identifies the key in it.
 fn slot(KeyHash(hash): KeyHash) -> (usize, u64) {
-    (hash as usize % SEEN_MAX, hash >> SIZE_BITS << SIZE_BITS)
+    (hash as usize % RECENT_SIZES_MAX, hash >> SIZE_BITS << SIZE_BITS)
 }
 
 #[cfg(test)]
@@ -218,7 +222,7 @@ mod tests {
     #[test]
     fn what_was_seen_and_then_deleted_or_replaced_counts_once() {
         let dead_bytes = DeadBytes::new();
-        let write = |key: &[u8], new_size| dead_bytes.write(key, KeyHash::of(key), new_size);
+        let write = |key: &[u8], new_size| dead_bytes.record_write(key, KeyHash::of(key), new_size);
         for (key, size) in [("b", 5_000), ("a", 3_000), ("small", 20), ("stays", 9_000)] {
             dead_bytes.record_read(KeyHash::of(key.as_bytes()), size);
         }
@@ -228,10 +232,10 @@ mod tests {
             write(key, 0);
         }
         let range = Some((b"a".to_vec(), b"b".to_vec()));
-        let (unmatched_bytes, unmatched_in_tables_bytes) = (5_000 - 4_000 + 3_000, 3_000);
+        let (net_bytes, net_in_tables_bytes) = (5_000 - 4_000 + 3_000, 3_000);
         assert_eq!(
             dead_bytes.begin_compaction(),
-            DeadSum { bytes: 8_000, unmatched_bytes, unmatched_in_tables_bytes, range }
+            DeadSum { bytes: 8_000, net_bytes, net_in_tables_bytes, range }
         );
         assert_eq!(dead_bytes.begin_compaction(), DeadSum::default());
         assert_eq!(
@@ -253,22 +257,21 @@ mod tests {
             write_buffer_bytes: 16 * MIB,
             compaction_max_bytes: 512 * MIB,
         };
-        let any = |deleted_mib: u64, unmatched_mib: u64, in_tables_mib: u64, free_mib| {
+        let any = |deleted_mib: u64, net_mib: u64, in_tables_mib: u64, free_mib| {
             let dead_bytes = DeadBytes::new();
-            let [bytes, unmatched_bytes, unmatched_in_tables_bytes] =
-                [deleted_mib, unmatched_mib, in_tables_mib].map(|mib| mib * MIB);
-            *dead_bytes.sum() = DeadSum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range: None };
+            let [bytes, net_bytes, net_in_tables_bytes] =
+                [deleted_mib, net_mib, in_tables_mib].map(|mib| mib * MIB);
+            *dead_bytes.sum() = DeadSum { bytes, net_bytes, net_in_tables_bytes, range: None };
             dead_bytes.is_worth_compacting(&sizes, &space(free_mib))
         };
-        let worth =
-            |deleted_mib, unmatched_mib, free_mib| any(deleted_mib, unmatched_mib, unmatched_mib, free_mib);
+        let worth = |deleted_mib, net_mib, free_mib| any(deleted_mib, net_mib, net_mib, free_mib);
         assert!(worth(100, 100, 5_000) && !worth(99, 99, 5_000));
         assert!(!worth(1_000, 50, 5_000), "new values bring about compactions anyway");
         assert!(any(400, 400, 0, 5_000) && !any(399, 399, 0, 5_000), "pictures lie outside the tables");
         assert!(worth(25, 0, 900) && !worth(24, 24, 900));
         assert!(!worth(400, 400, 500), "the compaction would not fit");
 
-        let can_wait = |free_mib| DeadBytes::new().bytes_that_can_wait(&sizes, &space(free_mib)).is_some();
+        let can_wait = |free_mib| DeadBytes::new().deferrable_bytes(&sizes, &space(free_mib)).is_some();
         assert!(can_wait(1_424) && !can_wait(1_423), "two low marks and the tables");
     }
 }

@@ -54,7 +54,7 @@ struct StateDirectory {
 struct OpenGeneration {
     directory: Arc<StateDirectory>,
     generation: u64,
-    staged: bool,
+    is_staged: bool,
     /// Absent only while it is dropped.
     state: Option<RocksState>,
 }
@@ -86,7 +86,7 @@ impl RocksGenerations {
 
     fn open_state(&self, generation: u64) -> Result<Arc<OpenGeneration>, Error> {
         let directory = &self.0;
-        let mut open = directory.open();
+        let mut open = directory.lock_open();
         while let Some(handle) = open.get(&generation) {
             match handle.upgrade() {
                 Some(handle) => return Ok(handle),
@@ -110,7 +110,7 @@ impl RocksGenerations {
         &self,
         open: &mut BTreeMap<u64, Weak<OpenGeneration>>,
         generation: u64,
-        staged: bool,
+        is_staged: bool,
     ) -> Result<Arc<OpenGeneration>, Error> {
         let directory = &self.0;
         let path = state_path(&directory.path, generation);
@@ -118,24 +118,28 @@ impl RocksGenerations {
         let has_corrupt_table = damage.starts_with("Corruption") && damage.contains(".sst");
         let mut state = RocksState::open_with(&path, &directory.tuning, !has_corrupt_table)?;
         state.fallback = directory.fallback.clone();
-        let handle =
-            Arc::new(OpenGeneration { directory: directory.clone(), generation, staged, state: Some(state) });
+        let handle = Arc::new(OpenGeneration {
+            directory: directory.clone(),
+            generation,
+            is_staged,
+            state: Some(state),
+        });
         open.insert(generation, Arc::downgrade(&handle));
         Ok(handle)
     }
 }
 
 impl StateDirectory {
-    fn open(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<OpenGeneration>>> {
+    fn lock_open(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<OpenGeneration>>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Passes on what a call on a generation returned. If it found damage, this is recorded on the disk first.
-    fn record_damage<T>(&self, generation: u64, returned: Result<T, Error>) -> Result<T, Error> {
-        if let Err(Error::DamagedTables { detail, .. }) = &returned {
+    fn record_damage<T>(&self, generation: u64, result: Result<T, Error>) -> Result<T, Error> {
+        if let Err(Error::DamagedTables { detail, .. }) = &result {
             self.mark_damaged(generation, detail);
         }
-        returned
+        result
     }
 
     fn mark_damaged(&self, generation: u64, detail: &str) {
@@ -152,7 +156,7 @@ impl StateDirectory {
 
     /// Waits until a generation whose last user has dropped it is closed.
     fn wait_until_closed(&self, generation: u64) -> MutexGuard<'_, BTreeMap<u64, Weak<OpenGeneration>>> {
-        let mut open = self.open();
+        let mut open = self.lock_open();
         while let Some(handle) = open.get(&generation) {
             assert_eq!(handle.strong_count(), 0, "generation {generation} goes while somebody has it open");
             open = self.closed.wait(open).unwrap_or_else(PoisonError::into_inner);
@@ -189,19 +193,16 @@ impl StateGenerations for RocksGenerations {
         if generation > 0 && !has_database(&kept) {
             return Err(missing_generation(dir, generation));
         }
-        let mut removed = 0;
+        let mut removed_any = false;
         for item in fs::read_dir(dir).map_err(Error::io("cannot read", dir))? {
             let path = item.map_err(Error::io("cannot read", dir))?.path();
             let is_state = path.file_name().is_some_and(is_state);
             if is_state && path != kept {
                 remove_dir(&path)?;
-                removed += 1;
+                removed_any = true;
             }
         }
-        match removed {
-            0 => Ok(()),
-            _ => engine::sync_dir(dir),
-        }
+        if removed_any { engine::sync_dir(dir) } else { Ok(()) }
     }
 
     fn size_bytes(&self, generation: u64) -> u64 {
@@ -241,7 +242,7 @@ fn remove_database_files(dir: &Path) -> Result<(), Error> {
 fn remove_dir(path: &Path) -> Result<(), Error> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(Error::io("cannot remove", path)),
+        result => result.map_err(Error::io("cannot remove", path)),
     }
 }
 
@@ -278,7 +279,7 @@ impl Drop for OpenGeneration {
         // Close the database before the waiting threads are notified, so that they do not find its files in
         // use.
         self.state = None;
-        self.directory.open().remove(&self.generation);
+        self.directory.lock_open().remove(&self.generation);
         self.directory.closed.notify_all();
     }
 }
@@ -317,8 +318,8 @@ impl StateStore for OpenGeneration {
     }
 
     fn flush(&self) -> Result<(), Error> {
-        let flushed = if self.staged { self.state().flush_with_names() } else { self.state().flush() };
-        self.directory.record_damage(self.generation, flushed)
+        let result = if self.is_staged { self.state().flush_with_names() } else { self.state().flush() };
+        self.directory.record_damage(self.generation, result)
     }
 
     fn freeze(&self) -> Result<Arc<dyn StateStore>, Error> {

@@ -25,9 +25,9 @@ use crate::{Database, KeyHash, engine_error, separate};
 
 /// The bits of a key lie together, so that checking them is one access to memory.
 const BLOCK_WORDS: usize = 8;
-const BLOCK_INDEX_BITS: u32 = (BLOCK_WORDS as u32 * u64::BITS).trailing_zeros();
+const BIT_INDEX_BITS: u32 = (BLOCK_WORDS as u32 * u64::BITS).trailing_zeros();
 const BITS_PER_KEY: u32 = 5;
-const BLOCKS_BITS: u32 = 15;
+const BLOCK_INDEX_BITS: u32 = 15;
 /// A filter of 2 MiB takes one key in fifty for another at this number, and more beyond it.
 const KEYS_MAX: u64 = 2 << 20;
 
@@ -59,7 +59,7 @@ pub(super) struct Filters {
     /// Has all keys.
     complete: Option<BloomFilter>,
     /// Does not have all keys yet.
-    growing: Option<BloomFilter>,
+    building: Option<BloomFilter>,
 }
 
 struct BloomFilter {
@@ -67,7 +67,7 @@ struct BloomFilter {
     /// Different keys added so far.
     keys: AtomicU64,
     /// How many there were when the filter was complete.
-    found: u64,
+    initial_keys: u64,
 }
 
 /// One line of the processor's cache.
@@ -76,7 +76,7 @@ struct BloomFilter {
 struct Block([AtomicU64; BLOCK_WORDS]);
 
 impl KeyFilter {
-    pub fn of(database: Arc<Database>) -> KeyFilter {
+    pub fn start(database: Arc<Database>) -> KeyFilter {
         let writes_left = AtomicU64::new(database.bytes_of(TOTAL_SST_FILES_SIZE) / BYTES_PER_WRITE);
         let state = Arc::new(FilterState { writes_left, ..FilterState::default() });
         let work = {
@@ -93,16 +93,16 @@ impl KeyFilter {
     }
 
     /// Whether the database surely lacks this key. It never waits for a write that takes long.
-    pub fn rule_out(&self, key: KeyHash) -> bool {
-        self.state.filters.try_read().is_ok_and(|filters| filters.rule_out(key))
+    pub fn rules_out(&self, key: KeyHash) -> bool {
+        self.state.filters.try_read().is_ok_and(|filters| filters.rules_out(key))
     }
 
     /// Counts keys that were written. Has a filter made if the first one is due, or if this one is full of keys that
     /// are gone.
     pub fn count_writes(&self, keys: u64) {
-        let count = |left: u64| (left > 0).then(|| left.saturating_sub(keys));
+        let count_down = |left: u64| (left > 0).then(|| left.saturating_sub(keys));
         let is_due =
-            self.state.writes_left.try_update(Relaxed, Relaxed, count).is_ok_and(|left| left <= keys);
+            self.state.writes_left.try_update(Relaxed, Relaxed, count_down).is_ok_and(|left| left <= keys);
         if let Some(reader) = &self.reader
             && (is_due || self.filters().need_rebuild())
         {
@@ -124,17 +124,17 @@ impl Drop for KeyFilter {
 
 impl Filters {
     pub fn add(&self, key: KeyHash) {
-        for filter in self.complete.iter().chain(&self.growing) {
+        for filter in self.complete.iter().chain(&self.building) {
             filter.add(key);
         }
     }
 
-    fn rule_out(&self, key: KeyHash) -> bool {
+    fn rules_out(&self, key: KeyHash) -> bool {
         self.complete.as_ref().is_some_and(|filter| !filter.may_have(key))
     }
 
     fn need_rebuild(&self) -> bool {
-        self.growing.is_none() && self.complete.as_ref().is_some_and(BloomFilter::is_saturated)
+        self.building.is_none() && self.complete.as_ref().is_some_and(BloomFilter::is_saturated)
     }
 }
 
@@ -153,12 +153,12 @@ impl FilterState {
             thread::park();
         }
         while !self.is_stopping.load(Relaxed) {
-            self.filters_mut().growing = Some(BloomFilter::new());
+            self.filters_mut().building = Some(BloomFilter::new());
             let read = self.read_all(database);
             let mut filters = self.filters_mut();
-            match (read, filters.growing.take()) {
+            match (read, filters.building.take()) {
                 (Ok(true), Some(mut filter)) => {
-                    filter.found = filter.keys.load(Relaxed);
+                    filter.initial_keys = filter.keys.load(Relaxed);
                     filters.complete = Some(filter);
                 }
                 // Whoever needs a damaged table meets the damage, and reports it.
@@ -212,15 +212,15 @@ impl FilterState {
 /// Reading a key also reads its value. Where most values lie outside of the tables, there are few tables, and
 /// RocksDB answers fast enough.
 fn is_worth_reading(database: &Database) -> bool {
-    let tables = database.bytes_of(TOTAL_SST_FILES_SIZE);
-    let values = database.bytes_of(separate::FILE_BYTES);
-    values <= tables && tables + values <= READ_MAX_BYTES
+    let table_bytes = database.bytes_of(TOTAL_SST_FILES_SIZE);
+    let value_bytes = database.bytes_of(separate::FILE_BYTES);
+    value_bytes <= table_bytes && table_bytes + value_bytes <= READ_MAX_BYTES
 }
 
 impl BloomFilter {
     fn new() -> BloomFilter {
-        let blocks = (0..1 << BLOCKS_BITS).map(|_| Default::default()).collect();
-        BloomFilter { blocks, keys: AtomicU64::new(0), found: 0 }
+        let blocks = (0..1 << BLOCK_INDEX_BITS).map(|_| Default::default()).collect();
+        BloomFilter { blocks, keys: AtomicU64::new(0), initial_keys: 0 }
     }
 
     fn add(&self, key: KeyHash) {
@@ -242,16 +242,16 @@ impl BloomFilter {
     }
 
     fn bits(&self, KeyHash(hash): KeyHash) -> impl Iterator<Item = (&AtomicU64, u64)> {
-        let Block(block) = &self.blocks[(hash >> (u64::BITS - BLOCKS_BITS)) as usize];
+        let Block(block) = &self.blocks[(hash >> (u64::BITS - BLOCK_INDEX_BITS)) as usize];
         (0..BITS_PER_KEY).map(move |number| {
-            let slot = (hash >> (number * BLOCK_INDEX_BITS)) as usize % (BLOCK_WORDS * u64::BITS as usize);
+            let slot = (hash >> (number * BIT_INDEX_BITS)) as usize % (BLOCK_WORDS * u64::BITS as usize);
             (&block[slot / u64::BITS as usize], 1 << (slot % u64::BITS as usize))
         })
     }
 
     /// Whether it is full, and a new one would be half as full at most.
     fn is_saturated(&self) -> bool {
-        self.keys.load(Relaxed) > KEYS_MAX.max(2 * self.found)
+        self.keys.load(Relaxed) > KEYS_MAX.max(2 * self.initial_keys)
     }
 }
 
@@ -273,9 +273,9 @@ mod tests {
         Arc::new(Database::open(&options, scratch).unwrap())
     }
 
-    fn write(known: &KeyFilter, database: &Database, keys: impl Iterator<Item = u32>) {
+    fn write(key_filter: &KeyFilter, database: &Database, keys: impl Iterator<Item = u32>) {
         let mut batch = WriteBatch::default();
-        let filters = known.filters();
+        let filters = key_filter.filters();
         for key in keys {
             filters.add(KeyHash::of(&key.to_be_bytes()));
             batch.put(key.to_be_bytes(), [7; 1 << 10]);
@@ -283,13 +283,13 @@ mod tests {
         let keys = batch.len() as u64;
         database.write(batch, &WriteOptions::default()).unwrap();
         drop(filters);
-        known.count_writes(keys);
+        key_filter.count_writes(keys);
     }
 
     fn wait_until(done: impl Fn() -> bool) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while !done() {
-            assert!(begun.elapsed() < TIMEOUT, "the keys are not read");
+            assert!(started_at.elapsed() < TIMEOUT, "the keys are not read");
             thread::sleep(Duration::from_millis(1));
         }
     }
@@ -299,19 +299,19 @@ mod tests {
     fn no_key_is_ever_missed() {
         let scratch = Scratch::create();
         let database = database(&scratch);
-        write(&KeyFilter::of(database.clone()), &database, 0..5_000);
+        write(&KeyFilter::start(database.clone()), &database, 0..5_000);
         database.flush().unwrap();
 
-        let known = KeyFilter::of(database.clone());
-        let lacks = |key: u32| known.filters().rule_out(KeyHash::of(&key.to_be_bytes()));
+        let key_filter = KeyFilter::start(database.clone());
+        let lacks = |key: u32| key_filter.filters().rules_out(KeyHash::of(&key.to_be_bytes()));
         let scattered = |key: u32| key.wrapping_mul(0x9E37_79B1) | 1 << 31;
         let mut end: u32 = 5_000;
-        let is_complete = || known.filters().complete.is_some();
+        let is_complete = || key_filter.filters().complete.is_some();
         assert!(!is_complete(), "this must take a while");
         while !is_complete() {
             // Before, after and at the position that is being read.
-            write(&known, &database, (end..end + 10).map(scattered));
-            write(&known, &database, end..end + 10);
+            write(&key_filter, &database, (end..end + 10).map(scattered));
+            write(&key_filter, &database, end..end + 10);
             end += 10;
             thread::sleep(Duration::from_millis(1));
         }
@@ -325,15 +325,15 @@ mod tests {
     fn tables_are_read_only_after_enough_writes() {
         let scratch = Scratch::create();
         let database = database(&scratch);
-        write(&KeyFilter::of(database.clone()), &database, 0..500);
+        write(&KeyFilter::start(database.clone()), &database, 0..500);
         database.flush().unwrap();
-        let known = KeyFilter::of(database.clone());
-        known.count_writes(database.bytes_of(TOTAL_SST_FILES_SIZE) / BYTES_PER_WRITE - 1);
+        let key_filter = KeyFilter::start(database.clone());
+        key_filter.count_writes(database.bytes_of(TOTAL_SST_FILES_SIZE) / BYTES_PER_WRITE - 1);
         thread::sleep(Duration::from_millis(100));
-        assert!(known.filters().complete.is_none());
-        assert!(known.filters().growing.is_none());
-        known.count_writes(1);
-        wait_until(|| known.filters().complete.is_some());
+        assert!(key_filter.filters().complete.is_none());
+        assert!(key_filter.filters().building.is_none());
+        key_filter.count_writes(1);
+        wait_until(|| key_filter.filters().complete.is_some());
     }
 
     #[test]
@@ -344,10 +344,10 @@ mod tests {
         (0..100_u32).for_each(|key| batch.put(key.to_be_bytes(), [7; 20 << 10]));
         database.write(batch, &WriteOptions::default()).unwrap();
         database.flush().unwrap();
-        let known = KeyFilter::of(database);
-        known.count_writes(u64::MAX);
-        wait_until(|| known.reader.as_ref().is_some_and(JoinHandle::is_finished));
-        assert!(known.filters().complete.is_none() && known.filters().growing.is_none());
+        let key_filter = KeyFilter::start(database);
+        key_filter.count_writes(u64::MAX);
+        wait_until(|| key_filter.reader.as_ref().is_some_and(JoinHandle::is_finished));
+        assert!(key_filter.filters().complete.is_none() && key_filter.filters().building.is_none());
     }
 
     /// A camera writes and deletes for months.
@@ -355,17 +355,17 @@ mod tests {
     fn saturated_filter_is_rebuilt() {
         let scratch = Scratch::create();
         let database = database(&scratch);
-        let known = KeyFilter::of(database.clone());
-        write(&known, &database, 0..10);
-        wait_until(|| known.filters().complete.is_some());
+        let key_filter = KeyFilter::start(database.clone());
+        write(&key_filter, &database, 0..10);
+        wait_until(|| key_filter.filters().complete.is_some());
         // They are in no database, as if they had been deleted.
         let gone = |number: u64| KeyHash(number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        (0..KEYS_MAX).for_each(|number| known.filters().add(gone(number)));
-        known.count_writes(0);
-        assert!(!known.filters().rule_out(gone(1)));
-        (KEYS_MAX..KEYS_MAX * 5 / 4).for_each(|number| known.filters().add(gone(number)));
-        known.count_writes(0);
-        wait_until(|| known.filters().rule_out(gone(1)));
-        assert!((0..10u32).all(|key| !known.filters().rule_out(KeyHash::of(&key.to_be_bytes()))));
+        (0..KEYS_MAX).for_each(|number| key_filter.filters().add(gone(number)));
+        key_filter.count_writes(0);
+        assert!(!key_filter.filters().rules_out(gone(1)));
+        (KEYS_MAX..KEYS_MAX * 5 / 4).for_each(|number| key_filter.filters().add(gone(number)));
+        key_filter.count_writes(0);
+        wait_until(|| key_filter.filters().rules_out(gone(1)));
+        assert!((0..10u32).all(|key| !key_filter.filters().rules_out(KeyHash::of(&key.to_be_bytes()))));
     }
 }

@@ -131,18 +131,21 @@ impl RocksTuning {
 
     /// The number of L0 tables per compaction, and the size of the level that they are compacted into.
     fn compaction_sizes(&self) -> (i32, u64) {
-        let table = self.write_buffer_bytes as u64;
+        let table_bytes = self.write_buffer_bytes as u64;
         // Half of the space is for the new tables and half for the level. A larger level would be written again
         // more often.
-        let l0 = (self.spare_bytes / (2 * table)).clamp(L0_TABLES_MIN, L0_TABLES_MAX);
-        let level = self.spare_bytes.saturating_sub(l0 * table).clamp(l0 * table, 2 * l0 * table);
-        (l0 as i32, level)
+        let l0_tables = (self.spare_bytes / (2 * table_bytes)).clamp(L0_TABLES_MIN, L0_TABLES_MAX);
+        let level_bytes = self
+            .spare_bytes
+            .saturating_sub(l0_tables * table_bytes)
+            .clamp(l0_tables * table_bytes, 2 * l0_tables * table_bytes);
+        (l0_tables as i32, level_bytes)
     }
 
     /// How much a compaction writes at most before it removes what it has read.
     fn compaction_max_bytes(&self) -> u64 {
-        let (l0, level) = self.compaction_sizes();
-        l0 as u64 * self.write_buffer_bytes as u64 + level
+        let (l0_tables, level_bytes) = self.compaction_sizes();
+        l0_tables as u64 * self.write_buffer_bytes as u64 + level_bytes
     }
 
     fn options(&self) -> Result<Options, Error> {
@@ -197,7 +200,7 @@ fn block_cache(bytes: usize) -> Cache {
 /// Below this many low marks of free space, less garbage justifies a compaction.
 const SHORT_LOW_MARKS: u64 = 2;
 
-fn is_short(space: &SpaceReport) -> bool {
+fn is_short_of_space(space: &SpaceReport) -> bool {
     space.free_bytes < SHORT_LOW_MARKS * space.low_mark_bytes
 }
 
@@ -331,8 +334,8 @@ impl Database {
                 // would change nothing.
                 let mut options = WriteOptions::default();
                 options.disable_wal(true);
-                let refused = self.db.write_opt(WriteBatch::default(), &options);
-                if let Err(cause) = refused.map_err(engine_error("cannot compact", self.db.path()))
+                let probe = self.db.write_opt(WriteBatch::default(), &options);
+                if let Err(cause) = probe.map_err(engine_error("cannot compact", self.db.path()))
                     && matches!(cause, Error::DamagedTables { .. })
                 {
                     return Err(cause);
@@ -355,7 +358,7 @@ fn sync_contents(dir: &Path) -> Result<(), Error> {
         match File::open(&path).and_then(|file| file.sync_data()) {
             // RocksDB may delete obsolete files at any time.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            synced => synced.map_err(Error::io("cannot sync", &path))?,
+            result => result.map_err(Error::io("cannot sync", &path))?,
         }
     }
     engine::sync_dir(dir)
@@ -385,7 +388,8 @@ fn is_unreadable(message: &str) -> bool {
         "While opening",
         "while stat a file for size",
     ];
-    const ANSWERS: [&str; 4] =
+    const OS_ERRORS: [&str; 4] =
         ["Input/output error", "Bad message", "Structure needs cleaning", "No such file or directory"];
-    READS.iter().any(|read| message.contains(read)) && ANSWERS.iter().any(|answer| message.contains(answer))
+    READS.iter().any(|read| message.contains(read))
+        && OS_ERRORS.iter().any(|os_error| message.contains(os_error))
 }

@@ -79,7 +79,7 @@ impl Database {
 
     /// The keys that were written to a file, each with the size of its record. Damage may hide or change some.
     pub(super) fn keys_in(&self, file: &ValueFile) -> io::Result<BTreeMap<Vec<u8>, u64>> {
-        Ok(keys_of(&fs::read(self.path_of(file))?))
+        Ok(parse_keys(&fs::read(self.path_of(file))?))
     }
 
     /// The files that are missing or too short.
@@ -111,7 +111,7 @@ impl Database {
     }
 }
 
-fn keys_of(file: &[u8]) -> BTreeMap<Vec<u8>, u64> {
+fn parse_keys(file: &[u8]) -> BTreeMap<Vec<u8>, u64> {
     let mut keys = BTreeMap::new();
     let mut rest =
         file.get(FILE_HEADER_BYTES..file.len().saturating_sub(FILE_FOOTER_BYTES)).unwrap_or_default();

@@ -9,7 +9,7 @@
 
 use storage::SpaceReport;
 
-use crate::{DatabaseSizes, is_short, separate::ValueFile};
+use crate::{DatabaseSizes, is_short_of_space, separate::ValueFile};
 
 /// A file qualifies when one part in so many is garbage: with plenty of free space, on a disk that is short of it,
 /// and within half a low mark of refusing data.
@@ -24,7 +24,7 @@ const STEP_BUFFERS_MAX: u64 = 8;
 
 /// Less garbage than this does not justify moving values, and the compaction of the tables that follows.
 pub(super) fn tolerated_bytes(sizes: &DatabaseSizes, space: &SpaceReport) -> u64 {
-    if is_short(space) {
+    if is_short_of_space(space) {
         sizes.short_threshold_bytes(SHORT_TOLERATED_BUFFERS, space)
     } else {
         (sizes.value_bytes / GARBAGE_DIVISOR)
@@ -41,7 +41,7 @@ pub(super) fn choose(
 ) -> Vec<ValueFile> {
     let divisor = if space.free_bytes < space.low_mark_bytes.saturating_add(space.low_mark_bytes / 2) {
         URGENT_GARBAGE_DIVISOR
-    } else if is_short(space) {
+    } else if is_short_of_space(space) {
         SHORT_GARBAGE_DIVISOR
     } else {
         GARBAGE_DIVISOR

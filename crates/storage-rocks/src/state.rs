@@ -26,7 +26,7 @@ use storage::{Error, JoinKeyFn, Pair, Scan, SpaceMonitor, SpaceReport, StateStor
 use crate::{
     APPLIED_KEY, DATA_PREFIX, Database, DatabaseSizes, KeyHash, RocksTuning,
     cursor::{Cursor, Direction},
-    damaged_values::{SharedFallback, SnapshotView, is_of_value, of_value},
+    damaged_values::{SharedFallback, SnapshotView, is_value_damage, narrow_to_value},
     dead_bytes::{DeadBytes, StoredTotals},
     key_filter::KeyFilter,
     separate::{self, SEPARATE_MIN_BYTES, ValueFile},
@@ -54,9 +54,9 @@ pub struct RocksState {
     /// The value of `b`. It is locked while a batch is written, so that an older value never replaces a newer one.
     stored_totals: Mutex<StoredTotals>,
     /// The value files from which everything readable was moved. Only a damaged value keeps such a file.
-    emptied: Mutex<BTreeSet<u64>>,
+    emptied_files: Mutex<BTreeSet<u64>>,
     /// False if the tables are known to be damaged.
-    compacts: bool,
+    may_compact: bool,
     write_buffer_bytes: u64,
     compaction_max_bytes: u64,
     pub(super) fallback: SharedFallback,
@@ -69,34 +69,38 @@ impl RocksState {
     }
 
     /// A compaction that meets a damaged table fails the whole database. Without any, the other tables stay usable.
-    pub(super) fn open_with(dir: &Path, tuning: &RocksTuning, compacts: bool) -> Result<RocksState, Error> {
+    pub(super) fn open_with(
+        dir: &Path,
+        tuning: &RocksTuning,
+        may_compact: bool,
+    ) -> Result<RocksState, Error> {
         engine::create_dirs(dir)?;
         let mut options = tuning.options()?;
-        options.set_disable_auto_compactions(!compacts);
+        options.set_disable_auto_compactions(!may_compact);
         options.create_if_missing(true);
         let database = Arc::new(Database::open(&options, dir)?);
-        let key_filter = Some(KeyFilter::of(database.clone()));
+        let key_filter = Some(KeyFilter::start(database.clone()));
         let totals = database.get(DEAD_BYTES_KEY, &ReadOptions::default())?;
         let totals = totals.map_or_else(StoredTotals::default, |bytes| StoredTotals::decode(&bytes));
         let state = RocksState {
             key_filter,
-            compacts,
+            may_compact,
             stored_totals: Mutex::new(totals),
-            ..RocksState::of(database, tuning)
+            ..RocksState::new(database, tuning)
         };
         state.dead_bytes.resume(totals, &[DATA_PREFIX], DATA_END);
         Ok(state)
     }
 
-    fn of(database: Arc<Database>, tuning: &RocksTuning) -> RocksState {
+    fn new(database: Arc<Database>, tuning: &RocksTuning) -> RocksState {
         RocksState {
             key_filter: None,
             database,
             dead_bytes: DeadBytes::new(),
             tombstone_ranges: TombstoneRanges::default(),
             stored_totals: Mutex::default(),
-            emptied: Mutex::default(),
-            compacts: false,
+            emptied_files: Mutex::default(),
+            may_compact: false,
             write_buffer_bytes: tuning.write_buffer_bytes as u64,
             compaction_max_bytes: tuning.compaction_max_bytes(),
             fallback: SharedFallback::default(),
@@ -106,7 +110,7 @@ impl RocksState {
     /// Makes a frozen copy in `path` and opens it for reading.
     pub(super) fn checkpoint(&self, path: &Path, tuning: &RocksTuning) -> Result<RocksState, Error> {
         self.database.checkpoint(path)?;
-        let copy = RocksState::of(Arc::new(Database::open_to_read(&tuning.options()?, path)?), tuning);
+        let copy = RocksState::new(Arc::new(Database::open_to_read(&tuning.options()?, path)?), tuning);
         Ok(RocksState { fallback: self.fallback.clone(), ..copy })
     }
 
@@ -129,8 +133,8 @@ impl RocksState {
         let pairs = scan.collect(cursor.by_ref().map(|pair| {
             let (mut key, mut value) = pair?;
             key.remove(0);
-            if let Some(more) = rest(&value) {
-                value.extend(view.get(&data_key(&more))?.unwrap_or_default());
+            if let Some(joined_key) = rest(&value) {
+                value.extend(view.get(&data_key(&joined_key))?.unwrap_or_default());
             }
             Ok((key, value))
         }));
@@ -150,9 +154,9 @@ impl RocksState {
             return Vec::new();
         }
         let mut files = self.database.value_files();
-        let mut emptied = self.emptied.lock().unwrap_or_else(PoisonError::into_inner);
-        emptied.retain(|number| files.iter().any(|file| file.number == *number));
-        files.retain(|file| !emptied.contains(&file.number));
+        let mut emptied_files = self.emptied_files.lock().unwrap_or_else(PoisonError::into_inner);
+        emptied_files.retain(|number| files.iter().any(|file| file.number == *number));
+        files.retain(|file| !emptied_files.contains(&file.number));
         sparse_files::choose(files, &sizes, space)
     }
 
@@ -174,7 +178,7 @@ impl RocksState {
                     range = Some((first.min(key.clone()), last.max(key)));
                 }
             }
-            self.emptied.lock().unwrap_or_else(PoisonError::into_inner).insert(file.number);
+            self.emptied_files.lock().unwrap_or_else(PoisonError::into_inner).insert(file.number);
         }
         range.map_or(Ok(()), |(first, last)| self.database.compact(&first, &last))
     }
@@ -185,7 +189,7 @@ impl RocksState {
         // This read waits for the disk, and for the fallback, which then has a damaged value repaired.
         match self.view().get(key) {
             Ok(Some(value)) if value.len() as u64 >= SEPARATE_MIN_BYTES => {}
-            Err(error) if !matches!(error, Error::DamagedValue { .. }) && !is_of_value(&error) => {
+            Err(error) if !matches!(error, Error::DamagedValue { .. }) && !is_value_damage(&error) => {
                 return Err(error);
             }
             _ => return Ok(false),
@@ -193,13 +197,13 @@ impl RocksState {
         // No batch may change the key between the second read and the write.
         let _writing = self.stored_totals.lock().unwrap_or_else(PoisonError::into_inner);
         let value = match self.database.get(key, &ReadOptions::default()) {
-            Err(error) if is_of_value(&error) => None,
+            Err(error) if is_value_damage(&error) => None,
             read => read?,
         };
         let Some(value) = value else { return Ok(false) };
         let mut batch = WriteBatch::default();
         batch.put(key, value);
-        self.database.write(batch, &unlogged()).map(|()| true)
+        self.database.write(batch, &without_wal()).map(|()| true)
     }
 
     /// Flushes the database and also makes the names of its files and of its directory durable.
@@ -226,7 +230,7 @@ impl RocksState {
         if std::mem::replace(&mut *stored_totals, totals) != totals {
             batch.put(DEAD_BYTES_KEY, totals.encode());
         }
-        self.database.write(batch, &unlogged())
+        self.database.write(batch, &without_wal())
     }
 
     fn applied_from(&self, tier: ReadTier) -> Result<LogId, Error> {
@@ -249,23 +253,25 @@ impl StateStore for RocksState {
     fn with_value(&self, key: &[u8], visit: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
         let key = data_key(key);
         let hash = KeyHash::of(&key);
-        if self.key_filter.as_ref().is_some_and(|key_filter| key_filter.rule_out(hash)) {
+        if self.key_filter.as_ref().is_some_and(|key_filter| key_filter.rules_out(hash)) {
             return Ok(());
         }
-        let mut see = |value: &[u8]| {
+        let mut record_and_visit = |value: &[u8]| {
             self.dead_bytes.record_read(hash, value.len());
             visit(value);
         };
         match self.database.get(&key, &ReadOptions::default()) {
-            Err(error) if is_of_value(&error) => self.view().get(&key)?.iter().for_each(|value| see(value)),
-            read => read?.iter().for_each(|value| see(value)),
+            Err(error) if is_value_damage(&error) => {
+                self.view().get(&key)?.iter().for_each(|value| record_and_visit(value))
+            }
+            read => read?.iter().for_each(|value| record_and_visit(value)),
         }
         Ok(())
     }
 
     fn get_local(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let read = self.database.get(&data_key(key), &ReadOptions::default());
-        Ok(read.map_err(|error| of_value(key, error))?.map(|value| value.to_vec()))
+        Ok(read.map_err(|error| narrow_to_value(key, error))?.map(|value| value.to_vec()))
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
@@ -277,42 +283,42 @@ impl StateStore for RocksState {
     }
 
     fn write(&self, writes: &[Write], applied: LogId) -> Result<(), Error> {
-        let bytes = writes.iter().map(|write| match write {
+        let write_sizes = writes.iter().map(|write| match write {
             Write::Put(key, value) => key.len() + value.len() + WRITE_EXTRA_BYTES,
             Write::Delete(key) => key.len() + WRITE_EXTRA_BYTES,
         });
-        let mut batch = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + OWN_KEYS_BYTES);
+        let mut batch = WriteBatch::with_capacity_bytes(write_sizes.sum::<usize>() + OWN_KEYS_BYTES);
         batch.put(APPLIED_KEY, engine::encode_applied(applied));
-        let key_filter = self.key_filter.as_ref().map(KeyFilter::filters);
-        let expected = self.dead_bytes.take_expected();
+        let filters = self.key_filter.as_ref().map(KeyFilter::filters);
+        let deleted_sizes = self.dead_bytes.take_expected();
         let mut prefixed = vec![DATA_PREFIX];
         let mut puts = 0;
-        let writing = self.tombstone_ranges.begin_write();
+        let gaps_guard = self.tombstone_ranges.begin_write();
         for (key, write) in last_of_each_key(writes) {
             prefixed.truncate(1);
             prefixed.extend_from_slice(key);
             let hash = KeyHash::of(&prefixed);
             match write {
                 Write::Put(_, value) => {
-                    if let Some(key_filter) = &key_filter {
-                        key_filter.add(hash);
+                    if let Some(filters) = &filters {
+                        filters.add(hash);
                     }
                     puts += 1;
-                    writing.put(&prefixed);
-                    self.dead_bytes.write(&prefixed, hash, value.len());
+                    gaps_guard.put(&prefixed);
+                    self.dead_bytes.record_write(&prefixed, hash, value.len());
                     batch.put(&prefixed, value);
                 }
                 Write::Delete(_) => {
-                    if let Some(size) = expected.get(&hash.0) {
+                    if let Some(size) = deleted_sizes.get(&hash.0) {
                         self.dead_bytes.record_read(hash, *size);
                     }
-                    self.dead_bytes.write(&prefixed, hash, 0);
+                    self.dead_bytes.record_write(&prefixed, hash, 0);
                     batch.delete(&prefixed);
                 }
             }
         }
         self.write_with_totals(batch)?;
-        drop((writing, key_filter));
+        drop((gaps_guard, filters));
         if let Some(key_filter) = &self.key_filter {
             key_filter.count_writes(puts);
         }
@@ -320,7 +326,8 @@ impl StateStore for RocksState {
     }
 
     fn expect_delete(&self, key: &[u8], size: u64) {
-        self.dead_bytes.expect(KeyHash::of(&data_key(key)), usize::try_from(size).unwrap_or(usize::MAX));
+        self.dead_bytes
+            .expect_delete(KeyHash::of(&data_key(key)), usize::try_from(size).unwrap_or(usize::MAX));
     }
 
     fn flush(&self) -> Result<(), Error> {
@@ -336,13 +343,13 @@ impl StateStore for RocksState {
     }
 
     fn has_reclaimable_space(&self, space: &SpaceReport) -> bool {
-        self.compacts
+        self.may_compact
             && (self.dead_bytes.is_worth_compacting(&self.sizes(), space)
                 || !self.sparse_files(space).is_empty())
     }
 
     fn reclaimable_bytes(&self, space: &SpaceReport) -> u64 {
-        if !self.compacts {
+        if !self.may_compact {
             return 0;
         }
         let in_sparse_files: u64 = self.sparse_files(space).iter().map(|file| file.garbage_bytes).sum();
@@ -350,7 +357,7 @@ impl StateStore for RocksState {
     }
 
     fn deferrable_bytes(&self, space: &SpaceReport) -> Option<u64> {
-        self.dead_bytes.bytes_that_can_wait(&self.sizes(), space)
+        self.dead_bytes.deferrable_bytes(&self.sizes(), space)
     }
 
     fn reclaim_space(&self, space: &SpaceReport) -> Result<(), Error> {
@@ -376,7 +383,7 @@ impl StateStore for RocksState {
     }
 }
 
-fn unlogged() -> WriteOptions {
+fn without_wal() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.disable_wal(true);
     options

@@ -84,7 +84,7 @@ impl GenerationsDisk for RocksGenerationsDisk {
     }
 }
 
-fn names(dir: &Path) -> Vec<String> {
+fn file_names(dir: &Path) -> Vec<String> {
     let mut names: Vec<String> = fs::read_dir(dir)
         .unwrap()
         .map(|item| item.unwrap().file_name().to_string_lossy().into_owned())
@@ -100,11 +100,11 @@ fn dropped_checkpoint_removes_its_directory() {
     let state = generations.open(0).unwrap();
     state.write(&[], raft::LogId::new(raft::Term(1), 1)).unwrap();
     let (one, other) = (generations.checkpoint(0).unwrap(), generations.checkpoint(0).unwrap());
-    assert_eq!(names(&scratch), ["state.0", "state.0.checkpoint.0", "state.0.checkpoint.1"]);
+    assert_eq!(file_names(&scratch), ["state.0", "state.0.checkpoint.0", "state.0.checkpoint.1"]);
     drop(one);
-    assert_eq!(names(&scratch), ["state.0", "state.0.checkpoint.1"]);
+    assert_eq!(file_names(&scratch), ["state.0", "state.0.checkpoint.1"]);
     drop(other);
-    assert_eq!(names(&scratch), ["state.0"]);
+    assert_eq!(file_names(&scratch), ["state.0"]);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn leftovers_are_removed_at_start() {
         "a leftover is in nobody's way"
     );
     generations.keep_only(0).unwrap();
-    assert_eq!(names(&scratch), ["blobs", "state.0"]);
+    assert_eq!(file_names(&scratch), ["blobs", "state.0"]);
 }
 
 #[test]
@@ -273,7 +273,7 @@ fn corrupt_table_stops_compactions_at_the_next_start() {
         .unwrap();
     state.flush().unwrap();
     drop(state);
-    let table = names(&scratch.join("state.0")).into_iter().find(|name| name.ends_with(".sst")).unwrap();
+    let table = file_names(&scratch.join("state.0")).into_iter().find(|name| name.ends_with(".sst")).unwrap();
     let path = scratch.join("state.0").join(table);
     let mut bytes = fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
@@ -339,8 +339,13 @@ pub(super) fn noise(seed: u64, len: usize) -> Vec<u8> {
 const FREE_BYTES: u64 = 20 << 20;
 
 fn space(low_mark_bytes: u64) -> SpaceReport {
-    let (free_bytes, state) = (FREE_BYTES, SpaceState::Enough);
-    SpaceReport { free_bytes, used_bytes: 0, low_mark_bytes, floor_bytes: 0, state }
+    SpaceReport {
+        free_bytes: FREE_BYTES,
+        used_bytes: 0,
+        low_mark_bytes,
+        floor_bytes: 0,
+        state: SpaceState::Enough,
+    }
 }
 
 /// Low marks of a disk with plenty of free space, and of one that is short of it.
@@ -384,7 +389,7 @@ impl Pictures {
     /// The files with tables and values, and their bytes.
     fn files(&self) -> (Vec<String>, u64) {
         let is_data = |name: &String| name.ends_with(".sst") || name.ends_with(".blob");
-        let files: Vec<String> = names(&self.dir).into_iter().filter(is_data).collect();
+        let files: Vec<String> = file_names(&self.dir).into_iter().filter(is_data).collect();
         let sizes = files.iter().map(|name| fs::metadata(self.dir.join(name)).map_or(0, |meta| meta.len()));
         let bytes = sizes.sum();
         (files, bytes)
@@ -392,7 +397,7 @@ impl Pictures {
 
     /// Waits until the files are smaller than so many pictures. RocksDB removes files a moment after it has
     /// compacted them.
-    fn settles_below(&self, pictures: u64) {
+    fn wait_until_below(&self, pictures: u64) {
         let deadline = Instant::now() + Duration::from_secs(20);
         while self.files().1 >= pictures * PICTURE_BYTES as u64 {
             assert!(
@@ -404,7 +409,7 @@ impl Pictures {
         }
     }
 
-    fn has(&self, numbers: Range<u64>, is_there: impl Fn(u64) -> bool) {
+    fn assert_values(&self, numbers: Range<u64>, is_there: impl Fn(u64) -> bool) {
         for number in numbers {
             let value = self.state.get(&key(number)).unwrap();
             assert_eq!(value, is_there(number).then(|| noise(number, PICTURE_BYTES)), "{number}");
@@ -436,11 +441,11 @@ fn deleted_values_are_reclaimed_without_rewrites() {
     assert_eq!(state.deferrable_bytes(&space(PLENTY)), Some(300 * PICTURE_BYTES as u64));
     assert_eq!(state.deferrable_bytes(&space(SHORT)), None);
     state.reclaim_space(&space(SHORT)).unwrap();
-    pictures.settles_below(110);
+    pictures.wait_until_below(110);
     assert_eq!(has_reclaimable_space(), (false, false));
     let is_new = |name: &&String| name.ends_with(".blob") && !files.contains(name);
     assert_eq!(pictures.files().0.iter().find(is_new), None, "a picture that stays was written again");
-    pictures.has(0..400, |number| number >= 300);
+    pictures.assert_values(0..400, |number| number >= 300);
 }
 
 #[test]
@@ -458,10 +463,10 @@ fn only_pending_compaction_survives_restart() {
     let pictures = killed(pictures);
     assert!(pictures.state.has_reclaimable_space(&space(PLENTY)));
     pictures.state.reclaim_space(&space(PLENTY)).unwrap();
-    pictures.settles_below(30);
+    pictures.wait_until_below(30);
     let pictures = killed(pictures);
     assert!(!pictures.state.has_reclaimable_space(&space(SHORT)));
-    pictures.has(0..60, |number| number >= 45);
+    pictures.assert_values(0..60, |number| number >= 45);
 }
 
 /// As when a node applies its log after a restart.
@@ -488,8 +493,8 @@ fn sparse_value_files_are_reclaimed() {
         compactions += 1;
         assert!(compactions < 20, "there is no end to it");
     }
-    pictures.settles_below(100);
-    pictures.has(0..400, stays);
+    pictures.wait_until_below(100);
+    pictures.assert_values(0..400, stays);
 }
 
 /// The build replaces RocksDB's CRC32C (`crates/xtask/compiler/crc32c.cc`). A wrong one would read its own
@@ -529,9 +534,9 @@ fn old_tables_are_read_and_compacted() {
     drop(old);
     let state = RocksState::open(&dir, &tuning()).unwrap();
     let pictures = Pictures { state, dir, applied: Cell::new(0) };
-    pictures.has(0..100, |_| true);
+    pictures.assert_values(0..100, |_| true);
     pictures.delete(0..50);
     pictures.state.reclaim_space(&space(PLENTY)).unwrap();
-    pictures.settles_below(60);
-    pictures.has(0..100, |number| number >= 50);
+    pictures.wait_until_below(60);
+    pictures.assert_values(0..100, |number| number >= 50);
 }

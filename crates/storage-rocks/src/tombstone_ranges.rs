@@ -67,9 +67,12 @@ impl TombstoneRanges {
             lists.candidate = Some(gap.clone());
         }
         // Whoever needs a damaged table meets the damage, and reports it.
-        let is_empty = is_empty(&gap).unwrap_or(false);
+        let has_no_keys = is_empty(&gap).unwrap_or(false);
         let mut lists = lock(&self.lists);
-        if let Some(gap) = lists.candidate.take().filter(|gap| is_empty && !gap.is_empty()) {
+        if let Some(gap) = lists.candidate.take()
+            && has_no_keys
+            && !gap.is_empty()
+        {
             insert(Arc::make_mut(&mut lists.known), gap);
         }
     }
@@ -87,14 +90,14 @@ impl BatchGuard<'_> {
     pub fn put(&self, key: &[u8]) {
         let Some(mut lists) = self.lists.map(lock) else { return };
         let has_key = |gap: &KeyRange| &gap.start[..] <= key && key < &gap.end[..];
-        let after = || [key, &[0]].concat();
+        let successor = || [key, &[0]].concat();
         if let Some(candidate) = lists.candidate.as_mut().filter(|gap| has_key(gap)) {
-            candidate.start = after();
+            candidate.start = successor();
         }
         let at = lists.known.partition_point(|gap| &gap.end[..] <= key);
         if lists.known.get(at).is_some_and(has_key) {
             let known = Arc::make_mut(&mut lists.known);
-            known[at].start = after();
+            known[at].start = successor();
             if known[at].is_empty() {
                 known.remove(at);
             }

@@ -21,7 +21,7 @@ fn value(number: u64) -> Vec<u8> {
     noise(number, VALUE_BYTES)
 }
 
-fn intact() -> Scratch {
+fn intact_database() -> Scratch {
     let scratch = Scratch::create();
     let state = RocksGenerations::new(&scratch, tuning()).stage(1).unwrap();
     let puts = (0..VALUES).map(|number| Write::Put(key(number), value(number)));
@@ -36,7 +36,7 @@ fn read_with(intact: &Path, name: &str, damage: impl Fn(&Path)) -> Result<usize,
     let scratch = Scratch::create();
     let dir = scratch.join("state.1");
     fs::create_dir(&dir).unwrap();
-    for name in names(&intact.join("state.1")) {
+    for name in file_names(&intact.join("state.1")) {
         fs::copy(intact.join("state.1").join(&name), dir.join(&name)).unwrap();
     }
     damage(&dir.join(name));
@@ -66,8 +66,8 @@ fn flip(at: usize, bit: u8) -> impl Fn(&Path) {
 
 #[test]
 fn damage_in_a_value_file_affects_only_values() {
-    let intact = intact();
-    let name = names(&intact.join("state.1")).into_iter().find(|name| name.ends_with(".blob")).unwrap();
+    let intact = intact_database();
+    let name = file_names(&intact.join("state.1")).into_iter().find(|name| name.ends_with(".blob")).unwrap();
     // The file's header, and that of its first record.
     for (at, bit) in (0..64).zip(noise(1, 64)).chain((0..8).map(|bit| (13, bit))) {
         let read = read_with(&intact, &name, flip(at, bit));
@@ -79,10 +79,10 @@ fn damage_in_a_value_file_affects_only_values() {
 
 #[test]
 fn damage_in_any_file_is_harmless_or_recognized() {
-    let intact = intact();
+    let intact = intact_database();
     let dir = intact.join("state.1");
     let is_handled = |read: &Result<usize, Error>| read.as_ref().err().is_none_or(Error::is_amnesia);
-    for (seed, name) in (0..).zip(names(&dir)) {
+    for (seed, name) in (0..).zip(file_names(&dir)) {
         let read = read_with(&intact, &name, |path| fs::remove_file(path).unwrap());
         assert!(is_handled(&read), "without {name}: {read:?}");
         if fs::metadata(dir.join(&name)).unwrap().len() == 0 {

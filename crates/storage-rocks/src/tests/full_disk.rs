@@ -25,7 +25,7 @@ use crate::{RocksState, RocksTuning};
 const DISK_MIB: u64 = 24;
 const CHECK_PERIOD_MS: u64 = 50;
 /// File in which the first half of a test records for the second half how far it got.
-const COUNT: &str = "count";
+const COUNT_FILE: &str = "count";
 /// Passes the mount point of the small disk to the inner test process.
 const DISK_VAR: &str = "RUSTY_KV_SMALL_DISK";
 
@@ -77,14 +77,14 @@ fn fill_log() {
         "free space does not clear the failure: what was written is unknown"
     );
     assert!(log.check().is_err());
-    end_with(&disk, acknowledged);
+    save_count_and_abort(&disk, acknowledged);
 }
 
 #[test]
 #[ignore = "runs on a small disk only"]
 fn fill_log_continued() {
     let disk = small_disk();
-    let acknowledged = left_by(&disk);
+    let acknowledged = load_count(&disk);
     let image = SegmentLog::open(&disk.join("raft")).unwrap().load(0).unwrap();
     assert!(
         [acknowledged, acknowledged + 1].contains(&image.last.index),
@@ -109,14 +109,14 @@ fn fill_state() {
     ballast.remove();
     assert!(state.write(&[], LogId::new(Term(1), flushed + 1)).is_err());
     assert!(state.check().is_err());
-    end_with(&disk, flushed);
+    save_count_and_abort(&disk, flushed);
 }
 
 #[test]
 #[ignore = "runs on a small disk only"]
 fn fill_state_continued() {
     let disk = small_disk();
-    let flushed = left_by(&disk);
+    let flushed = load_count(&disk);
     let state = RocksState::open(&disk.join("state.0"), &RocksTuning::default()).unwrap();
     let applied = state.applied().unwrap().index;
     assert!(applied >= flushed, "flushed up to {flushed}, found {applied}");
@@ -194,31 +194,34 @@ fn until_failure<S: Send + Sync + 'static>(
     act: impl Fn(&S, u64) -> Result<(), Error> + Send + 'static,
     check: impl Fn(&S) -> Result<(), Error>,
 ) -> (u64, Error) {
-    let done = Arc::new(AtomicU64::new(0));
-    let (failed, failure) = mpsc::channel();
-    let (writer, count) = (store.clone(), done.clone());
+    let successes = Arc::new(AtomicU64::new(0));
+    let (error_sender, error_receiver) = mpsc::channel();
+    let writer = store.clone();
+    let count = successes.clone();
     thread::spawn(move || {
-        let counted = |number| act(&writer, number).map(|()| count.store(number, Ordering::SeqCst));
-        let _ = failed.send(until_error(counted).1);
+        let act_and_count = |number| act(&writer, number).map(|()| count.store(number, Ordering::SeqCst));
+        let _ = error_sender.send(until_error(act_and_count).1);
     });
     loop {
-        let error =
-            failure.recv_timeout(Duration::from_millis(CHECK_PERIOD_MS)).ok().or_else(|| check(store).err());
+        let error = error_receiver
+            .recv_timeout(Duration::from_millis(CHECK_PERIOD_MS))
+            .ok()
+            .or_else(|| check(store).err());
         if let Some(error) = error {
-            return (done.load(Ordering::SeqCst), error);
+            return (successes.load(Ordering::SeqCst), error);
         }
     }
 }
 
 /// Saves a number for the next process and aborts this one, because a hanging write would keep the store open
 /// forever.
-fn end_with(disk: &Path, count: u64) -> ! {
-    fs::write(disk.join(COUNT), count.to_string()).unwrap();
+fn save_count_and_abort(disk: &Path, count: u64) -> ! {
+    fs::write(disk.join(COUNT_FILE), count.to_string()).unwrap();
     std::process::abort()
 }
 
-fn left_by(disk: &Path) -> u64 {
-    fs::read_to_string(disk.join(COUNT)).expect("the first half of the test ended well").parse().unwrap()
+fn load_count(disk: &Path) -> u64 {
+    fs::read_to_string(disk.join(COUNT_FILE)).expect("the first half of the test ended well").parse().unwrap()
 }
 
 /// Calls `act` until it fails. Returns the number of successful calls and the error.

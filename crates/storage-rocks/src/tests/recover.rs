@@ -23,7 +23,7 @@ fn assert_foreign(result: Result<OpenedDataDir, Error>, hint: &str) {
     assert!(matches!(&error, Error::Foreign { detail, .. } if detail.contains(hint)), "{error}");
 }
 
-fn member(path: &Path) -> OpenedDataDir {
+fn create_member(path: &Path) -> OpenedDataDir {
     let opened = open(path, ME).unwrap();
     let started = Started { cluster_id: [1; 16], membership: Membership::of_voters([ME, OTHER, NodeId(13)]) };
     opened
@@ -49,7 +49,7 @@ fn member(path: &Path) -> OpenedDataDir {
 #[test]
 fn survivor_forms_a_new_cluster() {
     let scratch = Scratch::create();
-    let mut opened = member(&scratch);
+    let mut opened = create_member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
     drop(opened);
     let other_name = recover(&scratch, "garden", 2).unwrap_err();
@@ -68,7 +68,7 @@ fn recover(path: &Path, name: &str, id: u8) -> Result<LogId, Error> {
 }
 
 /// The loss that a start would find.
-fn suspicion_of(path: &Path) -> Option<storage::DataLoss> {
+fn loss_at_start(path: &Path) -> Option<storage::DataLoss> {
     let opened = open(path, OTHER).unwrap();
     let applied = RocksGenerations::new(path, RocksTuning::default())
         .open(opened.dir.generation())
@@ -89,7 +89,7 @@ fn recovery_accepts_lost_data() {
     ];
     for (what, harm) in harm {
         let scratch = Scratch::create();
-        let mut opened = member(&scratch);
+        let mut opened = create_member(&scratch);
         let reached = LogId::new(Term(4), 130);
         let hard = HardState { term: Term(4), vote: Some(OTHER) };
         opened
@@ -99,7 +99,7 @@ fn recovery_accepts_lost_data() {
         drop(opened);
         harm(&scratch);
         assert_eq!(recover(&scratch, "home", 2).unwrap(), LogId::new(Term(1), 1), "{what}");
-        assert!(suspicion_of(&scratch).is_none(), "{what}");
+        assert!(loss_at_start(&scratch).is_none(), "{what}");
         let term = open(&scratch, OTHER).unwrap().log.load(0).unwrap().hard.term;
         assert!(
             what.starts_with("the anchor is") || term > Term(4),
@@ -111,7 +111,7 @@ fn recovery_accepts_lost_data() {
 #[test]
 fn state_ahead_of_log_becomes_the_mark() {
     let scratch = Scratch::create();
-    let mut opened = member(&scratch);
+    let mut opened = create_member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
     let state =
         RocksGenerations::new(&scratch, RocksTuning::default()).open(opened.dir.generation()).unwrap();
@@ -120,7 +120,7 @@ fn state_ahead_of_log_becomes_the_mark() {
     state.flush().unwrap();
     drop((opened, state));
     assert_eq!(recover(&scratch, "home", 2).unwrap(), applied);
-    assert!(suspicion_of(&scratch).is_none());
+    assert!(loss_at_start(&scratch).is_none());
     let image = open(&scratch, OTHER).unwrap().log.load(0).unwrap();
     assert_eq!((image.mark, image.last), (applied, LogId::new(Term(4), 91)));
 }
@@ -128,20 +128,20 @@ fn state_ahead_of_log_becomes_the_mark() {
 #[test]
 fn outdated_state_continues_at_the_mark() {
     let scratch = Scratch::create();
-    let mut opened = member(&scratch);
+    let mut opened = create_member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
     let mark = LogId::new(Term(1), 1);
     opened.log.persist(&[Batch { cut: Some(mark), ..Batch::default() }]).unwrap();
     drop(opened);
-    assert!(matches!(suspicion_of(&scratch), Some(storage::DataLoss::StateTooOld { .. })));
+    assert!(matches!(loss_at_start(&scratch), Some(storage::DataLoss::StateTooOld { .. })));
     assert_eq!(recover(&scratch, "home", 2).unwrap(), mark);
-    assert!(suspicion_of(&scratch).is_none());
+    assert!(loss_at_start(&scratch).is_none());
 }
 
 #[test]
 fn interrupted_recovery_is_completed() {
     let scratch = Scratch::create();
-    let mut opened = member(&scratch);
+    let mut opened = create_member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
     let alone = Started { cluster_id: [2; 16], membership: Membership::of_voters([ME]) };
     opened

@@ -9,7 +9,7 @@ use storage::{Scan, StateStore, Write, testing::Scratch};
 use super::noise;
 use crate::{RocksState, RocksTuning, tombstone_ranges::TOMBSTONES_MAX};
 
-fn counted<T>(metric: PerfMetric, work: impl FnOnce() -> T) -> (T, u64) {
+fn measure<T>(metric: PerfMetric, work: impl FnOnce() -> T) -> (T, u64) {
     let mut context = PerfContext::default();
     context.reset();
     (work(), context.metric(metric))
@@ -56,7 +56,7 @@ fn cache_keeps_the_large_filter_of_an_old_table() {
     let tuning = RocksTuning::default();
     let state = RocksState::open(&scratch, &tuning).unwrap();
     tuning.empty_block_cache();
-    let read = || counted(PerfMetric::BlockReadByte, || state.get_local(&key(7)).unwrap().unwrap()).1;
+    let read = || measure(PerfMetric::BlockReadByte, || state.get_local(&key(7)).unwrap().unwrap()).1;
     assert!(read() > 512 << 10);
     assert_eq!(read(), 0);
 }
@@ -77,7 +77,7 @@ fn tombstones_are_stepped_through_once() {
             put(&state, round..round + 1);
             let oldest = SECOND + 3_000 + round * 100;
             delete(&state, oldest - 100..oldest);
-            let (mut found, tombstones) = counted(PerfMetric::InternalDeleteSkippedCount, || {
+            let (mut found, tombstones) = measure(PerfMetric::InternalDeleteSkippedCount, || {
                 scan(&state, round..oldest + 1, usize::MAX, is_reverse)
             });
             found.sort_unstable();

@@ -46,9 +46,9 @@ fn deleting_helps_on_a_nearly_full_disk() {
         let oldest = value_files(&pictures)[..10].to_vec();
         pictures.delete((0..400).filter(|number| !stays(*number)));
         reclaim(&pictures, &NEARLY_FULL);
-        pictures.settles_below((0..400).filter(|number| stays(*number)).count() as u64 + SLACK_PICTURES);
+        pictures.wait_until_below((0..400).filter(|number| stays(*number)).count() as u64 + SLACK_PICTURES);
         assert!(value_files(&pictures).starts_with(&oldest), "seed {seed}: a full file was written again");
-        pictures.has(0..400, stays);
+        pictures.assert_values(0..400, stays);
     }
 }
 
@@ -60,7 +60,7 @@ fn deleting_helps_below_the_floor() {
     pictures.state.flush().unwrap();
     let (low_mark_bytes, floor_bytes) = (16 << 20, 4 << 20);
     reclaim(&pictures, &SpaceReport { low_mark_bytes, floor_bytes, state: SpaceState::Floor, ..NEARLY_FULL });
-    pictures.settles_below(10 + SLACK_PICTURES);
+    pictures.wait_until_below(10 + SLACK_PICTURES);
 }
 
 #[test]
@@ -90,9 +90,9 @@ fn moving_never_undoes_a_concurrent_write() {
 
 /// Has no copies, and records what it was asked for.
 #[derive(Default)]
-struct Alone(Mutex<Vec<Vec<u8>>>);
+struct EmptyFallback(Mutex<Vec<Vec<u8>>>);
 
-impl Fallback for Alone {
+impl Fallback for EmptyFallback {
     fn fetch(&self, key: &[u8], _applied: raft::Index) -> FallbackResult {
         self.0.lock().unwrap().push(key.to_vec());
         FallbackResult::NoCopy
@@ -107,7 +107,7 @@ fn a_damaged_value_keeps_only_its_own_file() {
     let header = -32 - (1 + key(DAMAGED).len() as isize);
     for offset in [100, header, header + 8, header + 9] {
         let pictures = Pictures::new();
-        let fallback = Arc::new(Alone::default());
+        let fallback = Arc::new(EmptyFallback::default());
         assert!(pictures.state.fallback.set(fallback.clone()).is_ok());
         pictures.put(0..200);
         pictures.state.flush().unwrap();
@@ -119,7 +119,7 @@ fn a_damaged_value_keeps_only_its_own_file() {
 
         pictures.delete((0..200).filter(|number| !stays(*number)));
         reclaim(&pictures, &NEARLY_FULL);
-        pictures.settles_below(67 + 10 + SLACK_PICTURES);
+        pictures.wait_until_below(67 + 10 + SLACK_PICTURES);
         assert!(
             offset < 0 || fallback.0.lock().unwrap().contains(&key(DAMAGED)),
             "it is reported for repair"
@@ -128,8 +128,8 @@ fn a_damaged_value_keeps_only_its_own_file() {
         pictures.state.check().unwrap();
         // Its neighbours have left the file.
         fs::write(&path, "").unwrap();
-        pictures.has(0..DAMAGED, stays);
-        pictures.has(DAMAGED + 1..200, stays);
+        pictures.assert_values(0..DAMAGED, stays);
+        pictures.assert_values(DAMAGED + 1..200, stays);
     }
 }
 
@@ -145,6 +145,6 @@ fn an_irreparable_record_does_not_stop_reclaiming() {
     fs::write(path, bytes).unwrap();
     pictures.delete((0..200).filter(|number| number % 3 > 0));
     reclaim(&pictures, &NEARLY_FULL);
-    pictures.settles_below(67 + 10 + SLACK_PICTURES);
+    pictures.wait_until_below(67 + 10 + SLACK_PICTURES);
     assert!(matches!(pictures.state.get(&key(0)), Err(Error::DamagedTables { .. })));
 }
