@@ -16,7 +16,8 @@ use storage::MemState;
 const SAMPLES: usize = 64;
 
 fn samples_of(kind: Kind) -> Vec<Command> {
-    let (state, mut draw) = (MemState::new(), Draw::new(1));
+    let state = MemState::new();
+    let mut draw = Draw::new(1);
     let stamp = Stamp { session: u64::MAX, opened: 3, serial: 1 };
     let command = |number| Command {
         session: (number % 2 == 1).then_some(stamp),
@@ -28,7 +29,8 @@ fn samples_of(kind: Kind) -> Vec<Command> {
 
 /// Of each kind: with and without a session, and with and without an origin.
 fn some_commands() -> Vec<Command> {
-    let (state, mut draw) = (MemState::new(), Draw::new(1));
+    let state = MemState::new();
+    let mut draw = Draw::new(1);
     let commands = Kind::ALL.iter().flat_map(|kind| samples_of(*kind).into_iter().zip(0..4));
     let with_origin = |(command, number)| Command {
         origin: (number >= 2).then(|| samples::origin(&state, &mut draw)),
@@ -71,7 +73,7 @@ fn every_command_has_a_fixed_spec_and_fixed_bytes() {
     assert_eq!(fixed.len(), Kind::ALL.len());
 }
 
-fn of_level_3() -> Vec<Operation> {
+fn level_3_operations() -> Vec<Operation> {
     let at = WallTime { ms: 300, is_certain: true };
     let key = |name: &str| Key::new(name).unwrap();
     let set = |value: &[u8], expires| TransactionWrite::Put { value: value.to_vec(), expires };
@@ -214,7 +216,7 @@ fn level_3_encoding_is_stable() {
         expire.concat(),
         vec![1, 0, 13, 0xac, 2, 1, 0xac, 2, 1, 2],
     ];
-    for (operation, bytes) in of_level_3().into_iter().zip(fixed) {
+    for (operation, bytes) in level_3_operations().into_iter().zip(fixed) {
         let command = Command { session: None, operation, origin: None };
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(&bytes).unwrap().owned(), command);

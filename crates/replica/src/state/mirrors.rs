@@ -179,7 +179,7 @@ pub fn mirrors(store: &dyn StateStore) -> Result<Vec<MirrorStatus>, Error> {
 }
 
 fn waiting_since(store: &dyn StateStore, mirror: &Mirror) -> Result<Option<WallTime>, Error> {
-    let [ages, moves] = lists(&mirror.settings.prefix, (mirror.position.complete(), Index::MAX), 1)?;
+    let [ages, moves] = revision_scans(&mirror.settings.prefix, (mirror.position.complete(), Index::MAX), 1)?;
     let Some((_, first)) = store.scan(&ages)?.pop() else {
         return Ok((!store.scan(&moves)?.is_empty()).then_some(mirror.caught_up));
     };
@@ -197,20 +197,21 @@ pub fn written_files(
     let bucket = bucket_of(prefix).ok_or(Malformed("mirror"))?;
     let mut after = wanted.0;
     let through = wanted.1.min(store.applied()?.index).max(wanted.0);
-    let [ages, moves] = lists(prefix, (after, through), PAGE_ITEMS)?;
-    let mut found = Vec::new();
+    let [ages, moves] = revision_scans(prefix, (after, through), PAGE_ITEMS)?;
+    let mut candidates = Vec::new();
     for (scan, is_moves) in [(ages, false), (moves, true)] {
         let page = store.scan_reverse(&scan)?;
         for (number, (key, record)) in (1..).zip(page) {
             let revision = key[scan.start.len() - 8..].first_chunk().ok_or(Malformed("revision"))?;
             let revision = Index::from_be_bytes(*revision);
-            let age_entry = match is_moves {
-                true => decode(&record, "move")
-                    .map(|(first, ordinal): Arrival| store.get(&age_entry_key(bucket, first, ordinal)))??,
-                false => Some(record),
+            let age_entry = if is_moves {
+                let (first, ordinal): Arrival = decode(&record, "move")?;
+                store.get(&age_entry_key(bucket, first, ordinal))?
+            } else {
+                Some(record)
             };
             if let Some(age_entry) = age_entry {
-                found.push((revision, decode::<AgeEntry>(&age_entry, "age of a value")?.key));
+                candidates.push((revision, decode::<AgeEntry>(&age_entry, "age of a value")?.key));
             }
             // The rest of this revision is on the next page.
             if number == PAGE_ITEMS {
@@ -218,11 +219,11 @@ pub fn written_files(
             }
         }
     }
-    found.retain(|(revision, _)| *revision > after);
-    found.sort_unstable_by(|one, other| other.cmp(one));
+    candidates.retain(|(revision, _)| *revision > after);
+    candidates.sort_unstable_by(|one, other| other.cmp(one));
     let mut page =
-        WrittenFiles { revisions: (after, through), files: Vec::new(), has_writes: !found.is_empty() };
-    for (revision, key) in found.into_iter().filter(|(_, key)| key.starts_with(prefix)) {
+        WrittenFiles { revisions: (after, through), files: Vec::new(), has_writes: !candidates.is_empty() };
+    for (revision, key) in candidates.into_iter().filter(|(_, key)| key.starts_with(prefix)) {
         // One that was moved or replaced has a later revision.
         page.files
             .extend(head(store, &key)?.filter(|head| head.meta.modified == revision).map(|head| (key, head)));
@@ -231,7 +232,11 @@ pub fn written_files(
 }
 
 /// These revisions of the bucket's age index, and of its list of moves.
-fn lists(prefix: &[u8], (after, through): Revisions, max_items: usize) -> Result<[Scan; 2], Malformed> {
+fn revision_scans(
+    prefix: &[u8],
+    (after, through): Revisions,
+    max_items: usize,
+) -> Result<[Scan; 2], Malformed> {
     let bucket = bucket_of(prefix).ok_or(Malformed("mirror"))?;
     let first = after.saturating_add(1);
     let end = through.saturating_add(1);
@@ -292,13 +297,11 @@ impl ApplyBatch<'_> {
                 mirror
             }
             MirrorChange::Remove { name } => {
-                let existing = MIRRORS.get(self.store, &name)?;
-                self.writes.extend(existing.as_ref().map(|_| MIRRORS.delete(&name)));
-                return Ok(if existing.is_some() {
-                    ObjectOutcome::Changed
-                } else {
-                    ObjectOutcome::Unchanged
-                });
+                if MIRRORS.get(self.store, &name)?.is_none() {
+                    return Ok(ObjectOutcome::Unchanged);
+                }
+                self.writes.push(MIRRORS.delete(&name));
+                return Ok(ObjectOutcome::Changed);
             }
         };
         self.put_mirror(mirror)?;
@@ -322,7 +325,8 @@ impl ApplyBatch<'_> {
             let is_missed = |(key, revision): &&(Vec<u8>, Index)| {
                 key.starts_with(&mirror.settings.prefix) && mirror.position.lacks(*revision)
             };
-            if let missed @ 1.. = retired.iter().filter(is_missed).count() {
+            let missed = retired.iter().filter(is_missed).count();
+            if missed > 0 {
                 mirror.missed = mirror.missed.saturating_add(missed as u64);
                 self.put_mirror(mirror)?;
             }

@@ -101,8 +101,8 @@ impl<'a> ApplyBatch<'a> {
         if ordinal != MOVED_ORDINAL {
             return Ok((meta.modified, ordinal));
         }
-        let found = self.store.peek(&move_key(key, meta.modified)?, |record| decode(record, "move"))?;
-        Ok(found.ok_or(Malformed("move"))??)
+        let arrival = self.store.peek(&move_key(key, meta.modified)?, |record| decode(record, "move"))?;
+        Ok(arrival.ok_or(Malformed("move"))??)
     }
 
     /// For a value that is replaced or deleted.

@@ -66,18 +66,18 @@ pub enum HeadValue {
 /// The record of a key.
 pub fn get(store: &dyn StateStore, key: &Key) -> Result<Option<Record>, Error> {
     let start = record_key(key.as_bytes());
-    let read = |bytes: &[u8]| match separate_values::value_key(bytes) {
+    let decode_if_whole = |bytes: &[u8]| match separate_values::value_key(bytes) {
         Some(_) => Ok(None),
         None => Record::decode(bytes).map(|record| Some(record.owned())),
     };
-    if let Some(read) = store.peek(&start, read)? {
-        if let Some(record) = read? {
+    if let Some(whole_record) = store.peek(&start, decode_if_whole)? {
+        if let Some(record) = whole_record? {
             return Ok(Some(record));
         }
         // The key may have changed since. A scan reads it together with its value.
         let end = Some([&start[..], &[0]].concat());
-        let one = Scan { start, end, max_items: 1, max_bytes: usize::MAX };
-        if let Some((_, record)) = store.scan_joined(&one, &separate_values::value_key)?.pop() {
+        let scan = Scan { start, end, max_items: 1, max_bytes: usize::MAX };
+        if let Some((_, record)) = store.scan_joined(&scan, &separate_values::value_key)?.pop() {
             return Ok(Some(Record::decode(&record)?.owned()));
         }
     }
@@ -114,7 +114,8 @@ pub fn records(
     max_items: usize,
     max_bytes: usize,
 ) -> Result<Vec<(Vec<u8>, Record)>, Error> {
-    let page = store.scan_joined(&page(prefix, from, max_items, max_bytes), &separate_values::value_key)?;
+    let page =
+        store.scan_joined(&page_scan(prefix, from, max_items, max_bytes), &separate_values::value_key)?;
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Record::decode(&record)?.owned()))).collect()
 }
 
@@ -136,7 +137,7 @@ pub fn salvaged_records(
             value => Ok(Record::decode(&[stored, &value?.unwrap_or_default()].concat())?.owned()),
         }
     };
-    let page = store.scan(&page(prefix, from, max_items, usize::MAX))?;
+    let page = store.scan(&page_scan(prefix, from, max_items, usize::MAX))?;
     page.into_iter().map(|(key, stored)| Ok((key[1..].to_vec(), salvage(&stored)?))).collect()
 }
 
@@ -148,7 +149,7 @@ pub fn heads(
     max_items: usize,
     max_bytes: usize,
 ) -> Result<Vec<(Vec<u8>, Head)>, Error> {
-    let page = store.scan(&page(prefix, from, max_items, max_bytes))?;
+    let page = store.scan(&page_scan(prefix, from, max_items, max_bytes))?;
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Head::decode(&record)?))).collect()
 }
 
@@ -160,13 +161,13 @@ pub fn heads_reverse(
     max_items: usize,
     max_bytes: usize,
 ) -> Result<Vec<(Vec<u8>, Head)>, Error> {
-    let mut scan = page(prefix, prefix, max_items, max_bytes);
+    let mut scan = page_scan(prefix, prefix, max_items, max_bytes);
     scan.end = scan.end.into_iter().chain(before.map(record_key)).min();
     let page = store.scan_reverse(&scan)?;
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Head::decode(&record)?))).collect()
 }
 
-fn page(prefix: &[u8], from: &[u8], max_items: usize, max_bytes: usize) -> Scan {
+fn page_scan(prefix: &[u8], from: &[u8], max_items: usize, max_bytes: usize) -> Scan {
     let first = record_key(prefix);
     let end = end_of_prefix(&first);
     Scan { start: first.max(record_key(from)), end, max_items, max_bytes }
@@ -255,7 +256,7 @@ impl<'a> Record<&'a [u8]> {
     }
 
     fn decode_unprefixed(bytes: &'a [u8]) -> Result<Record<&'a [u8]>, Malformed> {
-        let (mut record, rest) = Record::first_part(bytes)?;
+        let (mut record, rest) = Record::decode_without_metadata(bytes)?;
         if bytes[0] != RECORD_FORMAT {
             match postcard::take_from_bytes(rest) {
                 Ok((metadata, [])) => record.metadata = Some(metadata),
@@ -266,7 +267,7 @@ impl<'a> Record<&'a [u8]> {
     }
 
     /// All but the value's metadata, and the bytes that encode that.
-    fn first_part(bytes: &'a [u8]) -> Result<(Record<&'a [u8]>, &'a [u8]), Malformed> {
+    fn decode_without_metadata(bytes: &'a [u8]) -> Result<(Record<&'a [u8]>, &'a [u8]), Malformed> {
         let read = |body| postcard::take_from_bytes(body).map_err(|_| Malformed("record"));
         match bytes.split_first() {
             Some((&RECORD_FORMAT, body)) => read(body).and_then(|(record, rest)| {
@@ -288,7 +289,7 @@ impl<'a> Record<&'a [u8]> {
     /// What a write has to know of the value that it replaces.
     pub(super) fn decode_header(bytes: &'a [u8]) -> Result<RecordHeader, Malformed> {
         let (separate, bytes) = SeparateValue::split(bytes)?;
-        let (record, metadata) = Record::first_part(bytes)?;
+        let (record, metadata) = Record::decode_without_metadata(bytes)?;
         match (separate, &record.value) {
             (None, _) => {
                 // The beginning of a `Metadata`, up to the number of its headers.
@@ -375,7 +376,7 @@ impl RecordHeader {
 
     /// The blob that is the whole value, unless that consists of parts.
     pub(super) fn own_blob(&self) -> Option<[u8; 32]> {
-        self.meta.blob.filter(|_| self.list.is_none())
+        if self.list.is_some() { None } else { self.meta.blob }
     }
 }
 

@@ -52,7 +52,9 @@ pub fn keys_of_blob(
     }
     for entry in references(store, TRASH_REFERENCES, hash, max_items - keys.len())? {
         let key = entry.get(size_of::<u64>()..).ok_or(Malformed("blob reference"))?.to_vec();
-        keys.extend(Some(key).filter(|key| !keys.contains(key)));
+        if !keys.contains(&key) {
+            keys.push(key);
+        }
     }
     Ok(keys)
 }
@@ -86,8 +88,8 @@ fn references(
 ) -> Result<Vec<Vec<u8>>, Error> {
     let start = [&[kind], &hash[..]].concat();
     let end = end_of_prefix(&start);
-    let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
-    Ok(found.into_iter().map(|(key, _)| key[1 + hash.len()..].to_vec()).collect())
+    let page = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
+    Ok(page.into_iter().map(|(key, _)| key[1 + hash.len()..].to_vec()).collect())
 }
 
 /// The blobs that the state refers to, each once, in order of hash, beginning after `after`.
@@ -96,40 +98,40 @@ pub fn blobs(
     after: Option<[u8; 32]>,
     max_items: usize,
 ) -> Result<Vec<BlobRef>, Error> {
-    let range = |kind| {
+    let cursor_of = |kind| {
         let start = after.map_or(Some(vec![kind]), |hash| end_of_blob(kind, &hash));
         ReferenceCursor::new(kind, start, vec![kind + 1])
     };
-    merge(store, range, max_items)
+    merge(store, cursor_of, max_items)
 }
 
 /// Like [`blobs`], for all blobs whose hashes begin with the byte `folder`.
 pub fn blobs_in(store: &dyn StateStore, folder: u8) -> Result<Vec<BlobRef>, Error> {
-    let range = |kind| {
+    let cursor_of = |kind| {
         let end = end_of_prefix(&[kind, folder]).expect("a kind is a letter");
         ReferenceCursor::new(kind, Some(vec![kind, folder]), end)
     };
-    merge(store, range, usize::MAX)
+    merge(store, cursor_of, usize::MAX)
 }
 
 fn merge(
     store: &dyn StateStore,
-    range: impl Fn(u8) -> ReferenceCursor,
+    cursor_of: impl Fn(u8) -> ReferenceCursor,
     max_items: usize,
 ) -> Result<Vec<BlobRef>, Error> {
-    let mut found = Vec::new();
-    let mut cursors = KINDS.map(range);
-    while found.len() < max_items {
+    let mut blobs = Vec::new();
+    let mut cursors = KINDS.map(cursor_of);
+    while blobs.len() < max_items {
         for cursor in &mut cursors {
-            cursor.fill(store, max_items - found.len())?;
+            cursor.fill(store, max_items - blobs.len())?;
         }
-        let Some(&blob) = cursors.iter().filter_map(|cursor| cursor.read.front()).min() else { break };
-        found.push(blob);
+        let Some(&blob) = cursors.iter().filter_map(|cursor| cursor.buffered.front()).min() else { break };
+        blobs.push(blob);
         for cursor in &mut cursors {
-            while cursor.read.pop_front_if(|other| other.hash == blob.hash).is_some() {}
+            while cursor.buffered.pop_front_if(|other| other.hash == blob.hash).is_some() {}
         }
     }
-    Ok(found)
+    Ok(blobs)
 }
 
 /// Reads the references of one kind, a page at a time.
@@ -138,26 +140,29 @@ struct ReferenceCursor {
     /// Where the next page begins; `None` if there is none.
     start: Option<Vec<u8>>,
     end: Vec<u8>,
-    read: VecDeque<BlobRef>,
+    buffered: VecDeque<BlobRef>,
 }
 
 impl ReferenceCursor {
     fn new(kind: u8, start: Option<Vec<u8>>, end: Vec<u8>) -> ReferenceCursor {
-        ReferenceCursor { kind, start, end, read: VecDeque::new() }
+        ReferenceCursor { kind, start, end, buffered: VecDeque::new() }
     }
 
     fn fill(&mut self, store: &dyn StateStore, wanted: usize) -> Result<(), Error> {
-        let Some(start) = self.start.take_if(|_| self.read.is_empty()) else { return Ok(()) };
+        if !self.buffered.is_empty() {
+            return Ok(());
+        }
+        let Some(start) = self.start.take() else { return Ok(()) };
         let max_items = wanted.min(PAGE_ITEMS);
         for (key, size) in
             store.scan(&Scan { start, end: Some(self.end.clone()), max_items, max_bytes: usize::MAX })?
         {
             let hash = *key[1..].first_chunk().ok_or(Malformed("blob reference"))?;
             let size = u64::from_be_bytes(size.try_into().map_err(|_| Malformed("blob reference"))?);
-            self.read.push_back(BlobRef { hash, size });
+            self.buffered.push_back(BlobRef { hash, size });
         }
         // Further references to the last blob are skipped: a camera that is covered stores one picture many times.
-        let last = self.read.back().filter(|_| self.read.len() == max_items);
+        let last = if self.buffered.len() == max_items { self.buffered.back() } else { None };
         self.start =
             last.and_then(|blob| end_of_blob(self.kind, &blob.hash)).filter(|start| *start < self.end);
         Ok(())

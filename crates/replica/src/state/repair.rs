@@ -83,7 +83,7 @@ pub fn repair(store: &dyn StateStore, record_key: &[u8]) -> Result<(), storage::
 /// The owners of these separate values, by the keys of their records. It may read the records of all keys, and
 /// all trashes.
 pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<Vec<(Vec<u8>, Owner)>, Error> {
-    let mut found = Vec::new();
+    let mut owners = Vec::new();
     for prefix in [&[KEYS], TRASH_ENTRIES] {
         let mut start = prefix.to_vec();
         while !wanted.is_empty() {
@@ -100,10 +100,10 @@ pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<V
                     && let Some(value_key) = separate_values::value_key(&record)
                     && wanted.remove(&value_key)
                 {
-                    found.push((value_key, Owner { key, hash }));
+                    owners.push((value_key, Owner { key, hash }));
                 }
             }
         }
     }
-    Ok(found)
+    Ok(owners)
 }

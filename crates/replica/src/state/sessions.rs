@@ -93,7 +93,7 @@ impl ApplyBatch<'_> {
     fn session(&self, id: u64) -> Result<Option<Session>, Error> {
         match self.sessions.get(&id) {
             Some(known) => Ok(*known),
-            None => Ok(self.store.peek(&key_of(id), Session::decode)?.transpose()?),
+            None => Ok(self.store.peek(&session_key(id), Session::decode)?.transpose()?),
         }
     }
 
@@ -114,7 +114,7 @@ impl ApplyBatch<'_> {
             }
             self.counters.sessions -= 1;
             self.sessions.insert(id, None);
-            self.writes.push(Write::Delete(key_of(id)));
+            self.writes.push(Write::Delete(session_key(id)));
         }
         Ok(())
     }
@@ -137,7 +137,7 @@ impl Session {
 }
 
 fn read_all(store: &dyn StateStore) -> Result<BTreeMap<u64, Session>, Error> {
-    let mut found = BTreeMap::new();
+    let mut sessions = BTreeMap::new();
     let mut start = vec![SESSIONS];
     loop {
         let page = store.scan(&Scan {
@@ -146,15 +146,15 @@ fn read_all(store: &dyn StateStore) -> Result<BTreeMap<u64, Session>, Error> {
             max_items: PAGE_ITEMS,
             max_bytes: usize::MAX,
         })?;
-        let Some((last, _)) = page.last() else { return Ok(found) };
+        let Some((last, _)) = page.last() else { return Ok(sessions) };
         start = [&last[..], &[0]].concat();
         for (key, record) in &page {
             let id = key[1..].try_into().map_err(|_| Malformed("session id"))?;
-            found.insert(u64::from_be_bytes(id), Session::decode(record)?);
+            sessions.insert(u64::from_be_bytes(id), Session::decode(record)?);
         }
     }
 }
 
-fn key_of(id: u64) -> Vec<u8> {
+fn session_key(id: u64) -> Vec<u8> {
     [&[SESSIONS], &id.to_be_bytes()[..]].concat()
 }

@@ -47,8 +47,8 @@ pub fn settings(store: &dyn StateStore) -> Result<Settings, Error> {
 
 impl Settings {
     pub fn of_board(&self, node: u64) -> SettingValues {
-        let found = self.boards.iter().find(|(id, _)| *id == node);
-        found.map(|(_, values)| values.clone()).unwrap_or_default()
+        let board = self.boards.iter().find(|(id, _)| *id == node);
+        board.map(|(_, values)| values.clone()).unwrap_or_default()
     }
 
     fn set(&mut self, setting: Setting, value: Option<String>) {
@@ -110,7 +110,7 @@ mod tests {
         [(setting, "1".to_owned())].into()
     }
 
-    fn having(settings: &Settings, setting: Setting) -> Vec<u64> {
+    fn boards_with(settings: &Settings, setting: Setting) -> Vec<u64> {
         settings
             .boards
             .iter()
@@ -126,10 +126,10 @@ mod tests {
         for node in 1..=100 {
             settings.remember(node, with(FtpPort), |id| id + 3 > node);
         }
-        assert_eq!(having(&settings, Address), [0]);
-        assert_eq!(having(&settings, FtpPort), [100, 99, 98]);
+        assert_eq!(boards_with(&settings, Address), [0]);
+        assert_eq!(boards_with(&settings, FtpPort), [100, 99, 98]);
         settings.set(Address, None);
-        assert!(having(&settings, Address).is_empty());
+        assert!(boards_with(&settings, Address).is_empty());
     }
 
     #[test]
@@ -139,8 +139,8 @@ mod tests {
             settings.remember(node, with(Address), |_| true);
         }
         settings.remember(1, SettingValues::new(), |id| id != 3);
-        assert_eq!(having(&settings, Address), [2]);
+        assert_eq!(boards_with(&settings, Address), [2]);
         settings.remember(2, SettingValues::new(), |id| id != 3);
-        assert!(having(&settings, Address).is_empty());
+        assert!(boards_with(&settings, Address).is_empty());
     }
 }

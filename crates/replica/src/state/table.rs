@@ -13,7 +13,7 @@ use crate::{Error, Malformed};
 pub(super) struct Table<K: ?Sized, V, const IS_VERSIONED: bool = false> {
     prefix: &'static [u8],
     /// What errors call its records.
-    what: &'static str,
+    record_name: &'static str,
     decode: fn(&[u8], &'static str) -> Result<V, Malformed>,
     id: PhantomData<fn(&K)>,
 }
@@ -27,8 +27,8 @@ pub(super) trait Id {
 }
 
 impl<K: Id + ?Sized, V: Serialize + DeserializeOwned> Table<K, V> {
-    pub const fn new(prefix: &'static [u8], what: &'static str) -> Table<K, V> {
-        Table { prefix, what, decode, id: PhantomData }
+    pub const fn new(prefix: &'static [u8], record_name: &'static str) -> Table<K, V> {
+        Table { prefix, record_name, decode, id: PhantomData }
     }
 
     pub fn put(&self, id: &K, record: &V) -> Write {
@@ -37,8 +37,8 @@ impl<K: Id + ?Sized, V: Serialize + DeserializeOwned> Table<K, V> {
 }
 
 impl<K: Id + ?Sized, V: Versioned> VersionedTable<K, V> {
-    pub const fn versioned(prefix: &'static [u8], what: &'static str) -> VersionedTable<K, V> {
-        Table { prefix, what, decode: V::decode_any, id: PhantomData }
+    pub const fn versioned(prefix: &'static [u8], record_name: &'static str) -> VersionedTable<K, V> {
+        Table { prefix, record_name, decode: V::decode_any, id: PhantomData }
     }
 
     pub fn put_at(&self, level: u32, id: &K, record: V) -> Write {
@@ -48,14 +48,15 @@ impl<K: Id + ?Sized, V: Versioned> VersionedTable<K, V> {
 
 impl<K: Id + ?Sized, V, const IS_VERSIONED: bool> Table<K, V, IS_VERSIONED> {
     pub fn get(&self, store: &dyn StateStore, id: &K) -> Result<Option<V>, Error> {
-        Ok(store.peek(&id.key(self.prefix), |record| (self.decode)(record, self.what))?.transpose()?)
+        Ok(store.peek(&id.key(self.prefix), |record| (self.decode)(record, self.record_name))?.transpose()?)
     }
 
     /// In the order of their ids.
     pub fn list(&self, store: &dyn StateStore, max_items: usize) -> Result<Vec<V>, Error> {
-        let (start, end) = (self.prefix.to_vec(), end_of_prefix(self.prefix));
-        let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
-        found.iter().map(|(_, record)| Ok((self.decode)(record, self.what)?)).collect()
+        let start = self.prefix.to_vec();
+        let end = end_of_prefix(self.prefix);
+        let page = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
+        page.iter().map(|(_, record)| Ok((self.decode)(record, self.record_name)?)).collect()
     }
 
     pub fn delete(&self, id: &K) -> Write {

@@ -158,22 +158,22 @@ impl Transaction {
 impl ApplyBatch<'_> {
     pub(super) fn transact(&mut self, index: Index, transaction: Transaction) -> Result<Outcome, Error> {
         for (condition, (key, check)) in (0..).zip(&transaction.conditions) {
-            if !self.is_true(key, check)? {
+            if !self.check_holds(key, check)? {
                 return Ok(Outcome::ConditionFailed { condition });
             }
         }
         // Values with one revision are deleted together, so they must fit together.
-        let mut written: BTreeMap<Option<&[u8]>, u64> = BTreeMap::new();
+        let mut bytes_per_bucket: BTreeMap<Option<&[u8]>, u64> = BTreeMap::new();
         for (key, write) in &transaction.writes {
             if let TransactionWrite::Put { value, .. } = write {
-                let bytes = written.entry(bucket_of(key.as_bytes())).or_default();
+                let bytes = bytes_per_bucket.entry(bucket_of(key.as_bytes())).or_default();
                 *bytes += value.len() as u64;
                 if self.never_fits(key.as_bytes(), *bytes)? {
                     return Ok(Outcome::Object(ObjectOutcome::BucketFull));
                 }
             }
         }
-        let before = (self.writes.len(), self.changes.keys.len(), self.released.len());
+        let lengths_before = (self.writes.len(), self.changes.keys.len(), self.released.len());
         self.trash.is_bypassed = is_planted(Bug::TransactionBypassesTrash);
         for (ordinal, (key, write)) in (1..).zip(transaction.writes) {
             let old = self.header(key.as_bytes())?;
@@ -200,23 +200,23 @@ impl ApplyBatch<'_> {
         // Only the total counts: one write may free the space that another one needs.
         if self.has_overfilled_a_bucket()? {
             if !is_planted(Bug::RefusedTransactionStays) {
-                self.undo(before);
+                self.undo(lengths_before);
             }
             return Ok(Outcome::Object(ObjectOutcome::BucketFull));
         }
         Ok(Outcome::Committed { revision: index })
     }
 
-    fn is_true(&self, key: &Key, check: &Check) -> Result<bool, Error> {
+    fn check_holds(&self, key: &Key, check: &Check) -> Result<bool, Error> {
         let header = self.header(key.as_bytes())?;
         Ok(match check {
             Check::Absent => header.is_none(),
             Check::Present => header.is_some(),
             Check::Revision(revision) => header.is_some_and(|header| header.meta.modified == *revision),
             Check::Value(value) => match head(self.store, key.as_bytes())?.map(|head| head.value) {
-                Some(HeadValue::Whole(Value::Inline(known))) => known == *value,
+                Some(HeadValue::Whole(Value::Inline(stored))) => stored == *value,
                 // Applying must not depend on a value that every disk may have damaged.
-                Some(HeadValue::Hash(known)) => blake3::hash(value) == known,
+                Some(HeadValue::Hash(stored)) => blake3::hash(value) == stored,
                 _ => false,
             },
         })

@@ -148,11 +148,11 @@ pub fn tokens(store: &dyn StateStore) -> Result<Vec<TokenRecord>, Error> {
         max_items: TOKENS_MAX + 1,
         max_bytes: usize::MAX,
     };
-    let found = store.scan(&all)?;
-    if found.len() > TOKENS_MAX {
+    let records = store.scan(&all)?;
+    if records.len() > TOKENS_MAX {
         return Err(Malformed("table of tokens").into());
     }
-    found.iter().map(|(key, record)| Ok(TokenRecord::decode(key, record)?)).collect()
+    records.iter().map(|(key, record)| Ok(TokenRecord::decode(key, record)?)).collect()
 }
 
 pub fn token(store: &dyn StateStore, id: TokenId) -> Result<Option<TokenRecord>, Error> {
@@ -189,14 +189,14 @@ impl ApplyBatch<'_> {
     pub(super) fn apply_trust_change(&mut self, change: TrustChange) -> Result<TrustOutcome, Error> {
         let records = match &mut self.trust {
             Some(records) => records,
-            none => none.insert(TrustRecords::of(self.store)?),
+            none => none.insert(TrustRecords::read(self.store)?),
         };
         Ok(records.apply(change, &mut self.writes))
     }
 }
 
 impl TrustRecords {
-    fn of(store: &dyn StateStore) -> Result<TrustRecords, Error> {
+    fn read(store: &dyn StateStore) -> Result<TrustRecords, Error> {
         let tokens = tokens(store)?.into_iter().map(|token| (token.id, token)).collect();
         Ok(TrustRecords { cluster: trust(store)?, tokens })
     }
@@ -217,7 +217,7 @@ impl TrustRecords {
             TrustChange::ShowNewest => self.show_newest(writes),
             TrustChange::WantVoters(count) => self.edit(writes, |trust| set(&mut trust.voters_wanted, count)),
             TrustChange::Time { at } => self.edit(writes, |trust| trust.advance(at)),
-            TrustChange::AddToken(token) => self.add(token, writes),
+            TrustChange::AddToken(token) => self.add_token(token, writes),
             TrustChange::RevokeToken { id } => match self.tokens.remove(&id) {
                 Some(_) => {
                     writes.push(Write::Delete(token_key(&id)));
@@ -225,7 +225,7 @@ impl TrustRecords {
                 }
                 None => TrustOutcome::TokenUnknown,
             },
-            TrustChange::UseToken { id, at } => self.grant(id, at, writes),
+            TrustChange::UseToken { id, at } => self.use_token(id, at, writes),
         }
     }
 
@@ -242,7 +242,7 @@ impl TrustRecords {
         outcome
     }
 
-    fn add(&mut self, token: TokenRecord, writes: &mut Vec<Write>) -> TrustOutcome {
+    fn add_token(&mut self, token: TokenRecord, writes: &mut Vec<Write>) -> TrustOutcome {
         let Some(Trust { time, .. }) = self.cluster else { return TrustOutcome::Unchanged };
         if self.tokens.contains_key(&token.id) {
             return TrustOutcome::Unchanged;
@@ -251,7 +251,8 @@ impl TrustRecords {
             return TrustOutcome::TooMany;
         }
         if self.tokens.len() >= TOKENS_MAX {
-            let spent = self.tokens.extract_if(.., |_, token| token.grants_at(time) != TrustOutcome::Changed);
+            let spent =
+                self.tokens.extract_if(.., |_, token| token.outcome_at(time) != TrustOutcome::Changed);
             writes.extend(spent.map(|(id, _)| Write::Delete(token_key(&id))));
         }
         if self.tokens.len() >= TOKENS_MAX {
@@ -268,16 +269,16 @@ impl TrustRecords {
             set(&mut trust.shown, newest)
         });
         if outcome == TrustOutcome::Changed {
-            let void = std::mem::take(&mut self.tokens);
-            writes.extend(void.keys().map(|id| Write::Delete(token_key(id))));
+            let old_tokens = std::mem::take(&mut self.tokens);
+            writes.extend(old_tokens.keys().map(|id| Write::Delete(token_key(id))));
         }
         outcome
     }
 
-    fn grant(&mut self, id: TokenId, at: u64, writes: &mut Vec<Write>) -> TrustOutcome {
+    fn use_token(&mut self, id: TokenId, at: u64, writes: &mut Vec<Write>) -> TrustOutcome {
         let now = at.max(self.cluster.as_ref().map_or(0, |trust| trust.time));
         let Some(token) = self.tokens.get_mut(&id) else { return TrustOutcome::TokenUnknown };
-        let outcome = token.grants_at(now);
+        let outcome = token.outcome_at(now);
         if let (TrustOutcome::Changed, Some(left)) = (outcome, &mut token.uses_left) {
             *left -= 1;
             writes.push(token.write());
@@ -350,7 +351,7 @@ impl TokenRecord {
     }
 
     /// The outcome of a use at this time.
-    fn grants_at(&self, now: u64) -> TrustOutcome {
+    fn outcome_at(&self, now: u64) -> TrustOutcome {
         match (self.expires, self.uses_left) {
             (Some(end), _) if end <= now => TrustOutcome::TokenExpired,
             (_, Some(0)) => TrustOutcome::TokenUsedUp,

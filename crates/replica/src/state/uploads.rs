@@ -111,8 +111,8 @@ pub struct Part {
 pub fn uploads(store: &dyn StateStore) -> Result<Vec<Upload>, Error> {
     let start = vec![UPLOADS];
     let end = Some(vec![UPLOADS + 1]);
-    let found = store.scan(&Scan { start, end, max_items: UPLOADS_MAX, max_bytes: usize::MAX })?;
-    found.iter().map(|(key, record)| Ok(Upload::decode(key, record)?)).collect()
+    let records = store.scan(&Scan { start, end, max_items: UPLOADS_MAX, max_bytes: usize::MAX })?;
+    records.iter().map(|(key, record)| Ok(Upload::decode(key, record)?)).collect()
 }
 
 pub fn upload(store: &dyn StateStore, id: u64) -> Result<Option<Upload>, Error> {
@@ -125,8 +125,8 @@ pub fn parts(store: &dyn StateStore, list: u64, after: u16, max_items: usize) ->
     let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
     let start = part_key(list, first);
     let end = Some([&part_key(list, u16::MAX)[..], &[0]].concat());
-    let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
-    found.iter().map(|(key, record)| Ok(Part::decode(list, key, record)?)).collect()
+    let records = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
+    records.iter().map(|(key, record)| Ok(Part::decode(list, key, record)?)).collect()
 }
 
 /// The key that a list of parts belongs to, or will belong to.
@@ -136,7 +136,7 @@ pub(super) fn owner(store: &dyn StateStore, list: u64) -> Result<Option<Vec<u8>>
 
 impl ApplyBatch<'_> {
     pub(super) fn change_uploads(&mut self, index: Index, change: UploadChange) -> Result<Outcome, Error> {
-        let missing = Ok(Outcome::Object(ObjectOutcome::NoUpload));
+        let no_upload = Ok(Outcome::Object(ObjectOutcome::NoUpload));
         match change {
             UploadChange::Begin { key, metadata } => {
                 if !buckets::has_bucket(self.store, key.as_bytes())? {
@@ -151,31 +151,33 @@ impl ApplyBatch<'_> {
                 Ok(Outcome::Object(ObjectOutcome::Begun { upload: index }))
             }
             UploadChange::Part { upload: id, number, hash, size, md5, at } => {
-                let Some(existing) = upload(self.store, id)? else { return missing };
+                let Some(existing) = upload(self.store, id)? else { return no_upload };
                 if !(1..=PARTS_MAX).contains(&number) {
                     return Ok(Outcome::Object(ObjectOutcome::TooMany));
                 }
-                let old = part_key(id, number);
-                let old = self.store.peek(&old, |record| Part::decode(id, &old, record))?.transpose()?;
-                old.into_iter().for_each(|old| self.remove_part(id, &old));
+                let key = part_key(id, number);
+                let old = self.store.peek(&key, |record| Part::decode(id, &key, record))?.transpose()?;
+                if let Some(old) = old {
+                    self.remove_part(id, &old);
+                }
                 self.add_part(id, &Part { number, hash, size, md5, at });
                 self.save_upload(&Upload { changed: index, ..existing });
                 Ok(Outcome::Object(ObjectOutcome::Changed))
             }
             UploadChange::Header { upload: id, name, value } => {
-                let Some(mut existing) = upload(self.store, id)? else { return missing };
+                let Some(mut existing) = upload(self.store, id)? else { return no_upload };
                 existing.metadata.set_header(&name, value);
                 self.save_upload(&existing);
                 Ok(Outcome::Object(ObjectOutcome::Changed))
             }
             UploadChange::Abort { upload: id } => {
-                let Some(existing) = upload(self.store, id)? else { return missing };
+                let Some(existing) = upload(self.store, id)? else { return no_upload };
                 self.writes.push(Write::Delete(upload_key(id)));
                 self.remove_part_list(id, existing.key.as_bytes())?;
                 Ok(Outcome::Object(ObjectOutcome::Changed))
             }
             UploadChange::Complete { upload: id, changed, chosen, hash, size, etag, at, condition } => {
-                let Some(existing) = upload(self.store, id)? else { return missing };
+                let Some(existing) = upload(self.store, id)? else { return no_upload };
                 if existing.changed != changed && !is_planted(Bug::StaleUploadCompleted) {
                     return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
                 }

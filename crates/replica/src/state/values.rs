@@ -129,7 +129,7 @@ impl<'a> ApplyBatch<'a> {
         reason: DeleteReason,
         moved_to: Option<&[u8]>,
     ) -> Result<(), Error> {
-        self.release(index, key, header, reason, moved_to)?;
+        self.unlink_value(index, key, header, reason, moved_to)?;
         self.writes.push(Write::Delete(record_key(key)));
         let key = self.slice_or_copy(key, key.len());
         self.changes.keys.push(Change { revision: index, key, kind: ChangeKind::Deleted(reason) });
@@ -177,7 +177,7 @@ impl<'a> ApplyBatch<'a> {
     ) -> Result<RecordHeader, Error> {
         let NewValue { index, value, expires, metadata, ordinal, inherited, shared, is_restored } = new;
         if let Some(header) = old {
-            self.release(index, key, header, DeleteReason::Asked, None)?;
+            self.unlink_value(index, key, header, DeleteReason::Asked, None)?;
         }
         if let Value::Blob { hash, size } = value {
             self.writes.push(Write::Put(reference_key(&hash, key), size.to_be_bytes().to_vec()));
@@ -252,7 +252,7 @@ impl<'a> ApplyBatch<'a> {
     }
 
     /// Removes what refers to a value that goes. What it refers to goes too, unless a trash takes it over.
-    fn release(
+    fn unlink_value(
         &mut self,
         index: Index,
         key: &[u8],
@@ -270,11 +270,11 @@ impl<'a> ApplyBatch<'a> {
             Some(hash) => self.writes.push(Write::Delete(reference_key(&hash, key))),
             None => {}
         }
-        if is_trashed { self.touch(header) } else { self.free(key, header) }
+        if is_trashed { self.touch(header) } else { self.free_bytes(key, header) }
     }
 
     /// Gives up the bytes of a value whose record goes. The caller deletes the reference to its own blob.
-    pub(super) fn free(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
+    pub(super) fn free_bytes(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
         self.release_value(header)?;
         self.released.extend(header.own_blob());
         header.list.map_or(Ok(()), |list| self.remove_part_list(list, key))

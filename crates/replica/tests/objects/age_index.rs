@@ -29,7 +29,7 @@ fn retire(db: &MemState, revisions: &[u64]) -> ObjectOutcome {
     change(db, BucketChange::Retire { name: "cams".into(), revisions: revisions.to_vec() })
 }
 
-fn aged(db: &MemState) -> Vec<AgeEntry> {
+fn age_entries(db: &MemState) -> Vec<AgeEntry> {
     state::age_entries(db, "cams", 0, usize::MAX).unwrap()
 }
 
@@ -48,7 +48,7 @@ fn older_values_are_indexed_in_steps() {
         run(&db, put(&format!("cams/{number:04}"), inline("old")));
     }
     assert_eq!(set_rules(&db, rules(1 << 20, WhenFull::DeleteOldest)), ObjectOutcome::Changed);
-    assert_eq!(aged(&db), []);
+    assert_eq!(age_entries(&db), []);
     // One that is listed already, one that is not yet, and a new one.
     assert_eq!(list_older(&db), ObjectOutcome::Changed);
     for name in ["cams/0001", "cams/2400", "cams/new"] {
@@ -86,7 +86,7 @@ fn age_of_an_older_value_comes_from_its_date() {
     while list_older(&db) == ObjectOutcome::Changed {}
     run(&db, Operation::Clock { at: 700 });
     run(&db, write("cams/new", at(1)));
-    let times: Vec<i64> = aged(&db).iter().map(|aged| aged.at).collect();
+    let times: Vec<i64> = age_entries(&db).iter().map(|aged| aged.at).collect();
     assert_eq!(times, [500 - 1_000, 500 - 6_000, 500 - 6_000, 500, 700]);
 }
 
@@ -98,7 +98,7 @@ fn retired_value_is_deleted_unless_replaced() {
         run(&db, store(name, inline("1234")));
     }
     upload(&db, "cams/film", &[1, 2, 3]);
-    let revisions: Vec<u64> = aged(&db).iter().map(|aged| aged.revision).collect();
+    let revisions: Vec<u64> = age_entries(&db).iter().map(|aged| aged.revision).collect();
     run(&db, store("cams/b", inline("new")));
     assert_eq!(retire(&db, &revisions), ObjectOutcome::Changed);
     audit(&db);

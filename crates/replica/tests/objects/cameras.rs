@@ -149,7 +149,9 @@ fn add_beyond_a_limit_writes_nothing() {
 }
 
 fn send(store: &MemState, name: &str, ms: u64) {
-    let (key, value, condition) = (fixture::key(name), inline("picture"), Condition::Always);
+    let key = fixture::key(name);
+    let value = inline("picture");
+    let condition = Condition::Always;
     run(store, Operation::Store { key, value, condition, metadata: metadata(ms), in_bucket: true });
 }
 

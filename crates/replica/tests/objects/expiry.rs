@@ -22,7 +22,7 @@ fn clock(at: u64) -> Operation {
     Operation::Clock { at }
 }
 
-fn ended(revision: u64, name: &str) -> Change {
+fn expired(revision: u64, name: &str) -> Change {
     Change { revision, key: name.to_owned().into(), kind: ChangeKind::Deleted(DeleteReason::Expired) }
 }
 
@@ -39,14 +39,14 @@ fn key_expires_when_the_clock_reaches_its_time() {
     assert_eq!(state::next_expiry(&db).unwrap(), Some(110));
     assert_eq!(changes(&db, clock(109)), []);
     let at = db.applied().unwrap().index + 1;
-    assert_eq!(changes(&db, clock(110)), [ended(at, "a"), ended(at, "cams/b")]);
+    assert_eq!(changes(&db, clock(110)), [expired(at, "a"), expired(at, "cams/b")]);
     audit(&db);
     assert_eq!(state::next_expiry(&db).unwrap(), Some(111));
     assert!(!state::refers_to(&db, &[1; 32]).unwrap());
 
     run(&db, put_until("late", inline("it is over already"), 50));
     let at = db.applied().unwrap().index + 1;
-    assert_eq!(changes(&db, clock(0)), [ended(at, "late")], "a time that goes back changes no clock");
+    assert_eq!(changes(&db, clock(0)), [expired(at, "late")], "a time that goes back changes no clock");
     run(&db, put_until("last", inline("x"), u64::MAX));
     assert_eq!(changes(&db, clock(u64::MAX)).len(), 2);
     assert_eq!(state::next_expiry(&db).unwrap(), None);

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    BuildProgress, CaptureTime, IndexCandidate, IndexedFile, MediaKind, build, camera_key, camera_of, kind,
-    minus,
+    BuildProgress, CaptureTime, IndexCandidate, IndexedFile, MediaKind, build_progress, camera_key,
+    camera_of, kind, minus,
 };
 use crate::{
     Error, Key, Malformed,
@@ -108,7 +108,7 @@ impl Media {
 
 /// The key from which older files are still to be added; `None` once the albums have all.
 pub fn album_build(store: &dyn StateStore) -> Result<Option<Vec<u8>>, Error> {
-    Ok(match build(store, INDEX_ALBUM_BUILD)? {
+    Ok(match build_progress(store, INDEX_ALBUM_BUILD)? {
         BuildProgress::From(key) => Some(key),
         BuildProgress::Complete => None,
     })
@@ -119,12 +119,12 @@ pub fn has_albums(store: &dyn StateStore) -> Result<bool, Error> {
 }
 
 pub fn is_indexed(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
-    Ok(indexed(store, key)?.is_some())
+    Ok(indexed_file(store, key)?.is_some())
 }
 
 /// What was decided about a file, if it is in an album.
 pub fn media(store: &dyn StateStore, key: &[u8]) -> Result<Option<Media>, Error> {
-    Ok(if let Some(IndexedFile::InAlbum(_, media)) = indexed(store, key)? { Some(media) } else { None })
+    Ok(if let Some(IndexedFile::InAlbum(_, media)) = indexed_file(store, key)? { Some(media) } else { None })
 }
 
 /// The albums that begin with `prefix`, from `from` on. Until they are complete, the cameras of level 6 stand in.
@@ -140,13 +140,13 @@ pub fn albums(
     if end.as_ref().is_some_and(|end| start >= *end) {
         return Ok(Vec::new());
     }
-    let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
-    Ok(found.into_iter().map(|(key, _)| key[kind.len()..].to_vec()).collect())
+    let page = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
+    Ok(page.into_iter().map(|(key, _)| key[kind.len()..].to_vec()).collect())
 }
 
 pub fn album_size(store: &dyn StateStore, album: &[u8]) -> Result<u64, Error> {
-    let found = store.peek(&[INDEX_ALBUMS, album].concat(), |record| decode(record, "size of an album"))?;
-    Ok(found.transpose()?.unwrap_or(0))
+    let size = store.peek(&[INDEX_ALBUMS, album].concat(), |record| decode(record, "size of an album"))?;
+    Ok(size.transpose()?.unwrap_or(0))
 }
 
 /// The first or the last files of one of an album's lists, from one sort key on and before another.
@@ -161,15 +161,15 @@ pub fn timeline(
         return Ok(Vec::new());
     }
     let [start, end] = [from, before].map(|(ms, name)| timeline_key(album, is_utc, *ms, name));
-    let skipped = start.len() - from.1.len();
+    let name_offset = start.len() - from.1.len();
     let scan = Scan { start, end: Some(end), max_items, max_bytes: usize::MAX };
-    let found = if is_reversed { store.scan_reverse(&scan)? } else { store.scan(&scan)? };
+    let page = if is_reversed { store.scan_reverse(&scan)? } else { store.scan(&scan)? };
     let item = |(key, record): (Vec<u8>, Vec<u8>)| {
         let (size, revision, media): (u64, Index, Media) = decode(&record, "file of an album")?;
-        let name = key.get(skipped..).ok_or(Malformed("file of an album"))?;
+        let name = key.get(name_offset..).ok_or(Malformed("file of an album"))?;
         Ok(TimelineItem { sort_key: (media.time.ms(), name.to_vec()), size, revision, media })
     };
-    found.into_iter().map(item).collect()
+    page.into_iter().map(item).collect()
 }
 
 impl ApplyBatch<'_> {
@@ -219,8 +219,8 @@ impl ApplyBatch<'_> {
             }
         }
         // The step of an earlier leader may arrive late.
-        let build = step.next.map_or(BuildProgress::Complete, |next| BuildProgress::From(next.max(from)));
-        self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&build)));
+        let progress = step.next.map_or(BuildProgress::Complete, |next| BuildProgress::From(next.max(from)));
+        self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&progress)));
         Ok(Outcome::Housekeeping)
     }
 
@@ -233,7 +233,7 @@ impl ApplyBatch<'_> {
     }
 }
 
-fn indexed(store: &dyn StateStore, key: &[u8]) -> Result<Option<IndexedFile>, Error> {
+fn indexed_file(store: &dyn StateStore, key: &[u8]) -> Result<Option<IndexedFile>, Error> {
     Ok(store.peek(&[INDEX_KEYS, key].concat(), |record| decode(record, "index of pictures"))?.transpose()?)
 }
 

@@ -17,19 +17,30 @@ pub(super) enum MediaKind {
 impl MediaKind {
     pub fn of(file: &IndexCandidate<'_>) -> Option<MediaKind> {
         // Some cameras create an empty file before they send the picture.
-        let name = file_name(file.key).filter(|_| file.size > 0)?;
-        let given = file.metadata.and_then(|metadata| metadata.header("content-type")).unwrap_or_default();
-        let given = given.split(';').next().unwrap_or_default().trim_ascii();
-        let is_typed = !is_among(given.as_bytes(), &UNKNOWN_TYPES);
-        let has_type = |wanted: &str| given.get(..6).is_some_and(|start| start.eq_ignore_ascii_case(wanted));
-        match extension(name) {
-            _ if has_type("image/") => Some(MediaKind::Picture),
-            _ if has_type("video/") => Some(MediaKind::Video),
-            Some(extension) if is_among(extension, &VIDEOS) => Some(MediaKind::Video),
-            _ if is_typed => None,
-            Some(extension) => is_among(extension, &PICTURES).then_some(MediaKind::Picture),
-            None => file.bytes.is_none_or(has_picture_signature).then_some(MediaKind::Picture),
+        if file.size == 0 {
+            return None;
         }
+        let name = file_name(file.key)?;
+        let content_type =
+            file.metadata.and_then(|metadata| metadata.header("content-type")).unwrap_or_default();
+        let content_type = content_type.split(';').next().unwrap_or_default().trim_ascii();
+        let is_typed = !is_among(content_type.as_bytes(), &UNKNOWN_TYPES);
+        let has_type =
+            |wanted: &str| content_type.get(..6).is_some_and(|start| start.eq_ignore_ascii_case(wanted));
+        if has_type("image/") {
+            return Some(MediaKind::Picture);
+        }
+        if has_type("video/") || extension(name).is_some_and(|extension| is_among(extension, &VIDEOS)) {
+            return Some(MediaKind::Video);
+        }
+        if is_typed {
+            return None;
+        }
+        let is_picture = match extension(name) {
+            Some(extension) => is_among(extension, &PICTURES),
+            None => file.bytes.is_none_or(has_picture_signature),
+        };
+        is_picture.then_some(MediaKind::Picture)
     }
 }
 

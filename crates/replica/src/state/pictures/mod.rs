@@ -109,7 +109,7 @@ enum BuildProgress {
 
 /// Whether the index has all pictures. Once it does, it always will.
 pub fn has_picture_index(store: &dyn StateStore) -> Result<bool, Error> {
-    Ok(matches!(build(store, INDEX_BUILD)?, BuildProgress::Complete))
+    Ok(matches!(build_progress(store, INDEX_BUILD)?, BuildProgress::Complete))
 }
 
 /// The last pictures of a list before a position, the last one first. A time in big-endian is a position, too.
@@ -121,16 +121,16 @@ pub fn pictures(
     max_items: usize,
 ) -> Result<Vec<IndexEntry>, Error> {
     let start = camera_key(INDEX_LISTS, camera, &[list as u8]);
-    let skipped = start.len();
+    let position_offset = start.len();
     let end = before.map_or_else(|| end_of_prefix(&start), |before| Some([&start[..], before].concat()));
-    let listed = |(key, record): (Vec<u8>, Vec<u8>)| {
+    let decode_entry = |(key, record): (Vec<u8>, Vec<u8>)| {
         let (picture, name): (Picture, Vec<u8>) = decode(&record, "picture in the index")?;
-        Ok(IndexEntry { key: [camera, &name].concat(), picture, position: key[skipped..].to_vec() })
+        Ok(IndexEntry { key: [camera, &name].concat(), picture, position: key[position_offset..].to_vec() })
     };
     store
         .scan_reverse(&Scan { start, end, max_items, max_bytes: usize::MAX })?
         .into_iter()
-        .map(listed)
+        .map(decode_entry)
         .collect()
 }
 
@@ -142,11 +142,11 @@ pub fn camera_totals(
 ) -> Result<Vec<(Vec<u8>, CameraTotals)>, Error> {
     let start = [INDEX_CAMERAS, prefix].concat();
     let end = end_of_prefix(&start);
-    let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
+    let page = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
     let totals = |(key, record): (Vec<u8>, Vec<u8>)| {
         Ok((key[INDEX_CAMERAS.len()..].to_vec(), decode(&record, "totals of a camera")?))
     };
-    found.into_iter().map(totals).collect()
+    page.into_iter().map(totals).collect()
 }
 
 /// How many of a camera's pictures were taken in the 24 hours before `now_ms`. The hour in which these begin
@@ -171,8 +171,8 @@ pub fn pictures_in_last_day(store: &dyn StateStore, camera: &[u8], now_ms: u64) 
 pub fn pictures_per_hour(store: &dyn StateStore, camera: &[u8], ms: u64) -> Result<Vec<u64>, Error> {
     let start = hour_key(camera, ms.saturating_sub(24 * HOUR_MS));
     let end = Some(hour_key(camera, ms));
-    let found = store.scan(&Scan { start, end, max_items: 24, max_bytes: usize::MAX })?;
-    found.iter().map(|(_, record)| Ok(decode(record, "pictures of an hour")?)).collect()
+    let page = store.scan(&Scan { start, end, max_items: 24, max_bytes: usize::MAX })?;
+    page.iter().map(|(_, record)| Ok(decode(record, "pictures of an hour")?)).collect()
 }
 
 impl Picture {
@@ -251,10 +251,11 @@ impl ApplyBatch<'_> {
             None => Media::by_frozen_rules(file),
         };
         let Some(media) = media else { return Ok(()) };
-        match self.level()? {
-            level if level >= levels::PICTURES => self.add_to_index(file, media, level >= levels::ALBUMS),
-            _ => Ok(()),
+        let level = self.level()?;
+        if level < levels::PICTURES {
+            return Ok(());
         }
+        self.add_to_index(file, media, level >= levels::ALBUMS)
     }
 
     /// When a value arrived, if the index has it. Of a video only the time of its write is known.
@@ -304,7 +305,7 @@ impl ApplyBatch<'_> {
 
     /// A step of 0 keys completes the index of a state without keys, so a new cluster needs no entry for that.
     pub(super) fn build_index(&mut self, keys: u16) -> Result<(), Error> {
-        let BuildProgress::From(mut from) = build(self.store, INDEX_BUILD)? else { return Ok(()) };
+        let BuildProgress::From(mut from) = build_progress(self.store, INDEX_BUILD)? else { return Ok(()) };
         for (key, head) in heads(self.store, b"", &from, keys.into(), STEP_BYTES)? {
             let Head { meta, metadata, value, ordinal } = &head;
             let bytes =
@@ -331,8 +332,8 @@ impl ApplyBatch<'_> {
             from = [&key[..], &[0]].concat();
         }
         let is_complete = heads(self.store, b"", &from, 1, usize::MAX)?.is_empty();
-        let build = if is_complete { BuildProgress::Complete } else { BuildProgress::From(from) };
-        self.writes.push(Write::Put(INDEX_BUILD.to_vec(), encode(&build)));
+        let progress = if is_complete { BuildProgress::Complete } else { BuildProgress::From(from) };
+        self.writes.push(Write::Put(INDEX_BUILD.to_vec(), encode(&progress)));
         Ok(())
     }
 
@@ -364,7 +365,8 @@ impl ApplyBatch<'_> {
             self.write_index(hour_key, Some(encode(&count.saturating_add(1))));
         }
         let indexed = if in_album {
-            self.add_to_album(file, media).map(|()| IndexedFile::InAlbum(picture, media))?
+            self.add_to_album(file, media)?;
+            IndexedFile::InAlbum(picture, media)
         } else {
             picture.map_or(IndexedFile::Video, IndexedFile::Picture)
         };
@@ -375,11 +377,11 @@ impl ApplyBatch<'_> {
     /// A record of the index as this batch has left it.
     pub(super) fn index_record<T: for<'de> Deserialize<'de>>(&self, key: &[u8]) -> Result<Option<T>, Error> {
         let read = |record: &[u8]| decode(record, "index of pictures");
-        let found = match self.pictures.get(key) {
+        let record = match self.pictures.get(key) {
             Some(pending) => pending.as_deref().map(read),
             None => self.store.peek(key, read)?,
         };
-        Ok(found.transpose()?)
+        Ok(record.transpose()?)
     }
 
     pub(super) fn write_index(&mut self, key: Vec<u8>, record: Option<Vec<u8>>) {
@@ -391,9 +393,9 @@ impl ApplyBatch<'_> {
     }
 }
 
-fn build(store: &dyn StateStore, key: &[u8]) -> Result<BuildProgress, Error> {
-    let found = store.peek(key, |record| decode(record, "progress of the index of pictures"))?;
-    Ok(found.transpose()?.unwrap_or(BuildProgress::From(Vec::new())))
+fn build_progress(store: &dyn StateStore, key: &[u8]) -> Result<BuildProgress, Error> {
+    let progress = store.peek(key, |record| decode(record, "progress of the index of pictures"))?;
+    Ok(progress.transpose()?.unwrap_or(BuildProgress::From(Vec::new())))
 }
 
 /// A state that counts wrongly is damaged.

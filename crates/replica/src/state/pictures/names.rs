@@ -22,9 +22,9 @@ const FIRST_LIKELY_MS: u64 = 1_735_689_600_000;
 /// The header in which the node that received a picture has noted its EXIF time.
 pub const EXIF_TIME: &str = "exif-time";
 
-const IN_DATE: &[u8] = b"-_./";
-const BEFORE_TIME: &[u8] = b"T_-. /";
-const IN_TIME: &[u8] = b"-_.:/";
+const DATE_SEPARATORS: &[u8] = b"-_./";
+const DATE_TIME_SEPARATORS: &[u8] = b"T_-. /";
+const TIME_SEPARATORS: &[u8] = b"-_.:/";
 
 /// When a picture says that it was taken, in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,8 +45,8 @@ impl CaptureTime {
         let file_name = name.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
         let exif = metadata.and_then(|metadata| metadata.header(EXIF_TIME)).unwrap_or_default();
         let written = metadata.map(|metadata| metadata.written).unwrap_or_default();
-        let found = [file_name, name, exif.as_bytes()].into_iter().filter_map(first_date);
-        let plausible = found.filter(|taken| !taken.is_after(written));
+        let candidates = [file_name, name, exif.as_bytes()].into_iter().filter_map(first_date);
+        let plausible = candidates.filter(|taken| !taken.is_after(written));
         plausible.min_by_key(|taken| matches!(taken, CaptureTime::Day(_))).unwrap_or(CaptureTime::Unknown)
     }
 
@@ -96,7 +96,7 @@ fn is_date_folder(folder: &[u8]) -> bool {
     };
     let mut is_within = |highest: u64| {
         rest.0.is_empty() || {
-            rest.separator(IN_DATE);
+            rest.separator(DATE_SEPARATORS);
             rest.number(2).is_some_and(|number| (1..=highest).contains(&number))
         }
     };
@@ -105,7 +105,7 @@ fn is_date_folder(folder: &[u8]) -> bool {
 
 fn first_date(name: &[u8]) -> Option<CaptureTime> {
     let begins_number = |at: &usize| *at == 0 || !name[at - 1].is_ascii_digit();
-    (0..name.len()).filter(begins_number).find_map(|at| NameParser(&name[at..]).taken())
+    (0..name.len()).filter(begins_number).find_map(|at| NameParser(&name[at..]).capture_time())
 }
 
 /// The part of a name that is still to be read.
@@ -113,11 +113,13 @@ fn first_date(name: &[u8]) -> Option<CaptureTime> {
 struct NameParser<'a>(&'a [u8]);
 
 impl NameParser<'_> {
-    fn taken(mut self) -> Option<CaptureTime> {
+    fn capture_time(mut self) -> Option<CaptureTime> {
         let year = self.number(4).filter(|year| PLAUSIBLE_YEARS.contains(year))?;
-        let separator = self.separator(IN_DATE);
+        let separator = self.separator(DATE_SEPARATORS);
         let month = self.number(2).filter(|month| (1..=12).contains(month))?;
-        (self.separator(IN_DATE) == separator).then_some(())?;
+        if self.separator(DATE_SEPARATORS) != separator {
+            return None;
+        }
         let day = self.number(2).filter(|day| (1..=31).contains(day))?;
         let midnight_ms = days_since_1970(year, month, day) * DAY_MS;
         match self.time_of_day().or_else(|| self.dahua_time()) {
@@ -132,11 +134,11 @@ impl NameParser<'_> {
 
     /// Milliseconds since midnight, and whether a `Z` follows.
     fn time_of_day(mut self) -> Option<(u64, bool)> {
-        self.separator(BEFORE_TIME);
+        self.separator(DATE_TIME_SEPARATORS);
         let hour = self.number(2).filter(|hour| *hour < 24)?;
-        self.separator(IN_TIME);
+        self.separator(TIME_SEPARATORS);
         let minute = self.number(2)?;
-        self.separator(IN_TIME);
+        self.separator(TIME_SEPARATORS);
         let second = self.number(2)?;
         // The digits may be a counter, in which 000060 has to stay between 000059 and 000100.
         let seconds = if minute < 60 { minute * 60 + second.min(59) } else { 3_599 };
@@ -148,7 +150,10 @@ impl NameParser<'_> {
 
     /// Dahua has more folders after the day, and flags after the time: `/001/jpg/21/21/26[M][0@0][0].jpg`.
     fn dahua_time(self) -> Option<(u64, bool)> {
-        let flags = self.0.iter().position(|byte| *byte == b'[').filter(|_| self.0.starts_with(b"/"))?;
+        if !self.0.starts_with(b"/") {
+            return None;
+        }
+        let flags = self.0.iter().position(|byte| *byte == b'[')?;
         NameParser(&self.0[flags.checked_sub("21/21/26".len())?..flags]).time_of_day()
     }
 

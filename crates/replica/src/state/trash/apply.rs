@@ -45,7 +45,10 @@ impl ApplyBatch<'_> {
         reason: DeleteReason,
         moved_to: Option<&[u8]>,
     ) -> Result<bool, Error> {
-        let Some(name) = name_of(key).filter(|_| !self.trash.is_bypassed) else { return Ok(false) };
+        if self.trash.is_bypassed {
+            return Ok(false);
+        }
+        let Some(name) = bucket_name_of(key) else { return Ok(false) };
         let Some(mut trash) = self.trash_of(name)? else { return Ok(false) };
         if reason == DeleteReason::Rule && self.is_retired_by_admin(&trash, key, header)? {
             trash.evicted_through =
@@ -82,7 +85,9 @@ impl ApplyBatch<'_> {
         if !self.trash.keys.insert(key.to_vec()) || !entries_of(self.store, key, 0, 1)?.is_empty() {
             self.writes.push(Write::Put(entry.list_key(TrashList::Later), Vec::new()));
         }
-        if let Some(hash) = header.own_blob().filter(|_| !is_planted(Bug::TrashDropsReference)) {
+        if let Some(hash) = header.own_blob()
+            && !is_planted(Bug::TrashDropsReference)
+        {
             self.writes
                 .push(Write::Put(reference_key(&hash, &entry), header.meta.size.to_be_bytes().to_vec()));
         }
@@ -119,7 +124,7 @@ impl ApplyBatch<'_> {
         key: &[u8],
         condition: Condition,
     ) -> Result<Outcome, Error> {
-        let name = name_of(key).unwrap_or_default();
+        let name = bucket_name_of(key).unwrap_or_default();
         let (Some(mut trash), Some(mut entry)) = (self.trash_of(name)?, trash_entry(self.store, name, id)?)
         else {
             return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
@@ -177,8 +182,12 @@ impl ApplyBatch<'_> {
             None => Trash { name, ..Trash::default() },
         };
         let before_s = trash.keep_s;
-        trash.keep_s = if may_shorten { keep_s } else { keep_s.max(before_s) };
-        trash.purged = trash.purged.filter(|_| !may_shorten);
+        if may_shorten {
+            trash.keep_s = keep_s;
+            trash.purged = None;
+        } else {
+            trash.keep_s = keep_s.max(before_s);
+        }
         let outcome =
             if trash.keep_s == before_s { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
         self.save_trash(trash)?;
@@ -223,11 +232,11 @@ impl ApplyBatch<'_> {
         let lists = [TrashList::All, TrashList::ByAge, TrashList::Later].map(|list| entry.list_key(list));
         let reference = header.own_blob().map(|hash| reference_key(&hash, entry));
         self.writes.extend(lists.into_iter().chain(reference).chain([entry.own_key()]).map(Write::Delete));
-        self.free(&entry.key, header)
+        self.free_bytes(&entry.key, header)
     }
 
     pub(in crate::state) fn has_trash(&mut self, key: &[u8]) -> Result<bool, Error> {
-        name_of(key).map_or(Ok(false), |name| Ok(self.trash_of(name)?.is_some()))
+        bucket_name_of(key).map_or(Ok(false), |name| Ok(self.trash_of(name)?.is_some()))
     }
 
     pub(super) fn trash_of(&mut self, name: &str) -> Result<Option<Trash>, Error> {
@@ -269,7 +278,7 @@ impl Trash {
     }
 }
 
-fn name_of(key: &[u8]) -> Option<&str> {
+fn bucket_name_of(key: &[u8]) -> Option<&str> {
     bucket_of(key).and_then(|name| str::from_utf8(name).ok())
 }
 

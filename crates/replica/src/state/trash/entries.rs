@@ -78,7 +78,7 @@ pub fn trash_entries(
     max_items: usize,
     max_bytes: usize,
 ) -> Result<Vec<TrashEntry>, Error> {
-    let first = escaped(prefix);
+    let first = entry_prefix(prefix);
     let end = end_of_prefix(&first);
     let start =
         after.map(|(key, id)| [&entry_key(key, id)[..], &[0]].concat()).unwrap_or_default().max(first);
@@ -301,17 +301,19 @@ impl TrashEntry {
     }
 }
 
-fn escaped(key: &[u8]) -> Vec<u8> {
+fn entry_prefix(key: &[u8]) -> Vec<u8> {
     let mut bytes = TRASH_ENTRIES.to_vec();
     for byte in key {
         bytes.push(*byte);
-        bytes.extend((*byte == 0).then_some(ESCAPE));
+        if *byte == 0 {
+            bytes.push(ESCAPE);
+        }
     }
     bytes
 }
 
 fn entry_key(key: &[u8], id: u64) -> Vec<u8> {
-    [&escaped(key)[..], &KEY_END, &id.to_be_bytes()].concat()
+    [&entry_prefix(key)[..], &KEY_END, &id.to_be_bytes()].concat()
 }
 
 fn position_key(name: &[u8], list: TrashList, (arrival, id): TrashPosition) -> Vec<u8> {

@@ -79,8 +79,8 @@ impl ApplyBatch<'_> {
         let is_for_space = matches!(cause, PurgeCause::Space | PurgeCause::ShortLived);
         for (key, ids) in &purged {
             let mut earliest = entries_of(self.store, key, 0, ids.len() + 1)?.into_iter();
-            let left = earliest.find(|entry| !ids.contains_key(&entry.id));
-            self.writes.extend(left.map(|entry| Write::Delete(entry.list_key(TrashList::Later))));
+            let first_remaining = earliest.find(|entry| !ids.contains_key(&entry.id));
+            self.writes.extend(first_remaining.map(|entry| Write::Delete(entry.list_key(TrashList::Later))));
             if is_for_space && self.level()? >= levels::TRASH_ORDER {
                 self.mark_gaps(key, ids)?;
             }
