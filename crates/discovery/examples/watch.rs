@@ -17,6 +17,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node_id: u64 = next_arg()?.parse()?;
     let port: u16 = next_arg()?.parse()?;
     let seconds: u64 = next_arg()?.parse()?;
+
     let discovery = Discovery::start(Scope::from_names(args.collect()))?;
     let mut record = Record {
         protocol_version: PROTOCOL_VERSION,
@@ -27,12 +28,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         state: State::Blank,
         board_hint: None,
     };
+
     let start = Instant::now();
     let end = start + Duration::from_secs(seconds);
     let mut browser = discovery.browse();
     if node_id != 0 {
         discovery.announce(&record, SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))?;
     }
+
     let changes = async {
         sleep_until(start + (end - start) / 2).await;
         if node_id != 0 {
@@ -47,6 +50,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     tokio::select! { () = changes => {}, () = print => {} }
+
     let shutdown_start = Instant::now();
     discovery.shutdown().await;
     println!("shut down in {} ms", shutdown_start.elapsed().as_millis());

@@ -13,12 +13,13 @@ use crate::record::Record;
 /// The service type that nodes announce.
 pub(crate) const SERVICE_TYPE: &str = "_rusty-kv._tcp.local.";
 
-/// The announcement of `record` by a node whose listener is bound to `listen`. It claims only the addresses
-/// on which that listener accepts connections.
+/// Builds the announcement of `record` for a node whose listener is bound to `listen`. It claims only the
+/// addresses on which that listener accepts connections.
 pub(crate) fn service_info(record: &Record, listen: SocketAddr) -> mdns_sd::Result<ServiceInfo> {
     let instance = instance_name(record.node_id);
     let host = format!("rusty-kv-{instance}.local.");
     let txt = record.to_txt();
+
     let mut info =
         ServiceInfo::new(SERVICE_TYPE, &instance, &host, (), listen.port(), &txt[..])?.enable_addr_auto();
     info.set_requires_probe(false);
@@ -28,8 +29,8 @@ pub(crate) fn service_info(record: &Record, listen: SocketAddr) -> mdns_sd::Resu
     Ok(info)
 }
 
-/// Lower case throughout, because the engine looks up its own services by lower-cased name when it repeats an
-/// announcement.
+/// Returns a node's DNS-SD instance name: its id in hex. The name must be lower case, because the mDNS daemon
+/// looks up its own services by lower-cased name when it repeats an announcement.
 pub(crate) fn instance_name(node_id: u64) -> String {
     format!("{node_id:016x}")
 }

@@ -1,14 +1,16 @@
 //! Watches for nodes that appear, change or leave.
 //!
+//! A *browse* is a standing query for our service type. The mDNS daemon sends its results over a channel.
+//!
 //! Invariants:
 //! - An event is reported when something changed. Repeated announcements of the same record and addresses are
 //!   silent.
-//! - The own node is reported only on request.
+//! - This node itself is reported only on request.
 //! - The table of known nodes is bounded. Nodes beyond the bound are dropped, which is logged once.
 //! - A browse whose channel closed (the reader slept through 1,000 events) is opened again, with growing
 //!   pauses. The nodes present are then compared with those already reported. A departure in between may go
 //!   unreported, which is acceptable because a sighting is only a hint.
-//! - The query is repeated every minute. The engine alone would repeat it ever more rarely, down to once an
+//! - The query is repeated every minute. The daemon alone would repeat it ever more rarely, down to once an
 //!   hour. After a switch was off, two boards can miss each other's only announcement: one is not listening
 //!   yet, and its query a moment later arrives within the second in which the other may not repeat itself.
 
@@ -32,7 +34,7 @@ const REFUSALS_LOGGED_MAX: usize = 64;
 /// Pauses before a closed browse is opened again. They double up to the longest.
 const REOPEN_PAUSE_MIN: Duration = Duration::from_millis(100);
 const REOPEN_PAUSE_MAX: Duration = Duration::from_secs(10);
-/// A node that is out of sight is queried for at least this often.
+/// How often the query is repeated, to find nodes whose announcements were missed.
 const QUERY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A change among the nodes in sight.
@@ -45,14 +47,16 @@ pub enum Event {
     Gone(u64),
 }
 
-/// The open browse of a [`Discovery`](crate::Discovery).
+/// A stream of changes among the nodes that a [`Discovery`](crate::Discovery) sees.
 pub struct Browser {
     mdns: Arc<MdnsState>,
+    /// The daemon's events; `None` while the browse is closed.
     channel: Option<Receiver<ServiceEvent>>,
     /// The channel of the repeated query. It is read once `channel` has been emptied and closed, so that no
     /// departure is lost between the two.
     next_channel: Option<Receiver<ServiceEvent>>,
     requery_at: Instant,
+    /// The earliest time at which a closed browse may be opened again.
     reopen_at: Instant,
     reopen_pause: Duration,
     known: KnownNodes,
@@ -71,19 +75,21 @@ impl Browser {
             known: KnownNodes::default(),
             includes_own_id: false,
         };
+
         // The query is sent before the first `next`, so that a node that browses and then announces misses no
         // answer.
         let _retried_by_next = browser.open();
         browser
     }
 
-    /// Also reports every announcement of the own id, repeated or not. It may come from a copy of this node.
+    /// Also reports every announcement of this node's id, repeated or not. It may come from a copy of this
+    /// node.
     pub fn including_own_id(mut self) -> Browser {
         self.includes_own_id = true;
         self
     }
 
-    /// The next change; None once the engine has ended. Cancel safe.
+    /// Waits for the next change. Returns `None` once the daemon has stopped. Cancel safe.
     pub async fn next(&mut self) -> Option<Event> {
         loop {
             let Some(channel) = &self.channel else {
@@ -93,6 +99,7 @@ impl Browser {
                 self.open()?;
                 continue;
             };
+
             let received = tokio::select! {
                 biased;
                 received = channel.recv_async() => received,
@@ -101,6 +108,7 @@ impl Browser {
                     continue;
                 }
             };
+
             match received {
                 Ok(event) => {
                     if let Some(event) = self.handle(event) {
@@ -112,23 +120,27 @@ impl Browser {
         }
     }
 
+    /// Tries to open the browse, and schedules the next attempt. Returns `None` only if the daemon has
+    /// stopped.
     fn open(&mut self) -> Option<()> {
         match self.query() {
             Ok(channel) => self.channel = Some(channel),
             Err(mdns_sd::Error::DaemonShutdown) => return None,
             Err(why) => log::warn!(why:%; "mDNS browse did not open; trying again"),
         }
+
         self.reopen_at = Instant::now() + self.reopen_pause;
         self.reopen_pause = (self.reopen_pause * 2).min(REOPEN_PAUSE_MAX);
         Some(())
     }
 
-    /// Queries the network and has the engine repeat what it knows. This closes the channel opened before.
+    /// Queries the network, and makes the daemon replay its cache. This closes the previous channel.
     fn query(&mut self) -> mdns_sd::Result<Receiver<ServiceEvent>> {
         self.requery_at = Instant::now() + QUERY_INTERVAL;
         self.mdns.daemon.browse(SERVICE_TYPE)
     }
 
+    /// Translates an event of the daemon. Returns `None` if there is nothing to report.
     fn handle(&mut self, event: ServiceEvent) -> Option<Event> {
         match event {
             ServiceEvent::ServiceResolved(service) => {
@@ -153,11 +165,12 @@ impl Drop for Browser {
     }
 }
 
+/// Strips the service type from a full service name, leaving the instance name.
 fn instance_of(fullname: &str) -> &str {
     fullname.strip_suffix(SERVICE_TYPE).and_then(|name| name.strip_suffix('.')).unwrap_or(fullname)
 }
 
-/// What has been reported, by instance name.
+/// The last announcement under each instance name, kept so that only changes are reported.
 #[derive(Default)]
 struct KnownNodes {
     nodes: BTreeMap<String, Result<Sighting, Refusal>>,
@@ -166,6 +179,8 @@ struct KnownNodes {
 }
 
 impl KnownNodes {
+    /// Stores an announcement, and returns the change to report, if any. A node that was in sight is reported
+    /// as gone if its new announcement is refused.
     fn record_announcement(&mut self, instance: &str, parsed: Result<Sighting, Refusal>) -> Option<Event> {
         let previous = self.nodes.get(instance);
         if previous == Some(&parsed) {
@@ -179,6 +194,7 @@ impl KnownNodes {
             }
             return None;
         }
+
         let previous = self.nodes.insert(instance.to_string(), parsed.clone());
         match parsed {
             Ok(sighting) => Some(Event::Seen(sighting)),
@@ -192,6 +208,7 @@ impl KnownNodes {
         }
     }
 
+    /// Forgets an instance. Returns `Gone` if its node was in sight.
     fn record_departure(&mut self, instance: &str) -> Option<Event> {
         let parsed = self.nodes.remove(instance)?;
         let node_id = parse_hex(instance, 16)? as u64;
@@ -224,6 +241,7 @@ mod tests {
         let mut known = KnownNodes::default();
         let (blank, formed) = (sighting(7, State::Blank), sighting(7, State::Formed));
         let name = instance_name(7);
+
         assert_eq!(known.record_announcement(&name, Ok(blank.clone())), Some(Event::Seen(blank.clone())));
         assert_eq!(known.record_announcement(&name, Ok(blank)), None);
         assert_eq!(known.record_announcement(&name, Ok(formed.clone())), Some(Event::Seen(formed.clone())));
@@ -244,6 +262,7 @@ mod tests {
             })
             .count();
         assert_eq!(seen, KNOWN_LIMIT);
+
         assert!(
             known.record_announcement(&instance_name(0), Ok(sighting(0, State::Formed))).is_some(),
             "a known node's changes are still seen"
@@ -274,7 +293,7 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(20);
 
-    /// A node on loopback whose id contains this process's id.
+    /// Announces a node on loopback. Its id ends with this process's id, to keep concurrent runs apart.
     fn start_newcomer(id_prefix: u64) -> (Discovery, Record) {
         let discovery = Discovery::start(Scope::Loopback).unwrap();
         let record = sighting(id_prefix << 32 | u64::from(std::process::id()), State::Blank).record;
@@ -326,6 +345,7 @@ mod tests {
                 assert!(now.elapsed() < TIMEOUT, "it does not ask, or does not read the new answers");
             }
         }
+
         other.shutdown().await;
         let gone =
             timeout(TIMEOUT, next_about(&mut browser, record.node_id)).await.expect("its departure is seen");

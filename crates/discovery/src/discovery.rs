@@ -1,11 +1,12 @@
-//! An mDNS engine. It is started with a scope, announces one node and browses for others.
+//! Runs an mDNS daemon (the background thread of `mdns_sd`) that announces one node and browses for others.
 //!
 //! Invariants:
-//! - An engine has one open browse. A second browse would silence the first.
-//! - The scope is set before anything can be announced, because the engine executes commands in order.
-//! - Dropping a [`Discovery`] ends the engine's thread; `shutdown` also waits for the goodbye to be sent.
+//! - A daemon has at most one open browse. A second browse would silence the first.
+//! - The scope is set before anything can be announced, because the daemon executes commands in order.
+//! - Dropping a [`Discovery`] stops the daemon. `shutdown` also waits until it has sent the *goodbye*, the
+//!   packet that withdraws the announcement.
 //!
-//! The engine shares UDP port 5353 with other mDNS programs on the machine (SO_REUSEADDR and SO_REUSEPORT),
+//! The daemon shares UDP port 5353 with other mDNS programs on the machine (SO_REUSEADDR and SO_REUSEPORT),
 //! as avahi-daemon does. If avahi is configured with `disallow-other-stacks=yes`, `start` fails with
 //! [`Error::Port`].
 
@@ -26,30 +27,33 @@ use crate::record::Record;
 
 /// How long `shutdown` waits for the goodbye.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause before asking a busy engine again.
+/// Pause before retrying a command that the daemon was too busy to accept.
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
-/// A running mDNS engine.
+/// A handle to a running mDNS daemon.
 pub struct Discovery {
     pub(crate) mdns: Arc<MdnsState>,
 }
 
 impl Discovery {
-    /// Starts the engine. Interfaces of the scope that are not up yet are used as soon as they come up.
+    /// Starts the daemon. Interfaces of the scope that are not up yet are used as soon as they come up.
     pub fn start(scope: Scope) -> Result<Discovery, Error> {
         Discovery::start_without(scope, None)
     }
 
-    /// The same, but `borrowed` never counts as this machine's address, because it moves between machines.
+    /// Like `start`, but never treats `shared_address` as this machine's own, because that address moves
+    /// between boards.
     pub fn start_without(scope: Scope, shared_address: Option<IpAddr>) -> Result<Discovery, Error> {
         let discovery = Discovery::open(scope, shared_address)?;
         log::info!(interfaces = discovery.mdns.scope.interfaces().as_str(); "mDNS started");
         Ok(discovery)
     }
 
+    /// Like `start_without`, but does not log the start.
     pub(crate) fn open(scope: Scope, shared_address: Option<IpAddr>) -> Result<Discovery, Error> {
         probe_port().map_err(|errno| Error::Port { interfaces: scope.interfaces(), source: errno.into() })?;
         let daemon = ServiceDaemon::new().map_err(|why| engine_error(&scope, why))?;
+
         let predicate_scope = scope.clone();
         let is_admitted = IfPredicate::new(move |interface| {
             Some(interface.ip()) != shared_address && predicate_scope.admits(&interface.name, interface.ip())
@@ -58,6 +62,7 @@ impl Discovery {
             .disable_interface(IfKind::All)
             .and_then(|()| daemon.enable_interface(IfKind::Predicate(is_admitted)))
             .map_err(|why| engine_error(&scope, why))?;
+
         let mdns = MdnsState { daemon, scope, browsing: AtomicBool::new(false), announced: Mutex::new(None) };
         Ok(Discovery { mdns: Arc::new(mdns) })
     }
@@ -65,16 +70,17 @@ impl Discovery {
     /// Announces this node, whose listener is bound to `listen`. `0.0.0.0` claims every IPv4 address of the
     /// scope, `[::]` every address. From now on browsing skips `record.node_id`.
     ///
-    /// If both are wanted, browse first. Engines drop announcements of a service that they have not asked for
-    /// yet. If a query arrives within a second of an announcement, only the next announcement answers it, 1.1
-    /// s after the first (RFC 6762, section 6).
+    /// To both browse and announce, browse first. A daemon drops announcements of a service that it has not
+    /// asked for yet. If a query arrives within a second of an announcement, only the next announcement
+    /// answers it, 1.1 s after the first (RFC 6762, section 6).
     pub fn announce(&self, record: &Record, listen: SocketAddr) -> Result<(), Error> {
         assert_ne!(listen.port(), 0, "a node announces the port it is bound to");
         *self.mdns.announced.lock().unwrap() = Some(OwnAnnouncement { node_id: record.node_id, listen });
         self.register(record, listen)
     }
 
-    /// Announces a changed record of the same node. Other nodes see it at once.
+    /// Announces a changed record, which other nodes see at once. Panics unless `announce` was called for the
+    /// same node.
     pub fn update(&self, record: &Record) -> Result<(), Error> {
         let listen = match &*self.mdns.announced.lock().unwrap() {
             Some(announced) if announced.node_id == record.node_id => announced.listen,
@@ -83,15 +89,15 @@ impl Discovery {
         self.register(record, listen)
     }
 
-    /// Opens the browse. The previous one must have been dropped.
+    /// Starts watching for other nodes. Panics if the previous `Browser` has not been dropped.
     pub fn browse(&self) -> Browser {
         let was_browsing = self.mdns.browsing.swap(true, Ordering::SeqCst);
         assert!(!was_browsing, "a second browse would silence the first");
         Browser::new(self.mdns.clone())
     }
 
-    /// Sends a goodbye and ends the engine, within a second. Peers report the node as gone, but it stays a
-    /// member of its cluster.
+    /// Sends a goodbye and stops the daemon, waiting at most a second. Peers report the node as gone, but it
+    /// stays a member of its cluster.
     pub async fn shutdown(&self) {
         let goodbye = async {
             loop {
@@ -102,6 +108,7 @@ impl Discovery {
                 }
             }
         };
+
         if tokio::time::timeout(GOODBYE_TIMEOUT, goodbye).await.is_err() {
             log::warn!("mDNS did not stop in time; peers may not have heard the goodbye");
         }
@@ -120,11 +127,13 @@ impl Drop for Discovery {
     }
 }
 
+/// Wraps an error of the daemon, adding the interfaces that were tried.
 pub(crate) fn engine_error(scope: &Scope, why: mdns_sd::Error) -> Error {
     Error::Engine { interfaces: scope.interfaces(), reason: why.to_string() }
 }
 
-/// The engine binds in its own thread and does not report a failure, so the same bind is tried here first.
+/// Checks that the mDNS port can be bound. The daemon binds it in its own thread, and does not report a
+/// failure.
 fn probe_port() -> rustix::io::Result<()> {
     let probe = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
     sockopt::set_socket_reuseaddr(&probe, true)?;

@@ -1,5 +1,5 @@
-//! Errors of mDNS, each with the interfaces that were tried. The alternative to mDNS differs between clients
-//! and nodes, so the caller has to name it.
+//! Errors of mDNS, each with the interfaces that were tried. The caller adds the advice on what to use
+//! instead: `--addr` for a client, `--peers` for a node.
 
 use std::io;
 use std::time::Duration;

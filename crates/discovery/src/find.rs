@@ -22,6 +22,8 @@ pub async fn find(
     let discovery = Discovery::start(scope.clone())?;
     let mut browser = discovery.browse();
     let mut nodes: BTreeMap<u64, Sighting> = BTreeMap::new();
+
+    // Yields true once there are enough nodes, and false if the mDNS daemon stops first.
     let collect = async {
         while let Some(event) = browser.next().await {
             match event {
@@ -36,6 +38,7 @@ pub async fn find(
         false
     };
     let daemon_stopped = tokio::time::timeout(limit, collect).await == Ok(false);
+
     if !nodes.is_empty() {
         return Ok(nodes.into_values().collect());
     }

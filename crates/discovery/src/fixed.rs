@@ -11,8 +11,8 @@ use std::str::FromStr;
 /// The port of a node that is named without one.
 pub const DEFAULT_PORT: u16 = 50051;
 
-/// Longest list of nodes. A cluster has at most 7 members; the rest allows for replacements, not for a pasted
-/// file.
+/// Longest list of nodes. A cluster has at most 7 voters; the margin allows for replacements, but not for a
+/// file that was pasted by mistake.
 const PEERS_LIMIT: usize = 32;
 /// Longest host name (RFC 1035, section 2.3.4).
 const HOST_BYTES: usize = 253;
@@ -61,6 +61,7 @@ impl FromStr for Peer {
             Some(("https", _)) => return Err(refuse("https is not supported")),
             Some(_) => return Err(refuse("the scheme is not http")),
         };
+
         let (host, port) = split_host_and_port(address).map_err(refuse)?;
         check_host(host).map_err(refuse)?;
         let port = match port {
@@ -87,6 +88,7 @@ fn bad_peer(item: &str, why: &'static str) -> BadPeer {
     BadPeer { piece: item.chars().take(HOST_BYTES).collect(), why }
 }
 
+/// Splits an address into its host, without brackets, and its unparsed port, if it has one.
 fn split_host_and_port(address: &str) -> Result<(&str, Option<&str>), &'static str> {
     if let Some(rest) = address.strip_prefix('[') {
         let (host, after) = rest.split_once(']').ok_or("the bracket is not closed")?;
@@ -99,6 +101,7 @@ fn split_host_and_port(address: &str) -> Result<(&str, Option<&str>), &'static s
             None => Err("after the bracket comes `:port` or nothing"),
         };
     }
+
     match address.split_once(':') {
         None => Ok((address, None)),
         // `::1:50051` could be read in two ways. Only a text that is an IPv6 address as a whole is accepted
@@ -133,6 +136,7 @@ fn is_host_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_')
 }
 
+/// Parses a port from 1 to 65535. Unlike `str::parse`, it refuses a leading `+`.
 fn parse_port(text: &str) -> Option<u16> {
     let has_only_digits = text.bytes().all(|b| b.is_ascii_digit());
     text.parse().ok().filter(|port| has_only_digits && *port != 0)
@@ -196,6 +200,7 @@ mod tests {
             assert_eq!(error.piece, item, "{list}");
             assert!(error.why.contains(why), "{list}: {error}");
         }
+
         let many: Vec<String> = (0..33).map(|n| format!("pi{n}")).collect();
         assert_eq!(parse_peers(&many.join(",")).unwrap_err().piece, "pi32");
     }

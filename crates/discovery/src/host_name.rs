@@ -1,4 +1,4 @@
-//! A host name in `.local` that moves between nodes.
+//! Announces and resolves a host name in `.local` that moves between nodes.
 //!
 //! - It is announced without probing. A successor that still hears its predecessor would otherwise rename
 //!   itself. So the caller must ask first whether another host has the name: see [`resolve`].
@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::interfaces::Scope;
 use crate::mdns_state::MdnsState;
 
-/// The engine announces host names only as part of a service.
+/// A service type that only carries the name: the mDNS daemon announces no host name without a service.
 const SERVICE_TYPE: &str = "_rusty-kv-name._tcp.local.";
 /// Most addresses collected for one name.
 const RESOLVED_MAX: usize = 64;
@@ -43,7 +43,7 @@ impl HostName {
     }
 
     /// Announces the name now and a second later, and answers queries from then on. Each address is used on
-    /// the interfaces of its subnet. No address withdraws the name.
+    /// the interfaces of its subnet. An empty list withdraws the name.
     pub fn announce(&self, addresses: &[IpAddr]) -> Result<(), Error> {
         let no_text: &[(&str, &str)] = &[];
         ServiceInfo::new(SERVICE_TYPE, &self.instance, &self.host, addresses, self.port, no_text)
@@ -61,12 +61,14 @@ impl Drop for HostName {
     }
 }
 
-/// Every address that is reported for `label`.local within `time`. Queries are sent after 0, 1 and 3 s.
+/// Collects the addresses that are reported for `label`.local during `time`. Queries are sent after 0, 1 and
+/// 3 s.
 pub async fn resolve(scope: Scope, label: &str, time: Duration) -> Result<BTreeSet<IpAddr>, Error> {
-    // A new engine has no cache, so only hosts that answer now count.
+    // A new daemon has an empty cache, so only hosts that answer now count.
     let discovery = Discovery::open(scope.clone(), None)?;
     let to_error = |why| engine_error(&scope, why);
     let events = discovery.mdns.daemon.resolve_hostname(&local_host_name(label), None).map_err(to_error)?;
+
     let mut all_addresses = BTreeSet::new();
     let collect = async {
         while let Ok(event) = events.recv_async().await {
@@ -76,6 +78,8 @@ pub async fn resolve(scope: Scope, label: &str, time: Duration) -> Result<BTreeS
             }
         }
     };
+
+    // Timing out is the normal case: the events end only if the daemon stops.
     match tokio::time::timeout(time, collect).await {
         Ok(()) => Err(to_error(mdns_sd::Error::DaemonShutdown)),
         Err(_elapsed) => Ok(all_addresses),

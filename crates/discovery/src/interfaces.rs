@@ -5,15 +5,15 @@
 //! reaches an unrelated container. [`Scope::admits`] is the one rule for both the interfaces used here and
 //! each address heard.
 //!
-//! The engine checks the interfaces every 5 seconds. When an interface comes up later (Wi-Fi) or DHCP changes
-//! an address, the node is announced again there with the new address. Other nodes drop the old address a
-//! second after they hear of the new one. When an interface loses its link, the nodes heard on it are
-//! reported as gone.
+//! The mDNS daemon checks the interfaces every 5 seconds. When an interface comes up later (Wi-Fi) or DHCP
+//! changes an address, the node is announced again there with the new address. Other nodes drop the old
+//! address a second after they hear of the new one. When an interface loses its link, the nodes heard on it
+//! are reported as gone.
 //!
-//! The engine skips point-to-point interfaces, such as those of WireGuard and other tunnels, even if the user
+//! The daemon skips point-to-point interfaces, such as those of WireGuard and other tunnels, even if the user
 //! names them. [`Scope::tunnels`] lists them.
 //!
-//! Limit: when the engine starts, it joins the multicast group on every interface, then leaves it on those
+//! Limit: when the daemon starts, it joins the multicast group on every interface, then leaves it on those
 //! outside the scope. The kernel reports this to the routers there with a few IGMP and MLD packets. No name,
 //! query or answer is sent outside the scope.
 
@@ -27,7 +27,7 @@ use if_addrs::Interface;
 pub enum Scope {
     /// This machine only, at 127.0.0.1; for several nodes on one machine.
     Loopback,
-    /// These interfaces, of whatever kind.
+    /// The interfaces with these names, even virtual ones.
     Named(Vec<String>),
     /// Every interface that may reach another board.
     Lan,
@@ -47,11 +47,13 @@ impl Scope {
         }
     }
 
-    /// Whether `address` may be used. It is this machine's own address on `interface`, or one heard over it.
+    /// Returns whether `address` may be used. The address is either this machine's own on `interface`, or one
+    /// that was heard over that interface.
     pub fn admits(&self, interface: &str, address: IpAddr) -> bool {
         if address.is_unspecified() || address.is_multicast() {
             return false;
         }
+
         // Only IPv4 is used on loopback: each node then has one address, which exists even if IPv6 is
         // switched off.
         let loopback = is_loopback(interface) && address.is_ipv4() && address.is_loopback();
@@ -86,6 +88,7 @@ impl Scope {
         tunnels.into_iter().collect::<Vec<_>>().join(", ")
     }
 
+    /// Returns the entries of `all` that are up and in this scope. An interface has one entry per address.
     fn up_among<'a>(&self, all: &'a [Interface]) -> impl Iterator<Item = &'a Interface> {
         all.iter().filter(|interface| interface.is_oper_up() && self.admits(&interface.name, interface.ip()))
     }
@@ -107,6 +110,7 @@ impl Scope {
                 .collect(),
             _ => Vec::new(),
         };
+
         let describe = |(name, is_p2p): (&str, bool)| {
             if is_p2p { format!("{name} (point-to-point: no mDNS)") } else { String::from(name) }
         };
@@ -115,7 +119,7 @@ impl Scope {
     }
 }
 
-/// Name prefixes of interfaces that are made by software.
+/// Name prefixes of virtual interfaces, such as those of containers, virtual machines and VPNs.
 const VIRTUAL_PREFIXES: [&str; 18] = [
     "docker",
     "br-",
@@ -226,6 +230,7 @@ mod tests {
             interface("wg0", true),
             interface("ppp0", true),
         ];
+
         assert_eq!(named(&["wg0", "eth0"]).tunnels_among(&all), "wg0");
         assert_eq!(named(&["wg0", "ppp0"]).tunnels_among(&all), "ppp0, wg0");
         assert_eq!(named(&["eth0"]).tunnels_among(&all), "");

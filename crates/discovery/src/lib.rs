@@ -1,4 +1,8 @@
-//! Finds nodes: announced and seen by mDNS, or named in a fixed list.
+//! Finds nodes, by mDNS or from a fixed list of addresses.
+//!
+//! `Discovery` announces this node's `Record` on the interfaces of a `Scope`. Its `Browser` reports each
+//! other node as a `Sighting`: a record and addresses. A client calls `find` instead. The packets are handled
+//! by the *daemon*, the background thread of the `mdns_sd` crate.
 //!
 //! Promises:
 //! - Everything here is a **hint**. A sighting says "somebody claims that this node answers there"; the
@@ -6,7 +10,7 @@
 //!   goodbye, or is not heard from for hours, is still a member.
 //! - Text from the network is parsed once, into types whose fields are bounded and printable, or refused with
 //!   a reason. Parsing never panics.
-//! - A node never reports itself, and an unchanged sighting is reported once.
+//! - An unchanged sighting of another node is reported once. A node reports itself only on request.
 //! - Interfaces are chosen before anything is announced. In [`Scope::Loopback`] all announcements and queries
 //!   stay on 127.0.0.1.
 //! - Errors name the interfaces tried.

@@ -75,6 +75,7 @@ impl fmt::Display for NodeName {
     }
 }
 
+/// Returns a copy of `text` if it consists of 1 to `limit` allowed characters.
 fn validate(text: &str, limit: usize) -> Result<String, BadName> {
     let is_valid = (1..=limit).contains(&text.len()) && text.chars().all(is_name_char);
     // Untrusted text is cut so that it cannot fill a log line.

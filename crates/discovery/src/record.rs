@@ -62,6 +62,7 @@ impl Record {
         let text = |key: &'static str| {
             str::from_utf8(value(key).unwrap_or_default()).map_err(|_| Malformed::NotText(key))
         };
+
         Ok(Record {
             protocol_version: text("v")?
                 .parse()
@@ -122,6 +123,8 @@ pub(crate) fn parse_hex(text: &str, digits: usize) -> Option<u128> {
     is_well_formed.then(|| u128::from_str_radix(text, 16).expect("hex digits of at most 128 bits"))
 }
 
+/// Parses the hex value of the field `key`; an empty value is `None`. `expected` describes the form for the
+/// error.
 fn parse_optional_hex(
     key: &'static str,
     text: &str,
@@ -219,6 +222,7 @@ mod tests {
             ("b", b"12345678123456789"),
             ("h", b"\xff\xfe"),
         ];
+
         for (key, value) in wrong {
             let mut bad = txt(&blank());
             bad.insert(key.to_string(), value.to_vec());
@@ -248,6 +252,7 @@ mod tests {
                     _ => value.truncate(random.usize(..=value.len())),
                 }
             }
+
             if let Ok(record) = parse(&noise) {
                 accepted += 1;
                 assert_eq!(parse(&txt(&record)), Ok(record.clone()));
@@ -256,6 +261,7 @@ mod tests {
                 }));
             }
         }
+
         assert!(
             (1_000..99_000).contains(&accepted),
             "the noise must reach both outcomes: {accepted} accepted"

@@ -10,11 +10,11 @@ use crate::record::{Malformed, Record, parse_hex};
 /// Most addresses kept for one node. IPv4 addresses are kept first, the rest is dropped.
 const ADDRESSES_LIMIT: usize = 8;
 
-/// A node that somebody claims to be at these addresses. There is at least one; IPv4 comes first, link-local
-/// IPv6 last.
+/// An unproven claim that a node answers at certain addresses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sighting {
     pub record: Record,
+    /// Never empty. IPv4 comes first, link-local IPv6 last.
     pub addresses: Vec<SocketAddr>,
 }
 
@@ -40,13 +40,14 @@ pub(crate) struct ScopedAddress {
 }
 
 impl Sighting {
-    /// Reads what the engine resolved under the instance name `instance`.
+    /// Parses and checks a service that the mDNS daemon resolved under the instance name `instance`.
     pub(crate) fn read(
         scope: &Scope,
         instance: &str,
         service: &ResolvedService,
     ) -> Result<Sighting, Refusal> {
         let record = Record::parse(|key| service.get_property_val(key).flatten())?;
+
         // The instance name must be the node id, because a goodbye carries only the name and has to identify
         // the node that left.
         if parse_hex(instance, 16) != Some(record.node_id.into()) {
@@ -55,12 +56,14 @@ impl Sighting {
         if service.port == 0 {
             return Err(Refusal::Port);
         }
+
         let addresses =
             usable_addresses(scope, service.port, service.addresses.iter().flat_map(scoped_addresses));
         if addresses.is_empty() { Err(Refusal::Unreachable) } else { Ok(Sighting { record, addresses }) }
     }
 }
 
+/// Pairs an address with each interface on which it was heard.
 fn scoped_addresses(address: &ScopedIp) -> Vec<ScopedAddress> {
     let ip = address.to_ip_addr();
     let interfaces = match address {
@@ -71,6 +74,7 @@ fn scoped_addresses(address: &ScopedIp) -> Vec<ScopedAddress> {
     interfaces.iter().map(|id| ScopedAddress { ip, interface: id.name.clone(), index: id.index }).collect()
 }
 
+/// Returns up to `ADDRESSES_LIMIT` distinct addresses that `scope` admits, the preferred ones first.
 fn usable_addresses(
     scope: &Scope,
     port: u16,
@@ -87,12 +91,14 @@ fn usable_addresses(
             IpAddr::V6(ip) => Some((ip, port).into()),
         })
         .collect();
+
     addresses.sort_by_key(|address| (rank(address.ip()), *address));
     addresses.dedup();
     addresses.truncate(ADDRESSES_LIMIT);
     addresses
 }
 
+/// Ranks an address by preference; lower is better.
 fn rank(ip: IpAddr) -> u8 {
     match ip {
         IpAddr::V4(_) => 0,

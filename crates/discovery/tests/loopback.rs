@@ -1,4 +1,4 @@
-//! Nodes come, change and leave on one machine, each with its own engine and sockets, on 127.0.0.1 only.
+//! Nodes come, change and leave on one machine, each with its own mDNS daemon and sockets, on 127.0.0.1 only.
 //!
 //! Other nodes may be running on this machine at the same time, so each test looks only at the nodes it made.
 
@@ -34,11 +34,13 @@ impl Node {
             state: State::Blank,
             board_hint: None,
         };
+
         let browser = discovery.browse();
         discovery.announce(&record, SocketAddr::from((Ipv4Addr::UNSPECIFIED, port))).unwrap();
         Node { discovery, browser, record }
     }
 
+    /// Returns the event by which others should see this node at `port`.
     fn sighting(&self, port: u16) -> Event {
         Event::Seen(Sighting {
             record: self.record.clone(),
@@ -57,11 +59,13 @@ impl Node {
             if !ours.contains(&node_id_of(&event)) {
                 continue;
             }
+
             let at = expected.iter().position(|wanted| *wanted == event);
             expected.remove(at.unwrap_or_else(|| panic!("{event:?} instead of {expected:?}")));
         }
     }
 
+    /// Asserts that no event about the nodes in `ours` arrives for the given time.
     async fn sees_nothing(&mut self, ours: &[u64], during: Duration) {
         let quiet = async {
             loop {
@@ -141,6 +145,7 @@ async fn a_node_that_comes_back_elsewhere_is_seen_there() {
     let mut watcher = Node::start("garden", ours[0], 5);
     let mut node = Node::start("garden", ours[1], 6);
     watcher.sees(&ours, vec![node.sighting(6)]).await;
+
     // Wait for a later second: only then does a newer record replace an older one (RFC 6762, section 10.2).
     sleep(Duration::from_millis(1_500)).await;
     node.discovery.announce(&node.record, SocketAddr::from((Ipv4Addr::LOCALHOST, 7))).unwrap();
@@ -159,8 +164,10 @@ async fn withdrawn_host_name_resolves_only_to_its_successor() {
             != [address].into()
         {}
     };
+
     first.announce(&[old]).unwrap();
     timeout(TIMEOUT, resolves_to(old)).await.unwrap();
+
     second.announce(&[new]).unwrap();
     drop(first);
     timeout(TIMEOUT, resolves_to(new)).await.unwrap();

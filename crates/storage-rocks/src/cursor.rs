@@ -1,4 +1,7 @@
-//! Iterates over a range of keys in either direction, past damaged values and over known gaps (see `gaps`).
+//! Iterates over a range of keys in either direction, reading past damaged values and skipping known gaps.
+//!
+//! A *gap* is a range with many tombstones and no keys (see `tombstone_ranges`). The gaps divide the scanned
+//! range into *sections*, and each section gets its own RocksDB iterator.
 
 use rocksdb::{DBRawIterator, ErrorKind, ReadOptions};
 use storage::{Error, Pair};
@@ -15,18 +18,20 @@ pub(crate) enum Direction {
     Reverse,
 }
 
-/// The pairs of a view with keys in a range. Keys have their prefix here.
+/// An iterator over a snapshot's pairs in a range of keys. All keys here include `DATA_PREFIX`.
 pub(crate) struct Cursor<'a> {
     view: &'a SnapshotView<'a>,
     /// Ascending ranges in which the view has no keys.
     gaps: &'a [KeyRange],
     direction: Direction,
-    /// The keys that have not been returned yet: those up to the next gap, and the others.
+    /// The unread part of the current section.
     section: KeyRange,
+    /// The part of the range beyond the gap that ends the current section.
     rest: KeyRange,
     /// Positioned at the pair returned last. `None` at the beginning of a section, and after it has failed.
     iterator: Option<DBRawIterator<'a>>,
-    /// The first range with many tombstones that it has stepped through.
+    /// The first long run of tombstones that the cursor had to step through, for the caller to record as a
+    /// gap.
     pub new_gap: Option<KeyRange>,
 }
 
@@ -41,14 +46,17 @@ impl<'a> Cursor<'a> {
         Cursor { view, gaps, direction, section, rest: range, iterator: None, new_gap: None }
     }
 
-    /// The next section ends at the next gap, and the rest begins beyond that gap.
+    /// Splits `rest` at the next gap. The part up to the gap becomes the current section.
     fn begin_section(&mut self) {
         self.iterator = None;
         self.section = std::mem::take(&mut self.rest);
         let KeyRange { start, end } = &mut self.section;
+
+        // Only the gaps that overlap the remaining range matter.
         let first = self.gaps.partition_point(|gap| gap.end <= *start);
         let gaps = &self.gaps[first..];
         let gaps = &gaps[..gaps.partition_point(|gap| gap.start < *end)];
+
         match (self.direction, gaps) {
             (_, []) => {}
             (Direction::Forward, [gap, ..]) => {
@@ -60,12 +68,14 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// `tombstones_max`: at more of them in a row, the iterator fails as incomplete. 0 is no limit.
+    /// Opens an iterator at the section's first pair in the cursor's direction. The iterator fails with
+    /// `Incomplete` at more than `tombstones_max` tombstones in a row; 0 means no limit.
     fn seek(&self, tombstones_max: u64) -> DBRawIterator<'a> {
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(self.section.start.clone());
         options.set_iterate_upper_bound(self.section.end.clone());
         options.set_max_skippable_internal_keys(tombstones_max);
+
         let mut iterator = self.view.snapshot.raw_iterator_opt(options);
         match self.direction {
             Direction::Forward => iterator.seek(&self.section.start),
@@ -74,7 +84,7 @@ impl<'a> Cursor<'a> {
         iterator
     }
 
-    /// Seeks past any number of tombstones, and notes their range.
+    /// Seeks past any number of tombstones, and records their range in `new_gap` unless that is set already.
     fn seek_past_tombstones(&mut self) -> DBRawIterator<'a> {
         let iterator = self.seek(0);
         if self.new_gap.is_none() && iterator.status().is_ok() {
@@ -88,7 +98,7 @@ impl<'a> Cursor<'a> {
         iterator
     }
 
-    /// The next pair of the section.
+    /// Returns the next pair of the section, or `None` at its end.
     fn advance(&mut self) -> Result<Option<Pair>, Error> {
         let mut iterator = match self.iterator.take() {
             Some(mut iterator) => {
@@ -103,11 +113,13 @@ impl<'a> Cursor<'a> {
         if !iterator.valid() && iterator.status().is_err_and(|error| error.kind() == ErrorKind::Incomplete) {
             iterator = self.seek_past_tombstones();
         }
+
         if let Some((key, value)) = iterator.item() {
             let pair = (key.to_vec(), value.to_vec());
             self.iterator = Some(iterator);
             return Ok(Some(pair));
         }
+
         // This is the end of the section or unreadable data; only the status says which.
         match iterator.status().map_err(engine_error("cannot read", self.view.path)) {
             Err(error) if is_value_damage(&error) => self.read_damaged()?.map(Some).ok_or(error),
@@ -115,7 +127,8 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// The pair at which the iterator has failed, with its value from the fallback.
+    /// Finds the key at which the iterator has failed, and reads its value through the fallback. Returns
+    /// `None` if the key cannot be found.
     fn read_damaged(&self) -> Result<Option<Pair>, Error> {
         let KeyRange { start, end } = &self.section;
         let key = match self.direction {
@@ -142,6 +155,9 @@ impl Iterator for Cursor<'_> {
             }
             self.begin_section();
         };
+
+        // Shrink the section, so that a new iterator resumes beyond this key. Appending a zero byte gives the
+        // smallest greater key.
         if let Ok((key, _)) = &pair {
             match self.direction {
                 Direction::Forward => {

@@ -1,4 +1,7 @@
-//! Reads past damage in the files of separate values (see `separate`), which affects single values only.
+//! Reads past damage in value files (see `separate`).
+//!
+//! Such damage affects only single values, because the keys are in the tables. A read that meets a damaged
+//! value asks the *fallback* for a peer's copy, and changes nothing on the disk.
 
 use std::{
     path::Path,
@@ -11,10 +14,11 @@ use storage::{Error, Fallback, FallbackResult, engine};
 
 use crate::{APPLIED_KEY, KEY_MAX_BYTES, engine_error};
 
-/// Shared by the generations of one state. It is set when the node can reach its peers, which is after they are opened.
+/// The fallback that all generations of a state share. It is set only after they are opened, once the node
+/// can reach its peers.
 pub(super) type SharedFallback = Arc<OnceLock<Arc<dyn Fallback>>>;
 
-/// One consistent view of the database in `path`. Keys have their prefix here.
+/// One consistent view of the database in `path`. All keys here include `DATA_PREFIX`.
 pub(super) struct SnapshotView<'a> {
     pub snapshot: Snapshot<'a>,
     pub path: &'a Path,
@@ -22,13 +26,15 @@ pub(super) struct SnapshotView<'a> {
 }
 
 impl SnapshotView<'_> {
-    /// The value of a key, from the fallback if it is damaged here.
+    /// Returns a key's value, from the fallback if the local copy is damaged.
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let error = match self.snapshot.get(key).map_err(engine_error("cannot read", self.path)) {
             Err(error) if is_value_damage(&error) => error,
             read => return read,
         };
+
         let Some(fallback) = self.fallback.get() else { return Err(error) };
+        // The fallback knows keys without their prefix.
         match fallback.fetch(&key[1..], self.applied()?.index) {
             FallbackResult::Copy(value) => Ok(Some(value)),
             FallbackResult::NoCopy => Err(narrow_to_value(&key[1..], error)),
@@ -36,7 +42,8 @@ impl SnapshotView<'_> {
         }
     }
 
-    /// The first key from `from` on, whether its value can be read or not.
+    /// Returns the first key at or after `from`, even if its value is damaged, or `None` if there is no such
+    /// key.
     ///
     /// An iterator fails at a damaged value without showing its key. But it checks its upper bound before it
     /// reads the value, so a binary search over that bound finds the key, byte by byte.
@@ -47,6 +54,8 @@ impl SnapshotView<'_> {
             if has_key_below(0)? {
                 return Ok(Some(key));
             }
+
+            // The next byte is the largest one that has no key below it.
             let mut next = 0_u8;
             for bit in (0..u8::BITS).rev() {
                 if !has_key_below(next | 1 << bit)? {
@@ -58,7 +67,8 @@ impl SnapshotView<'_> {
         Ok(None)
     }
 
-    /// The last key before `end`, found in the same way as by [`first_key`](SnapshotView::first_key). Empty if there is none.
+    /// Returns the last key before `end`, found in the same way as by [`first_key`](SnapshotView::first_key).
+    /// If there is no such key, the result is an empty key, not `None`.
     pub fn last_key(&self, end: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let mut key = Vec::new();
         while key.len() <= KEY_MAX_BYTES {
@@ -66,6 +76,8 @@ impl SnapshotView<'_> {
             if !has_key_from(0)? {
                 return Ok(Some(key));
             }
+
+            // The next byte is the largest one that has a key at or above it.
             let mut next = 0_u8;
             for bit in (0..u8::BITS).rev() {
                 if has_key_from(next | 1 << bit)? {
@@ -77,14 +89,17 @@ impl SnapshotView<'_> {
         Ok(None)
     }
 
+    /// Returns whether there is a key in `start..end`. A key with a damaged value counts.
     pub fn has_key(&self, start: &[u8], end: &[u8]) -> Result<bool, Error> {
         if start >= end {
             return Ok(false);
         }
+
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(end);
         let mut pairs = self.snapshot.raw_iterator_opt(options);
         pairs.seek(start);
+
         match pairs.status().map_err(engine_error("cannot read", self.path)) {
             Err(error) if is_value_damage(&error) => Ok(true),
             status => status.map(|()| pairs.valid()),
@@ -97,15 +112,17 @@ impl SnapshotView<'_> {
     }
 }
 
-/// Whether RocksDB blames one of its blob files. It says so only in words, and the path may have any word in it.
+/// Returns whether an error reports damage in a value file, as opposed to the rest of the database.
 pub(super) fn is_value_damage(error: &Error) -> bool {
     let Error::DamagedTables { path, detail } = error else { return false };
+
+    // RocksDB says so only in the message. Ignore the database's path there, which may contain any word.
     let detail = detail.replace(&*path.to_string_lossy(), "").to_lowercase();
-    // The second is what it says about one field in the header of such a file.
+    // The second message is about a damaged field in the header of a value file.
     detail.contains("blob") || detail.contains("column family id mismatch")
 }
 
-/// Narrows damage that was found at `key` down to its value, if that is where it is.
+/// Turns damage in a value file into `Error::DamagedValue` for `key`. Any other error is returned unchanged.
 pub(super) fn narrow_to_value(key: &[u8], error: Error) -> Error {
     let is_in_value_file = is_value_damage(&error);
     match error {
@@ -149,6 +166,7 @@ mod tests {
         forward
     }
 
+    /// A fallback that has a copy of every value while its flag is set, and none otherwise.
     struct Peer(AtomicBool);
 
     impl Fallback for Peer {
@@ -159,7 +177,7 @@ mod tests {
         }
     }
 
-    /// A state in whose file of values one bit is changed. `at` finds the byte.
+    /// Creates a state with one flipped bit in its value file. `at` picks the byte from the file's contents.
     fn damaged_state(scratch: &Path, at: impl Fn(&[u8]) -> usize) -> RocksGenerations {
         // The path must not decide the kind of damage.
         let generations = RocksGenerations::new(&scratch.join("blob"), RocksTuning::default());
@@ -168,6 +186,7 @@ mod tests {
         state.write(&puts.collect::<Vec<_>>(), LogId::new(Term(1), APPLIED)).unwrap();
         state.flush().unwrap();
         drop(state);
+
         let mut files = fs::read_dir(scratch.join("blob/state.0")).unwrap().map(|item| item.unwrap().path());
         let path = files.find(|path| path.extension().is_some_and(|kind| kind == "blob")).unwrap();
         let mut bytes = fs::read(&path).unwrap();
@@ -192,6 +211,7 @@ mod tests {
             let peer = Arc::new(Peer(AtomicBool::new(false)));
             generations.set_fallback(peer.clone());
             let (state, copy) = (generations.open(0).unwrap(), generations.checkpoint(0).unwrap());
+
             let is_named = |error| matches!(error, Error::DamagedValue { key: named, .. } if named == key);
             assert!(is_named(scan(&*state).unwrap_err()) && is_named(state.get(&key).unwrap_err()));
 

@@ -1,4 +1,4 @@
-//! The generations of a state in RocksDB, one directory each.
+//! The generations of a state in RocksDB, one directory each. Installing a snapshot starts a new generation.
 //!
 //! | name | what |
 //! |---|---|
@@ -7,8 +7,8 @@
 //! | `state.<g>/DISCARDED` | its other files were deleted to make space for its replacement |
 //! | `state.<g>.checkpoint.<n>/` | a frozen copy or a fork of it; its tables are hard links, so it takes little space until the original changes |
 //!
-//! The mark of damage lies among the files that it is about, because it has to go with them. Whoever meets
-//! the damage may end at once, and only the next start can replace the state.
+//! Damage is recorded in a file, because the process that finds it may exit at once, and only the next start
+//! can replace the state. The marker is inside the generation's directory, so that both are deleted together.
 //!
 //! A database that another thread is closing still holds its files. So a generation counts as open until it
 //! is completely closed, and callers that need it meanwhile wait.
@@ -33,33 +33,37 @@ use storage::{
 use crate::{RocksState, RocksTuning, damaged_values::SharedFallback};
 
 const CHECKPOINT_INFIX: &str = ".checkpoint.";
-/// No name that RocksDB gives to a file, so it leaves this one alone.
+/// Names of the marker files. RocksDB uses neither name, so it leaves these files alone.
 const DAMAGED: &str = "DAMAGED";
 const DISCARDED: &str = "DISCARDED";
 
-/// See [`StateGenerations`]. All clones share the open generations.
+/// The [`StateGenerations`] in a node's data directory. All clones share the open generations.
 #[derive(Clone)]
 pub struct RocksGenerations(Arc<StateDirectory>);
 
+/// The data directory, and everything that its generations and checkpoints share.
 struct StateDirectory {
     path: PathBuf,
     tuning: RocksTuning,
+    /// The open generations by number. An entry that cannot be upgraded is still being closed.
     open: Mutex<BTreeMap<u64, Weak<OpenGeneration>>>,
+    /// Notified when an entry is removed from `open`.
     closed: Condvar,
     next_checkpoint: AtomicU64,
     fallback: SharedFallback,
 }
 
-/// An open generation.
+/// An open generation. It forwards calls to its `RocksState`, and records any damage that they find.
 struct OpenGeneration {
     directory: Arc<StateDirectory>,
     generation: u64,
+    /// Whether `stage` created this handle. A flush must then also make the new directory durable.
     is_staged: bool,
-    /// Absent only while it is dropped.
+    /// `None` only during `drop`.
     state: Option<RocksState>,
 }
 
-/// An open checkpoint.
+/// An open copy of a generation. Dropping it deletes its directory.
 struct Checkpoint {
     directory: Arc<StateDirectory>,
     /// The generation that it was made from, with which it shares files.
@@ -67,12 +71,12 @@ struct Checkpoint {
     path: PathBuf,
     /// Only a fork may be written.
     is_fork: bool,
-    /// Absent only while it is dropped.
+    /// `None` only during `drop`.
     state: Option<RocksState>,
 }
 
 impl RocksGenerations {
-    /// The states in `dir`, a node's data directory. Creates nothing yet.
+    /// Manages the states in `dir`, a node's data directory. Creates nothing yet.
     pub fn new(dir: &Path, tuning: RocksTuning) -> RocksGenerations {
         RocksGenerations(Arc::new(StateDirectory {
             path: dir.into(),
@@ -84,6 +88,7 @@ impl RocksGenerations {
         }))
     }
 
+    /// Returns the generation's existing handle, or opens it. Waits if it is still being closed.
     fn open_state(&self, generation: u64) -> Result<Arc<OpenGeneration>, Error> {
         let directory = &self.0;
         let mut open = directory.lock_open();
@@ -93,9 +98,10 @@ impl RocksGenerations {
                 None => open = directory.closed.wait(open).unwrap_or_else(PoisonError::into_inner),
             }
         }
+
         let path = state_path(&directory.path, generation);
         if path.join(DISCARDED).exists() {
-            // A crash may have interrupted that.
+            // Finish the deletion, in case a crash interrupted `discard`.
             remove_database_files(&path)?;
             let detail = "it was deleted to make space for a new copy".into();
             return Err(Error::DamagedTables { path, detail });
@@ -103,9 +109,11 @@ impl RocksGenerations {
         if generation > 0 && !has_database(&path) {
             return Err(missing_generation(&directory.path, generation));
         }
+
         self.open_and_register(&mut open, generation, false)
     }
 
+    /// Opens or creates the generation's database, and adds it to `open`.
     fn open_and_register(
         &self,
         open: &mut BTreeMap<u64, Weak<OpenGeneration>>,
@@ -114,10 +122,14 @@ impl RocksGenerations {
     ) -> Result<Arc<OpenGeneration>, Error> {
         let directory = &self.0;
         let path = state_path(&directory.path, generation);
+
+        // Compactions stay off if a table is corrupt: one that reads that table would fail the whole
+        // database.
         let damage = fs::read_to_string(path.join(DAMAGED)).unwrap_or_default();
         let has_corrupt_table = damage.starts_with("Corruption") && damage.contains(".sst");
         let mut state = RocksState::open_with(&path, &directory.tuning, !has_corrupt_table)?;
         state.fallback = directory.fallback.clone();
+
         let handle = Arc::new(OpenGeneration {
             directory: directory.clone(),
             generation,
@@ -134,7 +146,7 @@ impl StateDirectory {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Passes on what a call on a generation returned. If it found damage, this is recorded on the disk first.
+    /// Returns `result` unchanged. If it reports damaged tables, marks the generation as damaged first.
     fn record_damage<T>(&self, generation: u64, result: Result<T, Error>) -> Result<T, Error> {
         if let Err(Error::DamagedTables { detail, .. }) = &result {
             self.mark_damaged(generation, detail);
@@ -142,6 +154,7 @@ impl StateDirectory {
         result
     }
 
+    /// Writes the `DAMAGED` marker, unless it exists already. A failure is only logged.
     fn mark_damaged(&self, generation: u64, detail: &str) {
         let state = state_path(&self.path, generation);
         let mark = state.join(DAMAGED);
@@ -154,7 +167,8 @@ impl StateDirectory {
         }
     }
 
-    /// Waits until a generation whose last user has dropped it is closed.
+    /// Waits until a generation is closed, and returns the lock that keeps it from being reopened. Panics if
+    /// the generation is still in use.
     fn wait_until_closed(&self, generation: u64) -> MutexGuard<'_, BTreeMap<u64, Weak<OpenGeneration>>> {
         let mut open = self.lock_open();
         while let Some(handle) = open.get(&generation) {
@@ -193,6 +207,7 @@ impl StateGenerations for RocksGenerations {
         if generation > 0 && !has_database(&kept) {
             return Err(missing_generation(dir, generation));
         }
+
         let mut removed_any = false;
         for item in fs::read_dir(dir).map_err(Error::io("cannot read", dir))? {
             let path = item.map_err(Error::io("cannot read", dir))?.path();
@@ -202,6 +217,7 @@ impl StateGenerations for RocksGenerations {
                 removed_any = true;
             }
         }
+
         if removed_any { engine::sync_dir(dir) } else { Ok(()) }
     }
 
@@ -222,12 +238,13 @@ impl StateGenerations for RocksGenerations {
     }
 }
 
-/// Whether `path` holds a database, or the mark of a discarded one. Opening an empty directory would create a new one.
+/// Returns whether `path` holds a database, or the marker of a discarded one. Trying to open it would not
+/// tell, because that creates a missing database.
 fn has_database(path: &Path) -> bool {
     path.join("CURRENT").is_file() || path.join(DISCARDED).is_file()
 }
 
-/// Leaves only the marks in `dir`.
+/// Durably deletes all files in `dir` except the markers.
 fn remove_database_files(dir: &Path) -> Result<(), Error> {
     for item in fs::read_dir(dir).map_err(Error::io("cannot read", dir))? {
         let path = item.map_err(Error::io("cannot read", dir))?.path();
@@ -238,7 +255,8 @@ fn remove_database_files(dir: &Path) -> Result<(), Error> {
     engine::sync_dir(dir)
 }
 
-/// The removal is not synced: a directory that reappears after a power cut is removed again.
+/// Deletes a directory tree if it exists. The removal is not synced: a directory that reappears after a power
+/// cut is removed again.
 fn remove_dir(path: &Path) -> Result<(), Error> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -251,12 +269,14 @@ impl OpenGeneration {
         self.state.as_ref().expect("only dropping takes it")
     }
 
+    /// Makes a checkpoint of this generation, which is writable if `is_fork` is set.
     fn copy(&self, is_fork: bool) -> Result<Arc<dyn StateStore>, Error> {
         let directory = &self.directory;
         let generation = self.generation;
         let number = directory.next_checkpoint.fetch_add(1, Ordering::Relaxed);
         let path = directory.path.join(format!("{STATE_PREFIX}{generation}{CHECKPOINT_INFIX}{number}"));
         remove_dir(&path)?;
+
         let copy = if is_fork { RocksState::fork_to } else { RocksState::checkpoint };
         match copy(self.state(), &path, &directory.tuning) {
             Ok(state) => Ok(Arc::new(Checkpoint {
@@ -350,7 +370,9 @@ impl StateStore for OpenGeneration {
 
     fn drop_caches(&self) {
         self.directory.tuning.empty_block_cache();
-        // RocksDB may delete files at any time, and whoever reads the others meets their faults.
+
+        // Evict the files from the page cache too. Errors are ignored: RocksDB may delete files at any time,
+        // and real faults show when the files are read.
         let files =
             fs::read_dir(state_path(&self.directory.path, self.generation)).into_iter().flatten().flatten();
         for file in files.filter_map(|item| fs::File::open(item.path()).ok()) {
@@ -362,11 +384,13 @@ impl StateStore for OpenGeneration {
         self.state().has_reclaimable_space(space)
     }
 
-    /// A checkpoint consists of hard links. A file is exclusive once all of its links are in checkpoints.
+    /// Measures all checkpoints, counting each hard-linked file once. A file is exclusive if all of its links
+    /// are in checkpoints.
     fn frozen_size(&self) -> FrozenSize {
         let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
         let checkpoints = entries(&self.directory.path)
             .filter(|entry| entry.file_name().to_string_lossy().contains(CHECKPOINT_INFIX));
+
         let mut links_by_inode: BTreeMap<u64, u64> = BTreeMap::new();
         let mut size = FrozenSize::default();
         for file in checkpoints.flat_map(|dir| entries(&dir.path())).filter_map(|file| file.metadata().ok()) {

@@ -1,28 +1,33 @@
-//! Chooses the value files (see `separate`) whose remaining values are written again, so that the files can go. No I/O.
+//! Chooses which value files (see `separate`) to empty. Does no I/O.
+//!
+//! A file is *sparse* if much of it is *garbage*: deleted or replaced values. One *step* rewrites the
+//! remaining values of some sparse files, so that RocksDB can delete those files.
 //!
 //! Invariants:
-//! - the files with the largest share of garbage come first, whatever their age. So values that stay are moved about
-//!   once, into files of their own, and then cost nothing more;
+//! - the files with the largest share of garbage come first, whatever their age. So long-lived values are
+//!   moved about once, into files of their own, and then cost nothing more;
 //! - the fuller the disk, the more is written to free a byte;
 //! - a step fits into the free space, and there is a step for a nearly full disk too;
-//! - a little garbage is tolerated, because the file with a camera's oldest pictures is always partly deleted.
+//! - a little garbage is tolerated, because the file with a camera's oldest pictures is always partly
+//!   deleted.
 
 use storage::SpaceReport;
 
 use crate::{DatabaseSizes, is_short_of_space, separate::ValueFile};
 
-/// A file qualifies when one part in so many is garbage: with plenty of free space, on a disk that is short of it,
-/// and within half a low mark of refusing data.
+/// With plenty of free space, a file qualifies when this fraction of it is garbage.
 const GARBAGE_DIVISOR: u64 = 2;
+/// The fraction on a disk that is short of space.
 const SHORT_GARBAGE_DIVISOR: u64 = 4;
+/// The fraction on a disk that is within half a low mark of refusing data.
 const URGENT_GARBAGE_DIVISOR: u64 = 32;
 /// Tolerated garbage, in write buffers. A file has about the size of one.
 const TOLERATED_BUFFERS: u64 = 4;
 const SHORT_TOLERATED_BUFFERS: u64 = 2;
-/// Write buffers of values that one step moves at most.
+/// A step takes no further file once it moves this many write buffers of values.
 const STEP_BUFFERS_MAX: u64 = 8;
 
-/// Less garbage than this does not justify moving values, and the compaction of the tables that follows.
+/// Returns the amount of garbage below which moving values, and then compacting the tables, is not worth it.
 pub(super) fn tolerated_bytes(sizes: &DatabaseSizes, space: &SpaceReport) -> u64 {
     if is_short_of_space(space) {
         sizes.short_threshold_bytes(SHORT_TOLERATED_BUFFERS, space)
@@ -33,7 +38,7 @@ pub(super) fn tolerated_bytes(sizes: &DatabaseSizes, space: &SpaceReport) -> u64
     }
 }
 
-/// The files to empty in the next step.
+/// Returns the files to empty in the next step, the sparsest first.
 pub(super) fn choose(
     mut files: Vec<ValueFile>,
     sizes: &DatabaseSizes,
@@ -47,15 +52,19 @@ pub(super) fn choose(
         GARBAGE_DIVISOR
     };
     files.retain(|file| file.garbage_bytes > 0 && file.garbage_bytes >= file.bytes / divisor);
+
     let mut garbage_bytes: u64 = files.iter().map(|file| file.garbage_bytes).sum();
     let tolerated_bytes = tolerated_bytes(sizes, space);
     if garbage_bytes < tolerated_bytes {
         return Vec::new();
     }
+
+    // The sort key is the file's live share, as a fixed-point number.
     files.sort_by_key(|file| (u128::from(file.live_bytes()) << u64::BITS) / u128::from(file.bytes.max(1)));
     let mut moved_bytes = 0;
     files.retain(|file| {
-        // Going on to half of what is tolerated spares the next small deletion a step of its own.
+        // Continue down to half of the tolerated garbage, so that the next small deletion needs no step of
+        // its own.
         let is_chosen = garbage_bytes >= tolerated_bytes / 2
             && moved_bytes < STEP_BUFFERS_MAX * sizes.write_buffer_bytes
             && sizes.compaction_fits(moved_bytes + file.live_bytes(), space);
@@ -76,7 +85,8 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// The numbers of the chosen files. All have 16 MiB; the low mark is 512 MiB.
+    /// Returns the numbers of the chosen files, given the garbage in each. All files have 16 MiB, and the low
+    /// mark is 512 MiB.
     fn chosen(garbage_mib: &[u64], free_mib: u64) -> Vec<u64> {
         let file =
             |(number, mib): (u64, &u64)| ValueFile { number, bytes: 16 * MIB, garbage_bytes: mib * MIB };
@@ -95,6 +105,7 @@ mod tests {
             floor_bytes: 128 * MIB,
             state: SpaceState::Enough,
         };
+
         choose((0..).zip(garbage_mib).map(file).collect(), &sizes, &space)
             .iter()
             .map(|file| file.number)

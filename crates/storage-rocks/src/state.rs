@@ -38,24 +38,29 @@ const DEAD_BYTES_KEY: &[u8] = b"b";
 /// Sorts after every data key.
 const DATA_END: &[u8] = b"e";
 
-/// What a batch needs besides the keys and values: at most so much for each write, and for the keys `a` and `b`.
+/// The most that a write adds to a batch besides its key and value.
 const WRITE_EXTRA_BYTES: usize = 12;
+/// Capacity that a batch reserves for the keys `a` and `b` and their values.
 const OWN_KEYS_BYTES: usize = 96;
-/// Steps of `sparse_files` in one call, which a stop of the node waits for.
+/// The most rounds of emptying value files in one call of `reclaim_space`. A stopping node waits for that
+/// call.
 const MOVE_STEPS_MAX: usize = 8;
 
-/// `state.<g>/`: see [`StateStore`].
+/// A [`StateStore`] in one RocksDB directory, such as `state.<g>/`.
 pub struct RocksState {
-    /// Not for a frozen copy. It goes before the database, which it uses.
+    /// A Bloom filter of all keys; `None` in a read-only checkpoint. It is declared before `database` so that
+    /// it is dropped first, because its thread reads the database.
     key_filter: Option<KeyFilter>,
     database: Arc<Database>,
     dead_bytes: DeadBytes,
     tombstone_ranges: TombstoneRanges,
-    /// The value of `b`. It is locked while a batch is written, so that an older value never replaces a newer one.
+    /// The value of the key `b`. The lock is held while a batch is written, so that an older value never
+    /// replaces a newer one. `move_value` takes it to keep out other writes.
     stored_totals: Mutex<StoredTotals>,
-    /// The value files from which everything readable was moved. Only a damaged value keeps such a file.
+    /// The numbers of the value files that `empty_files` has handled. A damaged value can keep such a file
+    /// alive, and the file must not be chosen again.
     emptied_files: Mutex<BTreeSet<u64>>,
-    /// False if the tables are known to be damaged.
+    /// False if the tables are known to be damaged, and in checkpoints and forks.
     may_compact: bool,
     write_buffer_bytes: u64,
     compaction_max_bytes: u64,
@@ -68,7 +73,8 @@ impl RocksState {
         RocksState::open_with(dir, tuning, true)
     }
 
-    /// A compaction that meets a damaged table fails the whole database. Without any, the other tables stay usable.
+    /// Like `open`, but can switch off compactions. A compaction that meets a damaged table fails the whole
+    /// database; without compactions, the other tables stay usable.
     pub(super) fn open_with(
         dir: &Path,
         tuning: &RocksTuning,
@@ -80,6 +86,7 @@ impl RocksState {
         options.create_if_missing(true);
         let database = Arc::new(Database::open(&options, dir)?);
         let key_filter = Some(KeyFilter::start(database.clone()));
+
         let totals = database.get(DEAD_BYTES_KEY, &ReadOptions::default())?;
         let totals = totals.map_or_else(StoredTotals::default, |bytes| StoredTotals::decode(&bytes));
         let state = RocksState {
@@ -92,6 +99,7 @@ impl RocksState {
         Ok(state)
     }
 
+    /// Wraps a database with the settings of a read-only checkpoint: no key filter and no compactions.
     fn new(database: Arc<Database>, tuning: &RocksTuning) -> RocksState {
         RocksState {
             key_filter: None,
@@ -120,16 +128,20 @@ impl RocksState {
         Ok(RocksState { fallback: self.fallback.clone(), ..RocksState::open_with(path, tuning, false)? })
     }
 
+    /// Takes a snapshot whose reads ask the fallback for damaged values.
     fn view(&self) -> SnapshotView<'_> {
         let db = &self.database.db;
         SnapshotView { snapshot: db.snapshot(), path: db.path(), fallback: &self.fallback }
     }
 
+    /// Scans one snapshot in either direction. If `rest` finds another key in a value, that key's value is
+    /// appended.
     fn scan_in(&self, direction: Direction, scan: &Scan, rest: &JoinKeyFn<'_>) -> Result<Vec<Pair>, Error> {
         let sequence = self.database.db.latest_sequence_number();
         let (view, tombstone_ranges) = self.tombstone_ranges.with_snapshot(|| self.view());
         let end = scan.end.as_ref().map_or(DATA_END.to_vec(), |end| data_key(end));
         let mut cursor = Cursor::new(&view, &tombstone_ranges, direction, data_key(&scan.start)..end);
+
         let pairs = scan.collect(cursor.by_ref().map(|pair| {
             let (mut key, mut value) = pair?;
             key.remove(0);
@@ -138,6 +150,9 @@ impl RocksState {
             }
             Ok((key, value))
         }));
+
+        // Let later scans skip the tombstones that this one met, unless a key was written among them
+        // meanwhile.
         if let Some(gap) = cursor.new_gap.take() {
             self.tombstone_ranges.add(gap, |gap| {
                 let is_unchanged = self.database.db.latest_sequence_number() == sequence;
@@ -147,12 +162,13 @@ impl RocksState {
         pairs
     }
 
-    /// The value files to empty next.
+    /// Returns the value files to empty next, if any are worth it.
     fn sparse_files(&self, space: &SpaceReport) -> Vec<ValueFile> {
         let sizes = self.sizes();
         if sizes.garbage_bytes < sparse_files::tolerated_bytes(&sizes, space) {
             return Vec::new();
         }
+
         let mut files = self.database.value_files();
         let mut emptied_files = self.emptied_files.lock().unwrap_or_else(PoisonError::into_inner);
         emptied_files.retain(|number| files.iter().any(|file| file.number == *number));
@@ -160,7 +176,8 @@ impl RocksState {
         sparse_files::choose(files, &sizes, space)
     }
 
-    /// Writes the values that are left in these files again. The compaction then drops the last references to the files.
+    /// Moves the remaining values out of `files`, and then compacts their keys. That drops the last
+    /// references to the files, so RocksDB deletes them.
     fn empty_files(&self, files: &[ValueFile]) -> Result<(), Error> {
         // A key may have a newer value elsewhere, which is moved for nothing. That must not fill the disk.
         let mut allowed_bytes =
@@ -180,13 +197,15 @@ impl RocksState {
             }
             self.emptied_files.lock().unwrap_or_else(PoisonError::into_inner).insert(file.number);
         }
+
         range.map_or(Ok(()), |(first, last)| self.database.compact(&first, &last))
     }
 
-    /// Writes a key's current value again, which no reader can notice. Returns false if it has none in a value file,
-    /// or a damaged one.
+    /// Rewrites a key's current value, so that it ends up in a new value file. No reader can notice that.
+    /// Returns false if the value is absent, too small for a value file, or damaged.
     fn move_value(&self, key: &[u8]) -> Result<bool, Error> {
-        // This read waits for the disk, and for the fallback, which then has a damaged value repaired.
+        // Read without the lock first, because this may wait for the disk or the fallback. Asking the
+        // fallback also reports a damaged value for repair.
         match self.view().get(key) {
             Ok(Some(value)) if value.len() as u64 >= SEPARATE_MIN_BYTES => {}
             Err(error) if !matches!(error, Error::DamagedValue { .. }) && !is_value_damage(&error) => {
@@ -194,6 +213,7 @@ impl RocksState {
             }
             _ => return Ok(false),
         }
+
         // No batch may change the key between the second read and the write.
         let _writing = self.stored_totals.lock().unwrap_or_else(PoisonError::into_inner);
         let value = match self.database.get(key, &ReadOptions::default()) {
@@ -201,6 +221,7 @@ impl RocksState {
             read => read?,
         };
         let Some(value) = value else { return Ok(false) };
+
         let mut batch = WriteBatch::default();
         batch.put(key, value);
         self.database.write(batch, &without_wal()).map(|()| true)
@@ -223,7 +244,7 @@ impl RocksState {
         }
     }
 
-    /// Writes the batch, and with it how much space deleted values take if that has changed.
+    /// Writes the batch, together with the totals of dead bytes if they have changed.
     fn write_with_totals(&self, mut batch: WriteBatch) -> Result<(), Error> {
         let mut stored_totals = self.stored_totals.lock().unwrap_or_else(PoisonError::into_inner);
         let totals = self.dead_bytes.totals();
@@ -233,6 +254,7 @@ impl RocksState {
         self.database.write(batch, &without_wal())
     }
 
+    /// Reads the applied position. `ReadTier::Persisted` ignores writes that are not flushed yet.
     fn applied_from(&self, tier: ReadTier) -> Result<LogId, Error> {
         let mut options = ReadOptions::default();
         options.set_read_tier(tier);
@@ -256,6 +278,7 @@ impl StateStore for RocksState {
         if self.key_filter.as_ref().is_some_and(|key_filter| key_filter.rules_out(hash)) {
             return Ok(());
         }
+
         let mut record_and_visit = |value: &[u8]| {
             self.dead_bytes.record_read(hash, value.len());
             visit(value);
@@ -289,11 +312,15 @@ impl StateStore for RocksState {
         });
         let mut batch = WriteBatch::with_capacity_bytes(write_sizes.sum::<usize>() + OWN_KEYS_BYTES);
         batch.put(APPLIED_KEY, engine::encode_applied(applied));
+
+        // `filters` and `gaps_guard` are held until the batch is in the database. Otherwise a new filter or a
+        // new gap could miss its keys.
         let filters = self.key_filter.as_ref().map(KeyFilter::filters);
         let deleted_sizes = self.dead_bytes.take_expected();
         let mut prefixed = vec![DATA_PREFIX];
         let mut puts = 0;
         let gaps_guard = self.tombstone_ranges.begin_write();
+
         for (key, write) in last_of_each_key(writes) {
             prefixed.truncate(1);
             prefixed.extend_from_slice(key);
@@ -309,6 +336,7 @@ impl StateStore for RocksState {
                     batch.put(&prefixed, value);
                 }
                 Write::Delete(_) => {
+                    // A value that is deleted unread had its size announced by `expect_delete`.
                     if let Some(size) = deleted_sizes.get(&hash.0) {
                         self.dead_bytes.record_read(hash, *size);
                     }
@@ -317,8 +345,11 @@ impl StateStore for RocksState {
                 }
             }
         }
+
         self.write_with_totals(batch)?;
         drop((gaps_guard, filters));
+
+        // This may start the build of a new filter.
         if let Some(key_filter) = &self.key_filter {
             key_filter.count_writes(puts);
         }
@@ -364,14 +395,16 @@ impl StateStore for RocksState {
         if let Some((first, last)) = self.dead_bytes.begin_compaction().range {
             self.database.compact(&first, &last)?;
             self.dead_bytes.end_compaction();
-            // The totals on the disk still ask for this compaction, so a start after a power cut would repeat it.
+
+            // Store the new totals durably, or a start after a power cut would repeat this compaction.
             self.write_with_totals(WriteBatch::default())?;
             self.database.flush()?;
         }
-        // Only a compaction shows which values are garbage.
+
+        // Sparse files come second, because only a compaction shows which of their values are garbage.
         let disk = SpaceMonitor::new(self.database.db.path(), Some(space.low_mark_bytes));
         for _ in 0..MOVE_STEPS_MAX {
-            // A checkpoint keeps the emptied files, so a step may also take space.
+            // Measure again for each step: while a checkpoint keeps the emptied files, a step uses up space.
             let free_bytes = disk.read()?.free_bytes.min(space.free_bytes);
             let files = self.sparse_files(&SpaceReport { free_bytes, ..*space });
             if files.is_empty() {
@@ -389,19 +422,22 @@ fn without_wal() -> WriteOptions {
     options
 }
 
-/// The writes that count, in the order of their keys. A busy client's session is written many times in a batch, and
-/// RocksDB inserts keys faster in order.
+/// Returns the last write of each key, sorted by key. A busy client's session is written many times in a
+/// batch, and RocksDB inserts keys faster in order.
 fn last_of_each_key(writes: &[Write]) -> Vec<(&[u8], &Write)> {
     let mut keyed: Vec<(&[u8], &Write)> = writes
         .iter()
         .rev()
         .map(|write @ (Write::Put(key, _) | Write::Delete(key))| (&key[..], write))
         .collect();
+
+    // The sort is stable, so each key's last write still comes first, and is the one that is kept.
     keyed.sort_by_key(|(key, _)| *key);
     keyed.dedup_by_key(|(key, _)| *key);
     keyed
 }
 
+/// Returns the database key for a caller's key.
 fn data_key(key: &[u8]) -> Vec<u8> {
     let mut prefixed = Vec::with_capacity(1 + key.len());
     prefixed.push(DATA_PREFIX);

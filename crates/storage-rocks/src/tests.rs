@@ -31,10 +31,10 @@ mod state_contract {
     storage::state_contract!(super::RocksStateDisk);
 }
 
-/// RocksDB in a directory.
+/// Adapts a `RocksState` in a scratch directory to the contract tests.
 struct RocksStateDisk(Killable<RocksState>);
 
-/// Uses small buffers, so that a few writes are enough for a new file.
+/// Returns a tuning with small write buffers, so that a few writes are enough for a new file.
 fn tuning() -> RocksTuning {
     RocksTuning { write_buffer_bytes: 256 << 10, ..RocksTuning::default() }
 }
@@ -60,7 +60,7 @@ impl StateDisk for RocksStateDisk {
     }
 }
 
-/// Generations in a directory.
+/// Adapts `RocksGenerations` in a scratch directory to the contract tests.
 struct RocksGenerationsDisk(Killable<RocksGenerations>);
 
 impl GenerationsDisk for RocksGenerationsDisk {
@@ -84,6 +84,7 @@ impl GenerationsDisk for RocksGenerationsDisk {
     }
 }
 
+/// Returns the names of the entries of `dir`, sorted.
 fn file_names(dir: &Path) -> Vec<String> {
     let mut names: Vec<String> = fs::read_dir(dir)
         .unwrap()
@@ -99,6 +100,7 @@ fn dropped_checkpoint_removes_its_directory() {
     let generations = RocksGenerations::new(&scratch, tuning());
     let state = generations.open(0).unwrap();
     state.write(&[], raft::LogId::new(raft::Term(1), 1)).unwrap();
+
     let (one, other) = (generations.checkpoint(0).unwrap(), generations.checkpoint(0).unwrap());
     assert_eq!(file_names(&scratch), ["state.0", "state.0.checkpoint.0", "state.0.checkpoint.1"]);
     drop(one);
@@ -115,6 +117,7 @@ fn leftovers_are_removed_at_start() {
         fs::write(scratch.join(leftover).join("CURRENT"), "rot").unwrap();
     }
     fs::create_dir(scratch.join("blobs")).unwrap();
+
     let generations = RocksGenerations::new(&scratch, tuning());
     drop(generations.open(0).unwrap());
     assert_eq!(
@@ -122,6 +125,7 @@ fn leftovers_are_removed_at_start() {
         raft::LogId::ZERO,
         "a leftover is in nobody's way"
     );
+
     generations.keep_only(0).unwrap();
     assert_eq!(file_names(&scratch), ["blobs", "state.0"]);
 }
@@ -134,6 +138,7 @@ fn emptied_generation_is_not_recreated() {
     for item in fs::read_dir(scratch.join("state.1")).unwrap() {
         fs::remove_file(item.unwrap().path()).unwrap();
     }
+
     for lost in [generations.open(1).map(|_| ()), generations.keep_only(1)] {
         assert!(matches!(lost, Err(Error::Corrupt { .. })), "{lost:?}");
     }
@@ -149,6 +154,7 @@ fn discarded_generation_takes_no_space_and_stays_damaged() {
         state.flush().unwrap();
         drop(state);
         assert!(generations.size_bytes(generation) > PICTURE_BYTES as u64);
+
         generations.discard(generation).unwrap();
         assert_eq!(generations.size_bytes(generation), 0);
 
@@ -182,6 +188,7 @@ fn a_damaged_database_is_an_error_and_not_a_panic() {
             fs::write(path, [0xa5; 500]).unwrap();
         }
     }
+
     let error = RocksState::open(&dir, &tuning()).map(|_| ()).unwrap_err();
     assert!(matches!(error, Error::DamagedTables { .. } | Error::Engine { .. }), "{error}");
 }
@@ -209,7 +216,7 @@ fn only_read_errors_count_as_damage() {
     }
 }
 
-/// Who meets the damage may be a reader or a compaction in the background. The next start has to know in both cases.
+/// Either a read or a background compaction may find the damage. The next start has to know in both cases.
 #[test]
 fn reads_and_compactions_mark_damage() {
     const VALUES: u64 = 100;
@@ -220,7 +227,7 @@ fn reads_and_compactions_mark_damage() {
             state.scan(&all).map(drop)
         }),
         ("a compaction", |state| {
-            // New values for the first and the last key have everything between them compacted.
+            // Replacing the first and the last value makes the compaction cover all keys between them.
             for number in [0, VALUES - 1] {
                 assert!(state.get(&[number as u8])?.is_some());
                 let put = Write::Put(vec![number as u8], noise(number, 4_000));
@@ -230,6 +237,7 @@ fn reads_and_compactions_mark_damage() {
             state.reclaim_space(&space(0))
         }),
     ];
+
     for (who, meet) in meets {
         let scratch = Scratch::create();
         let generations = RocksGenerations::new(&scratch, RocksTuning::default());
@@ -238,6 +246,7 @@ fn reads_and_compactions_mark_damage() {
         state.write(&puts.collect::<Vec<_>>(), raft::LogId::new(raft::Term(1), 1)).unwrap();
         state.flush().unwrap();
         drop(state);
+
         for item in fs::read_dir(scratch.join("state.0")).unwrap() {
             let path = item.unwrap().path();
             if path.extension().is_some_and(|kind| kind == "sst") {
@@ -254,6 +263,7 @@ fn reads_and_compactions_mark_damage() {
         assert!(matches!(met, Err(Error::DamagedTables { .. })), "{who}: {met:?}");
         drop(state);
         assert!(generations.open(0).unwrap().damage().is_some(), "{who}: the next start knows");
+
         generations.stage(1).unwrap().flush().unwrap();
         assert_eq!(generations.open(1).unwrap().damage(), None, "{who}: another state is sound");
     }
@@ -273,12 +283,14 @@ fn corrupt_table_stops_compactions_at_the_next_start() {
         .unwrap();
     state.flush().unwrap();
     drop(state);
+
     let table = file_names(&scratch.join("state.0")).into_iter().find(|name| name.ends_with(".sst")).unwrap();
     let path = scratch.join("state.0").join(table);
     let mut bytes = fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(path, bytes).unwrap();
+
     let state = generations.open(0).unwrap();
     assert!((0..400).any(|number| state.get(&key(number)).is_err()));
     drop(state);
@@ -305,6 +317,7 @@ fn the_options_that_safety_rests_on_reach_the_database() {
         .max()
         .unwrap();
     let text = fs::read_to_string(newest).unwrap();
+
     for option in [
         "max_bgerror_resume_count=0",
         "avoid_flush_during_recovery=false",
@@ -329,7 +342,7 @@ fn compactions_fit_into_spare_space() {
     }
 }
 
-/// Bytes that do not shrink, as those of pictures.
+/// Returns reproducible random bytes, which are incompressible like those of pictures.
 pub(super) fn noise(seed: u64, len: usize) -> Vec<u8> {
     let mut bytes = vec![0; len];
     fastrand::Rng::with_seed(seed).fill(&mut bytes);
@@ -338,6 +351,7 @@ pub(super) fn noise(seed: u64, len: usize) -> Vec<u8> {
 
 const FREE_BYTES: u64 = 20 << 20;
 
+/// Describes a disk with `FREE_BYTES` free. The low mark decides whether that is plenty.
 fn space(low_mark_bytes: u64) -> SpaceReport {
     SpaceReport {
         free_bytes: FREE_BYTES,
@@ -352,7 +366,7 @@ fn space(low_mark_bytes: u64) -> SpaceReport {
 const PLENTY: u64 = 0;
 const SHORT: u64 = FREE_BYTES;
 
-/// A state whose entries have one write each.
+/// A state that stores numbered pictures, with one write per batch.
 struct Pictures {
     state: RocksState,
     dir: Scratch,
@@ -379,6 +393,7 @@ impl Pictures {
         }
     }
 
+    /// Deletes pictures. Each is read first, so that the state knows its size.
     fn delete(&self, numbers: impl Iterator<Item = u64>) {
         for number in numbers {
             assert!(self.state.get(&key(number)).unwrap().is_some());
@@ -386,7 +401,7 @@ impl Pictures {
         }
     }
 
-    /// The files with tables and values, and their bytes.
+    /// Returns the names of the tables and value files, and their total size.
     fn files(&self) -> (Vec<String>, u64) {
         let is_data = |name: &String| name.ends_with(".sst") || name.ends_with(".blob");
         let files: Vec<String> = file_names(&self.dir).into_iter().filter(is_data).collect();
@@ -395,8 +410,8 @@ impl Pictures {
         (files, bytes)
     }
 
-    /// Waits until the files are smaller than so many pictures. RocksDB removes files a moment after it has
-    /// compacted them.
+    /// Waits until the files take less space than the given number of pictures. RocksDB removes files a
+    /// moment after it has compacted them.
     fn wait_until_below(&self, pictures: u64) {
         let deadline = Instant::now() + Duration::from_secs(20);
         while self.files().1 >= pictures * PICTURE_BYTES as u64 {
@@ -409,6 +424,7 @@ impl Pictures {
         }
     }
 
+    /// Asserts that each picture is intact if `is_there` holds for its number, and absent otherwise.
     fn assert_values(&self, numbers: Range<u64>, is_there: impl Fn(u64) -> bool) {
         for number in numbers {
             let value = self.state.get(&key(number)).unwrap();
@@ -440,6 +456,7 @@ fn deleted_values_are_reclaimed_without_rewrites() {
     assert_eq!(has_reclaimable_space(), (true, true));
     assert_eq!(state.deferrable_bytes(&space(PLENTY)), Some(300 * PICTURE_BYTES as u64));
     assert_eq!(state.deferrable_bytes(&space(SHORT)), None);
+
     state.reclaim_space(&space(SHORT)).unwrap();
     pictures.wait_until_below(110);
     assert_eq!(has_reclaimable_space(), (false, false));
@@ -455,15 +472,18 @@ fn only_pending_compaction_survives_restart() {
         copy_as_killed(&old.dir, &dir);
         Pictures { state: RocksState::open(&dir, &tuning()).unwrap(), dir, applied: old.applied.clone() }
     };
+
     // So few that RocksDB compacts nothing by itself.
     let pictures = Pictures::new();
     pictures.put(0..60);
     pictures.delete(0..45);
     pictures.state.flush().unwrap();
+
     let pictures = killed(pictures);
     assert!(pictures.state.has_reclaimable_space(&space(PLENTY)));
     pictures.state.reclaim_space(&space(PLENTY)).unwrap();
     pictures.wait_until_below(30);
+
     let pictures = killed(pictures);
     assert!(!pictures.state.has_reclaimable_space(&space(SHORT)));
     pictures.assert_values(0..60, |number| number >= 45);
@@ -487,12 +507,14 @@ fn sparse_value_files_are_reclaimed() {
     let stays = |number: u64| number.is_multiple_of(20);
     pictures.put(0..400);
     pictures.delete((0..400).filter(|number| !stays(*number)));
+
     let mut compactions = 0;
     while pictures.state.has_reclaimable_space(&space(PLENTY)) {
         pictures.state.reclaim_space(&space(PLENTY)).unwrap();
         compactions += 1;
         assert!(compactions < 20, "there is no end to it");
     }
+
     pictures.wait_until_below(100);
     pictures.assert_values(0..400, stays);
 }
@@ -506,6 +528,7 @@ fn value_files_have_standard_checksums() {
     pictures.state.flush().unwrap();
     let name = pictures.files().0.into_iter().find(|name| name.ends_with(".blob")).unwrap();
     let file = fs::read(pictures.dir.join(name)).unwrap();
+
     // After the file's header, each record has two lengths, an expiry, two checksums, the key and the value.
     let mut rest = &file[30..];
     for _ in 0..8 {
@@ -532,9 +555,11 @@ fn old_tables_are_read_and_compacted() {
     }
     old.flush().unwrap();
     drop(old);
+
     let state = RocksState::open(&dir, &tuning()).unwrap();
     let pictures = Pictures { state, dir, applied: Cell::new(0) };
     pictures.assert_values(0..100, |_| true);
+
     pictures.delete(0..50);
     pictures.state.reclaim_space(&space(PLENTY)).unwrap();
     pictures.wait_until_below(60);

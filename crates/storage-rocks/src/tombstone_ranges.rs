@@ -1,8 +1,8 @@
 //! Remembers ranges that have many tombstones and no keys (*gaps*), so that scans jump over them.
 //!
-//! A camera's bucket deletes its oldest pictures all day. Their tombstones stay until the next compaction, which may
-//! be months away, and RocksDB steps over each of them in every scan from the beginning of the camera's folder.
-//! Compacting sooner would rewrite all tables each time.
+//! A camera's bucket deletes its oldest pictures all day. Their tombstones stay until the next compaction,
+//! which may be months away, and RocksDB steps over each of them in every scan from the beginning of the
+//! camera's folder. Compacting sooner would rewrite all tables each time.
 //!
 //! Invariants:
 //! - a range is added only if it is empty while no batch is being written;
@@ -16,13 +16,14 @@ use std::{
 
 use storage::Error;
 
-/// A scan that meets more tombstones in a row reports their range.
+/// A scan that meets more than this many tombstones in a row reports their range as a gap.
 pub(super) const TOMBSTONES_MAX: u64 = 256;
 /// Beyond this number, all ranges are forgotten. Those that are still in use are found again.
 const GAPS_MAX: usize = 1_024;
 
 pub(super) type KeyRange = Range<Vec<u8>>;
 
+/// The known gaps of one database.
 #[derive(Default)]
 pub(super) struct TombstoneRanges {
     /// Held while a batch is written.
@@ -33,9 +34,9 @@ pub(super) struct TombstoneRanges {
 
 #[derive(Default)]
 struct RangeLists {
-    /// Ascending, with space between them.
+    /// The confirmed gaps, in ascending order. No two of them touch.
     known: Arc<Vec<KeyRange>>,
-    /// The range that is being checked, as far as no key has been written into it since. One at a time.
+    /// The range that `add` is checking, if any. A write into it shrinks it, like a confirmed gap.
     candidate: Option<KeyRange>,
 }
 
@@ -46,7 +47,8 @@ impl TombstoneRanges {
         (take_snapshot(), lists.known.clone())
     }
 
-    /// The caller adds keys with [`BatchGuard::put`], and holds the result until its batch is in the database.
+    /// Begins a batch. The caller reports each key that gets a value to [`BatchGuard::put`], and holds the
+    /// guard until the batch is in the database.
     pub fn begin_write(&self) -> BatchGuard<'_> {
         let _writing = lock(&self.writing);
         let lists = lock(&self.lists);
@@ -54,10 +56,13 @@ impl TombstoneRanges {
         BatchGuard { _writing, lists: has_gaps.then_some(&self.lists) }
     }
 
-    /// Adds a range that was empty in an earlier snapshot, if `is_empty` confirms that for the database as it is
-    /// now. That may take long, and writes continue meanwhile. It does nothing rather than wait for a write or for
-    /// another call: the next scan reports the range again.
+    /// Adds a range that was empty in an earlier snapshot, if `is_empty` confirms that it still is. That
+    /// check may take long, and writes continue meanwhile.
+    ///
+    /// Does nothing if a write or another call is in progress: the next scan reports the range again.
     pub fn add(&self, gap: KeyRange, is_empty: impl FnOnce(&KeyRange) -> Result<bool, Error>) {
+        // Publish the candidate between two batches. Every key is then either visible to the check, or
+        // shrinks the candidate.
         {
             let Ok(_writing) = self.writing.try_lock() else { return };
             let mut lists = lock(&self.lists);
@@ -66,8 +71,10 @@ impl TombstoneRanges {
             }
             lists.candidate = Some(gap.clone());
         }
-        // Whoever needs a damaged table meets the damage, and reports it.
+
+        // The error can be dropped: any read that needs a damaged table reports the damage.
         let has_no_keys = is_empty(&gap).unwrap_or(false);
+
         let mut lists = lock(&self.lists);
         if let Some(gap) = lists.candidate.take()
             && has_no_keys
@@ -78,22 +85,25 @@ impl TombstoneRanges {
     }
 }
 
-/// One batch that is being written.
+/// Keeps the gaps correct while one batch is written.
 pub(super) struct BatchGuard<'a> {
     _writing: MutexGuard<'a, ()>,
-    /// `None` if there are no ranges. None can appear before this batch is written.
+    /// `None` if there are no gaps and no candidate. Neither can appear while this guard is held.
     lists: Option<&'a Mutex<RangeLists>>,
 }
 
 impl BatchGuard<'_> {
-    /// Of a range with this key, the part after the key stays: that is where the next camera's tombstones are.
+    /// Removes `key` from the gap that contains it, if any. Only the part after the key is kept, because that
+    /// is where the next camera's tombstones are.
     pub fn put(&self, key: &[u8]) {
         let Some(mut lists) = self.lists.map(lock) else { return };
         let has_key = |gap: &KeyRange| &gap.start[..] <= key && key < &gap.end[..];
         let successor = || [key, &[0]].concat();
+
         if let Some(candidate) = lists.candidate.as_mut().filter(|gap| has_key(gap)) {
             candidate.start = successor();
         }
+
         let at = lists.known.partition_point(|gap| &gap.end[..] <= key);
         if lists.known.get(at).is_some_and(has_key) {
             let known = Arc::make_mut(&mut lists.known);
@@ -105,11 +115,12 @@ impl BatchGuard<'_> {
     }
 }
 
-/// Merges the range with those that it touches.
+/// Inserts a gap into the sorted list, merging it with those that it touches or overlaps.
 fn insert(known: &mut Vec<KeyRange>, gap: KeyRange) {
     if known.len() >= GAPS_MAX {
         known.clear();
     }
+
     let first = known.partition_point(|other| other.end < gap.start);
     let end = known.partition_point(|other| other.start <= gap.end);
     let merged = known.drain(first..end).fold(gap, |a, b| a.start.min(b.start)..a.end.max(b.end));

@@ -9,6 +9,7 @@ use super::*;
 const VALUES: u64 = 4;
 const VALUE_BYTES: usize = 5_000;
 
+/// A fallback that has a copy of every value.
 struct Peer;
 
 impl Fallback for Peer {
@@ -21,6 +22,7 @@ fn value(number: u64) -> Vec<u8> {
     noise(number, VALUE_BYTES)
 }
 
+/// Creates a data directory whose generation 1 holds `VALUES` flushed values.
 fn intact_database() -> Scratch {
     let scratch = Scratch::create();
     let state = RocksGenerations::new(&scratch, tuning()).stage(1).unwrap();
@@ -30,8 +32,8 @@ fn intact_database() -> Scratch {
     scratch
 }
 
-/// Reads a copy of the database, and a checkpoint of that, after `damage` has changed the file `name`. Returns the
-/// number of lost files.
+/// Reads a copy of the database, and a checkpoint of that, after `damage` has changed the file `name`.
+/// Returns the number of lost value files.
 fn read_with(intact: &Path, name: &str, damage: impl Fn(&Path)) -> Result<usize, Error> {
     let scratch = Scratch::create();
     let dir = scratch.join("state.1");
@@ -40,9 +42,11 @@ fn read_with(intact: &Path, name: &str, damage: impl Fn(&Path)) -> Result<usize,
         fs::copy(intact.join("state.1").join(&name), dir.join(&name)).unwrap();
     }
     damage(&dir.join(name));
+
     let generations = RocksGenerations::new(&scratch, tuning());
     generations.set_fallback(Arc::new(Peer));
     let state = generations.open(1)?;
+
     // Damage at the end of the manifest looks like a crash before the flush, which the log makes up for.
     let count = if state.applied()?.index == 0 && name.starts_with("MANIFEST") { 0 } else { VALUES };
     let all = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
@@ -55,6 +59,7 @@ fn read_with(intact: &Path, name: &str, damage: impl Fn(&Path)) -> Result<usize,
     Ok(state.lost_files().len())
 }
 
+/// Returns a function that flips one bit of a file. Both `at` and `bit` wrap around.
 fn flip(at: usize, bit: u8) -> impl Fn(&Path) {
     move |path| {
         let mut bytes = fs::read(path).unwrap();
@@ -68,11 +73,13 @@ fn flip(at: usize, bit: u8) -> impl Fn(&Path) {
 fn damage_in_a_value_file_affects_only_values() {
     let intact = intact_database();
     let name = file_names(&intact.join("state.1")).into_iter().find(|name| name.ends_with(".blob")).unwrap();
+
     // The file's header, and that of its first record.
     for (at, bit) in (0..64).zip(noise(1, 64)).chain((0..8).map(|bit| (13, bit))) {
         let read = read_with(&intact, &name, flip(at, bit));
         assert!(matches!(read, Ok(0)), "byte {at}, bit {}: {read:?}", bit % 8);
     }
+
     assert_eq!(read_with(&intact, &name, |path| fs::remove_file(path).unwrap()).unwrap(), 1);
     assert_eq!(read_with(&intact, &name, |path| fs::write(path, [0; 100]).unwrap()).unwrap(), 1);
 }
@@ -82,12 +89,14 @@ fn damage_in_any_file_is_harmless_or_recognized() {
     let intact = intact_database();
     let dir = intact.join("state.1");
     let is_handled = |read: &Result<usize, Error>| read.as_ref().err().is_none_or(Error::is_amnesia);
+
     for (seed, name) in (0..).zip(file_names(&dir)) {
         let read = read_with(&intact, &name, |path| fs::remove_file(path).unwrap());
         assert!(is_handled(&read), "without {name}: {read:?}");
         if fs::metadata(dir.join(&name)).unwrap().len() == 0 {
             continue;
         }
+
         for &[high, low, bit] in noise(seed, 3 * 12).as_chunks().0 {
             let at = usize::from(u16::from_be_bytes([high, low]));
             let read = read_with(&intact, &name, flip(at, bit));

@@ -29,7 +29,8 @@ const COUNT_FILE: &str = "count";
 /// Passes the mount point of the small disk to the inner test process.
 const DISK_VAR: &str = "RUSTY_KV_SMALL_DISK";
 
-/// Runs each of the ignored tests below on its own small disk in its own mount namespace.
+/// Runs each of the ignored tests below on its own small disk in its own mount namespace. A test that aborts
+/// its process is followed by its `_continued` half, on the same disk.
 #[test]
 fn a_full_disk_ends_writes_and_loses_nothing() {
     let mount_point = Scratch::create();
@@ -43,6 +44,7 @@ fn a_full_disk_ends_writes_and_loses_nothing() {
         storage::testing::report_skipped("this machine allows no mount namespaces");
         return;
     }
+
     let program = std::env::current_exe().unwrap();
     for test in ["fill_log", "fill_state", "fill_blob", "fill_reserve"] {
         let run = |test: &str| {
@@ -54,6 +56,7 @@ fn a_full_disk_ends_writes_and_loses_nothing() {
             test.to_owned()
         };
         let first = if last == test { String::new() } else { format!("{}; ", run(test)) };
+
         let output = in_namespace(&format!("{{ {first}exec {}; }}", run(&last)));
         let text = [output.stdout, output.stderr].concat();
         let text = String::from_utf8_lossy(&text);
@@ -68,9 +71,11 @@ fn fill_log() {
     let dir = disk.join("raft");
     let log = Arc::new(SegmentLog::create(&dir, &formation()).unwrap());
     let ballast = Ballast::new(&disk, 4);
+
     let (acknowledged, error) =
         until_failure(&log, |log, index| log.persist(&[append(index)]), |log| log.check());
     assert!(matches!(error, Error::NoSpace { .. } | Error::Engine { .. }), "{error}");
+
     ballast.remove();
     assert!(
         log.persist(&[append(acknowledged + 1)]).is_err(),
@@ -100,12 +105,14 @@ fn fill_state() {
     let dir = disk.join("state.0");
     let state = Arc::new(RocksState::open(&dir, &RocksTuning::default()).unwrap());
     let ballast = Ballast::new(&disk, 4);
+
     let put = |state: &RocksState, index: u64| {
         state.write(&[Write::Put(index.to_be_bytes().to_vec(), noise(index))], LogId::new(Term(1), index))?;
         state.flush()
     };
     let (flushed, error) = until_failure(&state, put, |state| state.check());
     assert!(matches!(error, Error::NoSpace { .. } | Error::Engine { .. }), "{error}");
+
     ballast.remove();
     assert!(state.write(&[], LogId::new(Term(1), flushed + 1)).is_err());
     assert!(state.check().is_err());
@@ -131,14 +138,17 @@ fn fill_blob() {
     let mut small = blobs.create().unwrap();
     small.write(b"small").unwrap();
     let (small, _) = small.finish().unwrap();
+
     let mut upload = blobs.create().unwrap();
     let (_, error) = until_error(|index| upload.write(&noise(index)));
     assert!(matches!(error, Error::NoSpace { .. }), "{error}");
     assert_eq!(blobs.has(&small).unwrap(), Some(5));
+
     drop(upload);
     let mut after = blobs.create().unwrap();
     after.write(&noise(1)).unwrap();
     after.finish().unwrap();
+
     let ballast = Ballast::new(&disk, DISK_MIB);
     let anchor = Anchor::create(&disk.join("anchor"), AnchorRecord::blank(NodeId(1)));
     assert!(matches!(anchor, Err(Error::NoSpace { .. })), "{anchor:?}");
@@ -154,11 +164,13 @@ fn fill_reserve() {
     let reserve = Reserve::new(&disk.join("reserve")).unwrap();
     reserve.restore().unwrap();
     assert_eq!(monitor.read().unwrap().state, SpaceState::Enough, "a small disk is not full from the start");
+
     let before = monitor.read().unwrap();
     let _ballast = Ballast::new(&disk, DISK_MIB);
     assert_eq!(monitor.read().unwrap().state, SpaceState::Floor);
     reserve.release().unwrap();
     assert!(monitor.read().unwrap().free_bytes >= reserve.bytes());
+
     let _more = Ballast::new(&disk, DISK_MIB);
     assert!(matches!(reserve.restore(), Err(Error::NoSpace { .. })));
     assert!(!reserve.is_held() && !disk.join("reserve").exists());
@@ -202,6 +214,7 @@ fn until_failure<S: Send + Sync + 'static>(
         let act_and_count = |number| act(&writer, number).map(|()| count.store(number, Ordering::SeqCst));
         let _ = error_sender.send(until_error(act_and_count).1);
     });
+
     loop {
         let error = error_receiver
             .recv_timeout(Duration::from_millis(CHECK_PERIOD_MS))
@@ -220,6 +233,7 @@ fn save_count_and_abort(disk: &Path, count: u64) -> ! {
     std::process::abort()
 }
 
+/// Reads the number that the previous process passed to `save_count_and_abort`.
 fn load_count(disk: &Path) -> u64 {
     fs::read_to_string(disk.join(COUNT_FILE)).expect("the first half of the test ended well").parse().unwrap()
 }

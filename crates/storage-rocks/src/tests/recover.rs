@@ -18,11 +18,13 @@ fn open(path: &Path, node_if_new: NodeId) -> Result<OpenedDataDir, Error> {
     DataDir::open(path, node_if_new, "home")
 }
 
+/// Asserts that `result` is `Error::Foreign`, with `hint` in its detail.
 fn assert_foreign(result: Result<OpenedDataDir, Error>, hint: &str) {
     let error = result.map(drop).unwrap_err();
     assert!(matches!(&error, Error::Foreign { detail, .. } if detail.contains(hint)), "{error}");
 }
 
+/// Creates the data directory of a member of a three-node cluster, with one entry in its log.
 fn create_member(path: &Path) -> OpenedDataDir {
     let opened = open(path, ME).unwrap();
     let started = Started { cluster_id: [1; 16], membership: Membership::of_voters([ME, OTHER, NodeId(13)]) };
@@ -34,6 +36,7 @@ fn create_member(path: &Path) -> OpenedDataDir {
             ..opened.formation.clone()
         })
         .unwrap();
+
     let entry = Entry { id: LogId::new(Term(1), 1), payload: Payload::Command(Arc::from(&b"x"[..])) };
     opened
         .log
@@ -52,9 +55,11 @@ fn survivor_forms_a_new_cluster() {
     let mut opened = create_member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
     drop(opened);
+
     let other_name = recover(&scratch, "garden", 2).unwrap_err();
     assert!(matches!(other_name, Error::OtherName { name, .. } if name == "home"));
     assert_eq!(recover(&scratch, "home", 2).unwrap(), LogId::new(Term(1), 1));
+
     let opened = open(&scratch, OTHER).unwrap();
     let started = opened.formation.started.unwrap();
     assert_eq!((started.cluster_id, started.membership), ([2; 16], Membership::of_voters([ME])));
@@ -63,11 +68,12 @@ fn survivor_forms_a_new_cluster() {
     assert_eq!(image.memberships, [(image.last, Membership::of_voters([ME]))]);
 }
 
+/// Recovers the directory as a cluster of one node, whose cluster id repeats the byte `id`.
 fn recover(path: &Path, name: &str, id: u8) -> Result<LogId, Error> {
     DataDir::recover(path, name, [id; 16], &RocksGenerations::new(path, RocksTuning::default()))
 }
 
-/// The loss that a start would find.
+/// Returns the data loss that a starting node would detect, if any.
 fn loss_at_start(path: &Path) -> Option<storage::DataLoss> {
     let opened = open(path, OTHER).unwrap();
     let applied = RocksGenerations::new(path, RocksTuning::default())
@@ -87,6 +93,7 @@ fn recovery_accepts_lost_data() {
         ("the anchor is damaged", |path| fs::write(path.join(ANCHOR), "rot").unwrap()),
         ("it was marked as suspect", |path| DataDir::condemn(path, "it forgot").unwrap()),
     ];
+
     for (what, harm) in harm {
         let scratch = Scratch::create();
         let mut opened = create_member(&scratch);
@@ -98,6 +105,7 @@ fn recovery_accepts_lost_data() {
             .unwrap();
         drop(opened);
         harm(&scratch);
+
         assert_eq!(recover(&scratch, "home", 2).unwrap(), LogId::new(Term(1), 1), "{what}");
         assert!(loss_at_start(&scratch).is_none(), "{what}");
         let term = open(&scratch, OTHER).unwrap().log.load(0).unwrap().hard.term;
@@ -119,6 +127,7 @@ fn state_ahead_of_log_becomes_the_mark() {
     state.write(&[Write::Put(b"key".to_vec(), b"value".to_vec())], applied).unwrap();
     state.flush().unwrap();
     drop((opened, state));
+
     assert_eq!(recover(&scratch, "home", 2).unwrap(), applied);
     assert!(loss_at_start(&scratch).is_none());
     let image = open(&scratch, OTHER).unwrap().log.load(0).unwrap();
@@ -133,6 +142,7 @@ fn outdated_state_continues_at_the_mark() {
     let mark = LogId::new(Term(1), 1);
     opened.log.persist(&[Batch { cut: Some(mark), ..Batch::default() }]).unwrap();
     drop(opened);
+
     assert!(matches!(loss_at_start(&scratch), Some(storage::DataLoss::StateTooOld { .. })));
     assert_eq!(recover(&scratch, "home", 2).unwrap(), mark);
     assert!(loss_at_start(&scratch).is_none());
@@ -153,6 +163,7 @@ fn interrupted_recovery_is_completed() {
         })
         .unwrap();
     drop(opened);
+
     assert_foreign(open(&scratch, ME), "run it again");
     recover(&scratch, "home", 3).unwrap();
     assert_eq!(

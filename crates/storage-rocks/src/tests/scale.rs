@@ -1,4 +1,5 @@
-//! Tests that reads do not cost more when more is stored or has been deleted. RocksDB counts the work of each thread.
+//! Tests that reads do not cost more when more is stored or has been deleted. The cost is measured with
+//! RocksDB's per-thread counters.
 
 use std::{collections::BTreeSet, ops::Range};
 
@@ -9,6 +10,7 @@ use storage::{Scan, StateStore, Write, testing::Scratch};
 use super::noise;
 use crate::{RocksState, RocksTuning, tombstone_ranges::TOMBSTONES_MAX};
 
+/// Runs `work`, and returns its result and how much it added to RocksDB's counter `metric`.
 fn measure<T>(metric: PerfMetric, work: impl FnOnce() -> T) -> (T, u64) {
     let mut context = PerfContext::default();
     context.reset();
@@ -53,6 +55,7 @@ fn cache_keeps_the_large_filter_of_an_old_table() {
     // RocksDB would pin the filter of an L0 table.
     old.compact_range(None::<&[u8]>, None::<&[u8]>);
     drop(old);
+
     let tuning = RocksTuning::default();
     let state = RocksState::open(&scratch, &tuning).unwrap();
     tuning.empty_block_cache();
@@ -61,7 +64,8 @@ fn cache_keeps_the_large_filter_of_an_old_table() {
     assert_eq!(read(), 0);
 }
 
-/// Two cameras, whose oldest pictures are deleted. The first one writes into the range before the second one's.
+/// There are two cameras. The second one's oldest pictures are deleted, while the first one keeps writing
+/// into the range just before those tombstones.
 #[test]
 fn tombstones_are_stepped_through_once() {
     const SECOND: u32 = 100_000;
@@ -72,6 +76,7 @@ fn tombstones_are_stepped_through_once() {
         put(&state, SECOND..SECOND + 5_000);
         state.flush().unwrap();
         delete(&state, SECOND..SECOND + 3_000);
+
         let mut skipped = Vec::new();
         for round in 1..=10 {
             put(&state, round..round + 1);
@@ -84,6 +89,7 @@ fn tombstones_are_stepped_through_once() {
             assert_eq!(found, [round, oldest]);
             skipped.push(tombstones);
         }
+
         assert!(skipped[0] >= 3_000, "{skipped:?}");
         assert!(skipped[1..].iter().all(|count| *count < 4 * TOMBSTONES_MAX), "{skipped:?}");
     }
@@ -95,6 +101,7 @@ fn scans_over_gaps_miss_no_key() {
     let scratch = Scratch::create();
     let state = RocksState::open(&scratch, &RocksTuning::default()).unwrap();
     let mut model = BTreeSet::new();
+
     for round in 0..300 {
         let bytes = noise(round, 8);
         let [a, b, c, d] = [0, 2, 4, 6].map(|at| u32::from(u16::from_be_bytes([bytes[at], bytes[at + 1]])));
@@ -109,6 +116,7 @@ fn scans_over_gaps_miss_no_key() {
         if round % 50 == 0 {
             state.flush().unwrap();
         }
+
         for range in [c % KEYS..c % KEYS + d % KEYS, 0..2 * KEYS] {
             let mut expected: Vec<u32> = model.range(range.clone()).copied().collect();
             assert_eq!(scan(&state, range.clone(), usize::MAX, false), expected, "round {round}");

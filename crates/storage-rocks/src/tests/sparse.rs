@@ -9,7 +9,7 @@ use storage::{Fallback, FallbackResult};
 
 use super::*;
 
-/// Free space and low mark of a disk that is about to refuse data. It is a fraction of what is stored.
+/// A disk that is about to refuse data. Its free space is only a fraction of what the tests store.
 const NEARLY_FULL: SpaceReport = SpaceReport {
     free_bytes: 1_400 << 10,
     used_bytes: 0,
@@ -17,9 +17,11 @@ const NEARLY_FULL: SpaceReport = SpaceReport {
     floor_bytes: 256 << 10,
     state: SpaceState::Enough,
 };
-/// Tables, tolerated garbage, and files with too little of it.
+/// The space, in pictures, that may stay in use for tables, tolerated garbage, and files that are not sparse
+/// enough to be emptied.
 const SLACK_PICTURES: u64 = 25;
 
+/// Reclaims space until the state finds no more that is worth it.
 fn reclaim(pictures: &Pictures, space: &SpaceReport) {
     for _ in 0..50 {
         if !pictures.state.has_reclaimable_space(space) {
@@ -44,6 +46,7 @@ fn deleting_helps_on_a_nearly_full_disk() {
         pictures.put(0..400);
         pictures.state.flush().unwrap();
         let oldest = value_files(&pictures)[..10].to_vec();
+
         pictures.delete((0..400).filter(|number| !stays(*number)));
         reclaim(&pictures, &NEARLY_FULL);
         pictures.wait_until_below((0..400).filter(|number| stays(*number)).count() as u64 + SLACK_PICTURES);
@@ -68,6 +71,7 @@ fn moving_never_undoes_a_concurrent_write() {
     let pictures = Pictures::new();
     let state = &pictures.state;
     let mut expected = BTreeMap::new();
+
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
             for (index, draw) in (1..).zip(noise(7, 4_000)) {
@@ -84,11 +88,12 @@ fn moving_never_undoes_a_concurrent_write() {
             state.reclaim_space(&NEARLY_FULL).unwrap();
         }
     });
+
     let all = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
     assert!(state.scan(&all).unwrap() == Vec::from_iter(expected));
 }
 
-/// Has no copies, and records what it was asked for.
+/// A fallback that has no copies, and records the keys that it was asked for.
 #[derive(Default)]
 struct EmptyFallback(Mutex<Vec<Vec<u8>>>);
 
@@ -111,6 +116,7 @@ fn a_damaged_value_keeps_only_its_own_file() {
         assert!(pictures.state.fallback.set(fallback.clone()).is_ok());
         pictures.put(0..200);
         pictures.state.flush().unwrap();
+
         let path = pictures.dir.join(&value_files(&pictures)[0]);
         let (mut bytes, value) = (fs::read(&path).unwrap(), noise(DAMAGED, 32));
         let at = bytes.windows(32).position(|bytes| bytes == value).unwrap().saturating_add_signed(offset);
@@ -126,6 +132,7 @@ fn a_damaged_value_keeps_only_its_own_file() {
         );
         assert!(matches!(pictures.state.get(&key(DAMAGED)), Err(Error::DamagedValue { .. })));
         pictures.state.check().unwrap();
+
         // Its neighbours have left the file.
         fs::write(&path, "").unwrap();
         pictures.assert_values(0..DAMAGED, stays);
@@ -133,16 +140,18 @@ fn a_damaged_value_keeps_only_its_own_file() {
     }
 }
 
-/// Not every large record can be repaired alone, but nobody has needed this one yet.
+/// Not every large record can be repaired on its own. Its damage is an error only once a caller reads it.
 #[test]
 fn an_irreparable_record_does_not_stop_reclaiming() {
     let pictures = Pictures::new();
     pictures.put(0..200);
     pictures.state.flush().unwrap();
+
     let path = pictures.dir.join(&value_files(&pictures)[0]);
     let mut bytes = fs::read(&path).unwrap();
     bytes[1_000] ^= 1;
     fs::write(path, bytes).unwrap();
+
     pictures.delete((0..200).filter(|number| number % 3 > 0));
     reclaim(&pictures, &NEARLY_FULL);
     pictures.wait_until_below(67 + 10 + SLACK_PICTURES);
