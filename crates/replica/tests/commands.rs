@@ -12,9 +12,10 @@ use replica::{
 use samples::{Draw, Kind};
 use storage::MemState;
 
-/// Enough for every variant of the fields to occur.
+/// Samples per kind of command: enough for every variant of the fields to occur.
 const SAMPLES: usize = 64;
 
+/// Returns the same samples of one kind on every call. Every second one has a session.
 fn samples_of(kind: Kind) -> Vec<Command> {
     let state = MemState::new();
     let mut draw = Draw::new(1);
@@ -27,7 +28,7 @@ fn samples_of(kind: Kind) -> Vec<Command> {
     (0..SAMPLES).map(command).collect()
 }
 
-/// Of each kind: with and without a session, and with and without an origin.
+/// Returns four commands of each kind: with and without a session, and with and without an origin.
 fn some_commands() -> Vec<Command> {
     let state = MemState::new();
     let mut draw = Draw::new(1);
@@ -53,6 +54,7 @@ fn every_command_has_a_fixed_spec_and_fixed_bytes() {
                 .all(|spec| (spec.level, spec.proposer, spec.batching) == (level, proposer, batching)),
             "{kind:?}"
         );
+
         let space = if specs.iter().any(replica::CommandProperties::needs_space) { "space" } else { "-" };
         let blob = if specs.iter().any(|spec| spec.needs_blob().is_some()) { "blob" } else { "-" };
         let bytes: Vec<_> = samples.iter().map(Command::encode).collect();
@@ -65,6 +67,7 @@ fn every_command_has_a_fixed_spec_and_fixed_bytes() {
             hex::encode(shortest.unwrap())
         )
     };
+
     let fixed: Vec<&str> =
         include_str!("commands.txt").lines().filter(|line| !line.starts_with('#')).collect();
     let differing: Vec<String> =
@@ -84,6 +87,7 @@ fn level_3_operations() -> Vec<Operation> {
         (key("d"), Check::Value(b"v".to_vec())),
     ];
     let writes = vec![(key("a"), set(b"v", Some(300))), (key("b"), TransactionWrite::Delete)];
+
     let metadata = Metadata { written: at, etag: Etag::OfValue, headers: vec![("a".into(), "b".into())] };
     let until = Operation::StoreUntil {
         key: key("a"),
@@ -94,6 +98,7 @@ fn level_3_operations() -> Vec<Operation> {
     };
     let lock =
         Lock { name: "door".into(), holder: [7; 16], who: "pi".into(), silence_s: 30, since: at, fence: 0 };
+
     vec![
         Operation::Transact(Transaction::new(conditions, writes, metadata).unwrap()),
         Operation::Lock(LockChange::Take(lock)),
@@ -134,6 +139,7 @@ fn level_0_encoding_is_stable() {
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(bytes).unwrap().owned(), command);
     }
+
     let meta = Meta { created: 1, modified: 2, size: 300, blob: None };
     let fixed: [(Outcome, &[u8]); 7] = [
         (Outcome::Done(Some(meta)), &[0, 1, 1, 2, 0xac, 2, 0]),
@@ -165,6 +171,7 @@ fn level_1_encoding_is_stable() {
     let copy =
         Operation::Copy { from: key(), revision: 9, key: key(), condition: Condition::Absent, metadata };
     let make = BucketChange::Make { name: "b".into(), at: WallTime::default() };
+
     let fixed: [(Operation, &[u8]); 7] = [
         (Operation::Level(1), &[1, 0, 4, 1]),
         (store, &[1, 0, 5, 3, b'b', b'/', b'k', 0, 1, b'v', 0, 0xac, 2, 1, 0, 0, 1]),
@@ -179,6 +186,7 @@ fn level_1_encoding_is_stable() {
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(bytes).unwrap().owned(), command);
     }
+
     let outcomes = [
         ObjectOutcome::Changed,
         ObjectOutcome::Unchanged,
@@ -216,11 +224,13 @@ fn level_3_encoding_is_stable() {
         expire.concat(),
         vec![1, 0, 13, 0xac, 2, 1, 0xac, 2, 1, 2],
     ];
+
     for (operation, bytes) in level_3_operations().into_iter().zip(fixed) {
         let command = Command { session: None, operation, origin: None };
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(&bytes).unwrap().owned(), command);
     }
+
     let fixed: [(Outcome, &[u8]); 7] = [
         (Outcome::Committed { revision: 300 }, &[8, 0xac, 2]),
         (Outcome::ConditionFailed { condition: 127 }, &[9, 127]),
@@ -274,6 +284,7 @@ fn cors_rules_have_fixed_bytes() {
         expose_headers: list("e"),
         max_age_s: Some(9),
     };
+
     let operation = Operation::Bucket(BucketChange::SetCors { name: "b".into(), rules: vec![rule] });
     let command: Command = Command { session: None, operation, origin: None };
     assert_eq!(
@@ -303,6 +314,7 @@ fn origins_have_fixed_bytes() {
                 media: None,
             }),
         };
+
         let bytes = [&[2, 1, 7, 3, 1, 1, 1, b'k', 0], actor_bytes, &[1, 0xac, 2, 0, 0]].concat();
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(&bytes).unwrap().owned(), command);
@@ -322,6 +334,7 @@ fn no_command_gives_a_key_the_parts_of_another() {
         expires: None,
     };
     let store = Operation::Store { key, value, condition, metadata, in_bucket: true };
+
     for operation in [put, store, restore] {
         let bytes = Command { session: None, operation, origin: None }.encode();
         assert_eq!(Command::decode(&bytes).unwrap_err().to_string(), "malformed command");
@@ -357,6 +370,7 @@ fn a_command_of_a_later_format_is_refused_not_guessed() {
 fn damaged_bytes_are_malformed_or_a_command_but_no_panic() {
     let mut random = fastrand::Rng::with_seed(1);
     let commands: Vec<Vec<u8>> = some_commands().iter().map(Command::encode).collect();
+
     for round in 0..50_000 {
         let mut bytes = match round % 2 {
             0 => (0..random.usize(..80)).map(|_| random.u8(..)).collect(),
@@ -367,6 +381,7 @@ fn damaged_bytes_are_malformed_or_a_command_but_no_panic() {
             bytes[at] = random.u8(..);
             bytes[0] = random.u8(1..=2);
         }
+
         if let Ok(command) = Command::decode(&bytes) {
             assert_eq!(Command::decode(&command.encode()).unwrap(), command);
         }
@@ -377,6 +392,7 @@ fn damaged_bytes_are_malformed_or_a_command_but_no_panic() {
 fn a_key_has_one_to_4096_bytes_also_when_it_comes_from_a_log() {
     assert_eq!(Key::new(Vec::new()).unwrap_err(), KeySize { bytes: 0 });
     assert_eq!(Key::new(vec![0; KEY_MAX_BYTES + 1]).unwrap_err(), KeySize { bytes: 4097 });
+
     // Format 1, no session, a delete, the key, no condition.
     let delete = |key_len: &[u8], key: &[u8]| [&[1, 0, 1][..], key_len, key, &[0]].concat();
     assert!(Command::decode(&delete(&[1], b"k")).is_ok());

@@ -1,7 +1,9 @@
-//! Mirrors (level 8): how far each has copied the files of a folder to its remote.
+//! Mirrors (feature level 8). A mirror copies the files below a prefix to a remote, and the state records how
+//! far it has got: its *position*. The process that holds the mirror's lock is its *worker*. The worker
+//! writes a *marker* to the remote, to recognize the copy that the position describes.
 //!
-//! A position consists of revisions, and the bucket's lists by age and of moves name the files that have them. So a
-//! write costs nothing more for a mirror. Backups leave mirrors out, because another cluster has other revisions.
+//! A position consists of revisions, and the bucket's age index and list of moves map revisions to files. So
+//! a mirror adds no cost to a write. Backups leave mirrors out, because another cluster has other revisions.
 
 use raft::Index;
 use serde::{Deserialize, Serialize};
@@ -19,21 +21,24 @@ use super::{
 use crate::{Error, Malformed, WallTime, levels};
 
 pub const MIRRORS_MAX: usize = 16;
-/// Entries of each list that one page reads. It exceeds what one revision has.
+/// How many entries of each list one page reads. This is more than one revision can have, so paging always
+/// makes progress.
 const PAGE_ITEMS: usize = 2 * TRANSACTION_KEYS_MAX;
 
 const MIRRORS: VersionedTable<str, Mirror> = VersionedTable::versioned(layout::MIRRORS, "mirror");
 
-/// The revisions after the first, up to and including the second.
+/// A range of revisions: those after the first number, up to and including the second.
 pub type Revisions = (Index, Index);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MirrorChange {
-    /// A mirror of this name keeps its position only if the fingerprint is the same.
+    /// Creates a mirror, or changes its settings. An existing mirror keeps its position only if the
+    /// fingerprint is the same.
     Start {
         settings: MirrorSettings,
         at: WallTime,
     },
+    /// Saves the position, unless the mirror was removed or has another fingerprint.
     Save {
         name: String,
         fingerprint: u64,
@@ -43,7 +48,8 @@ pub enum MirrorChange {
     Remove {
         name: String,
     },
-    /// Replaces the proof if it is the expected one, so that no position is saved for a copy that was given up.
+    /// Replaces the proof, and the position if one is given. Fails if the stored proof is neither `expected`
+    /// nor `proof`, so that no position is saved for a copy that was given up.
     Prove {
         name: String,
         fingerprint: u64,
@@ -58,18 +64,18 @@ pub enum MirrorChange {
 pub struct MirrorSettings {
     pub name: String,
     pub prefix: Vec<u8>,
-    /// For people, without secrets.
+    /// A description of the remote for display, without secrets.
     pub remote: String,
-    /// Of the prefix and the remote.
+    /// Identifies the combination of prefix and remote.
     pub fingerprint: u64,
     pub alert_after_s: u64,
 }
 
-/// The remote has the files up to the revision `head`, except for those in the gaps.
+/// A mirror's progress: the remote has the files up to the revision `head`, except for those in the gaps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorPosition {
     pub head: Index,
-    /// Ascending.
+    /// The ranges that are still to be copied, in ascending order.
     pub gaps: Vec<Revisions>,
 }
 
@@ -77,14 +83,14 @@ pub struct MirrorPosition {
 pub struct Mirror {
     pub settings: MirrorSettings,
     pub position: MirrorPosition,
-    /// When it last had no gaps, or else when it started.
+    /// When a position without gaps was last saved, or else when the mirror started.
     pub caught_up: WallTime,
-    /// Files that rules have deleted before the position covered them.
+    /// How many files the bucket's rules have deleted before the position covered them.
     pub missed: u64,
     pub proof: MirrorProof,
 }
 
-/// What the checks of a mirror have found. `mirrors.proto` describes the fields.
+/// The results of a mirror's checks of its remote. `mirrors.proto` describes the fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorProof {
     pub copy_id: u64,
@@ -96,7 +102,7 @@ pub struct MirrorProof {
     pub stray_boards: Vec<String>,
 }
 
-/// The format of level 8.
+/// A mirror as it is stored at feature level 8, without a proof.
 #[derive(Serialize, Deserialize)]
 pub(super) struct MirrorV1 {
     settings: MirrorSettings,
@@ -132,24 +138,25 @@ impl Mirror {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorStatus {
     pub mirror: Mirror,
-    /// Who holds its lock.
+    /// The holder of the mirror's lock; `None` if nobody runs the mirror.
     pub worker: Option<String>,
-    /// `None` if nothing waits.
+    /// Since when files have been waiting to be copied; `None` if none is waiting.
     pub waiting_since: Option<WallTime>,
 }
 
-/// The files below a prefix that got their keys at some revisions.
+/// One page of the files below a prefix that were written or moved within a range of revisions.
 #[derive(Debug)]
 pub struct WrittenFiles {
+    /// The range that this page covers.
     pub revisions: Revisions,
-    /// The newest first.
+    /// The files with their keys, the newest first.
     pub files: Vec<(Vec<u8>, Head)>,
-    /// The bucket has files of these revisions, maybe in other folders.
+    /// Whether the bucket has any files of these revisions, even outside the prefix.
     pub has_writes: bool,
 }
 
 impl MirrorPosition {
-    /// The remote has everything up to this revision.
+    /// Returns the revision up to which the remote has every file.
     pub fn complete(&self) -> Index {
         self.gaps.first().map_or(self.head, |(after, _)| *after)
     }
@@ -166,6 +173,7 @@ impl MirrorStatus {
     }
 }
 
+/// Returns the name of the lock that the mirror's worker holds.
 pub fn mirror_lock(name: &str) -> String {
     format!("mirror/{name}")
 }
@@ -178,17 +186,21 @@ pub fn mirrors(store: &dyn StateStore) -> Result<Vec<MirrorStatus>, Error> {
     MIRRORS.list(store, MIRRORS_MAX)?.into_iter().map(status).collect()
 }
 
+/// Returns when the bucket's oldest file after `MirrorPosition::complete` was written, but no time before
+/// `caught_up`. Returns `None` if the bucket has no such file, written or moved.
 fn waiting_since(store: &dyn StateStore, mirror: &Mirror) -> Result<Option<WallTime>, Error> {
     let [ages, moves] = revision_scans(&mirror.settings.prefix, (mirror.position.complete(), Index::MAX), 1)?;
     let Some((_, first)) = store.scan(&ages)?.pop() else {
         return Ok((!store.scan(&moves)?.is_empty()).then_some(mirror.caught_up));
     };
+
     let first = head(store, &decode::<AgeEntry>(&first, "age of a value")?.key)?;
     let written = first.and_then(|head| head.metadata).map(|metadata| metadata.written);
     Ok(Some(written.filter(|written| written.ms > mirror.caught_up.ms).unwrap_or(mirror.caught_up)))
 }
 
-/// One page from the end of these revisions. The bucket's age index must be complete.
+/// Returns the newest page of the files below `prefix` that were written or moved at the `wanted` revisions.
+/// The bucket's age index must be complete.
 pub fn written_files(
     store: &dyn StateStore,
     prefix: &[u8],
@@ -198,6 +210,7 @@ pub fn written_files(
     let mut after = wanted.0;
     let through = wanted.1.min(store.applied()?.index).max(wanted.0);
     let [ages, moves] = revision_scans(prefix, (after, through), PAGE_ITEMS)?;
+
     let mut candidates = Vec::new();
     for (scan, is_moves) in [(ages, false), (moves, true)] {
         let page = store.scan_reverse(&scan)?;
@@ -213,7 +226,8 @@ pub fn written_files(
             if let Some(age_entry) = age_entry {
                 candidates.push((revision, decode::<AgeEntry>(&age_entry, "age of a value")?.key));
             }
-            // The rest of this revision is on the next page.
+
+            // A full page may end within a revision, so leave all of that revision to the next page.
             if number == PAGE_ITEMS {
                 after = after.max(revision);
             }
@@ -221,17 +235,18 @@ pub fn written_files(
     }
     candidates.retain(|(revision, _)| *revision > after);
     candidates.sort_unstable_by(|one, other| other.cmp(one));
+
     let mut page =
         WrittenFiles { revisions: (after, through), files: Vec::new(), has_writes: !candidates.is_empty() };
     for (revision, key) in candidates.into_iter().filter(|(_, key)| key.starts_with(prefix)) {
-        // One that was moved or replaced has a later revision.
+        // Skip a file that was moved or replaced since: it has a later revision.
         page.files
             .extend(head(store, &key)?.filter(|head| head.meta.modified == revision).map(|head| (key, head)));
     }
     Ok(page)
 }
 
-/// These revisions of the bucket's age index, and of its list of moves.
+/// Returns two scans over these revisions: one of the bucket's age index, and one of its list of moves.
 fn revision_scans(
     prefix: &[u8],
     (after, through): Revisions,
@@ -262,6 +277,7 @@ impl ApplyBatch<'_> {
                 if !self.start_age_index(index, &settings.prefix, at)? {
                     return Ok(ObjectOutcome::NoBucket);
                 }
+
                 match existing.filter(|existing| existing.settings.fingerprint == settings.fingerprint) {
                     Some(existing) => Mirror { settings, ..existing },
                     None => Mirror {
@@ -277,7 +293,9 @@ impl ApplyBatch<'_> {
                 let Some(mut mirror) = self.mirror(&name, fingerprint)? else {
                     return Ok(ObjectOutcome::SourceChanged);
                 };
-                // An older worker does not look for the marker.
+
+                // A worker that sends `Save` does not check the marker, so it may have written to another
+                // copy.
                 mirror.proof.is_uncertain |= mirror.proof.copy_id != 0;
                 mirror.advance(position, at);
                 mirror
@@ -290,6 +308,7 @@ impl ApplyBatch<'_> {
                 else {
                     return Ok(ObjectOutcome::SourceChanged);
                 };
+
                 mirror.proof = *proof;
                 if let Some(position) = position {
                     mirror.advance(position, at);
@@ -304,10 +323,12 @@ impl ApplyBatch<'_> {
                 return Ok(ObjectOutcome::Changed);
             }
         };
+
         self.put_mirror(mirror)?;
         Ok(ObjectOutcome::Changed)
     }
 
+    /// Returns the mirror of this name, or `None` if it is gone or has another fingerprint.
     fn mirror(&self, name: &str, fingerprint: u64) -> Result<Option<Mirror>, Error> {
         Ok(MIRRORS.get(self.store, name)?.filter(|existing| existing.settings.fingerprint == fingerprint))
     }
@@ -319,7 +340,8 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// `retired`: the keys and revisions of all that this entry has deleted by rules.
+    /// Adds the files that rules have deleted before they were copied to each mirror's `missed`. `retired`
+    /// has the key and revision of every file that the current entry has deleted.
     pub(super) fn count_missed(&mut self, retired: &[(Vec<u8>, Index)]) -> Result<(), Error> {
         for mut mirror in MIRRORS.list(self.store, MIRRORS_MAX)? {
             let is_missed = |(key, revision): &&(Vec<u8>, Index)| {

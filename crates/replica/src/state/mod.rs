@@ -1,7 +1,7 @@
 //! The key-value state: its layout in the state store, applying entries to it, reading it.
 //!
-//! `layout` lists the records, `command_properties` the commands, and `apply` executes them. Each feature has a
-//! module with its records, its readers and its part of apply.
+//! `layout` lists the records, `command_properties` the commands, and `apply` executes them. Each feature has
+//! a module with its records, its readers and its part of apply.
 //!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
@@ -143,18 +143,20 @@ use values::NewValue;
 
 use crate::Origin;
 
-/// Entries being applied on top of the state.
+/// The working state while a run of log entries is applied: the writes that the store does not have yet,
+/// caches that let later entries see these writes, and the effects to report.
 struct ApplyBatch<'a> {
     store: &'a dyn StateStore,
     rules: Rules,
-    /// Keys that this batch has written, as they are now.
+
+    /// The keys that this batch has put or deleted, as they are now; `None` if deleted.
     keys: HashMap<&'a [u8], Option<RecordHeader>, Xxh3DefaultBuilder>,
     sessions: Sessions,
     /// The configuration as this batch left it, once it has read or changed it.
     membership: Option<Option<Membership>>,
     /// The trust records, once this batch has read or changed them.
     trust: Option<TrustRecords>,
-    /// The buckets of the keys that this batch has written; `None` for those without rules.
+    /// The age indexes that this batch has looked up, by bucket; `None` for a bucket without rules.
     age_indexes: HashMap<Vec<u8>, Option<age_index::AgeIndex>, Xxh3DefaultBuilder>,
     pictures: pictures::PendingIndexWrites,
     trash: trash::TrashCache,
@@ -164,15 +166,21 @@ struct ApplyBatch<'a> {
     /// The time by which values expire, once this batch has read it.
     expiry_time: Option<u64>,
     counters: Counters,
-    /// The command of the entry that is being applied.
+
+    /// The encoded command of the entry that is being applied.
     entry: Bytes,
+    /// The origin of that command, or the default if it has none.
     origin: Origin,
+
     /// The last entry that `counters` and `writes` include.
     through: LogId,
     /// The last entry that the store includes.
     stored: LogId,
+    /// The writes of the entries after `stored`. Their order is part of the state hash.
     writes: Vec<Write>,
     buffers: buffers::BufferPool,
+
+    // The effects to report. `Applied` describes these fields.
     blobs: Vec<BlobRef>,
     changes: Changes,
     released: Vec<[u8; 32]>,

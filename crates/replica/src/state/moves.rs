@@ -1,10 +1,11 @@
 //! Moves within a bucket (feature level 8): a value gets another key and a new revision, and keeps its age.
 //!
 //! Invariants:
-//! - a moved value stays at the place of its first write in the age index, also if its bucket gets
-//!   rules only later;
-//! - its record has the ordinal [`MOVED_ORDINAL`], and exactly then the bucket's list of moves has that place under
-//!   the new revision. So the two lists together name everything that got a key after some revision.
+//! - a moved value keeps the place of its first write in the age index, even if its bucket gets rules only
+//!   later;
+//! - a record has the ordinal [`MOVED_ORDINAL`] if and only if the bucket's *list of moves* maps its revision
+//!   to that place. So the age index and this list together name every value that got its key after a given
+//!   revision.
 
 use raft::Index;
 use serde::{Deserialize, Serialize};
@@ -16,28 +17,31 @@ use super::{
 };
 use crate::{Condition, Error, Key, Malformed, Metadata, WallTime};
 
-/// No transaction writes so many values.
+/// The ordinal that marks a moved value. No transaction writes enough values to reach it.
 pub const MOVED_ORDINAL: u16 = u16::MAX;
 
 /// The revision and the ordinal of the write with which a value arrived in its bucket.
 pub(super) type Arrival = (Index, u16);
 
-/// What a value keeps when it is moved, or comes back from the trash.
+/// The age that a value keeps when it is moved, or restored from the trash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct InheritedAge {
     pub arrival: Arrival,
     /// See [`AgeEntry::at`](super::AgeEntry::at). `None` if the bucket has no rules.
     pub at: Option<i64>,
-    /// See [`Picture::arrival_ms`](super::Picture::arrival_ms). `None` if the index did not have the value.
+    /// See [`Picture::arrival_ms`](super::Picture::arrival_ms). `None` if the value was not in the picture
+    /// index.
     pub arrival_ms: Option<u64>,
 }
 
-/// Whether two keys begin with the same name of a bucket.
+/// Returns whether two keys begin with the same bucket name.
 pub fn is_same_bucket(one: &[u8], other: &[u8]) -> bool {
     buckets::bucket_of(one).is_some_and(|name| buckets::bucket_of(other) == Some(name))
 }
 
 impl<'a> ApplyBatch<'a> {
+    /// Moves the value of `from` to `key` in the same bucket, if `from` still has `revision` and `condition`
+    /// holds for `key`.
     pub(super) fn move_value(
         &mut self,
         index: Index,
@@ -58,6 +62,7 @@ impl<'a> ApplyBatch<'a> {
         if !condition.holds(old) {
             return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
+
         // The value may be damaged, so it is read before anything changes.
         let source = get(self.store, &from.owned())?.ok_or(Malformed("record"))?;
         let from = from.borrowed();
@@ -66,12 +71,14 @@ impl<'a> ApplyBatch<'a> {
         let written = source.metadata.map(|metadata| metadata.written);
         let inherited = self.age_to_inherit(from, header, written)?;
         let value = self.with_own_parts(source.value, index, key)?;
+
         self.remove_to(index, from, header, DeleteReason::Asked, Some(key))?;
         let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(metadata)) };
         let new = self.inherit_age(key, inherited, new)?;
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
     }
 
+    /// Reads a value's age from the indexes. Call this before the value is removed from them.
     pub(super) fn age_to_inherit(
         &mut self,
         key: &[u8],
@@ -85,7 +92,8 @@ impl<'a> ApplyBatch<'a> {
         })
     }
 
-    /// Lets a new value inherit the age of one that is gone. It must be the only value of its entry.
+    /// Gives a new value the age of a removed one, and adds it to the list of moves. That list is keyed by
+    /// revision, so the log entry must write no other value.
     pub(super) fn inherit_age<B>(
         &mut self,
         key: &[u8],
@@ -96,16 +104,18 @@ impl<'a> ApplyBatch<'a> {
         Ok(NewValue { ordinal: MOVED_ORDINAL, inherited: Some(inherited), ..new })
     }
 
-    /// A move is the only entry of its batch, so the store has what it wrote.
+    /// Returns the write with which a value arrived in its bucket: its last write, unless it was moved.
     pub(super) fn arrival(&self, key: &[u8], meta: Meta, ordinal: u16) -> Result<Arrival, Error> {
         if ordinal != MOVED_ORDINAL {
             return Ok((meta.modified, ordinal));
         }
+
+        // A move is the only entry of its batch, so its writes are in the store already.
         let arrival = self.store.peek(&move_key(key, meta.modified)?, |record| decode(record, "move"))?;
         Ok(arrival.ok_or(Malformed("move"))??)
     }
 
-    /// For a value that is replaced or deleted.
+    /// Removes a value that is being replaced or deleted from the list of moves, if it is there.
     pub(super) fn unindex_move(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
         if header.ordinal == MOVED_ORDINAL {
             self.writes.push(Write::Delete(move_key(key, header.meta.modified)?));

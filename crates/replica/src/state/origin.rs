@@ -1,30 +1,34 @@
-//! What the node that has received a command adds to it: who has asked and when, which a trash records, and which of
-//! its values are pictures or videos.
+//! The origin of a command, which the receiving node adds: who sent the command and when, for the trash to
+//! record, and which of its values are pictures or videos.
 
 use serde::{Deserialize, Serialize};
 
 use super::Media;
 use crate::WallTime;
 
-/// The default stands in for a command without an origin, so it has no privileges.
+/// The context in which a node received a command. The default stands in for a command without an origin, so
+/// it has no privileges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     pub actor: Actor,
     pub is_admin: bool,
     pub at: WallTime,
-    /// Each with its ordinal in a transaction, or else with 0. With `None`, the rules of feature level 6 decide.
+    /// The pictures and videos that the command stores. The number is the write's position in a transaction,
+    /// from 1, or 0 outside a transaction. If this is `None`, apply classifies the values by the rules of
+    /// feature level 6.
     pub media: Option<Vec<(u16, Media)>>,
 }
 
+/// Who or what caused a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Actor {
-    /// Such as any client of an open cluster.
+    /// An unidentified caller, such as any client of an open cluster.
     #[default]
     Unknown,
     /// Root on a board.
     Board,
     Login(u64),
-    /// With its name, because a revoked key has no record.
+    /// An access key. Its name is included, because a revoked key has no record to look it up in.
     AccessKey {
         id: String,
         name: String,

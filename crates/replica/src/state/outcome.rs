@@ -1,4 +1,5 @@
-//! What becomes of a command.
+//! The outcomes of applying a command. Sessions store them and nodes exchange them, so their encoding must
+//! stay stable.
 
 use raft::Index;
 use serde::{Deserialize, Serialize};
@@ -30,12 +31,12 @@ pub enum Outcome {
     /// Level 3: a condition of the transaction did not hold; this is the index of the first such one.
     /// Nothing was written.
     ConditionFailed { condition: u16 },
-    /// Level 3.
+    /// Level 3: the outcome of a change of a lock.
     Lock(LockOutcome),
 }
 
 impl Outcome {
-    /// The form in which the state keeps it, and nodes send it to each other.
+    /// Encodes the outcome as the state stores it and as nodes send it to each other.
     pub fn encode(&self) -> Vec<u8> {
         postcard::to_stdvec(self).expect("an outcome always has a form")
     }
@@ -48,20 +49,22 @@ impl Outcome {
     }
 }
 
-/// Outcomes of what HTTP clients ask for.
+/// The outcome of a change of buckets, uploads, access keys and similar records, or the reason why a value
+/// was not written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ObjectOutcome {
     Changed,
-    /// It was so before.
+    /// The command had nothing to change.
     Unchanged,
     NoBucket,
     BucketNotEmpty,
-    /// The upload in parts that has begun.
+    /// A multipart upload has begun, and has this id.
     Begun {
         upload: u64,
     },
     NoUpload,
-    /// The value to be copied, or the parts to be joined, changed after they were read.
+    /// A record that the command relies on changed after it was read, such as the value to be copied or the
+    /// parts to be joined.
     SourceChanged,
     /// A limit of the state is reached.
     TooMany,

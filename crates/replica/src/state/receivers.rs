@@ -1,9 +1,10 @@
-//! Receivers of notifications (level 7): their URLs, what each was notified of, and what it has yet to get.
+//! Receivers of notifications (feature level 7): their URLs, the alerts announced to each, and the
+//! notifications that are still to be delivered.
 //!
 //! Invariants:
 //! - a URL belongs to one receiver, and an id is never used again;
-//! - a receiver's [`Progress`] is replaced only by an entry that names its current version, so a retry or a deposed
-//!   leader changes nothing;
+//! - a receiver's [`Progress`] is advanced only by an entry that names its current version, so a retry or a
+//!   deposed leader changes nothing;
 //! - `Debug` shows no URL.
 //!
 //! The leader decides what to send and when; see the `alerts` crate.
@@ -19,7 +20,7 @@ use crate::{Error, WallTime};
 /// How many receivers a cluster can have.
 pub const RECEIVERS_MAX: usize = 8;
 pub const RECEIVER_URL_MAX_BYTES: usize = 2 << 10;
-/// One receiver with its progress.
+/// The size limit of one encoded receiver, including its progress.
 const RECORD_MAX_BYTES: usize = 256 << 10;
 
 const RECEIVERS: Table<u64, Receiver> = Table::new(layout::RECEIVERS, "receiver");
@@ -35,7 +36,7 @@ pub enum NotifyChange {
     Remove {
         id: u64,
     },
-    /// Has no effect unless the receiver still has this version.
+    /// Replaces a receiver's progress, if the receiver still has this version.
     Advance {
         id: u64,
         version: u64,
@@ -55,7 +56,7 @@ pub struct Receiver {
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceiverSettings {
-    /// May contain secrets.
+    /// The URL to notify. It may contain secrets.
     pub url: String,
     pub format: ReceiverFormat,
     /// How long a condition lasts before it is announced.
@@ -73,32 +74,35 @@ pub enum ReceiverFormat {
     Telegram,
 }
 
+/// The state of the deliveries to one receiver.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// The alerts whose last notification, delivered or not, says that they are firing.
     pub announced: Vec<SentAlert>,
-    /// Not delivered yet, the oldest first.
+    /// The notifications that are not delivered yet, the oldest first.
     pub outbox: Vec<Notification>,
-    /// How many notifications have entered the outbox, and how many have left it undelivered.
+    /// How many notifications have entered the outbox.
     pub enqueued: u64,
+    /// How many notifications have left the outbox undelivered.
     pub dropped: u64,
     pub last_success: Option<WallTime>,
     /// Set while deliveries fail.
     pub failure: Option<DeliveryFailure>,
 }
 
+/// An alert that was announced to a receiver as firing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentAlert {
     pub alert: String,
     pub subject: String,
     pub since_ms: u64,
-    /// How long it must be over to count as resolved.
+    /// How long the condition must be over before the alert counts as resolved.
     pub hold_s: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notification {
-    /// The value of [`Progress::enqueued`] that includes it.
+    /// The sequence number: the value of [`Progress::enqueued`] once this notification was counted.
     pub number: u64,
     pub alert: String,
     pub subject: String,
@@ -110,7 +114,7 @@ pub struct Notification {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeliveryFailure {
-    /// Without the URL.
+    /// The error message, without the URL.
     pub error: String,
     pub since: WallTime,
 }
@@ -154,6 +158,7 @@ impl ApplyBatch<'_> {
     fn add_receiver(&mut self, settings: ReceiverSettings, at: WallTime) -> Result<ObjectOutcome, Error> {
         let all = receivers(self.store)?;
         let is_full = all.len() >= RECEIVERS_MAX;
+
         if let Some(mut existing) = all.into_iter().find(|existing| existing.settings.url == settings.url) {
             if existing.settings == settings {
                 return Ok(ObjectOutcome::Unchanged);
@@ -163,6 +168,7 @@ impl ApplyBatch<'_> {
             }
             return Ok(self.put_receiver(Receiver { settings, ..existing }));
         }
+
         if is_full || settings.url.len() > RECEIVER_URL_MAX_BYTES {
             return Ok(ObjectOutcome::TooMany);
         }
@@ -171,6 +177,7 @@ impl ApplyBatch<'_> {
         Ok(self.put_receiver(Receiver { id, settings, added: at, version: 0, progress: Progress::default() }))
     }
 
+    /// Saves a receiver with its next version. Returns `TooMany` if the record is too large.
     fn put_receiver(&mut self, mut receiver: Receiver) -> ObjectOutcome {
         receiver.version = receiver.version.wrapping_add(1);
         if encode(&receiver).len() > RECORD_MAX_BYTES {

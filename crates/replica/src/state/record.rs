@@ -1,4 +1,14 @@
-//! The records of keys: how they are stored, and reading them.
+//! The records of users' keys: their encoding, and the functions that read them.
+//!
+//! Several types describe a key. A *separate* value is stored outside its key's record (`separate_values`).
+//!
+//! | type | contents |
+//! |---|---|
+//! | `Record` | everything, including a separate value |
+//! | `Meta` | the revisions, the value's size, and the hash of a blob |
+//! | `Metadata` | the time of the write, the ETag and the headers |
+//! | `Head` | `Meta`, `Metadata`, and the value, or only its hash if it is separate |
+//! | `RecordHeader` | `Meta`, and whatever else apply needs to replace or delete the value |
 
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore};
@@ -10,6 +20,7 @@ use super::{
 };
 use crate::{Error, Etag, Key, Malformed, Metadata, Value, WallTime};
 
+/// The first byte of a record without metadata.
 const RECORD_FORMAT: u8 = 1;
 /// As format 1, followed by the value's metadata.
 const OBJECT_FORMAT: u8 = 2;
@@ -24,28 +35,31 @@ pub struct Record<B = Vec<u8>> {
     pub created: u64,
     /// Log index of the last write.
     pub modified: u64,
-    /// The expiry time at which the key is deleted. Only commands of level 3 set it.
+    /// The expiry time at which the key is deleted. It has no effect if it was set below feature level 3.
     pub expires: Option<u64>,
     pub value: Value<B>,
     /// `None` for a value that was written below feature level 1.
     #[serde(skip)]
     pub metadata: Option<Metadata>,
-    /// Distinguishes the values that one transaction wrote, because all of them have its revision. It begins at 1,
-    /// is [`MOVED_ORDINAL`](super::MOVED_ORDINAL) for a value that was moved, and 0 for any other value.
+    /// The position of the write in its transaction, from 1, which distinguishes values that have the same
+    /// revision. It is [`MOVED_ORDINAL`](super::MOVED_ORDINAL) for a value that inherited its age in a move
+    /// or from the trash, and 0 for any other value.
     #[serde(skip)]
     pub ordinal: u16,
 }
 
-/// The metadata of a record, without the bytes of its value.
+/// The revisions of a key and the size of its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meta {
     pub created: u64,
     pub modified: u64,
     pub size: u64,
+    /// The hash of a value that is a blob or consists of parts; `None` for a value in the database.
     pub blob: Option<[u8; 32]>,
 }
 
-/// A key's record as far as it can be read without reading much.
+/// A key's record without its separately stored value, of which it has only the hash. A value that is stored
+/// inside the record is included.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
     pub meta: Meta,
@@ -55,26 +69,30 @@ pub struct Head {
     pub ordinal: u16,
 }
 
-/// What the [`Head`] of a key has of its value.
+/// The value in a [`Head`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HeadValue {
+    /// The value as the record holds it: its bytes, or a reference to a blob or to parts.
     Whole(Value),
-    /// The BLAKE3 hash of a value that [`get`] reads.
+    /// The BLAKE3 hash of a separate value. [`get`] reads the value itself.
     Hash([u8; 32]),
 }
 
-/// The record of a key.
+/// Reads the record of a key, including a separate value.
 pub fn get(store: &dyn StateStore, key: &Key) -> Result<Option<Record>, Error> {
     let start = record_key(key.as_bytes());
     let decode_if_whole = |bytes: &[u8]| match separate_values::value_key(bytes) {
         Some(_) => Ok(None),
         None => Record::decode(bytes).map(|record| Some(record.owned())),
     };
+
     if let Some(whole_record) = store.peek(&start, decode_if_whole)? {
         if let Some(record) = whole_record? {
             return Ok(Some(record));
         }
-        // The key may have changed since. A scan reads it together with its value.
+
+        // The value is separate, and the key may have changed since the first read. A joined scan reads both
+        // from one view.
         let end = Some([&start[..], &[0]].concat());
         let scan = Scan { start, end, max_items: 1, max_bytes: usize::MAX };
         if let Some((_, record)) = store.scan_joined(&scan, &separate_values::value_key)?.pop() {
@@ -119,7 +137,8 @@ pub fn records(
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Record::decode(&record)?.owned()))).collect()
 }
 
-/// As [`records`], for a frozen state with damaged values. Such a value is returned as a blob, which no node has.
+/// As [`records`], for a frozen state with damaged values. A damaged separate value is returned as a blob
+/// that no node has.
 pub fn salvaged_records(
     store: &dyn StateStore,
     prefix: &[u8],
@@ -137,11 +156,12 @@ pub fn salvaged_records(
             value => Ok(Record::decode(&[stored, &value?.unwrap_or_default()].concat())?.owned()),
         }
     };
+
     let page = store.scan(&page_scan(prefix, from, max_items, usize::MAX))?;
     page.into_iter().map(|(key, stored)| Ok((key[1..].to_vec(), salvage(&stored)?))).collect()
 }
 
-/// As [`records`], for those who can do without most values.
+/// As [`records`], without reading separate values.
 pub fn heads(
     store: &dyn StateStore,
     prefix: &[u8],
@@ -153,7 +173,7 @@ pub fn heads(
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Head::decode(&record)?))).collect()
 }
 
-/// The last keys that begin with `prefix` and come before `before` (`None`: no such bound), in descending order.
+/// Returns the last keys that begin with `prefix`, in descending order. `before` is an exclusive bound.
 pub fn heads_reverse(
     store: &dyn StateStore,
     prefix: &[u8],
@@ -182,16 +202,18 @@ impl<B: AsRef<[u8]>> Record<B> {
         Meta { created: self.created, modified: self.modified, size, blob }
     }
 
-    /// Where its own write stores a separate value.
+    /// Returns where this record's value is stored if it is separate, and not shared from an earlier write.
     pub(super) fn own_location(&self) -> ValueLocation {
         ValueLocation::of(self.modified, self.ordinal)
     }
 
+    /// Returns the record's header. `location` is `None` unless the value is separate.
     pub(super) fn to_header(&self, location: Option<ValueLocation>) -> RecordHeader {
         let list = if let Value::Parts { list, .. } = self.value { Some(list) } else { None };
         let is_plain = location.is_none()
             && matches!(&self.value, Value::Inline(bytes) if !has_picture_signature(bytes.as_ref()))
             && self.metadata.as_ref().is_none_or(|metadata| metadata.headers.is_empty());
+
         RecordHeader {
             meta: self.meta(),
             list,
@@ -202,7 +224,7 @@ impl<B: AsRef<[u8]>> Record<B> {
         }
     }
 
-    /// The record of a key whose value is stored separately.
+    /// Encodes the record with a `SeparateValue` in place of `value`, which is stored elsewhere.
     pub(super) fn encode_separate(&self, value: &[u8], shared: Option<ValueLocation>) -> Vec<u8> {
         let record = Record {
             created: self.created,
@@ -219,11 +241,12 @@ impl<B: AsRef<[u8]>> Record<B> {
         self.encode_into(Vec::new())
     }
 
-    /// `bytes`: an empty buffer.
+    /// Encodes the record into `bytes`, which must be empty.
     pub(super) fn encode_into(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         const ALL_BUT_VALUE_BYTES: usize = 64;
         let value_bytes = if let Value::Inline(bytes) = &self.value { bytes.as_ref().len() } else { 0 };
         bytes.reserve_exact(ALL_BUT_VALUE_BYTES + value_bytes);
+
         bytes.push(match (&self.metadata, self.ordinal) {
             (None, _) => RECORD_FORMAT,
             (Some(_), 0) => OBJECT_FORMAT,
@@ -241,10 +264,11 @@ impl<B: AsRef<[u8]>> Record<B> {
 }
 
 impl<'a> Record<&'a [u8]> {
-    /// `bytes`: the stored record, followed by the value if that is stored separately.
+    /// Decodes a stored record. If its value is separate, the caller must have appended the value to `bytes`.
     pub(super) fn decode(bytes: &'a [u8]) -> Result<Record<&'a [u8]>, Malformed> {
         let (separate, bytes) = SeparateValue::split(bytes)?;
         let Some(separate) = separate else { return Record::decode_unprefixed(bytes) };
+
         let end = bytes.len().checked_sub(separate.size as usize).ok_or(Malformed("record"))?;
         let (bytes, value) = bytes.split_at(end);
         match Record::decode_unprefixed(bytes)? {
@@ -255,6 +279,7 @@ impl<'a> Record<&'a [u8]> {
         }
     }
 
+    /// Decodes a record that has no `SeparateValue` in front.
     fn decode_unprefixed(bytes: &'a [u8]) -> Result<Record<&'a [u8]>, Malformed> {
         let (mut record, rest) = Record::decode_without_metadata(bytes)?;
         if bytes[0] != RECORD_FORMAT {
@@ -266,7 +291,7 @@ impl<'a> Record<&'a [u8]> {
         Ok(record)
     }
 
-    /// All but the value's metadata, and the bytes that encode that.
+    /// Decodes all of an unprefixed record except its metadata, whose bytes are returned beside it.
     fn decode_without_metadata(bytes: &'a [u8]) -> Result<(Record<&'a [u8]>, &'a [u8]), Malformed> {
         let read = |body| postcard::take_from_bytes(body).map_err(|_| Malformed("record"));
         match bytes.split_first() {
@@ -286,13 +311,14 @@ impl<'a> Record<&'a [u8]> {
         }
     }
 
-    /// What a write has to know of the value that it replaces.
+    /// Decodes the header of a stored record, without copying its value or metadata.
     pub(super) fn decode_header(bytes: &'a [u8]) -> Result<RecordHeader, Malformed> {
         let (separate, bytes) = SeparateValue::split(bytes)?;
         let (record, metadata) = Record::decode_without_metadata(bytes)?;
+
         match (separate, &record.value) {
             (None, _) => {
-                // The beginning of a `Metadata`, up to the number of its headers.
+                // Decode only the beginning of the `Metadata`, up to the number of its headers.
                 let has_headers =
                     matches!(postcard::from_bytes::<(WallTime, Etag, u64)>(metadata), Ok((_, _, 1..)));
                 let header = record.to_header(None);
@@ -328,10 +354,11 @@ impl Head {
         }
     }
 
-    /// `bytes`: a stored record.
+    /// Decodes a record as it is stored, with no separate value appended.
     pub(super) fn decode(bytes: &[u8]) -> Result<Head, Malformed> {
         let (separate, record) = SeparateValue::split(bytes)?;
         let Some(separate) = separate else { return Ok(Record::decode(record)?.owned().into()) };
+
         let meta = Record::decode_header(bytes)?.meta;
         let record = Record::decode_unprefixed(record)?;
         Ok(Head {
@@ -355,17 +382,18 @@ impl From<Record> for Head {
     }
 }
 
-/// What apply needs of a key's record. It has neither the value nor its metadata.
+/// The part of a key's record that apply needs. It has neither the value nor its metadata.
 #[derive(Clone, Copy)]
 pub(super) struct RecordHeader {
     pub meta: Meta,
-    /// The list of the parts that the value consists of.
+    /// The id of the value's part list, if it was uploaded in parts.
     pub list: Option<u64>,
     pub expires: Option<u64>,
     pub ordinal: u16,
-    /// Present if the value is stored separately.
+    /// Where the value is stored, if it is separate.
     pub location: Option<ValueLocation>,
-    /// It is stored with its key, has no headers, and does not begin like a picture.
+    /// Whether the value is stored with its key, has no headers, and does not begin like a picture. The
+    /// picture index skips such a value unless its name has an extension.
     pub is_plain: bool,
 }
 
@@ -374,7 +402,8 @@ impl RecordHeader {
         Ok(store.peek(&record_key(key), |bytes| Record::decode_header(bytes))?.transpose()?)
     }
 
-    /// The blob that is the whole value, unless that consists of parts.
+    /// Returns the hash of the value if it is a single blob; `None` if it is in the database or consists of
+    /// parts.
     pub(super) fn own_blob(&self) -> Option<[u8; 32]> {
         if self.list.is_some() { None } else { self.meta.blob }
     }

@@ -1,6 +1,7 @@
-//! References to blobs. A collection spares every blob that has one.
+//! References to blobs. Garbage collection keeps every blob that has one.
 //!
-//! Keys, parts of values and entries of a trash each have their own kind of record.
+//! Keys, parts of values and trash entries each have their own *kind* of reference. Its database key is the
+//! kind, the blob's hash and the referrer, and its value is the blob's size.
 
 use std::collections::VecDeque;
 
@@ -20,9 +21,9 @@ pub struct BlobRef {
     pub size: u64,
 }
 
-/// References to one blob among which open uploads are looked for.
+/// How many references to one blob are searched for open uploads.
 const PARTS_SCANNED_MAX: usize = 1_000;
-/// References that are read at a time.
+/// How many references are read at a time.
 const PAGE_ITEMS: usize = 256;
 
 pub(super) const KINDS: [u8; 3] = [REFERENCES, PART_REFERENCES, TRASH_REFERENCES];
@@ -37,19 +38,22 @@ pub fn refers_to(store: &dyn StateStore, hash: &[u8; 32]) -> Result<bool, Error>
     Ok(false)
 }
 
-/// Keys that refer to this blob, in byte order; after them those of which it is a part, and those in a trash.
+/// Returns the keys that need this blob: first those whose value it is, in byte order, then those of whose
+/// value it is a part, then those in a trash.
 pub fn keys_of_blob(
     store: &dyn StateStore,
     hash: &[u8; 32],
     max_items: usize,
 ) -> Result<Vec<Vec<u8>>, Error> {
     let mut keys = references(store, REFERENCES, hash, max_items)?;
+
     for part in references(store, PART_REFERENCES, hash, max_items - keys.len())? {
         let list = list_of(&part)?;
         // The key of an open upload may have another value, which has nothing to do with this blob.
         let owner = if upload(store, list)?.is_some() { None } else { uploads::owner(store, list)? };
         keys.extend(owner.filter(|owner| !keys.contains(owner)));
     }
+
     for entry in references(store, TRASH_REFERENCES, hash, max_items - keys.len())? {
         let key = entry.get(size_of::<u64>()..).ok_or(Malformed("blob reference"))?.to_vec();
         if !keys.contains(&key) {
@@ -74,12 +78,12 @@ pub fn uploads_of_blob(
     uploads.take(max_items).collect()
 }
 
-/// The list of parts that a reference belongs to.
+/// Returns the id of the part list in a part's reference, as `references` returns it.
 fn list_of(part: &[u8]) -> Result<u64, Malformed> {
     Ok(u64::from_be_bytes(*part.first_chunk().ok_or(Malformed("blob reference"))?))
 }
 
-/// What refers to a blob, without its hash.
+/// Returns the references of one kind to a blob, each as the rest of its database key after the hash.
 fn references(
     store: &dyn StateStore,
     kind: u8,
@@ -114,6 +118,7 @@ pub fn blobs_in(store: &dyn StateStore, folder: u8) -> Result<Vec<BlobRef>, Erro
     merge(store, cursor_of, usize::MAX)
 }
 
+/// Merges the references of all kinds into one list of distinct blobs, in order of hash.
 fn merge(
     store: &dyn StateStore,
     cursor_of: impl Fn(u8) -> ReferenceCursor,
@@ -125,6 +130,7 @@ fn merge(
         for cursor in &mut cursors {
             cursor.fill(store, max_items - blobs.len())?;
         }
+
         let Some(&blob) = cursors.iter().filter_map(|cursor| cursor.buffered.front()).min() else { break };
         blobs.push(blob);
         for cursor in &mut cursors {
@@ -148,11 +154,13 @@ impl ReferenceCursor {
         ReferenceCursor { kind, start, end, buffered: VecDeque::new() }
     }
 
+    /// Reads the next page, of up to `wanted` references, if the buffer is empty.
     fn fill(&mut self, store: &dyn StateStore, wanted: usize) -> Result<(), Error> {
         if !self.buffered.is_empty() {
             return Ok(());
         }
         let Some(start) = self.start.take() else { return Ok(()) };
+
         let max_items = wanted.min(PAGE_ITEMS);
         for (key, size) in
             store.scan(&Scan { start, end: Some(self.end.clone()), max_items, max_bytes: usize::MAX })?
@@ -161,7 +169,9 @@ impl ReferenceCursor {
             let size = u64::from_be_bytes(size.try_into().map_err(|_| Malformed("blob reference"))?);
             self.buffered.push_back(BlobRef { hash, size });
         }
-        // Further references to the last blob are skipped: a camera that is covered stores one picture many times.
+
+        // Only a full page has a successor, which skips further references to the last blob. There may be
+        // many: a covered camera stores the same picture again and again.
         let last = if self.buffered.len() == max_items { self.buffered.back() } else { None };
         self.start =
             last.and_then(|blob| end_of_blob(self.kind, &blob.hash)).filter(|start| *start < self.end);

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - a copy has the same key and revision as the value that it replaces;
-//! - a repair is no entry: revisions, state hash and applied position stay as they are.
+//! - a repair is not a log entry: revisions, state hash and applied position stay as they are.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,8 @@ const PAGE_BYTES: usize = 1 << 20;
 pub enum ValueRecord {
     /// The value alone. It can be replaced and deleted without being read.
     Separate,
-    /// A key's record, with the value if that was written before feature level 4. Every write of the key reads it.
+    /// A key's record, which includes the value if that is small or was written before feature level 4. Every
+    /// write of the key reads this record.
     WithKey,
 }
 
@@ -32,12 +33,12 @@ pub enum ValueRecord {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
     pub key: Vec<u8>,
-    /// Of the value.
+    /// The BLAKE3 hash of the value.
     pub hash: [u8; 32],
 }
 
 impl ValueRecord {
-    /// `None` for all other records of the state, which are not repaired one by one.
+    /// Classifies a database key. Returns `None` for all other records, which are not repaired one by one.
     pub fn of(record_key: &[u8]) -> Option<ValueRecord> {
         match *record_key.first()? {
             VALUES => Some(ValueRecord::Separate),
@@ -47,17 +48,18 @@ impl ValueRecord {
     }
 }
 
-/// The record that a peer has under `record_key` when it has applied the log up to `applied`, if this state can
-/// prove to have the same one.
+/// Returns this node's copy of a record for a peer that has applied the log up to `applied`. Returns `None`
+/// if there is no copy that is provably the same as the peer's.
 pub fn copy_for_peer(
     store: &dyn StateStore,
     record_key: &[u8],
     applied: Index,
 ) -> Result<Option<Vec<u8>>, Error> {
     match ValueRecord::of(record_key) {
-        // Its key is its revision, and it never changes.
+        // A separate value is keyed by its revision, and never changes.
         Some(ValueRecord::Separate) => Ok(store.get_local(record_key)?),
-        // It has not changed from its revision until now, so the peer's position must lie in between.
+        // The record has not changed from its revision until now, so the peer has the same one if its
+        // position lies in between.
         Some(ValueRecord::WithKey) if store.applied()?.index >= applied => {
             let Some(record) = store.get_local(record_key)? else { return Ok(None) };
             Ok((Record::decode_header(&record)?.meta.modified <= applied).then_some(record))
@@ -66,22 +68,23 @@ pub fn copy_for_peer(
     }
 }
 
-/// The record in which the entry at `index` stores a value, if it makes a second copy.
-/// A peer that has applied that entry may
-/// have deleted the source since, and still has its bytes there. Only the value's hash shows that they are the same.
+/// Returns the database key under which the entry at `index` stores a value, if it makes a second copy.
+///
+/// A peer that has applied that entry may have deleted the source since, but still have the bytes under this
+/// key. Only the value's hash shows that they are the same.
 pub fn copy_destination(index: Index) -> Vec<u8> {
     ValueLocation::of(index, 0).key()
 }
 
-/// Writes a record again as the store's fallback supplies it. Only the thread that applies entries may call this,
-/// so that no entry changes the record between the read and the write.
+/// Rewrites a record with the copy that the store's fallback supplies. Only the thread that applies entries
+/// may call this, so that no entry changes the record between the read and the write.
 pub fn repair(store: &dyn StateStore, record_key: &[u8]) -> Result<(), storage::Error> {
     let Some(record) = store.get(record_key)? else { return Ok(()) };
     store.write(&[Write::Put(record_key.to_vec(), record)], store.applied()?)
 }
 
-/// The owners of these separate values, by the keys of their records. It may read the records of all keys, and
-/// all trashes.
+/// Finds an owner for each separate value whose database key is in `wanted`, and returns it with that key.
+/// This may read the records of all keys, and all trashes.
 pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<Vec<(Vec<u8>, Owner)>, Error> {
     let mut owners = Vec::new();
     for prefix in [&[KEYS], TRASH_ENTRIES] {
@@ -91,6 +94,7 @@ pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<V
             let page = store.scan(&Scan { start, end, max_items: PAGE_ITEMS, max_bytes: PAGE_BYTES })?;
             let Some((last, _)) = page.last() else { break };
             start = [&last[..], &[0]].concat();
+
             for (key, record) in page {
                 let (key, record) = match key[0] {
                     KEYS => (key[1..].to_vec(), record),

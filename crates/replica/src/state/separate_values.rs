@@ -1,13 +1,14 @@
 //! Values that are stored separately from the records of their keys.
 //!
-//! Most readers of a key only need to know whether it exists, how large its value is, or when it was written. So from
-//! feature level 4 on, a larger value has a record of its own, which lists, deletes and replacements do not read.
-//! The key's record begins with a [`SeparateValue`] instead, and has an empty value.
+//! Most readers of a key only need to know whether it exists, how large its value is, or when it was written.
+//! So from feature level 4 on, a larger value has a record of its own, which listings, deletes and
+//! replacements do not read. The key's record begins with a [`SeparateValue`] instead, and has an empty
+//! value.
 //!
 //! Invariants:
-//! - a value is stored under the revision and the ordinal of its first write. It never changes, and it goes with the
-//!   last record that has it (`sharing`);
-//! - a value that was written before level 4 stays with its key until it is moved.
+//! - a value is stored under the revision and the ordinal of its first write. It never changes, and is
+//!   deleted with the last record that uses it (`sharing`);
+//! - a value that was written before level 4 stays in its record until it is moved, or restored from a trash.
 
 use raft::Index;
 use serde::{Deserialize, Serialize};
@@ -22,13 +23,13 @@ const FORMAT: u8 = 4;
 const SHARED_FORMAT: u8 = 5;
 const HASH_BYTES: usize = 32;
 
-/// What the record of a key holds about a separate value.
+/// The description of a separate value, at the start of its key's record.
 #[derive(Clone, Copy)]
 pub(super) struct SeparateValue {
     /// The BLAKE3 hash, which listings show.
     pub hash: [u8; HASH_BYTES],
     pub size: u32,
-    /// `None` if the write of this record has stored the value.
+    /// The location of the value if an earlier write stored it; `None` if this record's own write did.
     pub shared: Option<ValueLocation>,
 }
 
@@ -45,16 +46,18 @@ impl SeparateValue {
         SeparateValue { hash: *blake3::hash(value).as_bytes(), size, shared }
     }
 
-    /// `record`: the rest of the key's record.
+    /// Encodes this description, followed by `record`, the rest of the key's record.
     pub fn prepend_to(&self, record: &[u8]) -> Vec<u8> {
         let format = if self.shared.is_some() { SHARED_FORMAT } else { FORMAT };
         let location = self.shared.map(ValueLocation::encode).unwrap_or_default();
         [&[format], &self.hash[..], &self.size.to_be_bytes(), &location, record].concat()
     }
 
-    /// Splits a stored record, if its value is stored separately.
+    /// Splits a stored record into this description and the rest. If the value is not separate, returns
+    /// `None` and the whole record.
     pub fn split(bytes: &[u8]) -> Result<(Option<SeparateValue>, &[u8]), Malformed> {
         let [format @ (FORMAT | SHARED_FORMAT), bytes @ ..] = bytes else { return Ok((None, bytes)) };
+
         let parts = bytes.split_first_chunk().and_then(|(hash, rest)| {
             let (size, rest) = rest.split_first_chunk()?;
             let separate = SeparateValue { hash: *hash, size: u32::from_be_bytes(*size), shared: None };
@@ -69,8 +72,8 @@ impl SeparateValue {
     }
 }
 
-/// The key of the value that belongs to a stored record, if it is stored separately. A malformed record is reported
-/// when it is decoded.
+/// Returns the database key of a stored record's separate value, if it has one. A malformed record gives
+/// `None` here, and is reported when it is decoded.
 pub(super) fn value_key(record: &[u8]) -> Option<Vec<u8>> {
     // Every read calls this, so most records are ruled out by their first byte.
     if !matches!(record, [FORMAT | SHARED_FORMAT, ..]) {
@@ -80,7 +83,7 @@ pub(super) fn value_key(record: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl ValueLocation {
-    /// `ordinal`: see [`Record::ordinal`].
+    /// Returns the location for the write with this revision and [`Record::ordinal`].
     pub fn of(revision: Index, ordinal: u16) -> ValueLocation {
         // A move stores its value where a copy does, which is where a repair looks for it.
         ValueLocation { revision, ordinal: if ordinal == MOVED_ORDINAL { 0 } else { ordinal } }
@@ -95,7 +98,8 @@ impl ValueLocation {
         [&self.revision.to_be_bytes()[..], &self.ordinal.to_be_bytes()].concat()
     }
 
-    /// Spreads the values over the shards, as their hashes spread the blobs.
+    /// Returns a short hash of the location. It spreads values over the shards of `content_holders`, as their
+    /// hashes spread the blobs.
     pub fn digest(self) -> [u8; 2] {
         (xxh3_64(&self.encode()) as u16).to_be_bytes()
     }

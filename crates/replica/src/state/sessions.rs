@@ -26,7 +26,7 @@ use super::{ApplyBatch, Outcome, layout::SESSIONS};
 use crate::{Error, Malformed, Stamp};
 
 const RECORD_FORMAT: u8 = 1;
-/// Enough for the record of a write that was not of a blob.
+/// The capacity reserved for an encoded session. It suffices unless the outcome has a blob's hash.
 const RECORD_BYTES: usize = 64;
 /// One session in this many is evicted at once from a full table.
 const EVICTED_SHARE: usize = 10;
@@ -35,24 +35,28 @@ const PAGE_ITEMS: usize = 1_024;
 /// A session as the state remembers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Session {
+    /// The applied index that the client was given when it opened the session.
     opened: Index,
+    /// The serial number of the last write.
     serial: u64,
-    /// Index of its last write.
+    /// The log index of the last write.
     last: Index,
     outcome: Outcome,
 }
 
-/// Sessions that were read or written before, as they are now; `None` if evicted.
+/// A cache of the sessions that apply has written, by id; `None` if evicted.
 pub(super) type Sessions = HashMap<u64, Option<Session>>;
 
-/// What to do with a stamped write.
+/// Whether to execute a write of a session, or to answer it with a known outcome. `opens` is true for the
+/// first write of a new session.
 pub(super) enum SessionAction {
     Execute { opens: bool },
     Answer(Outcome),
 }
 
 impl ApplyBatch<'_> {
-    /// Whether a stamped write is to be executed at `index`.
+    /// Decides whether the write with this stamp is executed at `index`, by the rules at the top of this
+    /// file.
     pub(super) fn check_session(&self, stamp: &Stamp, index: Index) -> Result<SessionAction, Error> {
         let expired = SessionAction::Answer(Outcome::Expired { index });
         Ok(match self.session(stamp.session)? {
@@ -83,6 +87,7 @@ impl ApplyBatch<'_> {
             }
             self.counters.sessions += 1;
         }
+
         let session = Session { opened: stamp.opened, serial: stamp.serial, last: index, outcome };
         self.sessions.insert(stamp.session, Some(session));
         let key = self.buffers.concat(SESSIONS, &stamp.session.to_be_bytes());
@@ -97,7 +102,9 @@ impl ApplyBatch<'_> {
         }
     }
 
+    /// Evicts the least recently used sessions, and raises the floor so that their retries are refused.
     fn evict(&mut self) -> Result<(), Error> {
+        // The store lacks this batch's changes, which the cache has.
         let mut all = read_all(self.store)?;
         for (id, session) in &self.sessions {
             match session {
@@ -105,9 +112,11 @@ impl ApplyBatch<'_> {
                 None => drop(all.remove(id)),
             }
         }
+
         let mut by_age: Vec<(Index, u64)> = all.into_iter().map(|(id, session)| (session.last, id)).collect();
         by_age.sort_unstable();
         by_age.truncate((self.rules.sessions_max / EVICTED_SHARE).max(1));
+
         for (last, id) in by_age {
             if !is_planted(Bug::SessionFloorForgotten) {
                 self.counters.floor = self.counters.floor.max(last);
@@ -148,6 +157,7 @@ fn read_all(store: &dyn StateStore) -> Result<BTreeMap<u64, Session>, Error> {
         })?;
         let Some((last, _)) = page.last() else { return Ok(sessions) };
         start = [&last[..], &[0]].concat();
+
         for (key, record) in &page {
             let id = key[1..].try_into().map_err(|_| Malformed("session id"))?;
             sessions.insert(u64::from_be_bytes(id), Session::decode(record)?);

@@ -1,9 +1,11 @@
-//! The settings that cameras rely on (level 9): the cluster's values, and those that boards have in their own files.
+//! The settings that cameras rely on (feature level 9): the cluster's values, and those that boards have in
+//! their own files.
 //!
 //! Invariants:
-//! - no change of the membership makes the cluster forget a setting. Only an admin does, or a board that drops it;
-//! - a former member is kept only for a setting that no newer board has, so there is at most one for each setting;
-//! - values are text that apply does not validate, because what is valid may change with a release.
+//! - no membership change makes the cluster forget a setting. Only an admin does, or a board that drops it;
+//! - a former member is kept only for a setting that no newer board has, so there is at most one for each
+//!   setting;
+//! - values are text that apply does not validate, because a release may change which values are valid.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,15 +31,16 @@ pub type SettingValues = BTreeMap<Setting, String>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     pub cluster: SettingValues,
-    /// The own values of present and former members, by node id, the newest first.
+    /// The values from the files of present and former members, by node id, the latest report first.
     pub boards: Vec<(u64, SettingValues)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettingsChange {
-    /// `None` turns a setting off. Either way, what boards had for it is forgotten; those that still have it say so again.
+    /// Sets the cluster's values; `None` turns a setting off. Either way, the boards' own values for that
+    /// setting are forgotten, and boards that still have one report it again.
     Set(Vec<(Setting, Option<String>)>),
-    /// All own values of a board.
+    /// Reports all values that a board has in its own files, replacing its last report.
     Remember { node: u64, values: Vec<(Setting, String)> },
 }
 
@@ -61,10 +64,12 @@ impl Settings {
         }
     }
 
+    /// Replaces the own values of `node`, and drops the values of former members that are now superseded.
     fn remember(&mut self, node: u64, values: SettingValues, is_member: impl Fn(u64) -> bool) {
         // A setting that the owner has deleted on this board must not come back from a former member.
         let mut superseded: BTreeSet<Setting> = self.of_board(node).into_keys().collect();
         superseded.extend(values.keys());
+
         self.boards.retain(|(id, _)| *id != node);
         for (id, older) in &mut self.boards {
             if !is_member(*id) {
@@ -72,6 +77,7 @@ impl Settings {
             }
             superseded.extend(older.keys());
         }
+
         self.boards.insert(0, (node, values));
     }
 }
@@ -93,6 +99,7 @@ impl ApplyBatch<'_> {
             }
         }
         after.boards.retain(|(_, values)| !values.is_empty());
+
         if after == before {
             return Ok(ObjectOutcome::Unchanged);
         }
@@ -128,6 +135,7 @@ mod tests {
         }
         assert_eq!(boards_with(&settings, Address), [0]);
         assert_eq!(boards_with(&settings, FtpPort), [100, 99, 98]);
+
         settings.set(Address, None);
         assert!(boards_with(&settings, Address).is_empty());
     }
@@ -138,8 +146,10 @@ mod tests {
         for node in 1..=3 {
             settings.remember(node, with(Address), |_| true);
         }
+
         settings.remember(1, SettingValues::new(), |id| id != 3);
         assert_eq!(boards_with(&settings, Address), [2]);
+
         settings.remember(2, SettingValues::new(), |id| id != 3);
         assert!(boards_with(&settings, Address).is_empty());
     }

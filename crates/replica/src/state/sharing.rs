@@ -1,11 +1,12 @@
 //! Small values that several records share (feature level 9).
 //!
-//! A move, a copy or a restore does not write a separate value again. The new record names the value's
-//! location, and a list beside the value names all records that use it.
+//! A move, a copy or a restore does not write a separate value (`separate_values`) again. The new record
+//! names the value's location, and a list beside the value names its *sharers*: all records that use it.
 //!
 //! Invariants:
 //! - a value without such a list belongs to the one record that wrote it;
-//! - a value with one stays until the last record on it goes. A record stays on it when it enters a trash.
+//! - a value with a list stays until its last sharer is deleted. A record that enters a trash remains a
+//!   sharer.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +21,16 @@ use super::{
 };
 use crate::{Error, Malformed, Value, levels};
 
-/// Smaller values are copied: sharing one would take about as much space as it saves.
+/// The smallest value that is worth sharing. For a smaller one, the list takes about as much space as it
+/// saves.
 pub const SHARED_MIN_BYTES: usize = 512;
-/// Records that share one value. The next one gets a copy.
+/// How many records can share one value. The next one gets a copy.
 pub const SHARERS_MAX: usize = 64;
 
 /// The lists that a batch has written; `None` for those that it has deleted.
 pub(super) type PendingSharers = BTreeMap<ValueLocation, Option<Sharers>>;
 
+/// The list of the records that use one separate value.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Sharers {
     pub location: ValueLocation,
@@ -39,9 +42,9 @@ pub(super) struct Sharers {
 /// A way to give a stored value to another key.
 #[derive(Clone, Copy, Debug)]
 pub enum Transfer<'a> {
-    /// From this key, into a bucket.
+    /// A copy from this key into a bucket.
     Copy(&'a [u8]),
-    /// Unless both keys are in one bucket, that is a copy and a delete.
+    /// A move. Unless both keys are in one bucket, it is executed as a copy and a delete.
     Move {
         from: &'a [u8],
         to: &'a [u8],
@@ -49,7 +52,8 @@ pub enum Transfer<'a> {
     Restore(&'a TrashEntry),
 }
 
-/// The size of the value if it would then be stored twice, and 0 if it is shared or smaller than its records.
+/// Returns the size of the value if the transfer would leave it stored twice. Returns 0 otherwise, and for a
+/// value below `SHARED_MIN_BYTES`.
 pub fn second_copy_bytes(store: &dyn StateStore, transfer: Transfer<'_>) -> Result<u64, Error> {
     let header = match transfer {
         Transfer::Move { from, .. } if !has_trash(store, from)? => None,
@@ -57,6 +61,7 @@ pub fn second_copy_bytes(store: &dyn StateStore, transfer: Transfer<'_>) -> Resu
         Transfer::Restore(entry) => Some(entry.header()?),
     };
     let Some(header) = header.filter(|header| header.meta.blob.is_none()) else { return Ok(0) };
+
     let is_shareable = match (transfer, header.location) {
         (Transfer::Move { to, .. }, _) if !has_bucket(store, to)? => false,
         (_, Some(location)) => Sharers::read(store, location)?.is_none_or(|sharers| !sharers.is_full()),
@@ -69,7 +74,7 @@ pub fn second_copy_bytes(store: &dyn StateStore, transfer: Transfer<'_>) -> Resu
     Ok(if is_shared || header.meta.size < SHARED_MIN_BYTES as u64 { 0 } else { header.meta.size })
 }
 
-/// Whether a trash takes what this key loses.
+/// Returns whether the key's bucket has a trash that is turned on.
 fn has_trash(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
     let Some(name) = bucket_of(key).and_then(|name| str::from_utf8(name).ok()) else { return Ok(false) };
     Ok(trash(store, name)?.is_some_and(|trash| trash.keep_s > 0))
@@ -96,7 +101,8 @@ impl<'a> ApplyBatch<'a> {
         Ok(size >= min_bytes && self.level()? >= levels::SHARED_VALUES)
     }
 
-    /// Takes a value out of its record, so that it can be shared. Returns the record that is to replace that one.
+    /// Takes a value out of its record, so that it can be shared. Returns the encoded record that must
+    /// replace `source`, or `None` if the value is not in the record or not worth sharing.
     pub(super) fn separate(
         &mut self,
         source: &Record,
@@ -106,12 +112,14 @@ impl<'a> ApplyBatch<'a> {
         if !self.is_worth_sharing(value.len())? {
             return Ok(None);
         }
+
         self.writes.push(Write::Put(source.own_location().key(), value.clone()));
         Ok(Some(source.encode_separate(value, None)))
     }
 
-    /// As [`ApplyBatch::separate`], for a key that this entry deletes. The record of a key that stays must not change,
-    /// because a repair takes equal revisions for equal records.
+    /// As [`ApplyBatch::separate`], for a key that this entry deletes: rewrites its record, and returns the
+    /// new header. The record of a key that stays must not change, because a repair assumes that equal
+    /// revisions mean equal records.
     pub(super) fn separate_moved(
         &mut self,
         key: &'a [u8],
@@ -125,7 +133,8 @@ impl<'a> ApplyBatch<'a> {
         Ok(header)
     }
 
-    /// Lets the record that `key` gets at `index` share the value of another. Returns `None` if it needs a copy.
+    /// Adds the record that `key` gets at `index` to the sharers of the source's value, and returns the
+    /// value's location. Returns `None` if the value is not separate, or cannot be shared.
     pub(super) fn share_value(
         &mut self,
         source_key: &[u8],
@@ -142,6 +151,7 @@ impl<'a> ApplyBatch<'a> {
         if sharers.is_full() || self.level()? < levels::SHARED_VALUES {
             return Ok(None);
         }
+
         sharers.records.push((key.to_vec(), index));
         self.save_sharers(location, Some(sharers));
         Ok(Some(location))
@@ -152,9 +162,10 @@ impl<'a> ApplyBatch<'a> {
         header.location.map_or(Ok(false), |location| Ok(self.sharers(location)?.is_some()))
     }
 
-    /// Deletes the separate value of a record that goes, unless others share it.
+    /// Deletes the separate value of a record that is being dropped, unless other records share it.
     pub(super) fn release_value(&mut self, header: RecordHeader) -> Result<(), Error> {
         let Some(location) = header.location else { return Ok(()) };
+
         if let Some(mut sharers) = self.sharers(location)? {
             sharers.records.retain(|(_, revision)| *revision != header.meta.modified);
             if !sharers.records.is_empty() {
@@ -163,6 +174,7 @@ impl<'a> ApplyBatch<'a> {
             }
             self.save_sharers(location, None);
         }
+
         self.store.expect_delete(&location.key(), header.meta.size);
         self.writes.push(Write::Delete(location.key()));
         Ok(())
@@ -175,6 +187,7 @@ impl<'a> ApplyBatch<'a> {
         }
     }
 
+    /// Writes a value's list of sharers, or deletes the list if `sharers` is `None`.
     fn save_sharers(&mut self, location: ValueLocation, sharers: Option<Sharers>) {
         self.writes.push(match &sharers {
             Some(sharers) => Write::Put(sharers_key(location), encode(sharers)),

@@ -1,5 +1,5 @@
-//! Typed tables of small records. A record is a format byte and one `postcard` struct, under its table's prefix and
-//! its id. A table whose records have gained fields (`formats`) is a [`VersionedTable`].
+//! Typed tables of small records. A record is a format byte and one `postcard` struct, stored under its
+//! table's prefix and its id. A table whose records have gained fields (`formats`) is a [`VersionedTable`].
 
 use std::marker::PhantomData;
 
@@ -9,16 +9,19 @@ use storage::{Scan, StateStore, Write};
 use super::formats::{Versioned, decode, encode};
 use crate::{Error, Malformed};
 
-/// Reads go to the store, so a command that changes a table must be a batch of its own.
+/// A table of records of type `V` with ids of type `K`.
+///
+/// Reads go to the store and miss pending writes, so a command that changes a table must be a batch of its
+/// own, or cache its changes.
 pub(super) struct Table<K: ?Sized, V, const IS_VERSIONED: bool = false> {
     prefix: &'static [u8],
-    /// What errors call its records.
+    /// The name of a record in error messages.
     record_name: &'static str,
     decode: fn(&[u8], &'static str) -> Result<V, Malformed>,
     id: PhantomData<fn(&K)>,
 }
 
-/// It cannot be written without naming the feature level.
+/// A table whose records have several formats. A write must name the feature level, which selects the format.
 pub(super) type VersionedTable<K, V> = Table<K, V, true>;
 
 /// The part of a key after the prefix. `()` is the id of a table's only record.
@@ -51,7 +54,7 @@ impl<K: Id + ?Sized, V, const IS_VERSIONED: bool> Table<K, V, IS_VERSIONED> {
         Ok(store.peek(&id.key(self.prefix), |record| (self.decode)(record, self.record_name))?.transpose()?)
     }
 
-    /// In the order of their ids.
+    /// Returns the first `max_items` records, in the order of their ids.
     pub fn list(&self, store: &dyn StateStore, max_items: usize) -> Result<Vec<V>, Error> {
         let start = self.prefix.to_vec();
         let end = end_of_prefix(self.prefix);
@@ -82,7 +85,8 @@ impl Id for u64 {
     }
 }
 
-/// The first key after all that begin with `prefix`.
+/// Returns the first key after all that begin with `prefix`. Returns `None` if there is no such key, because
+/// the prefix is empty or all `0xff`.
 pub(super) fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut end = prefix[..=last].to_vec();

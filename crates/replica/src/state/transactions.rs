@@ -13,28 +13,29 @@ use super::{
 };
 use crate::{Error, INLINE_VALUE_MAX_BYTES, Key, Metadata, Value};
 
-/// Conditions and writes of one transaction, each.
+/// How many conditions a transaction can have, and how many writes.
 pub const TRANSACTION_KEYS_MAX: usize = 128;
-/// Keys and values of one transaction together, with the headers of each value that it writes.
+/// The size limit of a transaction's keys and values together. The headers count once for each write.
 pub const TRANSACTION_MAX_BYTES: usize = 1 << 20;
 
+/// A valid transaction. Deserializing checks the same limits as `Transaction::new`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "UncheckedTransaction")]
 pub struct Transaction {
     conditions: Vec<(Key, Check)>,
     writes: Vec<(Key, TransactionWrite)>,
-    /// The metadata of all values that it writes.
+    /// The metadata that every written value gets.
     metadata: Metadata,
 }
 
-/// What must hold of a key.
+/// A condition on one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Check {
     Absent,
     Present,
     /// The key has this modify revision.
     Revision(u64),
-    /// The key has exactly this value. A value that is a blob differs from all.
+    /// The key has exactly this value. A value that is stored as a blob never matches.
     Value(Vec<u8>),
 }
 
@@ -49,7 +50,7 @@ pub enum TransactionWrite {
     Delete,
 }
 
-/// Why something is no transaction.
+/// Why a transaction is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTransaction {
     #[error("the transaction writes nothing, but must write at least one key")]
@@ -96,11 +97,13 @@ impl Transaction {
         if conditions.len().max(writes.len()) > TRANSACTION_KEYS_MAX {
             return Err(InvalidTransaction::TooMany);
         }
+
         let mut keys: Vec<&Key> = writes.iter().map(|(key, _)| key).collect();
         keys.sort_unstable();
         if keys.windows(2).any(|pair| pair[0] == pair[1]) {
             return Err(InvalidTransaction::KeyTwice);
         }
+
         let transaction = Transaction { conditions, writes, metadata };
         if transaction.values().any(|value| value.len() > INLINE_VALUE_MAX_BYTES) {
             return Err(InvalidTransaction::ValueTooLarge);
@@ -136,6 +139,7 @@ impl Transaction {
         self.writes.iter().any(|(_, write)| matches!(write, TransactionWrite::Put { .. }))
     }
 
+    /// Returns all values that the transaction compares or writes.
     fn values(&self) -> impl Iterator<Item = &[u8]> {
         let compared = self.conditions.iter().filter_map(|(_, check)| match check {
             Check::Value(value) => Some(&value[..]),
@@ -148,6 +152,7 @@ impl Transaction {
         compared.chain(written)
     }
 
+    /// Returns the total size of the keys and values in the conditions and writes.
     fn bytes(&self) -> usize {
         let compared = self.conditions.iter().map(|(key, _)| key);
         let keys = compared.chain(self.writes.iter().map(|(key, _)| key));
@@ -162,7 +167,8 @@ impl ApplyBatch<'_> {
                 return Ok(Outcome::ConditionFailed { condition });
             }
         }
-        // Values with one revision are deleted together, so they must fit together.
+
+        // A bucket's rules delete the values of one revision together, so they must fit together.
         let mut bytes_per_bucket: BTreeMap<Option<&[u8]>, u64> = BTreeMap::new();
         for (key, write) in &transaction.writes {
             if let TransactionWrite::Put { value, .. } = write {
@@ -173,6 +179,7 @@ impl ApplyBatch<'_> {
                 }
             }
         }
+
         let lengths_before = (self.writes.len(), self.changes.keys.len(), self.released.len());
         self.trash.is_bypassed = is_planted(Bug::TransactionBypassesTrash);
         for (ordinal, (key, write)) in (1..).zip(transaction.writes) {
@@ -197,6 +204,7 @@ impl ApplyBatch<'_> {
                 break;
             }
         }
+
         // Only the total counts: one write may free the space that another one needs.
         if self.has_overfilled_a_bucket()? {
             if !is_planted(Bug::RefusedTransactionStays) {
@@ -222,7 +230,8 @@ impl ApplyBatch<'_> {
         })
     }
 
-    /// Takes back what the transaction has written. It is the only entry of its batch.
+    /// Rolls the transaction back, by truncating the batch's lists to their earlier lengths. The caches can
+    /// simply be cleared, because a transaction is the only entry of its batch.
     fn undo(&mut self, (writes, changes, released): (usize, usize, usize)) {
         self.writes.truncate(writes);
         self.changes.keys.truncate(changes);

@@ -1,4 +1,4 @@
-//! What the cluster trusts: its authorities and the tokens that it has issued. Also the cluster time.
+//! The cluster's certificate authorities, the tokens that it has issued, and the cluster time.
 //!
 //! An authority's private key is part of the state, so any member can sign, and the loss of one board loses
 //! nothing. These records do not define what a certificate means, what proves possession of a token or who
@@ -32,7 +32,7 @@ use super::{
 };
 use crate::{Error, KEY_MAX_BYTES, Malformed};
 
-/// The one that signs, and the one that it takes over from.
+/// How many authorities a cluster can have: a new one, and the one that it takes over from.
 pub const AUTHORITIES_MAX: usize = 2;
 /// Total size of the certificate and the private key of one authority.
 pub const AUTHORITY_MAX_BYTES: usize = 8 << 10;
@@ -54,9 +54,11 @@ pub enum TrustChange {
     /// From now on this authority is trusted too and signs for clients. Nodes still show certificates of the
     /// previous one.
     AddAuthority(AuthorityRecord),
+    /// Stops trusting an authority, unless it is the one that nodes show.
     DropAuthority {
         hash: [u8; 32],
     },
+    /// Sets the number of voters that the cluster should have.
     WantVoters(u8),
     AddToken(TokenRecord),
     RevokeToken {
@@ -67,6 +69,7 @@ pub enum TrustChange {
         id: TokenId,
         at: u64,
     },
+    /// Advances the cluster time. An earlier time has no effect.
     Time {
         at: u64,
     },
@@ -75,6 +78,7 @@ pub enum TrustChange {
     ShowNewest,
 }
 
+/// A certificate authority, with its private key.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuthorityRecord {
     /// Hash of the certificate.
@@ -94,10 +98,12 @@ pub struct TokenRecord {
     pub uses_left: Option<u32>,
 }
 
+/// Whom a token admits, and with which rights.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TokenGrant {
     Node,
-    /// Role: 0 read, 1 write, 2 admin. An empty prefix matches every key.
+    /// Admits a client to the keys below `prefix`, or to all if that is empty. Roles: 0 read, 1 write, 2
+    /// admin.
     Client {
         role: u8,
         prefix: Vec<u8>,
@@ -135,7 +141,7 @@ pub struct Trust {
     pub time: u64,
 }
 
-/// `None` until the cluster is founded.
+/// Reads the cluster's trust record. Returns `None` until the cluster is founded.
 pub fn trust(store: &dyn StateStore) -> Result<Option<Trust>, Error> {
     Ok(store.peek(TRUST, Trust::decode)?.transpose()?)
 }
@@ -229,6 +235,8 @@ impl TrustRecords {
         }
     }
 
+    /// Runs `edit` on the trust record, and writes the record if it changed. Does nothing until the cluster
+    /// is founded.
     fn edit(
         &mut self,
         writes: &mut Vec<Write>,
@@ -250,6 +258,7 @@ impl TrustRecords {
         if token.is_too_large() {
             return TrustOutcome::TooMany;
         }
+
         if self.tokens.len() >= TOKENS_MAX {
             let spent =
                 self.tokens.extract_if(.., |_, token| token.outcome_at(time) != TrustOutcome::Changed);
@@ -258,6 +267,7 @@ impl TrustRecords {
         if self.tokens.len() >= TOKENS_MAX {
             return TrustOutcome::TooMany;
         }
+
         writes.push(token.write());
         self.tokens.insert(token.id, token);
         TrustOutcome::Changed
@@ -350,7 +360,7 @@ impl TokenRecord {
         }
     }
 
-    /// The outcome of a use at this time.
+    /// Returns the outcome of using the token at `now`; `Changed` means granted.
     fn outcome_at(&self, now: u64) -> TrustOutcome {
         match (self.expires, self.uses_left) {
             (Some(end), _) if end <= now => TrustOutcome::TokenExpired,
@@ -363,15 +373,16 @@ impl TokenRecord {
         Write::Put(token_key(&self.id), encode(self))
     }
 
-    /// `key` is the key under which the record is stored, and must be the one that belongs to the token's id.
-    /// Otherwise the token would be listed but not found, and a use of it would be written to another record:
-    /// the number of times it grants would depend on where batches end.
+    /// Decodes a token, and checks that `key`, under which it is stored, matches its id. Otherwise the token
+    /// would be listed but not found, and a use of it would be written to another record: the number of times
+    /// it grants would depend on where batches end.
     fn decode(key: &[u8], bytes: &[u8]) -> Result<TokenRecord, Malformed> {
         let token: TokenRecord = decode(bytes, "token")?;
         if token_key(&token.id) == key { Ok(token) } else { Err(Malformed("token")) }
     }
 }
 
+/// Assigns `value` to `field`, and reports whether that changed it.
 fn set<T: PartialEq>(field: &mut T, value: T) -> TrustOutcome {
     if *field == value {
         return TrustOutcome::Unchanged;

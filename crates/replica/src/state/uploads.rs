@@ -1,4 +1,5 @@
-//! Uploads in parts, and the lists of parts that large values consist of.
+//! Multipart uploads, and the lists of parts that large values consist of. The id of an upload or a list is
+//! the index of the log entry that created it.
 //!
 //! Each part is a blob. When an upload is completed, its list of parts becomes the value of a key, and no
 //! byte is copied. The entry that completes it names the upload: a list of ten thousand parts would not fit.
@@ -6,7 +7,7 @@
 //! Invariants:
 //! - each part in a list has a reference of its own, so that a collection spares its blob, whether the upload
 //!   is completed or not;
-//! - a list belongs to one open upload or to one key, and ends with it;
+//! - a list belongs to one open upload or to one value, live or in a trash, and is deleted with it;
 //! - an upload is completed only as it was when its parts were read to hash them; `changed` detects that.
 
 use raft::{
@@ -23,9 +24,9 @@ use super::{
 };
 use crate::{Condition, Error, Etag, Key, Malformed, Metadata, Value, WallTime, levels};
 
-/// Uploads that are open at a time.
+/// How many uploads can be open at a time.
 pub const UPLOADS_MAX: usize = 1_000;
-/// Highest number of a part, as S3 has it.
+/// The highest part number, as in S3.
 pub const PARTS_MAX: u16 = 10_000;
 
 const PAGE_ITEMS: usize = 1_024;
@@ -36,6 +37,7 @@ pub enum UploadChange {
         key: Key,
         metadata: Metadata,
     },
+    /// Adds a part, or replaces the one with this number.
     Part {
         upload: u64,
         number: u16,
@@ -48,9 +50,10 @@ pub enum UploadChange {
     Abort {
         upload: u64,
     },
+    /// Makes the chosen parts the value of the upload's key, and drops the others.
     Complete {
         upload: u64,
-        /// What [`Upload::changed`] must still be.
+        /// The value that [`Upload::changed`] must still have.
         changed: Index,
         chosen: PartSet,
         /// Hash of all chosen parts together, and their size.
@@ -92,9 +95,9 @@ pub struct Upload {
     pub id: u64,
     pub key: Key,
     pub metadata: Metadata,
-    /// Expiry time when it began.
+    /// The time on the expiry clock at which the upload began.
     pub began: u64,
-    /// Index of the entry that changed it last.
+    /// The index of the entry that last stored a part, or else began the upload.
     pub changed: Index,
 }
 
@@ -145,6 +148,7 @@ impl ApplyBatch<'_> {
                 if uploads(self.store)?.len() >= UPLOADS_MAX {
                     return Ok(Outcome::Object(ObjectOutcome::TooMany));
                 }
+
                 self.writes.push(Write::Put(list_key(index), key.as_bytes().to_vec()));
                 let began = self.time_of_beginning()?;
                 self.save_upload(&Upload { id: index, key, metadata, began, changed: index });
@@ -155,6 +159,7 @@ impl ApplyBatch<'_> {
                 if !(1..=PARTS_MAX).contains(&number) {
                     return Ok(Outcome::Object(ObjectOutcome::TooMany));
                 }
+
                 let key = part_key(id, number);
                 let old = self.store.peek(&key, |record| Part::decode(id, &key, record))?.transpose()?;
                 if let Some(old) = old {
@@ -192,6 +197,7 @@ impl ApplyBatch<'_> {
                 if self.overfills_bucket(key, old, size)? {
                     return Ok(Outcome::Object(ObjectOutcome::BucketFull));
                 }
+
                 self.writes.push(Write::Delete(upload_key(id)));
                 self.each_part(id, |batch, part| {
                     if !chosen.has(part.number) {
@@ -200,6 +206,7 @@ impl ApplyBatch<'_> {
                         batch.writes.push(Write::Delete(reference_key(&part.hash, id, part.number)));
                     }
                 })?;
+
                 let metadata = Metadata { written: at, etag, ..existing.metadata };
                 let value = Value::<Vec<u8>>::Parts { hash, size, list: id };
                 let new = NewValue::of(index, value, None, Some(metadata));
@@ -210,7 +217,8 @@ impl ApplyBatch<'_> {
         }
     }
 
-    /// Members of level 1 take the time of certificates in a closed cluster, and all must do the same.
+    /// Returns the time for `Upload::began`. Below feature level 2 this is the cluster time, because members
+    /// of level 1 use that, and all members must agree.
     fn time_of_beginning(&self) -> Result<u64, Error> {
         match features::level(self.store)? {
             ..levels::BUCKET_RULES => features::cluster_time(self.store),
@@ -218,7 +226,8 @@ impl ApplyBatch<'_> {
         }
     }
 
-    /// The same value for another key. A list of parts belongs to one key, so this one gets a copy, named `index`.
+    /// Prepares a value to be stored under `key` as well. A list of parts has one owner, so it is copied to a
+    /// new list with the id `index`. Other values are returned unchanged.
     pub(super) fn with_own_parts(&mut self, value: Value, index: Index, key: &[u8]) -> Result<Value, Error> {
         let Value::Parts { hash, size, list } = value else { return Ok(value) };
         self.writes.push(Write::Put(list_key(index), key.to_vec()));
@@ -226,8 +235,8 @@ impl ApplyBatch<'_> {
         Ok(Value::Parts { hash, size, list: index })
     }
 
-    /// `key`: the one that the list must belong to. If two had the same, what is written would depend on
-    /// where batches end.
+    /// Deletes a list with its parts and their references. Fails unless the list belongs to `key`: if two
+    /// keys had the same list, the writes would depend on where batches end.
     pub(super) fn remove_part_list(&mut self, list: u64, key: &[u8]) -> Result<(), Error> {
         if owner(self.store, list)?.as_deref() != Some(key) {
             return Err(Malformed("list of parts").into());
@@ -266,9 +275,9 @@ impl ApplyBatch<'_> {
     }
 }
 
-/// Both must be stored under the key that their numbers say. Otherwise a change would be written to another
-/// record, and reading a list page by page might never end.
 impl Upload {
+    /// Decodes an upload, and checks that `key` matches its id. Otherwise a change would be written to
+    /// another record.
     fn decode(key: &[u8], bytes: &[u8]) -> Result<Upload, Malformed> {
         let upload: Upload = decode(bytes, "upload")?;
         if upload_key(upload.id) == key { Ok(upload) } else { Err(Malformed("upload")) }
@@ -276,6 +285,8 @@ impl Upload {
 }
 
 impl Part {
+    /// Decodes a part, and checks that `key` matches its list and number. Otherwise reading a list page by
+    /// page might never end.
     fn decode(list: u64, key: &[u8], bytes: &[u8]) -> Result<Part, Malformed> {
         let part: Part = decode(bytes, "part")?;
         if part_key(list, part.number) == key { Ok(part) } else { Err(Malformed("part")) }

@@ -1,5 +1,5 @@
-//! Writes and deletes the values of keys. Every command does that through `replace` and `remove`, which keep the
-//! blob references and all indexes in step with the records.
+//! Writes and deletes the values of keys. Every command does that through `replace` and `remove`, which keep
+//! the blob references and all indexes in step with the records.
 
 use bytes::Bytes;
 use raft::{
@@ -19,19 +19,21 @@ use super::{
 };
 use crate::{Condition, Error, Key, Malformed, Metadata, Value, levels};
 
-/// A value that a key gets, with all that its record keeps.
+/// A value to be written, with everything that its record and the indexes need.
 pub(super) struct NewValue<B> {
+    /// The index of the log entry that writes the value, which becomes its revision.
     pub index: Index,
     pub value: Value<B>,
     pub expires: Option<u64>,
     pub metadata: Option<Metadata>,
     /// See [`Record::ordinal`].
     pub ordinal: u16,
-    /// It comes from a backup, and `metadata` has the time of its first write.
+    /// Whether the value comes from a backup or the trash, so that `metadata` has the time of its first
+    /// write.
     pub is_restored: bool,
-    /// Present if it is moved from another key.
+    /// The age that the value keeps, if it is moved from another key or restored from the trash.
     pub inherited: Option<moves::InheritedAge>,
-    /// Present if the value is stored already, and this record is on its list (`sharing`).
+    /// The location of the value, if it is stored already and this record is one of its sharers (`sharing`).
     pub shared: Option<ValueLocation>,
 }
 
@@ -56,6 +58,7 @@ impl<B> NewValue<B> {
 }
 
 impl Condition {
+    /// Returns whether the condition holds for a key with this header; `None` means that the key is absent.
     pub(super) fn holds(&self, header: Option<RecordHeader>) -> bool {
         match self {
             Condition::Always => true,
@@ -66,8 +69,8 @@ impl Condition {
 }
 
 impl<'a> ApplyBatch<'a> {
-    /// The key as it is now, without a copy of its value: most writes only need to know whether the key
-    /// exists and since when.
+    /// Returns a key's header, including this batch's puts and deletes, or `None` if the key is absent. The
+    /// value is not copied: most writes only need to know whether the key exists and since when.
     pub(super) fn header(&self, key: &[u8]) -> Result<Option<RecordHeader>, Error> {
         match self.keys.get(key) {
             Some(written) => Ok(*written),
@@ -75,6 +78,7 @@ impl<'a> ApplyBatch<'a> {
         }
     }
 
+    /// Writes a value, if `condition` holds and the rules of the key's bucket leave room for it.
     pub(super) fn put(
         &mut self,
         key: &'a [u8],
@@ -88,6 +92,7 @@ impl<'a> ApplyBatch<'a> {
         if self.overfills_bucket(key, old, new.value.size())? {
             return Ok(Outcome::Object(ObjectOutcome::BucketFull));
         }
+
         let header = self.replace(key, old, new)?;
         self.keys.insert(key, Some(header));
         Ok(Outcome::Done(Some(header.meta)))
@@ -104,12 +109,13 @@ impl<'a> ApplyBatch<'a> {
             return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
         let Some(header) = old else { return Ok(Outcome::Absent) };
+
         self.remove(index, key, header, DeleteReason::Asked)?;
         self.keys.insert(key, None);
         Ok(Outcome::Done(None))
     }
 
-    /// Deletes a key that is there.
+    /// Deletes an existing key unconditionally. `header` must be its current header.
     pub(super) fn remove(
         &mut self,
         index: Index,
@@ -120,7 +126,8 @@ impl<'a> ApplyBatch<'a> {
         self.remove_to(index, key, header, reason, None)
     }
 
-    /// As [`ApplyBatch::remove`]. `moved_to`: the key that gets the value.
+    /// As [`ApplyBatch::remove`]. In a move, `moved_to` is the key that gets the value, which the trash
+    /// records.
     pub(super) fn remove_to(
         &mut self,
         index: Index,
@@ -136,6 +143,8 @@ impl<'a> ApplyBatch<'a> {
         Ok(())
     }
 
+    /// Copies the value of `from` to `key`, if `from` still has `revision` and `condition` holds for `key`.
+    /// The bytes are shared where possible.
     pub(super) fn copy(
         &mut self,
         index: Index,
@@ -157,18 +166,21 @@ impl<'a> ApplyBatch<'a> {
         if self.overfills_bucket(key, old, source.value.size())? {
             return Ok(Outcome::Object(ObjectOutcome::BucketFull));
         }
+
         let value = self.with_own_parts(source.value, index, key)?;
         let header = self.header(from.as_bytes())?.ok_or(Malformed("record"))?;
         let shared = self.share_value(from.as_bytes(), header, key, index)?;
         let new = NewValue { shared, ..NewValue::of(index, value, source.expires, Some(metadata)) };
         let meta = self.replace(key, old, new)?.meta;
+
         if is_planted(Bug::CopyWithoutReference) {
             self.writes.retain(|write| !matches!(write, Write::Put(key, _) if key[0] == REFERENCES));
         }
         Ok(Outcome::Done(Some(meta)))
     }
 
-    /// Gives the key a new value. The parts of a value that has them are in their list already.
+    /// Gives a key a new value unconditionally, and returns its new header. `old` is the current header, if
+    /// the key exists. If the value consists of parts, the caller must have written their list.
     pub(super) fn replace<B: AsRef<[u8]>>(
         &mut self,
         key: &[u8],
@@ -179,6 +191,7 @@ impl<'a> ApplyBatch<'a> {
         if let Some(header) = old {
             self.unlink_value(index, key, header, DeleteReason::Asked, None)?;
         }
+
         if let Value::Blob { hash, size } = value {
             self.writes.push(Write::Put(reference_key(&hash, key), size.to_be_bytes().to_vec()));
             self.blobs.push(BlobRef { hash, size });
@@ -187,6 +200,7 @@ impl<'a> ApplyBatch<'a> {
         let record = Record { created, modified: index, expires, value, metadata, ordinal };
         let location = self.store_record(key, &record, shared)?;
         let header = record.to_header(location);
+
         self.index_by_age(key, header.meta, ordinal, inherited)?;
         self.index_by_expiry(key, expires)?;
         let bytes = if let Value::Inline(value) = &record.value { Some(value.as_ref()) } else { None };
@@ -203,13 +217,16 @@ impl<'a> ApplyBatch<'a> {
             is_old: is_restored,
             arrival_ms: inherited.and_then(|inherited| inherited.arrival_ms),
         })?;
+
+        // Report the change to watchers.
         let kept_bytes = key.len() + bytes.map_or(0, <[u8]>::len);
         let kind = ChangeKind::written(&record, |value| self.slice_or_copy(value, kept_bytes));
         self.changes.keys.push(Change { revision: index, key: self.slice_or_copy(key, kept_bytes), kind });
         Ok(header)
     }
 
-    /// Returns the location of a separate value.
+    /// Writes a key's record, and its separate value unless that is `shared`. Returns the value's location,
+    /// or `None` if the value is not separate.
     fn store_record<B: AsRef<[u8]>>(
         &mut self,
         key: &[u8],
@@ -226,11 +243,13 @@ impl<'a> ApplyBatch<'a> {
             }
             return Ok(Some(shared.unwrap_or(record.own_location())));
         }
+
         self.writes.push(Write::Put(self.buffers.concat(KEYS, key), record.encode_into(self.buffers.take())));
         Ok(None)
     }
 
-    /// A bucket with rules or a trash also stores smaller values separately, so that no delete or move writes them again.
+    /// Returns whether a value of this size gets a record of its own. A bucket with rules or a trash also
+    /// stores smaller values separately, so that no delete or move writes them again.
     fn is_stored_separately(&mut self, key: &[u8], size: usize) -> Result<bool, Error> {
         if size >= self.rules.separate_min_bytes {
             return Ok(self.level()? >= levels::SEPARATE_VALUES);
@@ -238,8 +257,11 @@ impl<'a> ApplyBatch<'a> {
         Ok(self.is_worth_sharing(size)? && (self.age_index_of(key)?.is_some() || self.has_trash(key)?))
     }
 
-    /// The newest changes stay in memory. Their key and value are not copied if these `kept_bytes` make up most of
-    /// the entry. A smaller part would keep the whole entry, which may have long headers, and nobody counts those.
+    /// Returns a key or value for a `Change`: as a slice of the log entry if both together (`kept_bytes`)
+    /// make up most of the entry, and otherwise as a copy.
+    ///
+    /// The newest changes stay in memory, and a slice keeps the whole entry alive, including long headers
+    /// that nobody accounts for.
     fn slice_or_copy(&self, bytes: &[u8], kept_bytes: usize) -> Bytes {
         let entry = self.entry.as_ptr_range();
         let part = bytes.as_ptr_range();
@@ -251,7 +273,8 @@ impl<'a> ApplyBatch<'a> {
         }
     }
 
-    /// Removes what refers to a value that goes. What it refers to goes too, unless a trash takes it over.
+    /// Removes the index entries and the blob reference of a value that is being deleted or replaced. Also
+    /// frees its bytes, unless the trash keeps the value.
     fn unlink_value(
         &mut self,
         index: Index,
@@ -260,7 +283,9 @@ impl<'a> ApplyBatch<'a> {
         reason: DeleteReason,
         moved_to: Option<&[u8]>,
     ) -> Result<(), Error> {
+        // The trash comes first, because it reads the value's age from the indexes.
         let is_trashed = self.offer_to_trash(index, key, header, reason, moved_to)?;
+
         self.unindex_age(key, header)?;
         self.unindex_move(key, header)?;
         self.unindex_picture(key, header)?;
@@ -270,17 +295,22 @@ impl<'a> ApplyBatch<'a> {
             Some(hash) => self.writes.push(Write::Delete(reference_key(&hash, key))),
             None => {}
         }
+
+        // The bytes of a trashed value stay, but their change of holder must be reported.
         if is_trashed { self.touch(header) } else { self.free_bytes(key, header) }
     }
 
-    /// Gives up the bytes of a value whose record goes. The caller deletes the reference to its own blob.
+    /// Releases the separate value, the blob or the parts of a record that is dropped for good. If the value
+    /// is a single blob, the caller deletes the reference to it.
     pub(super) fn free_bytes(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
         self.release_value(header)?;
         self.released.extend(header.own_blob());
         header.list.map_or(Ok(()), |list| self.remove_part_list(list, key))
     }
 
-    /// A record that is written together with the value of `key`, as this batch has left it.
+    /// Reads the database record `record_key`, including this batch's pending writes. The record must be one
+    /// that is written together with the value of `key`, because those writes are searched only if `key` has
+    /// changed.
     pub(super) fn record_beside(&self, key: &[u8], record_key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let pending = if self.keys.contains_key(key) { &self.writes[..] } else { &[] };
         let written = pending.iter().rev().find_map(|write| match write {
@@ -290,7 +320,8 @@ impl<'a> ApplyBatch<'a> {
         written.map_or_else(|| Ok(self.store.get(record_key)?), Ok)
     }
 
-    /// The expiry time, which no entry changes for the others of its batch.
+    /// Returns the time on the expiry clock. It is cached, because no entry changes it for others in its
+    /// batch.
     pub(super) fn now(&mut self) -> Result<u64, Error> {
         match self.expiry_time {
             Some(now) => Ok(now),

@@ -1,4 +1,5 @@
-//! Buckets with rules: what they list by age, what is deleted, and what is refused.
+//! Buckets with rules: their age index, the deletion of old values, and the refusal of writes when they are
+//! full.
 
 use replica::{
     Condition, Metadata, Operation, Value, WallTime,
@@ -21,6 +22,7 @@ fn set_rules(db: &MemState, rules: BucketRules) -> ObjectOutcome {
     change(db, BucketChange::SetRules { name: "cams".into(), rules, now: NOW })
 }
 
+/// Runs one step of adding the values from before the rules to the age index.
 fn list_older(db: &MemState) -> ObjectOutcome {
     change(db, BucketChange::ListOlder { name: "cams".into() })
 }
@@ -49,7 +51,8 @@ fn older_values_are_indexed_in_steps() {
     }
     assert_eq!(set_rules(&db, rules(1 << 20, WhenFull::DeleteOldest)), ObjectOutcome::Changed);
     assert_eq!(age_entries(&db), []);
-    // One that is listed already, one that is not yet, and a new one.
+
+    // After one step, write a key that is indexed already, one that is not yet, and a new one.
     assert_eq!(list_older(&db), ObjectOutcome::Changed);
     for name in ["cams/0001", "cams/2400", "cams/new"] {
         run(&db, put(name, inline("newer")));
@@ -57,6 +60,7 @@ fn older_values_are_indexed_in_steps() {
     }
     run(&db, delete("cams/0002"));
     run(&db, delete("cams/2402"));
+
     let steps = (0..).take_while(|_| list_older(&db) == ObjectOutcome::Changed).count();
     assert_eq!(steps, 3);
     audit(&db);
@@ -78,14 +82,17 @@ fn age_of_an_older_value_comes_from_its_date() {
         metadata: Metadata::written(written),
         in_bucket: true,
     };
+
     run(&db, write("cams/dated", at(9_000)));
     run(&db, write("cams/of 1970", WallTime { ms: 5, is_certain: false }));
     run(&db, put("cams/of the first version", inline("x")));
     run(&db, write("cams/of the future", at(11_000)));
+
     set_rules(&db, rules(1 << 20, WhenFull::DeleteOldest));
     while list_older(&db) == ObjectOutcome::Changed {}
     run(&db, Operation::Clock { at: 700 });
     run(&db, write("cams/new", at(1)));
+
     let times: Vec<i64> = age_entries(&db).iter().map(|aged| aged.at).collect();
     assert_eq!(times, [500 - 1_000, 500 - 6_000, 500 - 6_000, 500, 700]);
 }
@@ -100,12 +107,14 @@ fn retired_value_is_deleted_unless_replaced() {
     upload(&db, "cams/film", &[1, 2, 3]);
     let revisions: Vec<u64> = age_entries(&db).iter().map(|aged| aged.revision).collect();
     run(&db, store("cams/b", inline("new")));
+
     assert_eq!(retire(&db, &revisions), ObjectOutcome::Changed);
     audit(&db);
     let left = state::list(&db, b"cams/", b"", 9, usize::MAX).unwrap();
     assert_eq!(left.iter().map(|(key, _)| &key[..]).collect::<Vec<_>>(), [b"cams/b"]);
     let gone = usage(&db);
     assert_eq!((gone.values, gone.retired_values), (1, 3));
+
     assert_eq!(retire(&db, &revisions), ObjectOutcome::Unchanged, "a second time changes nothing");
     assert_eq!(usage(&db), gone);
 }
@@ -116,16 +125,19 @@ fn full_bucket_refuses_every_growing_write() {
     set_rules(&db, rules(10, WhenFull::Refuse));
     run(&db, store("docs/large", inline("12345678901")));
     assert!(matches!(run(&db, store("cams/a", inline("12345678"))), Outcome::Done(_)));
+
     let full = Outcome::Object(ObjectOutcome::BucketFull);
     assert_eq!(run(&db, put("cams/b", inline("123"))), full);
     assert_eq!(run(&db, super::fixture::copy(&db, "docs/large", "cams/b")), full);
     assert!(matches!(run(&db, put("cams/b", inline("12"))), Outcome::Done(_)));
     assert!(matches!(run(&db, put("cams/a", inline("1234567"))), Outcome::Done(_)), "a smaller one");
+
     set_rules(&db, rules(5, WhenFull::Refuse));
     assert!(
         matches!(run(&db, put("cams/a", inline("123456"))), Outcome::Done(_)),
         "still too large, but less"
     );
+
     set_rules(&db, rules(5, WhenFull::DeleteOldest));
     assert!(matches!(run(&db, put("cams/c", Value::Inline(vec![0; 99]))), Outcome::Done(_)));
     audit(&db);
@@ -139,6 +151,7 @@ fn a_bucket_takes_its_list_along_and_rules_can_be_taken_back() {
     assert_eq!(set_rules(&db, BucketRules::default()), ObjectOutcome::Unchanged);
     run(&db, store("cams/a", inline("1234")));
     assert_eq!(usage(&db).bytes, 4);
+
     run(&db, delete("cams/a"));
     run(&db, remove("cams"));
     run(&db, make("cams"));

@@ -138,6 +138,7 @@ fn add_beyond_a_limit_writes_nothing() {
         (BUCKETS_MAX, |store, name| outcome(store, make(name))),
         (CAMERAS_MAX, |store, name| restore(store, camera(name, name))),
     ];
+
     for (most, fill) in limits {
         let store = empty();
         (0..most).for_each(|number| assert_eq!(fill(&store, &number.to_string()), Changed));
@@ -148,6 +149,7 @@ fn add_beyond_a_limit_writes_nothing() {
     }
 }
 
+/// Stores a picture under the key `name`, with the write time `ms`.
 fn send(store: &MemState, name: &str, ms: u64) {
     let key = fixture::key(name);
     let value = inline("picture");
@@ -155,6 +157,7 @@ fn send(store: &MemState, name: &str, ms: u64) {
     run(store, Operation::Store { key, value, condition, metadata: metadata(ms), in_bucket: true });
 }
 
+/// Returns when the last picture of the camera `yi` arrived.
 fn last_arrival_ms(store: &MemState) -> Option<u64> {
     let watch = state::camera_watch(store, &camera("yi", "1")).unwrap();
     watch.last_writes.iter().map(|written| written.ms).max()
@@ -168,6 +171,7 @@ fn last_arrival_depends_on_neither_folders_nor_files() {
     names.iter().zip(1..).for_each(|(name, ms)| send(&store, name, ms));
     send(&store, "cams/yi2/1.jpg", 5_000);
     assert_eq!(last_arrival_ms(&store), Some(1_010));
+
     let from = fixture::key(&names[0]);
     let revision = state::get(&store, &from).unwrap().unwrap().modified;
     let (key, condition) = (fixture::key("cams/yi/moved.jpg"), Condition::Always);
@@ -177,6 +181,7 @@ fn last_arrival_depends_on_neither_folders_nor_files() {
     let (key, value, condition) = (fixture::key("cams/yi/old.jpg"), inline("picture"), Condition::Always);
     run(&store, Operation::Restore { key, value, condition, metadata: metadata(7), expires: None });
     assert_eq!(last_arrival_ms(&store), Some(1_010));
+
     remove(&store, "yi");
     assert!(pairs(&store).iter().all(|(key, _)| !key.starts_with(b"aarrivals")));
 }

@@ -10,8 +10,9 @@ use super::fixture::{entries, fixture, inline, key, run};
 #[test]
 fn plain_write_costs_one_read_and_one_write() {
     const KEYS: usize = 100;
-    /// The counters, and whether the keys' folder has rules or a trash.
+    /// The reads that each batch needs once: the counters, and the rules and the trash of the keys' folder.
     const READS_PER_BATCH: usize = 3;
+
     let decided = Origin { media: Some(Vec::new()), ..Origin::default() };
     for (prefix, origin) in [("counter", None), ("sensors/garden/", None), ("sensors/garden/", Some(decided))]
     {
@@ -24,6 +25,7 @@ fn plain_write_costs_one_read_and_one_write() {
                 Operation::Store { key, value, condition: Condition::Always, metadata, in_bucket: false };
             Command { session: None, operation, origin: origin.clone() }
         };
+
         for round in ["new", "replaced"] {
             state::apply(&db, &entries(&db.state, (0..KEYS).map(command))).unwrap();
             assert_eq!(db.scans.load(Relaxed), 0, "{prefix}, {round}");

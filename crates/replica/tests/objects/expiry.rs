@@ -1,4 +1,4 @@
-//! Keys with a time to live: when they end, and what ends with them.
+//! Keys with a time to live: when they expire, and which records are deleted with them.
 
 use replica::{
     Condition, Operation,
@@ -59,10 +59,12 @@ fn ttl_set_below_level_3_never_applies() {
         run(&db, put_until(name, inline("x"), 5));
     }
     assert_eq!((state::next_expiry(&db).unwrap(), changes(&db, clock(9))), (None, vec![]));
+
     run(&db, put("b", inline("y")));
     run(&db, Operation::Level(3));
     run(&db, put("c", inline("y")));
     assert_eq!(changes(&db, clock(10)), []);
+
     run(&db, copy(&db, "a", "cams/a"));
     assert_eq!(changes(&db, clock(0)).len(), 1, "only what is written now");
 }
@@ -100,6 +102,7 @@ fn overwrite_replaces_the_expiry() {
             state::apply(db, &entries(db, commands)).unwrap();
         }),
     ];
+
     for (way, write) in ways {
         let db = fixture();
         run(&db, put("docs/b", inline("b")));
@@ -122,6 +125,7 @@ fn copy_inherits_expiry_and_transaction_sets_it() {
     run(&db, transact(&[], &[("cams/c", until_6), ("cams/a", TransactionWrite::Delete)]));
     audit(&db);
     assert_eq!((expires(&db, "cams/b"), expires(&db, "cams/c")), (Some(7), Some(6)));
+
     run(&db, clock(6));
     let left = state::list(&db, b"", b"", 9, usize::MAX).unwrap();
     assert_eq!(left.iter().map(|(key, _)| &key[..]).collect::<Vec<_>>(), [b"cams/b"]);
@@ -142,6 +146,7 @@ fn a_key_with_headers_can_have_a_time_to_live() {
     let record = state::get(&db, &key("a")).unwrap().unwrap();
     assert_eq!((record.metadata, record.expires), (Some(metadata(4)), Some(7)));
     audit(&db);
+
     assert_eq!(changes(&db, clock(6)), []);
     assert_eq!(changes(&db, clock(7)).len(), 1);
 }
@@ -152,13 +157,15 @@ fn more_than_a_thousand_keys_end_in_steps_the_oldest_first() {
     for number in 0..2_500 {
         run(&db, put_until(&format!("{number}"), inline("x"), 10_000 - number));
     }
+
     let mut gone = Vec::new();
-    // A new leader may be behind the clock of the state. It goes on all the same.
+    // A new leader's time may be behind the state's clock. Expiry continues all the same.
     for (at, most) in [(10_000, 1_000), (10_000, 1_000), (3, 500), (10_000, 0)] {
         let step = changes(&db, clock(at));
         assert_eq!(step.len(), most);
         gone.extend(step.into_iter().map(|change| String::from_utf8(change.key.into()).unwrap()));
     }
+
     let expected: Vec<String> = (0..2_500).rev().map(|number| number.to_string()).collect();
     assert_eq!(gone, expected);
     assert!(pairs(&db).iter().all(|(key, _)| !b"ke".contains(&key[0])));

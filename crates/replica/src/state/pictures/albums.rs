@@ -1,7 +1,8 @@
-//! Albums (feature level 8): the pictures and videos of each, in the order of time. A camera is an album, too.
+//! Albums (feature level 8). An album is a folder whose pictures and videos are indexed by time. A camera is
+//! an album, too.
 //!
-//! A file's album and time come with its command, so no other file can change them. Local times and those in UTC are on
-//! separate lists, because only the viewer's time zone relates them.
+//! A file's album and time come with its command, so no other file can change them. Each album has two lists,
+//! or *timelines*: one for local times and one for UTC, because only the viewer's time zone relates the two.
 
 use raft::Index;
 use serde::{Deserialize, Serialize};
@@ -19,39 +20,41 @@ use crate::{
     },
 };
 
-/// What a node has decided about a picture or a video.
+/// The classification of a picture or a video, normally made by the node that received it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Media {
     pub is_video: bool,
-    /// Its album is this much of its key.
+    /// The length of the prefix of the file's key that names its album.
     pub album_bytes: u16,
     pub time: FileTime,
-    /// Its name has the time of day.
+    /// Whether the file's name contains the time of day.
     pub is_dated: bool,
-    /// `latest` has its own order, which prefers the name.
+    /// The time by which `latest` orders the file. It is separate from `time`, because `latest` prefers the
+    /// time in the name.
     pub taken: CaptureTime,
 }
 
-/// In milliseconds since 1970.
+/// The time by which an album orders a file, in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FileTime {
-    /// Listed at the local time 0.
+    /// The file has no time, and is listed at the local time 0.
     Unknown,
-    /// In an unknown time zone.
+    /// A time in an unknown time zone.
     Local(i64),
     Utc(i64),
 }
 
-/// Adds files from before level 8. It has no effect on one that has changed since the leader looked at it.
+/// One step of backfilling the albums with files from before feature level 8. A file that has changed since
+/// the leader read it is skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlbumStep {
-    /// With their revisions. `None` takes a file out of the index.
+    /// The key, revision and classification of each file. `None` takes the file out of the index.
     pub files: Vec<(Key, Index, Option<Media>)>,
     /// The key at which the next step begins; `None` after the last one.
     pub next: Option<Vec<u8>>,
 }
 
-/// A sort key of a list: a time, and a key without its album.
+/// A position on a timeline: a file's time, and its key without the album.
 pub type SortKey = (i64, Vec<u8>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +83,8 @@ impl Media {
         &key[..key.len().min(self.album_bytes.into())]
     }
 
-    /// For a command from a node that did not know of level 8.
+    /// Classifies a file by the rules of feature level 6, for when no command carries a classification.
+    /// Returns `None` if it is neither a picture nor a video.
     pub(super) fn by_frozen_rules(file: &IndexCandidate<'_>) -> Option<Media> {
         let kind = MediaKind::of(file)?;
         let camera = camera_of(file.key);
@@ -91,6 +95,7 @@ impl Media {
             (CaptureTime::Unknown, Some(metadata)) => FileTime::Utc(metadata.written.ms.cast_signed()),
             (CaptureTime::Unknown, None) => FileTime::Unknown,
         };
+
         Some(Media {
             is_video: kind == MediaKind::Video,
             album_bytes: camera.len() as u16,
@@ -106,7 +111,7 @@ impl Media {
     }
 }
 
-/// The key from which older files are still to be added; `None` once the albums have all.
+/// Returns the key at which the backfill of the albums continues, or `None` once it is complete.
 pub fn album_build(store: &dyn StateStore) -> Result<Option<Vec<u8>>, Error> {
     Ok(match build_progress(store, INDEX_ALBUM_BUILD)? {
         BuildProgress::From(key) => Some(key),
@@ -114,6 +119,7 @@ pub fn album_build(store: &dyn StateStore) -> Result<Option<Vec<u8>>, Error> {
     })
 }
 
+/// Returns whether the backfill of the albums is complete.
 pub fn has_albums(store: &dyn StateStore) -> Result<bool, Error> {
     Ok(album_build(store)?.is_none())
 }
@@ -122,12 +128,13 @@ pub fn is_indexed(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
     Ok(indexed_file(store, key)?.is_some())
 }
 
-/// What was decided about a file, if it is in an album.
+/// Returns a file's classification, or `None` if it is in no album.
 pub fn media(store: &dyn StateStore, key: &[u8]) -> Result<Option<Media>, Error> {
     Ok(if let Some(IndexedFile::InAlbum(_, media)) = indexed_file(store, key)? { Some(media) } else { None })
 }
 
-/// The albums that begin with `prefix`, from `from` on. Until they are complete, the cameras of level 6 stand in.
+/// Lists the albums that begin with `prefix`, starting at `from`. Until the backfill is complete, this lists
+/// the cameras of feature level 6 instead.
 pub fn albums(
     store: &dyn StateStore,
     prefix: &[u8],
@@ -140,16 +147,19 @@ pub fn albums(
     if end.as_ref().is_some_and(|end| start >= *end) {
         return Ok(Vec::new());
     }
+
     let page = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
     Ok(page.into_iter().map(|(key, _)| key[kind.len()..].to_vec()).collect())
 }
 
+/// Returns the number of files in an album.
 pub fn album_size(store: &dyn StateStore, album: &[u8]) -> Result<u64, Error> {
     let size = store.peek(&[INDEX_ALBUMS, album].concat(), |record| decode(record, "size of an album"))?;
     Ok(size.transpose()?.unwrap_or(0))
 }
 
-/// The first or the last files of one of an album's lists, from one sort key on and before another.
+/// Lists the files in `from..before` on one of an album's two timelines: from the start of that range, or
+/// backwards from its end if `is_reversed`.
 pub fn timeline(
     store: &dyn StateStore,
     (album, is_utc): (&[u8], bool),
@@ -160,10 +170,12 @@ pub fn timeline(
     if from >= before {
         return Ok(Vec::new());
     }
+
     let [start, end] = [from, before].map(|(ms, name)| timeline_key(album, is_utc, *ms, name));
     let name_offset = start.len() - from.1.len();
     let scan = Scan { start, end: Some(end), max_items, max_bytes: usize::MAX };
     let page = if is_reversed { store.scan_reverse(&scan)? } else { store.scan(&scan)? };
+
     let item = |(key, record): (Vec<u8>, Vec<u8>)| {
         let (size, revision, media): (u64, Index, Media) = decode(&record, "file of an album")?;
         let name = key.get(name_offset..).ok_or(Malformed("file of an album"))?;
@@ -190,9 +202,10 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// Each file keeps its order of arrival, so `latest` works throughout.
+    /// Applies one step of the backfill. Each file keeps its order of arrival, so `latest` works throughout.
     pub(in crate::state) fn index_older_files(&mut self, step: AlbumStep) -> Result<Outcome, Error> {
         let Some(from) = album_build(self.store)? else { return Ok(Outcome::Housekeeping) };
+
         for (key, revision, media) in &step.files {
             let key = key.as_bytes();
             let header = self.header(key)?;
@@ -200,6 +213,7 @@ impl ApplyBatch<'_> {
                 header.meta.modified == *revision && kind::may_be_indexed(key, header.is_plain)
             });
             let Some(header) = header else { continue };
+
             let metadata = head(self.store, key)?.and_then(|head| head.metadata);
             let file = IndexCandidate {
                 key,
@@ -213,18 +227,21 @@ impl ApplyBatch<'_> {
                 arrival_ms: self
                     .picture_arrival_ms(key, metadata.as_ref().map(|metadata| metadata.written))?,
             };
+
             self.unindex_picture(key, header)?;
             if let Some(media) = media {
                 self.add_to_index(&file, *media, true)?;
             }
         }
+
         // The step of an earlier leader may arrive late.
         let progress = step.next.map_or(BuildProgress::Complete, |next| BuildProgress::From(next.max(from)));
         self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&progress)));
         Ok(Outcome::Housekeeping)
     }
 
-    /// A new cluster needs no entry for that.
+    /// Marks the backfill as complete if the state has no keys, so that a new cluster needs no log entry for
+    /// it.
     pub(in crate::state) fn complete_albums_if_empty(&mut self) -> Result<(), Error> {
         if heads(self.store, b"", b"", 1, usize::MAX)?.is_empty() {
             self.writes.push(Write::Put(INDEX_ALBUM_BUILD.to_vec(), encode(&BuildProgress::Complete)));
@@ -238,6 +255,7 @@ fn indexed_file(store: &dyn StateStore, key: &[u8]) -> Result<Option<IndexedFile
 }
 
 fn timeline_key(album: &[u8], is_utc: bool, ms: i64, name: &[u8]) -> Vec<u8> {
+    // With the sign bit flipped, negative times sort before positive ones.
     let ordered = ms.cast_unsigned() ^ (1 << 63);
     camera_key(INDEX_TIMELINES, album, &[&[u8::from(is_utc)], &ordered.to_be_bytes()[..], name].concat())
 }

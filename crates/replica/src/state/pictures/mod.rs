@@ -1,12 +1,15 @@
-//! The index of pictures. For `latest`: each camera's pictures in the order of time, and its totals (feature level 6).
-//! For the web page: the same files by album (`albums`, level 8).
+//! The picture index. It keeps each camera's totals and its pictures in the order of time, so that `latest`
+//! can find the newest one (feature level 6). For the web page, it has the same files by album (`albums`,
+//! level 8). A *camera* here is any folder with pictures or videos, as `camera_of` derives it from their
+//! keys.
 //!
 //! Invariants:
-//! - a picture or video that is written at level 6 is in the index until it is replaced or deleted. Older ones are
-//!   added in steps, in the order of their keys. Its record under `INDEX_KEYS` says whether one is there already;
-//! - other values cause no write here, and small ones without headers or an extension no read;
-//! - from level 8 on, commands carry what the index needs ([`Media`]). `kind` and `names` decide for those that do not,
-//!   so they are frozen.
+//! - a picture or video that is written from level 6 on is in the index until it is replaced or deleted.
+//!   Older ones are backfilled in steps, in the order of their keys. A file is in the index if it has a
+//!   record under `INDEX_KEYS`;
+//! - other values cause no write here, and small ones without headers or an extension cause no read;
+//! - from level 8 on, commands carry the classification of their values ([`Media`]). `kind` and `names`
+//!   decide for commands that do not, so their rules are frozen.
 
 mod albums;
 mod kind;
@@ -34,7 +37,7 @@ use super::{
 use crate::{Error, Malformed, Metadata, Value, WallTime, levels};
 
 const HOUR_MS: u64 = 3_600_000;
-/// How many bytes of older keys one entry reads.
+/// How many bytes of records one step of the backfill reads.
 const STEP_BYTES: usize = 4 << 20;
 
 /// The records of the index that a batch has written or deleted since its last commit.
@@ -45,31 +48,33 @@ pub(super) type PendingIndexWrites = HashMap<Vec<u8>, Option<Vec<u8>>>;
 pub struct Picture {
     pub taken: CaptureTime,
     pub written: WallTime,
-    /// The time of the write on a clock of its camera's own, which never goes back when the boards' clocks do.
+    /// The time of the write on a logical clock per camera, which does not go back when the boards' clocks
+    /// do.
     pub arrival_ms: u64,
     pub revision: Index,
     pub ordinal: u16,
 }
 
-/// Times of different kinds cannot be compared exactly, so each kind has its own list.
+/// One of a camera's lists of pictures. Times of different kinds cannot be compared exactly, so each kind has
+/// its own list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PictureList {
     /// Pictures without a plausible time, by arrival.
     Undated = 0,
-    /// By local time.
+    /// Pictures with a local time or only a day, by that time.
     Local = 1,
-    /// By UTC.
+    /// Pictures with a time in UTC, by that time.
     Utc = 2,
     /// The pictures of `Local` and `Utc` again, by arrival.
     Arrivals = 3,
 }
 
-/// The pictures and videos of a camera.
+/// The number and total size of a camera's pictures and videos.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CameraTotals {
     pub files: u64,
     pub bytes: u64,
-    /// Of the file that arrived last, even if it has been deleted since.
+    /// When the file that arrived last was written, even if it has been deleted since.
     pub last_write: WallTime,
     last_arrival_ms: u64,
 }
@@ -79,15 +84,16 @@ pub struct CameraTotals {
 pub struct IndexEntry {
     pub key: Vec<u8>,
     pub picture: Picture,
-    /// Where [`pictures`] continues after it.
+    /// The position from which [`pictures`] continues after this entry.
     pub position: Vec<u8>,
 }
 
+/// The record of how a file was indexed, from which a delete finds the file's other index records.
 #[derive(Serialize, Deserialize)]
 enum IndexedFile {
     Picture(Picture),
     Video,
-    /// It is in an album, too.
+    /// A file that is in an album, too. The picture is `None` for a video.
     InAlbum(Option<Picture>, Media),
 }
 
@@ -101,6 +107,7 @@ impl IndexedFile {
     }
 }
 
+/// The progress of a backfill: the key at which it continues, unless it is complete.
 #[derive(Serialize, Deserialize)]
 enum BuildProgress {
     From(Vec<u8>),
@@ -112,7 +119,8 @@ pub fn has_picture_index(store: &dyn StateStore) -> Result<bool, Error> {
     Ok(matches!(build_progress(store, INDEX_BUILD)?, BuildProgress::Complete))
 }
 
-/// The last pictures of a list before a position, the last one first. A time in big-endian is a position, too.
+/// Returns the last pictures of a list in descending order. `before` is an exclusive bound: the position of
+/// an entry, or a time in big-endian bytes.
 pub fn pictures(
     store: &dyn StateStore,
     camera: &[u8],
@@ -123,6 +131,7 @@ pub fn pictures(
     let start = camera_key(INDEX_LISTS, camera, &[list as u8]);
     let position_offset = start.len();
     let end = before.map_or_else(|| end_of_prefix(&start), |before| Some([&start[..], before].concat()));
+
     let decode_entry = |(key, record): (Vec<u8>, Vec<u8>)| {
         let (picture, name): (Picture, Vec<u8>) = decode(&record, "picture in the index")?;
         Ok(IndexEntry { key: [camera, &name].concat(), picture, position: key[position_offset..].to_vec() })
@@ -134,7 +143,7 @@ pub fn pictures(
         .collect()
 }
 
-/// The cameras whose folders begin with `prefix`, in the order of their names.
+/// Returns the totals of the cameras whose folders begin with `prefix`, in the order of their names.
 pub fn camera_totals(
     store: &dyn StateStore,
     prefix: &[u8],
@@ -149,12 +158,13 @@ pub fn camera_totals(
     page.into_iter().map(totals).collect()
 }
 
-/// How many of a camera's pictures were taken in the 24 hours before `now_ms`. The hour in which these begin
-/// counts in proportion.
+/// Estimates how many of a camera's pictures were taken in the 24 hours before `now_ms`. Counts are kept per
+/// hour, so the first hour counts in proportion.
 pub fn pictures_in_last_day(store: &dyn StateStore, camera: &[u8], now_ms: u64) -> Result<u64, Error> {
     let since_ms = now_ms.saturating_sub(24 * HOUR_MS);
     let first = hour_key(camera, since_ms);
     let end = Some(hour_key(camera, now_ms.saturating_add(HOUR_MS)));
+
     let mut sum = 0_u64;
     for (key, record) in
         store.scan(&Scan { start: first.clone(), end, max_items: 25, max_bytes: usize::MAX })?
@@ -166,8 +176,8 @@ pub fn pictures_in_last_day(store: &dyn StateStore, camera: &[u8], now_ms: u64) 
     Ok(sum)
 }
 
-/// How many of a camera's pictures were taken in each of the 24 full hours before `ms`. Hours without any are left
-/// out.
+/// Returns how many of a camera's pictures were taken in each of the 24 full hours before `ms`. Hours without
+/// any are left out.
 pub fn pictures_per_hour(store: &dyn StateStore, camera: &[u8], ms: u64) -> Result<Vec<u64>, Error> {
     let start = hour_key(camera, ms.saturating_sub(24 * HOUR_MS));
     let end = Some(hour_key(camera, ms));
@@ -176,11 +186,12 @@ pub fn pictures_per_hour(store: &dyn StateStore, camera: &[u8], ms: u64) -> Resu
 }
 
 impl Picture {
-    /// The latest time at which it can have been taken, on the clock of `arrival_ms`.
+    /// Returns the latest time at which the picture can have been taken, on the clock of `arrival_ms`.
     pub fn taken_by_ms(&self) -> u64 {
         self.arrival_ms.saturating_sub(self.taken.min_delay_ms(self.written))
     }
 
+    /// Returns the picture's database key on each list that it belongs to.
     fn list_keys(&self, camera: &[u8]) -> Vec<Vec<u8>> {
         let key = |list: PictureList, ms: u64| {
             let numbers = [ms, self.arrival_ms, self.revision].map(u64::to_be_bytes).concat();
@@ -190,6 +201,7 @@ impl Picture {
                 &[&[list as u8], &numbers[..], &self.ordinal.to_be_bytes()].concat(),
             )
         };
+
         let (list, ms) = match self.taken {
             CaptureTime::Unknown => return vec![key(PictureList::Undated, self.arrival_ms)],
             CaptureTime::Day(ms) | CaptureTime::Local(ms) => (PictureList::Local, ms),
@@ -204,14 +216,17 @@ impl Picture {
 }
 
 impl CameraTotals {
-    /// Returns the arrival of a write. An old one, from a backup or from before the index, is placed by its own
-    /// time. Any other comes after all so far, whatever the clock of the board that received it says.
+    /// Records a write on the camera's logical clock, and returns its `Picture::arrival_ms`.
+    ///
+    /// An inherited arrival is kept. An old file, from a backup or from before the index, is placed by its
+    /// own time. Any other file comes after all so far, whatever the receiving board's clock says.
     fn arrive(&mut self, written: WallTime, file: &IndexCandidate<'_>) -> u64 {
         let arrival_ms = match file.arrival_ms {
             Some(inherited) => inherited,
             None if file.is_old => written.ms,
             None => self.last_arrival_ms.saturating_add(written.ms.saturating_sub(self.last_write.ms)),
         };
+
         if arrival_ms >= self.last_arrival_ms && written.ms > 0 {
             self.last_write = written;
             self.last_arrival_ms = arrival_ms;
@@ -220,20 +235,20 @@ impl CameraTotals {
     }
 }
 
-/// A value as the index sees it.
+/// A value that may be added to the index.
 pub(super) struct IndexCandidate<'a> {
     pub key: &'a [u8],
     pub revision: Index,
     pub ordinal: u16,
     pub size: u64,
-    /// `None` if apply cannot see them.
+    /// The bytes of the value; `None` if apply does not have them at hand, as for a blob.
     pub bytes: Option<&'a [u8]>,
     pub metadata: Option<&'a Metadata>,
     /// See [`RecordHeader::is_plain`].
     pub is_plain: bool,
-    /// It was first written before this entry.
+    /// Whether the value was first written before this entry: it is being restored or backfilled.
     pub is_old: bool,
-    /// The arrival that it had under the key from which it is moved.
+    /// The arrival that the value keeps if it was in the index before, as in a move.
     pub arrival_ms: Option<u64>,
 }
 
@@ -245,12 +260,14 @@ impl ApplyBatch<'_> {
         {
             return Ok(());
         }
+
         let ordinal = if file.ordinal == MOVED_ORDINAL { 0 } else { file.ordinal };
         let media = match &self.origin.media {
             Some(decided) => decided.iter().find(|(at, _)| *at == ordinal).map(|(_, media)| *media),
             None => Media::by_frozen_rules(file),
         };
         let Some(media) = media else { return Ok(()) };
+
         let level = self.level()?;
         if level < levels::PICTURES {
             return Ok(());
@@ -258,7 +275,8 @@ impl ApplyBatch<'_> {
         self.add_to_index(file, media, level >= levels::ALBUMS)
     }
 
-    /// When a value arrived, if the index has it. Of a video only the time of its write is known.
+    /// Returns when a value arrived, or `None` if it is not in the index. No arrival is stored for a video,
+    /// so `written` stands in.
     pub(super) fn picture_arrival_ms(
         &self,
         key: &[u8],
@@ -269,7 +287,7 @@ impl ApplyBatch<'_> {
         Ok(indexed.map(|indexed| indexed.picture().map_or(written_ms, |picture| picture.arrival_ms)))
     }
 
-    /// Removes a value that is replaced or deleted.
+    /// Removes a value that is being replaced or deleted from the index, if it is there.
     pub(super) fn unindex_picture(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
         if !kind::may_be_indexed(key, header.is_plain) {
             return Ok(());
@@ -277,15 +295,18 @@ impl ApplyBatch<'_> {
         let own_key = [INDEX_KEYS, key].concat();
         let Some(indexed) = self.index_record::<IndexedFile>(&own_key)? else { return Ok(()) };
         self.write_index(own_key, None);
+
         let camera = camera_of(key);
         let totals_key = [INDEX_CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
         totals.files = minus(totals.files, 1)?;
         totals.bytes = totals.bytes.saturating_sub(header.meta.size);
         self.write_index(totals_key, (totals.files > 0).then(|| encode(&totals)));
+
         if let IndexedFile::InAlbum(_, media) = &indexed {
             self.remove_from_album(key, media)?;
         }
+
         if let Some(picture) = indexed.picture() {
             self.writes.extend(picture.list_keys(camera).into_iter().map(Write::Delete));
             let hour_key = picture.hour_key(camera);
@@ -295,7 +316,7 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// Looks at the next `keys` keys, and adds the pictures among them that the index lacks.
+    /// Applies `Operation::IndexPictures`, which has no effect below feature level 6.
     pub(super) fn index_older_pictures(&mut self, keys: u16) -> Result<Outcome, Error> {
         if features::level(self.store)? >= levels::PICTURES {
             self.build_index(keys)?;
@@ -303,9 +324,12 @@ impl ApplyBatch<'_> {
         Ok(Outcome::Housekeeping)
     }
 
-    /// A step of 0 keys completes the index of a state without keys, so a new cluster needs no entry for that.
+    /// Runs one step of the backfill: scans up to `keys` more keys, and adds the files that the index lacks.
+    /// A step of 0 keys completes the index of a state without keys, so a new cluster needs no entry for
+    /// that.
     pub(super) fn build_index(&mut self, keys: u16) -> Result<(), Error> {
         let BuildProgress::From(mut from) = build_progress(self.store, INDEX_BUILD)? else { return Ok(()) };
+
         for (key, head) in heads(self.store, b"", &from, keys.into(), STEP_BYTES)? {
             let Head { meta, metadata, value, ordinal } = &head;
             let bytes =
@@ -324,6 +348,7 @@ impl ApplyBatch<'_> {
                 is_old: true,
                 arrival_ms: None,
             };
+
             if let Some(media) = Media::by_frozen_rules(&file)
                 && self.index_record::<IndexedFile>(&[INDEX_KEYS, &key].concat())?.is_none()
             {
@@ -331,27 +356,33 @@ impl ApplyBatch<'_> {
             }
             from = [&key[..], &[0]].concat();
         }
+
         let is_complete = heads(self.store, b"", &from, 1, usize::MAX)?.is_empty();
         let progress = if is_complete { BuildProgress::Complete } else { BuildProgress::From(from) };
         self.writes.push(Write::Put(INDEX_BUILD.to_vec(), encode(&progress)));
         Ok(())
     }
 
+    /// Adds a file to its camera's totals and, if `in_album`, to its album. A picture is also added to the
+    /// camera's lists and hourly counts. Empty files are skipped.
     fn add_to_index(&mut self, file: &IndexCandidate<'_>, media: Media, in_album: bool) -> Result<(), Error> {
         // Some cameras create an empty file before they send the picture.
         if file.size == 0 {
             return Ok(());
         }
+
         let camera = camera_of(file.key);
         let written = file.metadata.map(|metadata| metadata.written).unwrap_or_default();
         let totals_key = [INDEX_CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
-        // A file that only becomes a picture by its new name, as after an upload under a temporary one, arrives now.
+        // A file that only becomes a picture by its new name, as after an upload under a temporary one,
+        // arrives now.
         self.record_arrival(file.key, written, file.is_old || file.arrival_ms.is_some())?;
         let arrival_ms = totals.arrive(written, file);
         totals.files = totals.files.saturating_add(1);
         totals.bytes = totals.bytes.saturating_add(file.size);
         self.write_index(totals_key, Some(encode(&totals)));
+
         let taken = media.taken;
         let revision = file.revision;
         let ordinal = file.ordinal;
@@ -364,6 +395,7 @@ impl ApplyBatch<'_> {
             let count: u64 = self.index_record(&hour_key)?.unwrap_or(0);
             self.write_index(hour_key, Some(encode(&count.saturating_add(1))));
         }
+
         let indexed = if in_album {
             self.add_to_album(file, media)?;
             IndexedFile::InAlbum(picture, media)
@@ -374,7 +406,7 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// A record of the index as this batch has left it.
+    /// Reads a record of the index, including this batch's changes through `write_index`.
     pub(super) fn index_record<T: for<'de> Deserialize<'de>>(&self, key: &[u8]) -> Result<Option<T>, Error> {
         let read = |record: &[u8]| decode(record, "index of pictures");
         let record = match self.pictures.get(key) {
@@ -384,6 +416,8 @@ impl ApplyBatch<'_> {
         Ok(record.transpose()?)
     }
 
+    /// Writes a record of the index, or deletes it if `record` is `None`, so that `index_record` sees the
+    /// change at once.
     pub(super) fn write_index(&mut self, key: Vec<u8>, record: Option<Vec<u8>>) {
         self.pictures.insert(key.clone(), record.clone());
         self.writes.push(match record {
@@ -398,12 +432,13 @@ fn build_progress(store: &dyn StateStore, key: &[u8]) -> Result<BuildProgress, E
     Ok(progress.transpose()?.unwrap_or(BuildProgress::From(Vec::new())))
 }
 
-/// A state that counts wrongly is damaged.
+/// Subtracts from a count. An underflow means that the state is damaged.
 fn minus(count: u64, less: u64) -> Result<u64, Malformed> {
     count.checked_sub(less).ok_or(Malformed("number of pictures"))
 }
 
-/// The length keeps the records of a camera apart from those of the cameras below it.
+/// Builds the database key of a camera's record. It includes the length of the folder, to keep a camera's
+/// records apart from those of the cameras below it.
 fn camera_key(kind: &[u8], camera: &[u8], rest: &[u8]) -> Vec<u8> {
     [kind, &(camera.len() as u16).to_be_bytes(), camera, rest].concat()
 }

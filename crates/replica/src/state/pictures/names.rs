@@ -1,5 +1,5 @@
-//! What the index reads from a key: its camera and, if the command does not say, when the picture was taken. Frozen at
-//! feature level 6, unlike `rules::name_time`.
+//! Derives a picture's camera from its key, and also its capture time if the command does not carry one.
+//! Apply depends on these rules, so they are frozen at feature level 6, unlike `rules::name_time`.
 
 use std::ops::RangeInclusive;
 
@@ -9,15 +9,15 @@ use super::HOUR_MS;
 use crate::{Metadata, WallTime};
 
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// A camera whose clock has been reset names its pictures after 1970 or 2000.
+/// The years that are believed in a name. A camera whose clock has been reset uses 1970 or 2000.
 const PLAUSIBLE_YEARS: RangeInclusive<u64> = 2_001..=2_099;
-/// The time zones that are farthest ahead of UTC and behind it.
+/// The offsets of the time zones that are farthest ahead of UTC and behind it.
 const AHEAD_MAX_MS: u64 = 14 * HOUR_MS;
 const BEHIND_MAX_MS: u64 = 12 * HOUR_MS;
 /// How far a camera's clock may be ahead of a board's.
 const SKEW_MAX_MS: u64 = 60_000;
-/// 2025-01-01. A board whose clock nobody has set shows an earlier time. Apply depends on it, so it is frozen,
-/// even if `rules::board::CLOCK_SET_FROM_MS` moves.
+/// 2025-01-01. A board whose clock nobody has set shows an earlier time. Apply depends on this limit, so it
+/// is frozen, even if `rules::board::CLOCK_SET_FROM_MS` moves.
 const FIRST_LIKELY_MS: u64 = 1_735_689_600_000;
 /// The header in which the node that received a picture has noted its EXIF time.
 pub const EXIF_TIME: &str = "exif-time";
@@ -26,31 +26,32 @@ const DATE_SEPARATORS: &[u8] = b"-_./";
 const DATE_TIME_SEPARATORS: &[u8] = b"T_-. /";
 const TIME_SEPARATORS: &[u8] = b"-_.:/";
 
-/// When a picture says that it was taken, in milliseconds since 1970.
+/// When a picture was taken according to its name or EXIF data, in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CaptureTime {
-    /// It does not say, or its time is implausible.
+    /// The picture has no time, or an implausible one.
     Unknown,
-    /// On the day that begins then, in an unknown time zone.
+    /// Only the day is known. This is its start, in an unknown time zone.
     Day(u64),
-    /// In an unknown time zone.
+    /// A time in an unknown time zone.
     Local(u64),
     Utc(u64),
 }
 
 impl CaptureTime {
-    /// The first plausible one of: the time in the name, the EXIF time, the day in the name. `name` is the part
-    /// of the key after its camera.
+    /// Returns the first plausible one of: the time in the name, the EXIF time, the day in the name. `name`
+    /// is the part of the key after its camera.
     pub(super) fn of(name: &[u8], metadata: Option<&Metadata>) -> CaptureTime {
         let file_name = name.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
         let exif = metadata.and_then(|metadata| metadata.header(EXIF_TIME)).unwrap_or_default();
         let written = metadata.map(|metadata| metadata.written).unwrap_or_default();
+
         let candidates = [file_name, name, exif.as_bytes()].into_iter().filter_map(first_date);
         let plausible = candidates.filter(|taken| !taken.is_after(written));
         plausible.min_by_key(|taken| matches!(taken, CaptureTime::Day(_))).unwrap_or(CaptureTime::Unknown)
     }
 
-    /// How long before its write the picture was taken at least.
+    /// Returns the least time that can have passed between capture and write, in any time zone; 0 if unknown.
     pub(super) fn min_delay_ms(self, written: WallTime) -> u64 {
         let latest_ms = match self {
             CaptureTime::Unknown => return 0,
@@ -61,8 +62,8 @@ impl CaptureTime {
         written.ms.saturating_sub(latest_ms)
     }
 
-    /// Whether it is after the write in every time zone. An uncertain clock is believed unless it was never set:
-    /// if it lags, pictures merely count in the order of their writes.
+    /// Returns whether this time is after the write in every time zone. A board's uncertain clock is believed
+    /// unless it was never set: if it lags, pictures merely count in the order of their writes.
     fn is_after(self, written: WallTime) -> bool {
         let earliest_ms = match self {
             CaptureTime::Unknown => 0,
@@ -73,13 +74,13 @@ impl CaptureTime {
     }
 }
 
-/// The folder of the camera that a key or folder belongs to: the one above the first folder that is named after a
-/// year, month or day, or else the innermost one. It ends with a slash, or is empty.
+/// Returns the folder of the camera that a key or folder belongs to: the one above the first folder that is
+/// named after a year, month or day, or else the innermost one. It ends with a slash, or is empty.
 pub fn camera_of(key: &[u8]) -> &[u8] {
     let mut end = 0;
     for part in key.split_inclusive(|byte| *byte == b'/') {
         match part.strip_suffix(b"/") {
-            // A bucket may have such a name.
+            // The first folder always counts, because a bucket may be named like a date.
             Some(folder) if end == 0 || !is_date_folder(folder) => end += part.len(),
             _ => break,
         }
@@ -87,6 +88,7 @@ pub fn camera_of(key: &[u8]) -> &[u8] {
     &key[..end]
 }
 
+/// Returns whether a folder is named after a year, month or day, such as `2026`, `2026-12` or `20261220`.
 fn is_date_folder(folder: &[u8]) -> bool {
     let mut rest = NameParser(folder);
     // West of Greenwich, a clock that is reset to 1970 or 2000 shows the last day of the year before.
@@ -94,6 +96,7 @@ fn is_date_folder(folder: &[u8]) -> bool {
         Some(1_969 | 1_999) => !rest.0.is_empty() || folder == b"1969",
         year => matches!(year, Some(1_970 | 2_000..=2_099)),
     };
+
     let mut is_within = |highest: u64| {
         rest.0.is_empty() || {
             rest.separator(DATE_SEPARATORS);
@@ -113,6 +116,7 @@ fn first_date(name: &[u8]) -> Option<CaptureTime> {
 struct NameParser<'a>(&'a [u8]);
 
 impl NameParser<'_> {
+    /// Parses a date, and the time of day if one follows.
     fn capture_time(mut self) -> Option<CaptureTime> {
         let year = self.number(4).filter(|year| PLAUSIBLE_YEARS.contains(year))?;
         let separator = self.separator(DATE_SEPARATORS);
@@ -121,18 +125,19 @@ impl NameParser<'_> {
             return None;
         }
         let day = self.number(2).filter(|day| (1..=31).contains(day))?;
+
         let midnight_ms = days_since_1970(year, month, day) * DAY_MS;
         match self.time_of_day().or_else(|| self.dahua_time()) {
             Some((ms, true)) => Some(CaptureTime::Utc(midnight_ms + ms)),
             Some((ms, false)) => Some(CaptureTime::Local(midnight_ms + ms)),
-            // A number that goes on is no date.
+            // If more digits follow, this was the start of a longer number, not a date.
             None => {
                 (!self.0.first().is_some_and(u8::is_ascii_digit)).then_some(CaptureTime::Day(midnight_ms))
             }
         }
     }
 
-    /// Milliseconds since midnight, and whether a `Z` follows.
+    /// Parses a time of day. Returns the milliseconds since midnight, and whether a `Z` marks them as UTC.
     fn time_of_day(mut self) -> Option<(u64, bool)> {
         self.separator(DATE_TIME_SEPARATORS);
         let hour = self.number(2).filter(|hour| *hour < 24)?;
@@ -142,13 +147,15 @@ impl NameParser<'_> {
         let second = self.number(2)?;
         // The digits may be a counter, in which 000060 has to stay between 000059 and 000100.
         let seconds = if minute < 60 { minute * 60 + second.min(59) } else { 3_599 };
+
         let mut fraction = self;
         fraction.separator(b".,");
         let (ms, rest) = fraction.number(3).map_or((0, self), |ms| (ms, fraction));
         Some((hour * HOUR_MS + seconds * 1_000 + ms, rest.0.first() == Some(&b'Z')))
     }
 
-    /// Dahua has more folders after the day, and flags after the time: `/001/jpg/21/21/26[M][0@0][0].jpg`.
+    /// Parses the time of day in the path of a Dahua camera, which has more folders after the day, and flags
+    /// after the time: `/001/jpg/21/21/26[M][0@0][0].jpg`.
     fn dahua_time(self) -> Option<(u64, bool)> {
         if !self.0.starts_with(b"/") {
             return None;
@@ -157,6 +164,7 @@ impl NameParser<'_> {
         NameParser(&self.0[flags.checked_sub("21/21/26".len())?..flags]).time_of_day()
     }
 
+    /// Consumes a number of `digits` digits. Consumes nothing if there are fewer.
     fn number(&mut self, digits: usize) -> Option<u64> {
         let (digits, rest) = self.0.split_at_checked(digits)?;
         let add =
@@ -166,6 +174,7 @@ impl NameParser<'_> {
         Some(number)
     }
 
+    /// Consumes the next byte if it is one of `known`.
     fn separator(&mut self, known: &[u8]) -> Option<u8> {
         let (first, rest) = self.0.split_first().filter(|(first, _)| known.contains(first))?;
         self.0 = rest;
@@ -173,7 +182,7 @@ impl NameParser<'_> {
     }
 }
 
-/// For the plausible years, of which every fourth one is a leap year.
+/// Converts a date within `PLAUSIBLE_YEARS`, where every fourth year is a leap year.
 fn days_since_1970(year: u64, month: u64, day: u64) -> u64 {
     const DAYS_BEFORE: [u64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
     let leap_days = (year - 1_969 + u64::from(month > 2)) / 4;
@@ -216,13 +225,16 @@ mod tests {
         ] {
             assert_eq!(taken(name), CaptureTime::Local(NOW_MS), "{name}");
         }
+
         assert_eq!(taken("192.168.1.64_01_20261220093812345_MOTION.jpg"), CaptureTime::Local(NOW_MS + 345));
         assert_eq!(taken("2026-12-20T09-38-12.345Z.jpg"), CaptureTime::Utc(NOW_MS + 345));
         assert_eq!(taken("2024-02-29T00-00-00Z.jpg"), CaptureTime::Utc(1_709_164_800_000));
         assert_eq!(taken("2024-03-01T00-00-00Z.jpg"), CaptureTime::Utc(1_709_251_200_000));
+
         for name in ["IMG-20261220-WA0003.jpg", "2026/12/20/7.jpg", "2026-12-20/[1].jpg"] {
             assert_eq!(taken(name), CaptureTime::Day(MIDNIGHT_MS), "{name}");
         }
+
         for name in
             ["", "IMG_0001.jpg", "1797759492.jpg", "2026-13-01.jpg", "12026-12-20.jpg", "202612201.jpg"]
         {
@@ -237,6 +249,7 @@ mod tests {
         {
             assert_eq!(taken(name), CaptureTime::Unknown, "{name}");
         }
+
         assert_eq!(taken("20261220_233812"), CaptureTime::Local(NOW_MS + AHEAD_MAX_MS));
         assert_eq!(
             taken_at("20261220_093812", 60_000, None),

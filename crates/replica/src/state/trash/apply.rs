@@ -23,20 +23,21 @@ use crate::{
     },
 };
 
-/// What a batch has read and written of the trashes.
+/// The trashes as the current batch has read and changed them.
 #[derive(Default)]
 pub(in crate::state) struct TrashCache {
-    /// By the name of the bucket.
+    /// The trashes by bucket name; `None` for a bucket without one.
     trashes: BTreeMap<String, Option<Trash>>,
-    /// The keys that got an entry.
+    /// The keys that got an entry in this batch.
     keys: BTreeSet<Vec<u8>>,
     last_id: u64,
-    /// Only by a planted bug.
+    /// Makes values skip the trash. Only a bug that is planted for tests sets this.
     pub is_bypassed: bool,
 }
 
 impl ApplyBatch<'_> {
-    /// Makes an entry for a value that its key is about to lose, if it belongs in a trash. Returns whether it does.
+    /// Creates an entry for a value that its key is about to lose, if the value belongs in a trash. Returns
+    /// true if the trash has taken over the value's bytes.
     pub(in crate::state) fn offer_to_trash(
         &mut self,
         index: Index,
@@ -50,6 +51,7 @@ impl ApplyBatch<'_> {
         }
         let Some(name) = bucket_name_of(key) else { return Ok(false) };
         let Some(mut trash) = self.trash_of(name)? else { return Ok(false) };
+
         if reason == DeleteReason::Rule && self.is_retired_by_admin(&trash, key, header)? {
             trash.evicted_through =
                 trash.evicted_through.max(self.arrival(key, header.meta, header.ordinal)?.0);
@@ -59,6 +61,7 @@ impl ApplyBatch<'_> {
         if reason == DeleteReason::Expired || trash.keep_s == 0 {
             return Ok(false);
         }
+
         let record = self.record_beside(key, &record_key(key))?.ok_or(Malformed("record"))?;
         let head = Head::decode(&record)?;
         self.trash.last_id = (self.trash.last_id + 1).max(first_id_at(index));
@@ -79,6 +82,7 @@ impl ApplyBatch<'_> {
             head,
             record,
         };
+
         self.save_entry(&entry)?;
         self.writes.push(Write::Put(entry.list_key(TrashList::All), key.to_vec()));
         self.writes.push(Write::Put(entry.list_key(TrashList::ByAge), Vec::new()));
@@ -91,13 +95,16 @@ impl ApplyBatch<'_> {
             self.writes
                 .push(Write::Put(reference_key(&hash, &entry), header.meta.size.to_be_bytes().to_vec()));
         }
+
         trash.add(&entry);
         self.save_trash(trash)?;
         Ok(true)
     }
 
-    /// The leader may have chosen the value by rules that were replaced since, so the current ones must allow it too.
-    /// Otherwise setting a rule and taking it back at once would get around the trash.
+    /// Returns whether an admin's rules allow deleting this value, so that it skips the trash.
+    ///
+    /// The leader may have chosen the value by rules that were replaced since, so the current ones must allow
+    /// it too. Otherwise setting a rule and taking it back at once would get around the trash.
     fn is_retired_by_admin(
         &mut self,
         trash: &Trash,
@@ -111,12 +118,14 @@ impl ApplyBatch<'_> {
         if rules.when_full == WhenFull::DeleteOldest {
             return Ok(true);
         }
+
         let written = self.age_of(key, header, None)?;
         let now = i128::from(self.now()?);
         Ok(written.zip(rules.keep_s).is_some_and(|(at, keep_s)| now - i128::from(at) >= keep_s.into()))
     }
 
-    /// The value gets back its headers, its times and its age.
+    /// Restores the value of the entry `id` to `key`, with its headers, its times and, if possible, its age.
+    /// The entry stays in the trash.
     pub(in crate::state) fn undelete(
         &mut self,
         index: Index,
@@ -136,11 +145,13 @@ impl ApplyBatch<'_> {
         if !condition.holds(old) {
             return Ok(Outcome::ConditionFalse(old.map(|header| header.meta)));
         }
-        // Also with `delete-oldest`, which would evict this value or others, and the entries of their age.
+        // The size limit holds even with `delete-oldest`, which would otherwise evict this value or others,
+        // and the entries of their age.
         let size = entry.head.meta.size;
         if self.grows_beyond(key, old, size, |rules| rules.max_bytes)? || self.never_fits(key, size)? {
             return Ok(Outcome::Object(ObjectOutcome::BucketFull));
         }
+
         // The value may be damaged, so it is read before anything changes.
         let source = trashed_record(self.store, &entry)?;
         if let Some(record) = self.separate(&source, entry.header()?)? {
@@ -148,16 +159,20 @@ impl ApplyBatch<'_> {
         }
         let shared = self.share_value(&entry.key, entry.header()?, key, index)?;
         let value = self.with_own_parts(source.value, index, key)?;
+
         let metadata = source.metadata.unwrap_or_default();
         let mut new = NewValue {
             is_restored: true,
             shared,
             ..NewValue::of(index, value, source.expires, Some(metadata))
         };
-        // It keeps its position in the order of age, unless another value has that or the rules have evicted past it.
+        // The value keeps its place in the age index, unless another value has taken that place or the rules
+        // have evicted past it.
         if entry.departure.is_none() && !trash.has_evicted_past(&entry) {
             new = self.inherit_age(key, entry.inherited, new)?;
         }
+
+        // The departure changes how the entry counts in the totals.
         trash.subtract(&entry)?;
         entry.departure = Some(Departure { key: key.to_vec(), is_restore: true });
         entry.shares_value |= shared.is_some();
@@ -165,9 +180,12 @@ impl ApplyBatch<'_> {
         trash.restores = trash.restores.wrapping_add(1);
         self.save_entry(&entry)?;
         self.save_trash(trash)?;
+
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
     }
 
+    /// Sets how long a bucket's trash keeps its entries, and creates the trash if needed; 0 turns it off.
+    /// Without `may_shorten`, a longer time stays.
     pub(in crate::state) fn set_trash(
         &mut self,
         name: String,
@@ -181,6 +199,7 @@ impl ApplyBatch<'_> {
             None if !self.free_trash_slot()? => return Ok(ObjectOutcome::TooMany),
             None => Trash { name, ..Trash::default() },
         };
+
         let before_s = trash.keep_s;
         if may_shorten {
             trash.keep_s = keep_s;
@@ -188,13 +207,14 @@ impl ApplyBatch<'_> {
         } else {
             trash.keep_s = keep_s.max(before_s);
         }
+
         let outcome =
             if trash.keep_s == before_s { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
         self.save_trash(trash)?;
         Ok(outcome)
     }
 
-    /// Does nothing if the bucket has no trash.
+    /// Applies `change` to a bucket's trash and saves it. Does nothing if the bucket has no trash.
     pub(in crate::state) fn change_trash(
         &mut self,
         name: &str,
@@ -207,11 +227,14 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
+    /// Makes room for another trash, if necessary by dropping an empty one of a deleted bucket. Returns false
+    /// if there is no room.
     fn free_trash_slot(&mut self) -> Result<bool, Error> {
         let all = trashes(self.store)?;
         if all.len() < TRASHES_MAX {
             return Ok(true);
         }
+
         for trash in all {
             if trash.entries == 0 && bucket(self.store, &trash.name)?.is_none() {
                 self.save_trash(Trash { keep_s: 0, ..trash })?;
@@ -227,6 +250,7 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
+    /// Deletes an entry and frees its bytes. The caller updates the totals of the trash.
     pub(super) fn remove_entry(&mut self, entry: &TrashEntry) -> Result<(), Error> {
         let header = entry.header()?;
         let lists = [TrashList::All, TrashList::ByAge, TrashList::Later].map(|list| entry.list_key(list));
@@ -235,6 +259,7 @@ impl ApplyBatch<'_> {
         self.free_bytes(&entry.key, header)
     }
 
+    /// Returns whether the key's bucket has a trash, even one that is off but not yet empty.
     pub(in crate::state) fn has_trash(&mut self, key: &[u8]) -> Result<bool, Error> {
         bucket_name_of(key).map_or(Ok(false), |name| Ok(self.trash_of(name)?.is_some()))
     }
@@ -246,7 +271,7 @@ impl ApplyBatch<'_> {
         Ok(self.trash.trashes[name].clone())
     }
 
-    /// One that is off and empty has no record.
+    /// Writes a trash, or deletes its record if the trash is off and empty.
     pub(super) fn save_trash(&mut self, trash: Trash) -> Result<(), Error> {
         let level = self.level()?;
         let name = trash.name.clone();
@@ -268,7 +293,7 @@ impl Trash {
         self.bytes = self.bytes.saturating_add(entry.own_bytes());
     }
 
-    /// A state that counts wrongly is damaged.
+    /// Takes an entry out of the totals. An underflow of a count means that the state is damaged.
     pub(super) fn subtract(&mut self, entry: &TrashEntry) -> Result<(), Malformed> {
         let minus = |count: u64, less| count.checked_sub(less).ok_or(Malformed("size of a trash"));
         self.entries = minus(self.entries, 1)?;

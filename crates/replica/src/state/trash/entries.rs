@@ -20,32 +20,37 @@ use crate::{
     },
 };
 
-/// An id is the index of a log entry, followed by this many bits that count the values which it deletes.
+/// The number of low bits in an id that count the values which one log entry deletes. The high bits are the
+/// index of that log entry.
 const NUMBER_BITS: u32 = 16;
-/// Moves that are followed to find the bytes of an entry. Beyond that, it counts as deleted.
+/// How many moves `whereabouts` follows before it gives up.
 const MOVES_MAX: usize = 8;
-/// Ends a key, in which each zero is followed by [`ESCAPE`]. So the entries of one key are adjacent.
+/// Ends the user's key within a database key. Each zero in the user's key is followed by [`ESCAPE`], so the
+/// entries of one key are adjacent.
 const KEY_END: [u8; 2] = [0, 0];
 const ESCAPE: u8 = 0xff;
 
-/// A value that a key has had.
+/// A former value of a key, which was deleted, replaced or moved away.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrashEntry {
     pub id: u64,
     pub key: Vec<u8>,
     pub head: Head,
-    /// When the key lost it.
+    /// When the key lost the value.
     pub at: WallTime,
     pub by: Actor,
-    /// Present if another value has taken over its position in the order of age.
+    /// Where the value was moved or restored to, if anywhere. The entry has then given up its place in the
+    /// age index.
     pub departure: Option<Departure>,
-    /// The versions of its key just before it were purged for space. The last of them had been replaced at this time.
+    /// Set if the key's versions just before this one were purged for space: the time at which the last of
+    /// them had been replaced.
     pub gap_until: Option<WallTime>,
-    /// The key of its departure shares its small value.
+    /// Whether the entry shares its separate value with the key in `departure`.
     pub(super) shares_value: bool,
+    /// The time on the expiry clock at which the value entered the trash.
     pub(super) expiry_time: u64,
     pub(super) inherited: InheritedAge,
-    /// As it was stored under its key.
+    /// The encoded record of the value, as it was stored under its key.
     pub(in crate::state) record: Vec<u8>,
 }
 
@@ -53,20 +58,21 @@ pub struct TrashEntry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Departure {
     pub key: Vec<u8>,
-    /// By a restore, rather than by the move that made the entry.
+    /// True for a restore, false for the move that created the entry.
     pub is_restore: bool,
 }
 
 /// The place of an entry on a list: its arrival if the list is by age or else 0, and its id.
 pub type TrashPosition = (Index, u64);
 
+/// One of the ordered lists of a trash's entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrashList {
-    /// By id.
+    /// All entries, by id.
     All,
-    /// By the arrival of their values in the bucket.
+    /// All entries, by the arrival of their values in the bucket.
     ByAge,
-    /// Those whose key has an earlier entry, by id.
+    /// The entries whose key has an earlier entry, by id.
     Later,
 }
 
@@ -86,10 +92,11 @@ pub fn trash_entries(
     page.iter().map(|(key, record)| Ok(TrashEntry::decode(key, record)?)).collect()
 }
 
-/// An entry in the trash of this bucket.
+/// Looks up an entry by its id in the trash of the bucket `name`.
 pub fn trash_entry(store: &dyn StateStore, name: &str, id: u64) -> Result<Option<TrashEntry>, Error> {
     let Some(key) = store.get(&list_key(name.as_bytes(), TrashList::All, &[id]))? else { return Ok(None) };
     let mut entry = entry_of(store, &key, id)?.ok_or(Malformed("list of a trash"))?;
+
     // The bucket may have got its first rules since.
     if entry.inherited.at.is_none() {
         let written = entry.head.metadata.as_ref().map(|metadata| metadata.written);
@@ -151,22 +158,25 @@ pub fn newest_trash_ids(
 pub enum Whereabouts {
     LiveAt(Vec<u8>),
     DeletedFrom(Vec<u8>),
-    /// They were moved too often, or an entry on their way has been purged.
+    /// The bytes were moved too often, or an entry on their way has been purged.
     Unknown,
 }
 
+/// Follows an entry's moves and restores to the key that has its bytes now, or had them last.
 pub fn whereabouts(store: &dyn StateStore, entry: &TrashEntry) -> Result<Whereabouts, Error> {
     let hash = entry.head.hash();
     let mut key = entry.key.clone();
     let mut trashed = Some((entry.id, entry.departure.clone()));
+
     for _ in 0..=MOVES_MAX {
         if head(store, &key)?.is_some_and(|head| head.hash() == hash) {
             return Ok(Whereabouts::LiveAt(key));
         }
+
         let Some((id, departure)) = trashed else { break };
         let Some(departure) = departure else { return Ok(Whereabouts::DeletedFrom(key)) };
         key = departure.key;
-        // The first of them may be the value that the move has replaced.
+        // Read two entries, because the first may be the value that the move has replaced.
         let next = entries_of(store, &key, id, 2)?.into_iter().find(|next| next.head.hash() == hash);
         trashed = next.map(|next| (next.id, next.departure));
     }
@@ -181,7 +191,7 @@ pub fn live_copy(store: &dyn StateStore, entry: &TrashEntry) -> Result<Option<Ve
     })
 }
 
-/// The record of an entry with its value, which may be damaged.
+/// Reads an entry's record including a separate value. This can fail because that value is damaged.
 pub fn trashed_record(store: &dyn StateStore, entry: &TrashEntry) -> Result<Record, Error> {
     let value = separate_values::value_key(&entry.record).map(|key| store.get(&key)).transpose()?.flatten();
     Ok(Record::decode(&[&entry.record[..], &value.unwrap_or_default()].concat())?.owned())
@@ -223,23 +233,25 @@ pub(super) fn entries_of(
 }
 
 impl TrashEntry {
-    /// The revision with which its value arrived in the bucket.
+    /// Returns the revision with which the value arrived in the bucket.
     pub fn arrival(&self) -> Index {
         self.inherited.arrival.0
     }
 
-    /// Its size, unless it shares its bytes with the key to which they were moved or restored.
+    /// Returns the value's size, or 0 if the entry shares its bytes with the key to which they were moved or
+    /// restored.
     pub fn own_bytes(&self) -> u64 {
         let is_shared = self.shares_value || self.head.meta.blob.is_some();
         if self.departure.is_some() && is_shared { 0 } else { self.head.meta.size }
     }
 
-    /// The expiry time at which it entered the trash.
+    /// Returns the time on the expiry clock at which the value entered the trash.
     pub fn trashed_at(&self) -> i64 {
         i64::try_from(self.expiry_time).unwrap_or(i64::MAX)
     }
 
-    /// The expiry time at which its value was written, if its bucket has rules.
+    /// Returns the time on the expiry clock at which the value was written; `None` if its bucket has no
+    /// rules.
     pub fn written_at(&self) -> Option<i64> {
         self.inherited.at
     }
@@ -252,6 +264,7 @@ impl TrashEntry {
         Record::decode_header(&self.record)
     }
 
+    /// Returns the write that stores this entry in the format of the feature level `level`.
     pub(super) fn put(&self, level: u32) -> Write {
         let first = EntryV1 {
             at: self.at,
@@ -276,14 +289,17 @@ impl TrashEntry {
     pub(in crate::state) fn decode(stored_key: &[u8], stored: &[u8]) -> Result<TrashEntry, Malformed> {
         let EntryV2 { first, shares_value, gap_until } = EntryV2::decode_any(stored, "entry of a trash")?;
         let EntryV1 { at, by, departure, expiry_time, inherited, record } = first;
+
         let id = id_of(stored_key)?;
+        // Unescape the user's key. It ends at the first zero that no `ESCAPE` follows.
         let mut rest = stored_key.iter().skip(TRASH_ENTRIES.len()).copied();
         let next = || rest.next().filter(|byte| *byte != 0 || rest.next() == Some(ESCAPE));
         let key: Vec<u8> = std::iter::from_fn(next).collect();
-        // Otherwise paging through a trash might never end.
+        // The key must encode to the same bytes again, or paging through a trash might never end.
         if entry_key(&key, id) != stored_key {
             return Err(Malformed("entry of a trash"));
         }
+
         let head = Head::decode(&record)?;
         Ok(TrashEntry {
             id,
@@ -301,6 +317,7 @@ impl TrashEntry {
     }
 }
 
+/// Returns the database prefix of all entries whose keys begin with `key`.
 fn entry_prefix(key: &[u8]) -> Vec<u8> {
     let mut bytes = TRASH_ENTRIES.to_vec();
     for byte in key {
@@ -329,7 +346,7 @@ fn list_key(name: &[u8], list: TrashList, position: &[u64]) -> Vec<u8> {
     key
 }
 
-/// Every key of an entry or of a list ends with it.
+/// Returns the id at the end of the database key of an entry or of a list item.
 fn id_of(key: &[u8]) -> Result<u64, Malformed> {
     key.last_chunk().map(|id| u64::from_be_bytes(*id)).ok_or(Malformed("id in a trash"))
 }

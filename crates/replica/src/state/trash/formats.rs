@@ -13,6 +13,7 @@ use crate::{
     },
 };
 
+/// A trash as it is stored at feature level 8. `Trash` explains the fields.
 #[derive(Serialize, Deserialize)]
 pub(in crate::state) struct TrashV1 {
     name: String,
@@ -61,7 +62,7 @@ impl Successor for Trash {
     }
 }
 
-/// [`TrashEntry`](super::TrashEntry) explains the fields.
+/// An entry as it is stored at feature level 8. [`TrashEntry`](super::TrashEntry) explains the fields.
 #[derive(Serialize, Deserialize)]
 pub(super) struct EntryV1 {
     pub at: WallTime,
@@ -72,6 +73,7 @@ pub(super) struct EntryV1 {
     pub record: Vec<u8>,
 }
 
+/// An entry as it is stored from feature level 9 on.
 #[derive(Serialize, Deserialize)]
 pub(super) struct EntryV2 {
     pub first: EntryV1,

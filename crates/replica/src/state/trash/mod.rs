@@ -1,4 +1,5 @@
-//! A trash for each bucket (feature level 8): what users delete or replace stays there for a time.
+//! A trash for each bucket (feature level 8): a value that users delete or replace stays there for a time, as
+//! an *entry*. To *purge* an entry is to delete it for good.
 //!
 //! - this module: a trash's settings, and when an entry is due;
 //! - `entries`: how entries are stored and read;
@@ -7,9 +8,9 @@
 //! - `purge`: how they leave.
 //!
 //! Invariants:
-//! - while a trash is on, every value of its bucket that goes gets an entry, unless its time to live is over or an
-//!   admin's rules delete it;
-//! - an entry takes over the value's bytes: its part list, its separate value, and a blob reference of its own;
+//! - while a trash is on, every deleted or replaced value of its bucket gets an entry, unless its time to
+//!   live is over or an admin's rules delete it;
+//! - an entry takes over the value's bytes: its part list, its separate value, and its own blob reference;
 //! - only a purge removes an entry. A restore leaves it, so a restore can be repeated;
 //! - a trash outlives its bucket.
 
@@ -34,38 +35,40 @@ pub use purge::is_short_lived;
 use super::{BUCKETS_MAX, BucketRules, WhenFull, layout, table::VersionedTable};
 use crate::{Error, WallTime};
 
-/// Includes those of deleted buckets. At the limit, an empty one of these makes way.
+/// How many trashes a cluster can have, including those of deleted buckets. At the limit, an empty trash of a
+/// deleted bucket is dropped to make room.
 pub const TRASHES_MAX: usize = 2 * BUCKETS_MAX;
 
 const TRASHES: VersionedTable<str, Trash> = VersionedTable::versioned(layout::TRASHES, "trash");
 
+/// The settings and totals of one bucket's trash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trash {
-    /// Of its bucket.
+    /// The name of the bucket.
     pub name: String,
-    /// 0 while it is off and still has entries.
+    /// How long entries are kept; 0 if the trash is off but still has entries.
     pub keep_s: u64,
-    /// The rules as admins have set them, if the bucket has other ones or is gone.
+    /// The bucket's rules as admins have set them; `None` if the bucket exists and has exactly these rules.
     pub(super) admin_rules: Option<BucketRules>,
-    /// An admin's rules have deleted the values that arrived up to this revision.
+    /// The latest arrival, as a revision, among the values that an admin's rules have deleted.
     evicted_through: Index,
     pub entries: u64,
-    /// The entries that were neither moved nor restored.
+    /// The number of entries that were neither moved nor restored.
     pub files: u64,
     /// The sum of [`TrashEntry::own_bytes`].
     pub bytes: u64,
     /// Counts the restores, each of which may put a value before the oldest one of the bucket.
     pub restores: u64,
-    /// Until an admin empties or sets the trash.
+    /// The files that were purged early for lack of space. Reset when an admin empties or sets the trash.
     pub purged: Option<PurgedFiles>,
-    /// The same for the files that an admin's `delete-oldest` has evicted from it, which raises no alert. The count
-    /// starts again after a pause of `keep_s`.
+    /// The files that an admin's `delete-oldest` has evicted early, which raises no alert. Reset when an
+    /// admin empties the trash. The count also starts again after a pause of `keep_s`.
     pub evicted: Option<PurgedFiles>,
     /// The rules that its bucket had when it was last deleted.
     pub last_rules: Option<BucketRules>,
 }
 
-/// Files that were purged before their time, because the disks were nearly full.
+/// How many files were purged before their time to make space, and when that last happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurgedFiles {
     pub last: WallTime,
@@ -74,12 +77,14 @@ pub struct PurgedFiles {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PurgeCause {
-    /// By an admin.
+    /// An admin asked for the purge.
     Asked,
-    /// Apply checks that again, because the settings may have changed since the leader read them.
+    /// The entries have expired, or an admin's rules have evicted past them. Apply checks that again, because
+    /// the settings may have changed since the leader read them.
     Due,
+    /// The disks are nearly full.
     Space,
-    /// For space, without an alert. Apply checks [`is_short_lived`].
+    /// As `Space`, for short-lived versions, whose loss raises no alert. Apply checks [`is_short_lived`].
     ShortLived,
 }
 
@@ -87,13 +92,14 @@ pub fn trash(store: &dyn StateStore, name: &str) -> Result<Option<Trash>, Error>
     TRASHES.get(store, name)
 }
 
-/// In the order of their names.
+/// Returns all trashes, in the order of their names.
 pub fn trashes(store: &dyn StateStore) -> Result<Vec<Trash>, Error> {
     TRASHES.list(store, TRASHES_MAX)
 }
 
 impl Trash {
-    /// Whether it takes what these rules of its bucket delete: somebody other than an admin has set one of them.
+    /// Returns whether the trash keeps the values that the bucket's `rules` delete. It does if it is on, and
+    /// somebody other than an admin has set a rule that deletes.
     pub fn takes_retired(&self, rules: BucketRules) -> bool {
         let admin = self.admin_rules.unwrap_or(rules);
         let is_keep_foreign = rules.keep_s.is_some() && rules.keep_s != admin.keep_s;
@@ -102,14 +108,16 @@ impl Trash {
         self.keep_s > 0 && (is_keep_foreign || is_size_foreign)
     }
 
-    /// Whether an admin has allowed the bucket to lose its oldest values, and so its oldest entries, for disk space.
+    /// Returns whether an admin has allowed the bucket to lose its oldest values, and so its oldest entries,
+    /// for disk space.
     pub fn is_evicted_by_age(&self, rules: BucketRules) -> bool {
         [rules, self.admin_rules.unwrap_or(rules)]
             .iter()
             .all(|rules| rules.when_full == WhenFull::DeleteOldest)
     }
 
-    /// The age beyond which an admin wants no value kept. `rules`: the bucket's, unless it is gone.
+    /// Returns the age beyond which an admin wants no value kept, if such a limit applies. `rules` are the
+    /// bucket's, or `None` if the bucket was deleted.
     pub fn age_max_s(&self, rules: Option<BucketRules>) -> Option<u64> {
         let admin_s = self.admin_rules.or(rules)?.keep_s?;
         // A trash does not delete sooner than its bucket.
@@ -121,7 +129,8 @@ impl Trash {
         entry.arrival() <= self.evicted_through
     }
 
-    /// Whether the entry's time is over. `elapsed_s`: how long ago an expiry time was, at least.
+    /// Returns whether the entry has been in the trash for `keep_s`, or its value has reached `age_max_s`.
+    /// `elapsed_s` gives a lower bound of the seconds since a time on the expiry clock.
     pub fn is_expired(
         &self,
         entry: &TrashEntry,
@@ -135,7 +144,8 @@ impl Trash {
             || entry.written_at().zip(self.age_max_s(rules)).is_some_and(|(at, max_s)| has_passed(at, max_s))
     }
 
-    /// A request carries all rules, so an admin adopts only those that it changes.
+    /// Updates `admin_rules` when the bucket's rules change from `old` to `new`. A request carries all rules,
+    /// so only those that an admin changes count as set by an admin.
     pub(super) fn update_admin_rules(&mut self, old: BucketRules, new: BucketRules, is_admin: bool) {
         let mut admin = self.admin_rules.unwrap_or(old);
         if is_admin && new.keep_s != old.keep_s {
@@ -148,7 +158,8 @@ impl Trash {
         self.admin_rules = (admin != new).then_some(admin);
     }
 
-    /// For when its bucket, which has these rules, is deleted.
+    /// Remembers the rules of a bucket that is being deleted. Only an admin's age limit still applies
+    /// afterwards.
     pub(super) fn record_bucket_deletion(&mut self, rules: BucketRules) {
         self.last_rules = Some(rules);
         self.admin_rules =

@@ -15,25 +15,28 @@ use crate::{
 
 /// A version that was replaced sooner than this is short-lived.
 const SHORT_LIFE_S: u64 = 3_600;
-/// The expiry time advances in steps of up to two hours, so a short life may seem this long by it.
+/// The longest that a short life can seem on the expiry clock, which advances in steps of up to two hours.
 const SHORT_LIFE_EXPIRY_MAX_S: i64 = 3 * 3_600;
 
-/// Whether the entry was live for under an hour, and is neither the earliest nor the newest one of its key. Those are
-/// a webcam's old frames, and the beginnings of a growing video. The newest one counts too if the live file begins with
-/// its bytes, or else each video that came in pieces would take twice its size.
+/// Returns whether the entry was live for under an hour, and is neither the earliest nor the newest one of
+/// its key. Such entries are a webcam's old frames, and the beginnings of a growing video.
+///
+/// The newest entry counts too if the live file begins with its bytes. Otherwise each video that came in
+/// pieces would take twice its size.
 pub fn is_short_lived(store: &dyn StateStore, entry: &TrashEntry) -> Result<bool, Error> {
     Ok(had_short_life(entry)
         && store.get(&entry.list_key(TrashList::Later))?.is_some()
         && (entry_after(store, &entry.key, entry.id)?.is_some() || is_continued(store, entry)?))
 }
 
+/// Returns whether the key's live value is marked as beginning with the entry's bytes.
 fn is_continued(store: &dyn StateStore, entry: &TrashEntry) -> Result<bool, Error> {
     let live = head(store, &entry.key)?.and_then(|live| live.metadata);
     Ok(live.is_some_and(|metadata| metadata.continues(entry.head.hash())))
 }
 
-/// Only the boards' clocks are exact enough. A life counts as long if a time is unknown, or if the expiry time shows
-/// that the clocks were set back.
+/// Returns whether the value was live for less than `SHORT_LIFE_S` by the boards' clocks, which alone are
+/// exact enough. Returns false if a time is unknown, or if the expiry clock shows that they were set back.
 fn had_short_life(entry: &TrashEntry) -> bool {
     let written_ms = entry.head.metadata.as_ref().map_or(0, |metadata| metadata.written.ms);
     let are_known = written_ms > 0 && entry.at.ms > 0;
@@ -44,6 +47,8 @@ fn had_short_life(entry: &TrashEntry) -> bool {
 }
 
 impl ApplyBatch<'_> {
+    /// Deletes the entries `ids` of a trash for good, as far as `cause` allows it. Stops early once the batch
+    /// has `RETIRE_WRITES_MAX` writes.
     pub(in crate::state) fn purge(
         &mut self,
         name: &str,
@@ -54,6 +59,7 @@ impl ApplyBatch<'_> {
         let rules = bucket(self.store, name)?.map(|bucket| bucket.rules);
         let now = self.now()?.saturating_add(u64::from(is_planted(Bug::TrashPurgedEarly)));
         let elapsed_s = |since: i64| i64::try_from(now).unwrap_or(i64::MAX).saturating_sub(since);
+
         let mut lost_files = 0;
         // For each key, the ids of its purged entries, and when those had been made.
         let mut purged: BTreeMap<Vec<u8>, BTreeMap<u64, WallTime>> = BTreeMap::new();
@@ -62,6 +68,7 @@ impl ApplyBatch<'_> {
                 break;
             }
             let Some(entry) = trash_entry(self.store, name, id)? else { continue };
+
             let is_expired = trash.is_expired(&entry, rules, elapsed_s);
             let is_allowed = match cause {
                 PurgeCause::Asked | PurgeCause::Space => true,
@@ -76,8 +83,10 @@ impl ApplyBatch<'_> {
                 purged.entry(entry.key).or_default().insert(id, entry.at);
             }
         }
+
         let is_for_space = matches!(cause, PurgeCause::Space | PurgeCause::ShortLived);
         for (key, ids) in &purged {
+            // The key's first remaining entry has no earlier one now, so it leaves the list `Later`.
             let mut earliest = entries_of(self.store, key, 0, ids.len() + 1)?.into_iter();
             let first_remaining = earliest.find(|entry| !ids.contains_key(&entry.id));
             self.writes.extend(first_remaining.map(|entry| Write::Delete(entry.list_key(TrashList::Later))));
@@ -85,6 +94,7 @@ impl ApplyBatch<'_> {
                 self.mark_gaps(key, ids)?;
             }
         }
+
         if cause == PurgeCause::Asked {
             trash.purged = None;
             trash.evicted = None;
@@ -113,7 +123,8 @@ impl ApplyBatch<'_> {
 }
 
 impl Trash {
-    /// Counts files that were purged before their time. `is_evicted`: an admin's rules allow that.
+    /// Counts files that were purged before their time: in `evicted` if an admin's rules allow that
+    /// (`is_evicted`), and otherwise in `purged`.
     fn record_loss(&mut self, files: u64, is_evicted: bool, now: WallTime) {
         let loss = if is_evicted {
             self.evicted.take_if(|before| now.ms.abs_diff(before.last.ms) / 1_000 > self.keep_s);
