@@ -35,7 +35,7 @@ pub struct RotatedKey {
 pub struct Keyring {
     pub(crate) store: Store,
     started: Instant,
-    is_current: bool,
+    has_passed_barrier: bool,
 }
 
 impl Store {
@@ -44,12 +44,12 @@ impl Store {
         let keyring = self.local_keyring();
         self.require_level(levels::OBJECTS).await?;
         read_barrier(&self.node).await?;
-        Ok(Keyring { is_current: true, ..keyring })
+        Ok(Keyring { has_passed_barrier: true, ..keyring })
     }
 
     /// The access keys as this node last saw them. It works without a quorum, and may be stale.
     pub fn local_keyring(&self) -> Keyring {
-        Keyring { store: self.clone(), started: Instant::now(), is_current: false }
+        Keyring { store: self.clone(), started: Instant::now(), has_passed_barrier: false }
     }
 }
 
@@ -96,7 +96,7 @@ impl Keyring {
     /// Continues the request for a key from this keyring that the client has proven.
     pub fn handle(&self, key: AccessKey) -> Handle {
         self.record_use(&key);
-        Handle::new(&self.store, Principal::Key(key), self.started, self.is_current)
+        Handle::new(&self.store, Principal::Key(key), self.started, self.has_passed_barrier)
     }
 }
 
@@ -156,12 +156,15 @@ impl Handle {
             let key = state::access_key(view.state, &id)?;
             let is_own = state::last_rotation(view.state, &id)?.is_some_and(|last| last.request == request);
             let camera = state::cameras(view.state)?.into_iter().find(|camera| camera.key_id == id);
-            Ok(key.filter(|_| is_own).map(|key| RotatedKey { key, camera: camera.map(|camera| camera.name) }))
+            if !is_own {
+                return Ok(None);
+            }
+            Ok(key.map(|key| RotatedKey { key, camera: camera.map(|camera| camera.name) }))
         });
         match read.await {
             // The entry has taken effect, so a failed read must not be reported as "not executed".
             Err(_) if is_rotated => Err(Error::Node(fate_unknown())),
-            found => found,
+            result => result,
         }
     }
 

@@ -48,14 +48,14 @@ impl Handle {
             Err(missing @ Error::NoBucket(_)) => {
                 let name = bucket_of(key.as_bytes());
                 let folder = format!("{name}/").into_bytes();
-                let is_unused = self.check_bucket_owner(&name).is_ok()
+                let may_create = self.check_bucket_owner(&name).is_ok()
                     && self.view(move |view| view.is_unused_or_bucket(&folder)).await?;
-                if !is_unused {
+                if !may_create {
                     return Err(missing);
                 }
                 self.create_bucket_with_trash(&name).await?;
             }
-            found => drop(found?),
+            result => drop(result?),
         }
         Ok(())
     }
@@ -69,7 +69,7 @@ impl Handle {
     ) -> Result<AddedFile> {
         let hash = hash_of_value(&uploaded.received.value);
         // Each lost race leaves one name fewer.
-        for _ in 0..=names(name, hash).count() {
+        for _ in 0..=candidate_names(name, hash).count() {
             let (key, existing) = self.free_name(name, hash).await?;
             let name = String::from_utf8_lossy(key.as_bytes()).into_owned();
             if let Some(meta) = existing {
@@ -77,7 +77,7 @@ impl Handle {
             }
             match self.put(key, uploaded, Condition::Absent, metadata.clone()).await {
                 Err(Error::ConditionFalse(_)) => {}
-                stored => return stored.map(|meta| AddedFile { key: name, meta, is_new: true }),
+                result => return result.map(|meta| AddedFile { key: name, meta, is_new: true }),
             }
         }
         Err(Error::ConditionFalse(None))
@@ -97,12 +97,13 @@ impl Handle {
         };
         if !is_moved {
             // Otherwise two opposite moves of equal files could delete both.
-            let both = vec![
+            let both_unchanged = vec![
                 (source.key.clone(), Check::Revision(source.record.modified)),
                 (key.clone(), Check::Revision(copy.modified)),
             ];
-            let deleted = self.transact(both, vec![(source.key.clone(), TransactionWrite::Delete)]).await?;
-            deleted.map_err(|_| Error::SourceChanged)?;
+            let outcome =
+                self.transact(both_unchanged, vec![(source.key.clone(), TransactionWrite::Delete)]).await?;
+            outcome.map_err(|_| Error::SourceChanged)?;
         }
         Ok(key)
     }
@@ -114,8 +115,9 @@ impl Handle {
 
     /// Whether this is a picture or a video that the principal could not store if its name were taken.
     pub fn needs_free_name(&self, name: &str, content_type: Option<&str>) -> bool {
-        let has_space = name.split_once('/').is_some_and(|(_, path)| path.len() <= ADDED_NAME_MAX_BYTES);
-        has_space
+        let has_room_for_suffix =
+            name.split_once('/').is_some_and(|(_, path)| path.len() <= ADDED_NAME_MAX_BYTES);
+        has_room_for_suffix
             && rules::media::Kind::of(name, content_type).is_some()
             && !self.principal().may(Access::Change, name.as_bytes())
     }
@@ -123,16 +125,17 @@ impl Handle {
     /// The key that has the bytes with this hash already, with their revision; otherwise the best free key.
     pub(crate) async fn free_name(&self, name: &str, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
         self.principal().check(Access::Add, name.as_bytes())?;
-        let allowed = names(name, hash).filter(|name| self.principal().may(Access::Add, name.as_bytes()));
-        let mut free = None;
-        for key in allowed.filter_map(|name| Key::new(name).ok()) {
+        let allowed_names =
+            candidate_names(name, hash).filter(|name| self.principal().may(Access::Add, name.as_bytes()));
+        let mut first_free = None;
+        for key in allowed_names.filter_map(|name| Key::new(name).ok()) {
             match self.existing(&key).await? {
                 Some(head) if head.hash() == hash => return Ok((key, Some(head.meta))),
                 Some(_) => {}
-                None => free = free.or(Some((key, None))),
+                None => first_free = first_free.or(Some((key, None))),
             }
         }
-        free.ok_or(Error::ConditionFalse(None))
+        first_free.ok_or(Error::ConditionFalse(None))
     }
 }
 
@@ -145,7 +148,7 @@ impl View<'_> {
 }
 
 /// The names that a file with this hash can have, the best first.
-fn names(name: &str, hash: [u8; 32]) -> impl Iterator<Item = String> {
+fn candidate_names(name: &str, hash: [u8; 32]) -> impl Iterator<Item = String> {
     let (stem, extension) = split_extension(name);
     let hex = blake3::Hash::from(hash).to_hex();
     let suffixed = SUFFIX_DIGITS.map(|digits| format!("{stem}-{}{extension}", &hex[..digits]));

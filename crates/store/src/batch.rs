@@ -48,9 +48,15 @@ pub fn with_origin(
     at: Option<WallTime>,
     command: Command,
 ) -> Command {
-    let at = at.filter(|_| bucket_of(key).is_some() && node.features().level() >= levels::TRASH);
-    // Only a change of a bucket's rules asks for an admin.
-    let media = || node::media::of_operation(&command.operation);
-    let origin = at.map(|at| Origin { actor: caller.actor(), is_admin: false, at, media: media() });
+    let origin = match at {
+        Some(at) if bucket_of(key).is_some() && node.features().level() >= levels::TRASH => Some(Origin {
+            actor: caller.actor(),
+            // Only a change of a bucket's rules asks for an admin.
+            is_admin: false,
+            at,
+            media: node::media::of_operation(&command.operation),
+        }),
+        _ => None,
+    };
     Command { origin, ..command }
 }

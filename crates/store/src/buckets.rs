@@ -53,8 +53,8 @@ impl Handle {
     /// Sets how long the bucket keeps its values, and leaves its other rules as they are.
     pub async fn set_retention(&self, name: &str, keep_s: Option<u64>) -> Result<bool> {
         self.check_rules(name, BucketRules { keep_s, ..BucketRules::default() })?;
-        let before = self.bucket(name).await?.rules;
-        Ok(before.keep_s != keep_s && self.set_rules(name, BucketRules { keep_s, ..before }).await?)
+        let old_rules = self.bucket(name).await?.rules;
+        Ok(old_rules.keep_s != keep_s && self.set_rules(name, BucketRules { keep_s, ..old_rules }).await?)
     }
 
     pub fn check_bucket_owner(&self, name: &str) -> Result<()> {

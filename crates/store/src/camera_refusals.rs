@@ -15,8 +15,11 @@ use crate::principal::{Access, Principal};
 
 /// Records that an authenticated upload to `target` was refused. It never waits. `target` is empty if it is unknown.
 pub fn record_refusal(node: &Arc<Node>, principal: &Principal, target: &[u8], cause: &str) {
+    let Some(name) = sending_camera(principal, target) else { return };
     // A lost quorum has its own alert.
-    let Some(name) = sender(principal, target).filter(|_| node.has_leader()) else { return };
+    if !node.has_leader() {
+        return;
+    }
     let Some(permit) = node.uploads().refusals.begin_lookup() else { return };
     let node = node.clone();
     let name = name.to_owned();
@@ -47,13 +50,17 @@ fn last_picture_ms(node: &Node, name: &str) -> Result<Option<u64>, replica::Erro
 }
 
 /// The camera to whose folder the principal is restricted, or else the one into whose folder it may send this file.
-fn sender<'a>(principal: &'a Principal, target: &'a [u8]) -> Option<&'a str> {
+fn sending_camera<'a>(principal: &'a Principal, target: &'a [u8]) -> Option<&'a str> {
     let prefix: &[u8] = match principal {
         Principal::Key(key) => &key.prefix,
         Principal::Caller(Caller { proven: ProvenIdentity::Client { grant, .. }, .. }) => &grant.prefix,
         Principal::Caller(_) => &[],
     };
-    camera_name(prefix).or_else(|| camera_name(target).filter(|_| principal.may(Access::Add, target)))
+    if let Some(name) = camera_name(prefix) {
+        return Some(name);
+    }
+    let name = camera_name(target)?;
+    principal.may(Access::Add, target).then_some(name)
 }
 
 fn camera_name(key: &[u8]) -> Option<&str> {
@@ -80,7 +87,7 @@ mod tests {
             ("album/", "cams/yard/1.jpg", None),
         ] {
             let principal = Principal::Key(access_key(AccessRole::Add, prefix));
-            assert_eq!(sender(&principal, target.as_bytes()), camera, "{prefix} {target}");
+            assert_eq!(sending_camera(&principal, target.as_bytes()), camera, "{prefix} {target}");
         }
     }
 }

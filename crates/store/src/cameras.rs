@@ -90,7 +90,7 @@ impl Handle {
                 self.enable_default_trash(state::CAMERA_BUCKET).await;
                 Ok(Some(added))
             }
-            found => found,
+            result => result,
         }
     }
 
@@ -125,11 +125,14 @@ impl Handle {
 
 impl View<'_> {
     /// The camera, if this attempt or an earlier one of the same request has added it.
-    fn added_camera(self, sent: &Camera) -> Result<Option<AddedCamera>> {
-        let is_own = |known: &Camera| {
-            known.key_id == sent.key_id || sent.request.is_some() && known.request == sent.request
+    fn added_camera(self, requested: &Camera) -> Result<Option<AddedCamera>> {
+        let is_own = |existing: &Camera| {
+            existing.key_id == requested.key_id
+                || requested.request.is_some() && existing.request == requested.request
         };
-        let Some(camera) = state::camera(self.state, &sent.name)?.filter(is_own) else { return Ok(None) };
+        let Some(camera) = state::camera(self.state, &requested.name)?.filter(is_own) else {
+            return Ok(None);
+        };
         let Some(key) = state::access_key(self.state, &camera.key_id)? else { return Ok(None) };
         let bucket = state::bucket(self.state, CAMERA_BUCKET)?;
         // One entry gives both the same time. Unlike its outcome, that is still there for a retry.
@@ -157,9 +160,9 @@ impl View<'_> {
             }
             let mut summary = summary(self, camera.folder().as_bytes(), now())?;
             let watch = state::camera_watch(self.state, &camera)?;
-            let arrived = watch.last_writes.into_iter().filter(|written| written.ms > 0).max();
-            summary.last_write = summary.last_write.max(arrived);
-            let silence_limit_s = rules::silence_limit_s(watch.limit_s).filter(|_| has_key);
+            let last_arrival = watch.last_writes.into_iter().filter(|written| written.ms > 0).max();
+            summary.last_write = summary.last_write.max(last_arrival);
+            let silence_limit_s = if has_key { rules::silence_limit_s(watch.limit_s) } else { None };
             let wrong_clock = wrong_clock(self, &camera.folder())?;
             Ok(CameraStatus { camera, has_key, summary, silence_limit_s, wrong_clock })
         };

@@ -55,10 +55,12 @@ pub enum Error {
 
 impl From<node::Error> for Error {
     fn from(error: node::Error) -> Error {
-        match error.reason() {
-            Reason::ValueSize => Error::TooLarge(error),
-            _ if error.kind() == Kind::BucketFull => Error::BucketFull,
-            _ => Error::Node(error),
+        if error.reason() == Reason::ValueSize {
+            Error::TooLarge(error)
+        } else if error.kind() == Kind::BucketFull {
+            Error::BucketFull
+        } else {
+            Error::Node(error)
         }
     }
 }

@@ -48,18 +48,18 @@ impl Fixture {
         let mut level = state::level(&self.state).expect("memory does not fail");
         let entry = |(index, operation)| {
             level = if let Operation::Level(raised) = operation { raised } else { level };
-            let media = || self.decide(&operation);
+            let media = || self.classify_media(&operation);
             let origin = (level >= levels::ALBUMS).then(|| Origin { media: media(), ..Origin::default() });
             let command = Command { session: None, operation, origin };
             Entry { id: LogId::new(Term(1), index), payload: Payload::Command(command.encode().into()) }
         };
-        let next = self.view().revision().expect("memory does not fail") + 1;
-        let entries: Vec<Entry> = (next..).zip(operations).map(entry).collect();
+        let next_index = self.view().revision().expect("memory does not fail") + 1;
+        let entries: Vec<Entry> = (next_index..).zip(operations).map(entry).collect();
         state::apply(&self.state, &entries).expect("memory does not fail");
     }
 
     /// As the node that receives a command does.
-    fn decide(&self, operation: &Operation) -> Option<Vec<(u16, Media)>> {
+    fn classify_media(&self, operation: &Operation) -> Option<Vec<(u16, Media)>> {
         let (Operation::Copy { from, key, metadata, .. } | Operation::Move { from, key, metadata, .. }) =
             operation
         else {
@@ -67,8 +67,8 @@ impl Fixture {
         };
         let value = state::get(&self.state, from).expect("memory does not fail")?.value;
         let stored = StoredValue { state: &self.state, blobs: None, value: &value };
-        let decided = media::decide(key.as_bytes(), metadata, &|at, length| stored.read(at, length));
-        Some(Vec::from_iter(decided.map(|media| (0, media))))
+        let classification = media::decide(key.as_bytes(), metadata, &|at, length| stored.read(at, length));
+        Some(Vec::from_iter(classification.map(|media| (0, media))))
     }
 
     pub fn with_access_key(self, role: AccessRole, prefix: &str) -> Fixture {

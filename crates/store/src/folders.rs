@@ -41,7 +41,7 @@ pub struct FolderIter<'a> {
     end: Option<Vec<u8>>,
     is_reversed: bool,
     scan_items: usize,
-    scanned: vec::IntoIter<(Vec<u8>, Head)>,
+    buffer: vec::IntoIter<(Vec<u8>, Head)>,
     scans: usize,
 }
 
@@ -57,7 +57,7 @@ impl<'a> View<'a> {
             end: None,
             is_reversed: false,
             scan_items: SCAN_ITEMS,
-            scanned: vec::IntoIter::default(),
+            buffer: vec::IntoIter::default(),
             scans: 0,
         })
     }
@@ -71,7 +71,7 @@ impl<'a> FolderIter<'a> {
 
     /// Leaves out the keys from `end` on.
     pub fn before(self, end: &[u8]) -> FolderIter<'a> {
-        FolderIter { end: Some(self.end.as_deref().map_or(end, |known| known.min(end)).to_vec()), ..self }
+        FolderIter { end: Some(self.end.as_deref().map_or(end, |old_end| old_end.min(end)).to_vec()), ..self }
     }
 
     pub fn reversed(self) -> FolderIter<'a> {
@@ -105,9 +105,10 @@ impl<'a> FolderIter<'a> {
                 continue;
             }
             let folder = common_prefix(&key, self.prefix, self.delimiter);
-            match self.is_reversed {
-                true => self.end = Some(folder.unwrap_or(&key).to_vec()),
-                false => self.start = folder.map_or_else(|| successor(&key), prefix_end),
+            if self.is_reversed {
+                self.end = Some(folder.unwrap_or(&key).to_vec());
+            } else {
+                self.start = folder.map_or_else(|| successor(&key), prefix_end);
             }
             let folder_length = folder.map(<[u8]>::len);
             return Ok(Some(FolderEntry { key, head, folder_length }));
@@ -116,18 +117,19 @@ impl<'a> FolderIter<'a> {
     }
 
     fn next_key(&mut self) -> Result<Option<(Vec<u8>, Head)>> {
-        if self.scanned.len() == 0 {
+        if self.buffer.len() == 0 {
             let store = self.view.state;
             let items = self.scan_items;
             let bytes = self.scan_items * SCAN_BYTES_PER_ITEM;
-            let scanned = match self.is_reversed {
-                true => state::heads_reverse(store, self.readable, self.end.as_deref(), items, bytes)?,
-                false => state::heads(store, self.readable, &self.start, items, bytes)?,
+            let page = if self.is_reversed {
+                state::heads_reverse(store, self.readable, self.end.as_deref(), items, bytes)?
+            } else {
+                state::heads(store, self.readable, &self.start, items, bytes)?
             };
-            self.scanned = scanned.into_iter();
+            self.buffer = page.into_iter();
             self.scans += 1;
         }
-        Ok(self.scanned.next())
+        Ok(self.buffer.next())
     }
 }
 

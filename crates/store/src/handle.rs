@@ -99,7 +99,7 @@ pub struct Handle {
     /// A key and its revision; see [`Handle::owning`].
     pub(crate) owned_key: Option<(Key, u64)>,
     /// Whether a read barrier has passed since the request began and since its last write.
-    is_current: AtomicBool,
+    has_passed_barrier: AtomicBool,
 }
 
 impl Clone for Handle {
@@ -108,21 +108,26 @@ impl Clone for Handle {
             store: self.store.clone(),
             principal: self.principal.clone(),
             owned_key: self.owned_key.clone(),
-            is_current: self.is_current.load(Ordering::Relaxed).into(),
+            has_passed_barrier: self.has_passed_barrier.load(Ordering::Relaxed).into(),
             ..*self
         }
     }
 }
 
 impl Handle {
-    pub(crate) fn new(store: &Store, principal: Principal, started: Instant, is_current: bool) -> Handle {
+    pub(crate) fn new(
+        store: &Store,
+        principal: Principal,
+        started: Instant,
+        has_passed_barrier: bool,
+    ) -> Handle {
         Handle {
             store: store.clone(),
             principal: Arc::new(principal),
             route: WriteRoute::Relayed,
             started,
             owned_key: None,
-            is_current: is_current.into(),
+            has_passed_barrier: has_passed_barrier.into(),
         }
     }
 
@@ -183,13 +188,13 @@ impl Handle {
 
     /// Makes the next lookup see every write that was acknowledged until now.
     pub fn expire_barrier(&self) {
-        self.is_current.store(false, Ordering::Relaxed);
+        self.has_passed_barrier.store(false, Ordering::Relaxed);
     }
 
     pub(crate) async fn barrier(&self) -> Result<()> {
-        if !self.is_current.load(Ordering::Relaxed) {
+        if !self.has_passed_barrier.load(Ordering::Relaxed) {
             read_barrier(self.node()).await?;
-            self.is_current.store(true, Ordering::Relaxed);
+            self.has_passed_barrier.store(true, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -203,7 +208,9 @@ impl Handle {
     }
 
     pub(crate) fn check_change(&self, key: &Key, condition: Condition) -> Result<()> {
-        let is_own = matches!(&self.owned_key, Some((owned_key, revision)) if owned_key == key && condition == Condition::Revision(*revision));
+        let is_own = self.owned_key.as_ref().is_some_and(|(owned_key, revision)| {
+            owned_key == key && condition == Condition::Revision(*revision)
+        });
         self.principal.check(if is_own { Access::Add } else { Access::Change }, key.as_bytes())
     }
 
@@ -243,7 +250,7 @@ impl Handle {
     ) -> Result<(Metadata, Option<Vec<(u16, Media)>>)> {
         let node = self.node().clone();
         let key = key.clone();
-        let decide = move || {
+        let classify = move || {
             let state = node.state();
             let key = key.as_bytes();
             let stored = StoredValue { state: &*state, blobs: Some(&node.blobs().files), value: &value };
@@ -252,10 +259,10 @@ impl Handle {
                 metadata =
                     media::keep_time((&String::from_utf8_lossy(from.as_bytes()), &old), key, metadata, &read);
             }
-            let decided = media::decide(key, &metadata, &read).map(|media| (0, media));
-            Ok((metadata, Some(Vec::from_iter(decided))))
+            let classification = media::decide(key, &metadata, &read).map(|media| (0, media));
+            Ok((metadata, Some(Vec::from_iter(classification))))
         };
-        Ok(blocking(decide).await?)
+        Ok(blocking(classify).await?)
     }
 
     /// As [`Handle::commit`]. `media`: see [`Origin::media`].
@@ -283,10 +290,10 @@ impl Handle {
         };
         let node = self.node();
         let proposal = Proposal::new(Command { session, operation, origin });
-        let needs_leader = proposal.expires() && !is_active(node, levels::RELAY_STREAM).await?;
+        let must_write_here = proposal.expires() && !is_active(node, levels::RELAY_STREAM).await?;
         let outcome = match self.route {
-            WriteRoute::Relayed if !needs_leader => objects::write_proposal(node, proposal, blob).await,
-            WriteRoute::Plain(deadline) if !needs_leader => {
+            WriteRoute::Relayed if !must_write_here => objects::write_proposal(node, proposal, blob).await,
+            WriteRoute::Plain(deadline) if !must_write_here => {
                 objects::write_for_plain_client(node, proposal, blob, deadline).await
             }
             _ => objects::write_here(node, proposal, blob).await,

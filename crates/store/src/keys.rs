@@ -27,8 +27,10 @@ pub fn common_prefix<'a>(key: &'a [u8], prefix: &[u8], delimiter: &[u8]) -> Opti
 
 /// A key without the extension of its last part, and that extension with its dot.
 pub fn split_extension(key: &str) -> (&str, &str) {
-    let name = key.rfind('/').map_or(0, |slash| slash + 1);
-    key.split_at(key[name..].rfind('.').filter(|dot| *dot > 0).map_or(key.len(), |dot| name + dot))
+    let name_start = key.rfind('/').map_or(0, |slash| slash + 1);
+    key.split_at(
+        key[name_start..].rfind('.').filter(|dot| *dot > 0).map_or(key.len(), |dot| name_start + dot),
+    )
 }
 
 /// The name of the bucket that a key would belong to.

@@ -64,10 +64,10 @@ impl LookupBatcher {
             let part = batch.split_off(batch.len().saturating_sub(TASK_KEYS_MAX));
             let state = node.state();
             spawn_blocking(move || {
-                let found = Vec::from_iter(part.iter().map(|lookup| state::get(&*state, &lookup.key)));
+                let results = Vec::from_iter(part.iter().map(|lookup| state::get(&*state, &lookup.key)));
                 // Replying only now wakes the runtime once.
-                for (lookup, found) in part.into_iter().zip(found) {
-                    let _caller_gone = lookup.reply.send(found.map_err(|error| unreadable(&error)));
+                for (lookup, result) in part.into_iter().zip(results) {
+                    let _caller_gone = lookup.reply.send(result.map_err(|error| unreadable(&error)));
                 }
             });
         }

@@ -26,7 +26,11 @@ pub(crate) const CONTENT_HEADERS: [&str; 4] = [EXIF_TIME, RECORDING_TIME, VIDEO_
 
 /// The value of [`EXIF_TIME`] for a picture that was taken at this time, if the cluster stores such times.
 pub(crate) fn exif_header(node: &Node, taken: Option<PrimitiveDateTime>) -> Option<String> {
-    taken.filter(|_| node.features().level() >= levels::PICTURES)?.format(EXIF_FORMAT).ok()
+    let taken = taken?;
+    if node.features().level() < levels::PICTURES {
+        return None;
+    }
+    taken.format(EXIF_FORMAT).ok()
 }
 
 /// `metadata` with the EXIF time of a value that is in memory.
@@ -85,13 +89,14 @@ impl ValuePrefix {
 
 impl ProbedMedia {
     pub fn mark(&self, node: &Node, key: &Key, mut metadata: Metadata) -> Metadata {
-        let is_named =
+        let is_declared_media =
             media::Kind::of(&String::from_utf8_lossy(key.as_bytes()), metadata.header("content-type"))
                 .is_some();
         metadata.set_header(EXIF_TIME, exif_header(node, self.exif_time));
         metadata.set_header(RECORDING_TIME, self.recording_time.clone());
         metadata.set_header(VIDEO_TIME, self.video_time_ms.map(|ms| ms.to_string()));
-        metadata.set_header(SIGNATURE, self.signature.filter(|_| !is_named).map(Into::into));
+        let signature = if is_declared_media { None } else { self.signature };
+        metadata.set_header(SIGNATURE, signature.map(Into::into));
         metadata
     }
 }

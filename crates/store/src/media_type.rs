@@ -8,18 +8,18 @@ const TEXT_TYPES: [(&str, &str); 3] =
 pub const EXTENSION_MAX_BYTES: usize = 8;
 
 /// Letters and digits, at most [`EXTENSION_MAX_BYTES`].
-pub fn extension(content_type: Option<&str>, file_name: Option<&str>, begins: &[u8]) -> String {
-    let given = content_type.unwrap_or_default();
+pub fn extension(content_type: Option<&str>, file_name: Option<&str>, first_bytes: &[u8]) -> String {
+    let content_type = content_type.unwrap_or_default();
     let of_text =
-        || TEXT_TYPES.iter().find(|(known, _)| is_type(given, known)).map(|(_, extension)| *extension);
-    extension_of_type(given)
+        || TEXT_TYPES.iter().find(|(known, _)| is_type(content_type, known)).map(|(_, extension)| *extension);
+    extension_of_type(content_type)
         .or_else(of_text)
         .map(str::to_owned)
-        .or_else(|| file_name.and_then(own_extension))
-        .unwrap_or_else(|| rules::names::extension(begins).to_owned())
+        .or_else(|| file_name.and_then(extension_of_name))
+        .unwrap_or_else(|| rules::names::extension(first_bytes).to_owned())
 }
 
-fn own_extension(name: &str) -> Option<String> {
+fn extension_of_name(name: &str) -> Option<String> {
     let (_, extension) = name.rsplit_once('.')?;
     let is_extension = (1..=EXTENSION_MAX_BYTES).contains(&extension.len())
         && extension.bytes().all(|byte| byte.is_ascii_alphanumeric());

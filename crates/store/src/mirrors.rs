@@ -20,9 +20,9 @@ impl View<'_> {
     /// Those whose files the principal may read.
     pub fn mirrors(self) -> Result<Vec<MirrorStatus>> {
         self.principal.check_any(Access::Read)?;
-        let mut all = state::mirrors(self.state)?;
-        all.retain(|status| self.principal.may(Access::Read, &status.mirror.settings.prefix));
-        Ok(all)
+        let mut mirrors = state::mirrors(self.state)?;
+        mirrors.retain(|status| self.principal.may(Access::Read, &status.mirror.settings.prefix));
+        Ok(mirrors)
     }
 
     pub fn keeps_mirror_proofs(self) -> Result<bool> {
@@ -32,14 +32,14 @@ impl View<'_> {
     /// `None` while the bucket's files are being listed by age. Fails if a mirror has not started that.
     pub fn written_files(self, prefix: &[u8], revisions: Revisions) -> Result<Option<WrittenFiles>> {
         self.principal.check(Access::Read, prefix)?;
-        match self.listed_bucket(prefix)? {
+        match self.bucket_with_age_index(prefix)? {
             Some(bucket) if bucket.is_being_indexed => Ok(None),
             Some(_) => Ok(Some(state::written_files(self.state, prefix, revisions)?)),
             None => Err(Error::SourceChanged),
         }
     }
 
-    fn listed_bucket(self, prefix: &[u8]) -> Result<Option<state::Bucket>> {
+    fn bucket_with_age_index(self, prefix: &[u8]) -> Result<Option<state::Bucket>> {
         let name = String::from_utf8_lossy(state::bucket_of(prefix).unwrap_or_default());
         Ok(state::bucket(self.state, &name)?.filter(|bucket| bucket.usage.is_some()))
     }
@@ -50,8 +50,8 @@ impl Handle {
     pub async fn start_mirror(&self, settings: MirrorSettings) -> Result<()> {
         let wanted = settings.clone();
         let is_started = self.view(move |view| {
-            let is_known = view.mirrors()?.iter().any(|known| known.mirror.settings == wanted);
-            Ok(is_known && view.listed_bucket(&wanted.prefix)?.is_some())
+            let is_known = view.mirrors()?.iter().any(|status| status.mirror.settings == wanted);
+            Ok(is_known && view.bucket_with_age_index(&wanted.prefix)?.is_some())
         });
         if !is_started.await? {
             self.change_mirror(MirrorChange::Start { settings, at: node::clock::now() }).await?;

@@ -32,7 +32,7 @@ impl Principal {
     pub fn check(&self, access: Access, key: &[u8]) -> Result<()> {
         let credential = match self {
             Principal::Key(credential) => credential,
-            Principal::Caller(caller) => return caller.may(role(access), Some(key)).map_err(denied),
+            Principal::Caller(caller) => return caller.may(required_role(access), Some(key)).map_err(denied),
         };
         let message = match credential.role {
             AccessRole::Add if access != Access::Add => {
@@ -55,7 +55,7 @@ impl Principal {
     pub fn check_any(&self, access: Access) -> Result<()> {
         match self {
             Principal::Key(credential) => self.check(access, &credential.prefix),
-            Principal::Caller(caller) => caller.may_somewhere(role(access)).map_err(denied),
+            Principal::Caller(caller) => caller.may_somewhere(required_role(access)).map_err(denied),
         }
     }
 
@@ -86,20 +86,21 @@ impl Principal {
 
     /// Checks that the principal may know whether this bucket exists.
     pub(crate) fn check_bucket(&self, name: &str) -> Result<()> {
-        let keys = format!("{name}/").into_bytes();
+        let bucket_prefix = format!("{name}/").into_bytes();
         match self {
             Principal::Key(credential)
-                if keys.starts_with(&credential.prefix) || credential.prefix.starts_with(&keys) =>
+                if bucket_prefix.starts_with(&credential.prefix)
+                    || credential.prefix.starts_with(&bucket_prefix) =>
             {
                 Ok(())
             }
             Principal::Key(credential) => Err(outside_prefix(credential)),
             Principal::Caller(Caller { proven: ProvenIdentity::Client { grant, .. }, .. })
-                if grant.prefix.starts_with(&keys) =>
+                if grant.prefix.starts_with(&bucket_prefix) =>
             {
                 Ok(())
             }
-            Principal::Caller(_) => self.check(Access::Read, &keys),
+            Principal::Caller(_) => self.check(Access::Read, &bucket_prefix),
         }
     }
 
@@ -108,7 +109,7 @@ impl Principal {
     }
 }
 
-fn role(access: Access) -> Role {
+fn required_role(access: Access) -> Role {
     match access {
         Access::Read => Role::Read,
         Access::Add | Access::Change => Role::Write,

@@ -62,11 +62,11 @@ impl Handle {
     /// What a write to this key would replace. A principal that may only add keys learns this too.
     pub async fn existing(&self, key: &Key) -> Result<Option<Head>> {
         let key = key.clone();
-        let found = self.view(move |view| {
+        let lookup = self.view(move |view| {
             view.check(Access::Add, key.as_bytes())?;
             Ok(state::head(view.state, key.as_bytes())?)
         });
-        UploadAttempt::default().observe(self.node(), 0, StepLocation::ThisNode, found).await
+        UploadAttempt::default().observe(self.node(), 0, StepLocation::ThisNode, lookup).await
     }
 
     /// The sizes of the parts that a value was uploaded in. Any other value is one part.
@@ -93,19 +93,20 @@ impl Handle {
         self.view(move |view| {
             view.check_in_bucket(key.as_bytes())?;
             let record = state::get(view.state, &key)?.ok_or(Error::NotFound)?;
-            let rules = match view.principal.is_limited_to_buckets() {
-                true => state::rules_of(view.state, key.as_bytes())?,
-                false => BucketRules::default(),
+            let rules = if view.principal.is_limited_to_buckets() {
+                state::rules_of(view.state, key.as_bytes())?
+            } else {
+                BucketRules::default()
             };
             Ok(Object { key, record, rules })
         })
         .await
     }
 
-    pub(crate) fn count_read<T>(&self, found: Result<T>) -> Result<T> {
-        if let Ok(_) | Err(Error::NotFound | Error::NoBucket(_)) = found {
+    pub(crate) fn count_read<T>(&self, result: Result<T>) -> Result<T> {
+        if let Ok(_) | Err(Error::NotFound | Error::NoBucket(_)) = result {
             self.node().counts().reads.add(self.started.elapsed());
         }
-        found
+        result
     }
 }

@@ -26,7 +26,7 @@ impl Handle {
     /// Adds a receiver, or changes the one that has this URL. Returns it, and whether it existed.
     pub async fn add_receiver(&self, settings: ReceiverSettings) -> Result<(Receiver, bool)> {
         let url = settings.url.clone();
-        let find = |all: Vec<Receiver>| all.into_iter().find(|known| known.settings.url == url);
+        let find = |all: Vec<Receiver>| all.into_iter().find(|receiver| receiver.settings.url == url);
         let existed = find(self.receivers().await?).is_some();
         has_changed(self.commit(Operation::Notify(NotifyChange::Add { settings, at: now() }), None).await?)?;
         // The entry has taken effect, so a failed read must not be reported as "not executed".

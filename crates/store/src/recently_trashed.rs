@@ -25,27 +25,27 @@ impl View<'_> {
         before: u64,
         max_items: usize,
     ) -> Result<RecentlyTrashed> {
-        let mut heads = BinaryHeap::new();
+        let mut next_ids = BinaryHeap::new();
         for trash in self.trashes()? {
             if bucket.is_none_or(|name| name == trash.name) {
-                heads.extend(self.newest_id(&trash.name, before)?.map(|id| (id, trash.name)));
+                next_ids.extend(self.newest_id(&trash.name, before)?.map(|id| (id, trash.name)));
             }
         }
         let mut entries = Vec::new();
-        let mut last = before;
+        let mut last_id = before;
         for _ in 0..READ_ENTRIES_MAX {
             if entries.len() == max_items {
                 break;
             }
-            let Some((id, name)) = heads.pop() else { break };
-            last = id;
-            heads.extend(self.newest_id(&name, id)?.map(|id| (id, name.clone())));
+            let Some((id, name)) = next_ids.pop() else { break };
+            last_id = id;
+            next_ids.extend(self.newest_id(&name, id)?.map(|id| (id, name.clone())));
             let entry = state::trash_entry(self.state, &name, id)?;
             let readable = entry.filter(|entry| self.principal.may(Access::Read, &entry.key));
-            let shown = readable.map(|entry| self.to_trashed_file(entry)).transpose()?;
-            entries.extend(shown.filter(|shown| !shown.is_hidden).map(|shown| (name, shown)));
+            let file = readable.map(|entry| self.to_trashed_file(entry)).transpose()?;
+            entries.extend(file.filter(|file| !file.is_hidden).map(|file| (name, file)));
         }
-        Ok(RecentlyTrashed { entries, next: (!heads.is_empty()).then_some(last) })
+        Ok(RecentlyTrashed { entries, next: (!next_ids.is_empty()).then_some(last_id) })
     }
 
     /// An id that is below those of all later deletions in this key's bucket. `None` if its trash is off.

@@ -20,7 +20,7 @@ const READ_MAX_BYTES: usize = 1 << 20;
 /// Where the next step continues. The default is the beginning.
 #[derive(Debug, Default)]
 pub struct RestorePosition {
-    takes_moved: bool,
+    is_second_pass: bool,
     /// The key and the id of the last entry that was read.
     key: Vec<u8>,
     id: u64,
@@ -44,7 +44,7 @@ type ChosenEntry = (u64, Vec<u8>);
 impl Handle {
     pub async fn restore_folder(&self, folder: String, from: RestorePosition) -> Result<RestoreStep> {
         let bucket = bucket_of(folder.as_bytes());
-        let (chosen, next) = self.view(move |view| choose(view, &folder, from)).await?;
+        let (chosen, next) = self.view(move |view| choose_entries(view, &folder, from)).await?;
         let (ids, keys): (Vec<_>, Vec<_>) = chosen.into_iter().unzip();
         let mut step = RestoreStep { next, ..RestoreStep::default() };
         for (result, original_key) in self.restore_trashed(&bucket, &ids, false).await?.into_iter().zip(keys)
@@ -62,48 +62,51 @@ impl Handle {
     }
 }
 
-fn choose(
+fn choose_entries(
     view: View<'_>,
     folder: &str,
-    mut at: RestorePosition,
+    mut position: RestorePosition,
 ) -> Result<(Vec<ChosenEntry>, Option<RestorePosition>)> {
-    let after = at.key.starts_with(folder.as_bytes()).then_some((&at.key[..], at.id));
+    let after = position.key.starts_with(folder.as_bytes()).then_some((&position.key[..], position.id));
     let entries = view.trashed(folder.as_bytes(), after, READ_ENTRIES_MAX, READ_MAX_BYTES)?;
     if entries.is_empty() {
-        let next = (!at.takes_moved).then(|| RestorePosition { takes_moved: true, ..Default::default() });
-        return Ok((Vec::from_iter(at.chosen.map(|id| (id, at.key))), next));
+        let next = (!position.is_second_pass)
+            .then(|| RestorePosition { is_second_pass: true, ..Default::default() });
+        return Ok((Vec::from_iter(position.chosen.map(|id| (id, position.key))), next));
     }
     let mut chosen = Vec::new();
     for entry in entries {
-        if entry.key != at.key {
-            let finished = std::mem::replace(&mut at.key, entry.key);
-            chosen.extend(at.chosen.take().map(|id| (id, finished)));
+        if entry.key != position.key {
+            let previous_key = std::mem::replace(&mut position.key, entry.key);
+            chosen.extend(position.chosen.take().map(|id| (id, previous_key)));
         }
-        at.id = entry.id;
+        position.id = entry.id;
         match last_lost(EntryState { is_hidden: entry.is_hidden, is_restored: entry.is_restored }) {
-            EntryChoice::ThisEntry => at.chosen = (entry.is_moved == at.takes_moved).then_some(entry.id),
-            EntryChoice::Nothing => at.chosen = None,
+            EntryChoice::ThisEntry => {
+                position.chosen = (entry.is_moved == position.is_second_pass).then_some(entry.id)
+            }
+            EntryChoice::Nothing => position.chosen = None,
             EntryChoice::AsBefore => {}
         }
         if chosen.len() == TRASH_RESTORED_MAX {
             break;
         }
     }
-    Ok((chosen, Some(at)))
+    Ok((chosen, Some(position)))
 }
 
 impl RestorePosition {
     pub fn encode(&self) -> Vec<u8> {
-        let flags = [self.takes_moved, self.chosen.is_some()].map(u8::from);
+        let flags = [self.is_second_pass, self.chosen.is_some()].map(u8::from);
         [&flags[..], &self.id.to_be_bytes(), &self.chosen.unwrap_or(0).to_be_bytes(), &self.key].concat()
     }
 
     pub fn decode(bytes: &[u8]) -> Option<RestorePosition> {
-        let (&[takes_moved, has_chosen], rest) = bytes.split_first_chunk()?;
+        let (&[is_second_pass, has_chosen], rest) = bytes.split_first_chunk()?;
         let (id, rest) = rest.split_first_chunk()?;
         let (chosen, key) = rest.split_first_chunk()?;
         Some(RestorePosition {
-            takes_moved: takes_moved != 0,
+            is_second_pass: is_second_pass != 0,
             key: key.to_vec(),
             id: u64::from_be_bytes(*id),
             chosen: (has_chosen != 0).then_some(u64::from_be_bytes(*chosen)),
@@ -135,11 +138,12 @@ mod tests {
         assert_eq!(entries.len(), VERSIONS);
         let last = entries.pop().unwrap();
 
-        let (mut chosen, mut next) = choose(fixture.view(), "cams/a/", RestorePosition::default()).unwrap();
+        let (mut chosen, mut next) =
+            choose_entries(fixture.view(), "cams/a/", RestorePosition::default()).unwrap();
         assert!(next.as_ref().unwrap().id < last.id, "the first step ends early");
         while let Some(position) = next {
             let position = RestorePosition::decode(&position.encode()).unwrap();
-            let (more, after) = choose(fixture.view(), "cams/a/", position).unwrap();
+            let (more, after) = choose_entries(fixture.view(), "cams/a/", position).unwrap();
             chosen.extend(more);
             next = after;
         }

@@ -25,7 +25,7 @@ enum SecretMatch {
 #[derive(Default)]
 pub(crate) struct SecretVerifier {
     /// When each access key was last logged. Only existing keys get here, which bounds it.
-    logged: Mutex<BTreeMap<String, Instant>>,
+    last_logged: Mutex<BTreeMap<String, Instant>>,
     throttle: GuessThrottle,
 }
 
@@ -37,7 +37,7 @@ impl SecretVerifier {
 
     pub(crate) fn matches_secret(&self, key: &AccessKey, given: &str) -> bool {
         let verdict = compare(key.secret.as_bytes(), given.as_bytes());
-        if verdict == SecretMatch::Truncated && self.is_due(&key.id, Instant::now()) {
+        if verdict == SecretMatch::Truncated && self.claim_log_slot(&key.id, Instant::now()) {
             log::warn!(
                 access_key = key.id.as_str(), name = key.name.as_str(), sent = given.len(), expected = key.secret.len();
                 "an HTTP or FTP client sent a truncated secret; enter it again; if the device keeps too few \
@@ -47,20 +47,22 @@ impl SecretVerifier {
         verdict == SecretMatch::Right
     }
 
-    fn is_due(&self, id: &str, now: Instant) -> bool {
-        let mut logged = self.logged.lock().unwrap();
-        logged.retain(|_, at| now - *at < LOG_PERIOD);
-        !logged.contains_key(id) && logged.insert(id.to_owned(), now).is_none()
+    fn claim_log_slot(&self, id: &str, now: Instant) -> bool {
+        let mut last_logged = self.last_logged.lock().unwrap();
+        last_logged.retain(|_, at| now - *at < LOG_PERIOD);
+        !last_logged.contains_key(id) && last_logged.insert(id.to_owned(), now).is_none()
     }
 }
 
 fn compare(secret: &[u8], given: &[u8]) -> SecretMatch {
     // BLAKE3 hashes are compared in constant time. Only the lengths, which are no secret, decide what is hashed.
     let is_prefix = blake3::hash(&secret[..given.len().min(secret.len())]) == blake3::hash(given);
-    match given.len() {
-        length if is_prefix && length == secret.len() => SecretMatch::Right,
-        TRUNCATED_MIN_BYTES.. if is_prefix => SecretMatch::Truncated,
-        _ => SecretMatch::Wrong,
+    if is_prefix && given.len() == secret.len() {
+        SecretMatch::Right
+    } else if is_prefix && given.len() >= TRUNCATED_MIN_BYTES {
+        SecretMatch::Truncated
+    } else {
+        SecretMatch::Wrong
     }
 }
 
@@ -88,7 +90,7 @@ mod tests {
     fn each_key_is_logged_once_per_period() {
         let verifier = SecretVerifier::default();
         let start = Instant::now();
-        let is_due = |(id, ms)| verifier.is_due(id, start + Duration::from_millis(ms));
+        let is_due = |(id, ms)| verifier.claim_log_slot(id, start + Duration::from_millis(ms));
         let period_ms = LOG_PERIOD.as_millis() as u64;
         let attempts = [("a", 0), ("b", 1), ("a", period_ms - 1), ("a", period_ms)];
         assert_eq!(attempts.map(is_due), [true, true, false, true]);

@@ -104,11 +104,11 @@ impl View<'_> {
         self.principal.check_bucket(bucket)?;
         let entry = state::trash_entry(self.state, bucket, id)?.ok_or(Error::NotFound)?;
         self.principal.check(Access::Read, &entry.key)?;
-        let place = match state::whereabouts(self.state, &entry)? {
+        let last_key = match state::whereabouts(self.state, &entry)? {
             Whereabouts::LiveAt(key) | Whereabouts::DeletedFrom(key) => key,
             Whereabouts::Unknown => format!("{bucket}/").into_bytes(),
         };
-        if !self.principal.may(Access::Read, &place) {
+        if !self.principal.may(Access::Read, &last_key) {
             return Err(Error::NotFound);
         }
         let record = state::trashed_record(self.state, &entry)?;
@@ -121,8 +121,8 @@ impl View<'_> {
     }
 
     pub(crate) fn to_trashed_file(self, entry: TrashEntry) -> Result<TrashedFile> {
-        let live = state::live_copy(self.state, &entry)?;
-        let is_restored = entry.departure.as_ref().map(|departure| departure.is_restore);
+        let live_key = state::live_copy(self.state, &entry)?;
+        let left_by_restore = entry.departure.as_ref().map(|departure| departure.is_restore);
         let metadata = entry.head.metadata.clone().unwrap_or_default();
         let kind = match media::decide(&entry.key, &metadata, &media::unread) {
             Some(media) if media.is_video => FileType::Video,
@@ -137,9 +137,9 @@ impl View<'_> {
             deleted: entry.at,
             written: entry.head.metadata.map(|metadata| metadata.written),
             by: self.actor_name(&entry.by)?,
-            is_hidden: live.is_some_and(|key| self.principal.may(Access::Read, &key)),
-            is_moved: is_restored == Some(false),
-            is_restored: is_restored == Some(true),
+            is_hidden: live_key.is_some_and(|key| self.principal.may(Access::Read, &key)),
+            is_moved: left_by_restore == Some(false),
+            is_restored: left_by_restore == Some(true),
             gap_until: entry.gap_until,
             key: entry.key,
         })
@@ -175,16 +175,17 @@ impl View<'_> {
             Ok(record) if record.expires.is_some_and(|at| at <= now) => {
                 Err(RestoreOutcome::Failed("its time to live is over"))
             }
-            found => found.map(|record| Ok((entry, record.value)))?,
+            result => result.map(|record| Ok((entry, record.value)))?,
         })
     }
 
     /// Whether apply could accept so many bytes although they exceed the bucket's limit. Just after a bucket's first
     /// rules, it does not know the size of the older files, and `delete-oldest` would then evict them.
     fn may_overfill_unnoticed(self, bucket: &Bucket, added_bytes: u64) -> Result<bool> {
-        let Some(max_bytes) = bucket.rules.max_bytes.filter(|_| bucket.is_being_indexed) else {
+        let Some(max_bytes) = bucket.rules.max_bytes else { return Ok(false) };
+        if !bucket.is_being_indexed {
             return Ok(false);
-        };
+        }
         let prefix = format!("{}/", bucket.name);
         let mut after = Vec::new();
         let mut bytes = 0;
@@ -206,13 +207,13 @@ impl Handle {
     /// Returns false if the trash was so before. `at_least` leaves a longer time as it is.
     pub async fn set_trash(&self, name: &str, keep_s: u64, at_least: bool) -> Result<bool> {
         self.check_bucket_owner(name)?;
-        let admin = self.principal().check_admin();
+        let admin_check = self.principal().check_admin();
         let name = name.to_owned();
-        let may_shorten = !at_least && admin.is_ok();
-        if !at_least && let Err(denied) = admin {
+        let may_shorten = !at_least && admin_check.is_ok();
+        if !at_least && let Err(denied) = admin_check {
             let name = name.clone();
-            let known = self.view(move |view| Ok(state::trash(view.state, &name)?)).await?;
-            if known.is_some_and(|trash| trash.keep_s > keep_s) {
+            let current = self.view(move |view| Ok(state::trash(view.state, &name)?)).await?;
+            if current.is_some_and(|trash| trash.keep_s > keep_s) {
                 return Err(Error::Denied(format!(
                     "only an admin may shorten a trash or turn it off; {denied}"
                 )));
@@ -252,33 +253,33 @@ impl Handle {
         self.store.require_level(levels::TRASH).await?;
         let name = bucket.to_owned();
         let ids = ids.to_vec();
-        let (entries, known) = self
+        let (entries, existing) = self
             .view(move |view| {
                 let entries: Result<Vec<_>> = ids.iter().map(|id| view.restorable(&name, *id)).collect();
                 Ok((entries?, state::bucket(view.state, &name)?))
             })
             .await?;
-        if known.is_none() && entries.iter().any(Result::is_ok) {
+        if existing.is_none() && entries.iter().any(Result::is_ok) {
             self.create_bucket(bucket).await?;
             self.barrier().await?;
         }
         let bytes: u64 = entries.iter().flatten().map(|(_, value)| value.size()).sum();
-        if let Some(known) = known.clone()
-            && self.view(move |view| view.may_overfill_unnoticed(&known, bytes)).await?
+        if let Some(existing) = existing.clone()
+            && self.view(move |view| view.may_overfill_unnoticed(&existing, bytes)).await?
         {
             return Ok(entries.into_iter().map(|entry| entry.err().unwrap_or(UNCOUNTED)).collect());
         }
-        let may_overfill = known.is_some_and(|known| {
-            known.rules.max_bytes.is_some_and(|max| known.usage.unwrap_or_default().bytes + bytes > max)
+        let may_overfill = existing.is_some_and(|existing| {
+            existing.rules.max_bytes.is_some_and(|max| existing.usage.unwrap_or_default().bytes + bytes > max)
         });
         let mut results = Vec::new();
         let mut tasks = JoinSet::new();
         for (position, entry) in entries.into_iter().enumerate() {
-            let store = self.clone();
+            let handle = self.clone();
             tasks.spawn(node::security::current_login::inherit(async move {
                 match entry {
-                    Ok((entry, value)) => (position, store.restore_entry(entry, value, overwrite).await),
-                    Err(failed) => (position, Ok(failed)),
+                    Ok((entry, value)) => (position, handle.restore_entry(entry, value, overwrite).await),
+                    Err(failure) => (position, Ok(failure)),
                 }
             }));
             // If only some fit, those are the first ones, as a dry run has said.
@@ -288,7 +289,7 @@ impl Handle {
         }
         results.extend(node::tasks::join_all(tasks).await);
         results.sort_by_key(|(position, _)| *position);
-        combine(results.into_iter().map(|(_, result)| result).collect())
+        combine_outcomes(results.into_iter().map(|(_, result)| result).collect())
     }
 
     /// Restores a value that the principal has stored and deleted itself, for which the caller vouches. It replaces
@@ -370,20 +371,21 @@ impl Handle {
     /// Deletes entries for good.
     pub async fn purge_trashed(&self, bucket: &str, ids: &[u64]) -> Result<()> {
         self.principal().check_admin()?;
-        let mut left = ids.to_vec();
+        let mut remaining = ids.to_vec();
         // One log entry may not get through values of many parts.
         loop {
             let name = bucket.to_owned();
             let cause = PurgeCause::Asked;
-            self.change_bucket(BucketChange::Purge { name: name.clone(), ids: left.clone(), cause }).await?;
-            let stays = move |view: View<'_>| {
-                let found = left
+            self.change_bucket(BucketChange::Purge { name: name.clone(), ids: remaining.clone(), cause })
+                .await?;
+            let find_remaining = move |view: View<'_>| {
+                let lookups = remaining
                     .iter()
                     .map(|id| Ok(state::trash_entry(view.state, &name, *id)?.map(|entry| entry.id)));
-                found.filter_map(Result::transpose).collect::<Result<Vec<u64>>>()
+                lookups.filter_map(Result::transpose).collect::<Result<Vec<u64>>>()
             };
-            left = self.view(stays).await?;
-            if left.is_empty() {
+            remaining = self.view(find_remaining).await?;
+            if remaining.is_empty() {
                 return Ok(());
             }
         }
@@ -391,7 +393,7 @@ impl Handle {
 }
 
 /// A refusal for space fails the whole request only if nothing was restored, so that the caller can tell how far it got.
-fn combine(results: Vec<Result<RestoreOutcome>>) -> Result<Vec<RestoreOutcome>> {
+fn combine_outcomes(results: Vec<Result<RestoreOutcome>>) -> Result<Vec<RestoreOutcome>> {
     let has_restored =
         results.iter().any(|result| matches!(result, Ok(RestoreOutcome::At { is_new: true, .. })));
     let results = results.into_iter().map(|result| match result {
@@ -452,9 +454,12 @@ mod tests {
     fn refusal_for_space_does_not_hide_what_was_restored() {
         let at = |is_new| RestoreOutcome::At { key: Key::new("cams/1").unwrap(), is_new };
         let refused = || Err(rejected(Reason::NoRoom, "no second copy").into());
-        assert_eq!(combine(vec![refused(), Ok(at(true))]).unwrap(), [RestoreOutcome::NO_ROOM, at(true)]);
-        assert!(combine(vec![refused(), Ok(at(false))]).is_err());
+        assert_eq!(
+            combine_outcomes(vec![refused(), Ok(at(true))]).unwrap(),
+            [RestoreOutcome::NO_ROOM, at(true)]
+        );
+        assert!(combine_outcomes(vec![refused(), Ok(at(false))]).is_err());
         let passing = Err(not_executed(Reason::NoRoom, "full for now").into());
-        assert!(combine(vec![passing, Ok(at(true))]).is_err(), "the client sends this again");
+        assert!(combine_outcomes(vec![passing, Ok(at(true))]).is_err(), "the client sends this again");
     }
 }

@@ -26,7 +26,7 @@ use crate::{
 pub struct Upload {
     node: Arc<Node>,
     attempt: UploadAttempt,
-    intake: IncomingValue,
+    incoming: IncomingValue,
     prefix: ValuePrefix,
     jpeg_end: EndFinder,
 }
@@ -45,7 +45,7 @@ impl Handle {
     pub async fn upload(&self, key: &Key, size: Option<u64>) -> Result<Upload> {
         self.principal().check(Access::Add, key.as_bytes())?;
         self.check_leader()?;
-        let intake = async {
+        let incoming = async {
             let limit = SizeLimit::of(self.node(), key.as_bytes(), size).await?;
             Ok(match self.route {
                 WriteRoute::Relayed => IncomingValue::new(self.node(), limit),
@@ -53,7 +53,7 @@ impl Handle {
                 WriteRoute::Direct(_) => IncomingValue::at_leader(self.node(), limit)?,
             })
         };
-        Upload::open(self, key, size, intake).await
+        Upload::open(self, key, size, incoming).await
     }
 
     /// Commits the operation that refers to an uploaded value.
@@ -70,7 +70,8 @@ impl Handle {
             outcome,
             Outcome::Done(_) | Outcome::ConditionFalse(_) | Outcome::Object(ObjectOutcome::Changed)
         );
-        if is_stored && !std::mem::replace(&mut uploaded.is_counted, true) {
+        if is_stored && !uploaded.is_counted {
+            uploaded.is_counted = true;
             self.node().counts().uploads.add(self.started.elapsed());
             record_stored(self.node(), size);
         }
@@ -84,12 +85,12 @@ impl Upload {
         handle: &Handle,
         key: &Key,
         size: Option<u64>,
-        intake: impl Future<Output = Result<IncomingValue>>,
+        incoming: impl Future<Output = Result<IncomingValue>>,
     ) -> Result<Upload> {
         let node = handle.node().clone();
         let attempt = UploadAttempt::of(handle, key);
-        let intake = attempt.observe(&node, size.unwrap_or(0), StepLocation::ThisNode, intake).await?;
-        Ok(Upload { node, attempt, intake, prefix: ValuePrefix::default(), jpeg_end: EndFinder::default() })
+        let incoming = attempt.observe(&node, size.unwrap_or(0), StepLocation::ThisNode, incoming).await?;
+        Ok(Upload { node, attempt, incoming, prefix: ValuePrefix::default(), jpeg_end: EndFinder::default() })
     }
 
     /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.
@@ -98,21 +99,23 @@ impl Upload {
         self.jpeg_end.write(&bytes);
         let size = self.size() + bytes.len() as u64;
         self.attempt
-            .observe(&self.node, size, StepLocation::ThisNode, async { Ok(self.intake.write(bytes).await?) })
+            .observe(&self.node, size, StepLocation::ThisNode, async {
+                Ok(self.incoming.write(bytes).await?)
+            })
             .await
     }
 
     /// The number of bytes so far.
     pub fn size(&self) -> u64 {
-        self.intake.size()
+        self.incoming.size()
     }
 
     /// `hash`: the BLAKE3 hash that the bytes must have. Required [at the leader](Handle::at_leader).
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<UploadedValue> {
         let size = self.size();
         let lacks_jpeg_end = self.jpeg_end.lacks_end();
-        let finished = async { Ok(self.intake.finish_with(hash).await?) };
-        let received = self.attempt.observe(&self.node, size, StepLocation::ThisNode, finished).await?;
+        let finish = async { Ok(self.incoming.finish_with(hash).await?) };
+        let received = self.attempt.observe(&self.node, size, StepLocation::ThisNode, finish).await?;
         let probed = self.prefix.finish(&self.node, &received.value).await?;
         Ok(UploadedValue { received, probed, lacks_jpeg_end, attempt: self.attempt, is_counted: false })
     }

@@ -65,13 +65,18 @@ impl UploadAttempt {
     fn failure(self, error: &Error, location: StepLocation) -> Option<Failure> {
         let Error::Node(error) = error else { return None };
         let is_fault = matches!(error.kind(), Kind::NotExecuted | Kind::Unknown);
-        let (counts, is_local) = match (error.reason(), location) {
-            // The client is told to ask another node, or to begin again.
-            (Reason::NotLeader | Reason::Stopping | Reason::SessionExpired, _) => return None,
-            _ if error.is_space_reserved() => (self.is_camera, false),
-            (Reason::NoRoom, StepLocation::ThisNode) => (self.is_camera || self.was_disk_full, true),
-            (Reason::NoRoom, StepLocation::Leader) => (true, false),
-            _ => (true, true),
+        // The client is told to ask another node, or to begin again.
+        if matches!(error.reason(), Reason::NotLeader | Reason::Stopping | Reason::SessionExpired) {
+            return None;
+        }
+        let (counts, is_local) = if error.is_space_reserved() {
+            (self.is_camera, false)
+        } else {
+            match (error.reason(), location) {
+                (Reason::NoRoom, StepLocation::ThisNode) => (self.is_camera || self.was_disk_full, true),
+                (Reason::NoRoom, StepLocation::Leader) => (true, false),
+                _ => (true, true),
+            }
         };
         (is_fault && counts).then(|| Failure { cause: error.message().to_owned(), is_local })
     }
@@ -101,21 +106,23 @@ impl Store {
     /// this node last saw decide whether an upload has failed.
     pub async fn keyring_for_upload(&self, id: &str, secret: &str) -> Result<Keyring> {
         let mut keyring = pin!(self.keyring());
-        let early = match timeout(BARRIER_USUAL, &mut keyring).await {
+        let early_failure = match timeout(BARRIER_USUAL, &mut keyring).await {
             Ok(Ok(keyring)) => return Ok(keyring),
-            early => early.ok(),
+            result => result.ok(),
         };
-        let rest = async {
-            match early {
-                Some(failed) => failed,
+        let wait_for_keyring = async {
+            match early_failure {
+                Some(failure) => failure,
                 None => keyring.await,
             }
         };
         match self.local_keyring().verify_without_delay(id, secret).await {
             Ok(Some(key)) if key.role != AccessRole::Read => {
-                UploadAttempt::default().observe(&self.node, 0, StepLocation::ThisNode, rest).await
+                UploadAttempt::default()
+                    .observe(&self.node, 0, StepLocation::ThisNode, wait_for_keyring)
+                    .await
             }
-            _ => rest.await,
+            _ => wait_for_keyring.await,
         }
     }
 }
@@ -131,7 +138,7 @@ mod tests {
 
     /// `None` if it does not count.
     fn is_local(attempt: UploadAttempt, error: node::Error, location: StepLocation) -> Option<bool> {
-        attempt.failure(&error.into(), location).map(|found| found.is_local)
+        attempt.failure(&error.into(), location).map(|failure| failure.is_local)
     }
 
     #[test]

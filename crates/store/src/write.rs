@@ -82,16 +82,20 @@ impl Handle {
 
     /// Looks up the source of a copy to `to`.
     pub async fn copy_source(&self, from: &Key, to: &Key) -> Result<Object> {
-        let may_read = self.principal().check(Access::Read, from.as_bytes());
-        let owned_key =
+        let read_permission = self.principal().check(Access::Read, from.as_bytes());
+        let owned_revision =
             self.owned_key.as_ref().filter(|(owned_key, _)| owned_key == from).map(|(_, revision)| *revision);
-        if owned_key.is_none() {
+        if owned_revision.is_none() {
             self.principal().check(Access::Read, from.as_bytes())?;
         }
         self.principal().check(Access::Add, to.as_bytes())?;
         self.check_leader()?;
         let source = self.object(from).await?;
-        if owned_key == Some(source.record.modified) { Ok(source) } else { may_read.map(|()| source) }
+        if owned_revision == Some(source.record.modified) {
+            Ok(source)
+        } else {
+            read_permission.map(|()| source)
+        }
     }
 
     /// Gives a key the value of another one, with the time to live that it has left. No large value is moved.
@@ -108,13 +112,14 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&to, condition)?;
         let Object { key: from, record, .. } = source;
-        let old = record.metadata.clone().unwrap_or_default();
-        let mut metadata = truncation::mark(metadata, truncation::is_marked(Some(&old)));
+        let source_metadata = record.metadata.clone().unwrap_or_default();
+        let mut metadata = truncation::mark(metadata, truncation::is_marked(Some(&source_metadata)));
         for name in CONTENT_HEADERS {
-            metadata.set_header(name, old.header(name).map(Into::into));
+            metadata.set_header(name, source_metadata.header(name).map(Into::into));
         }
-        let (metadata, media) =
-            self.classify_media(Some((from.clone(), old)), &to, metadata, record.value.clone()).await?;
+        let (metadata, media) = self
+            .classify_media(Some((from.clone(), source_metadata)), &to, metadata, record.value.clone())
+            .await?;
         SizeLimit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()
@@ -185,15 +190,15 @@ impl Handle {
         self.check_change(from, Condition::Revision(revision))?;
         self.check_put(to, condition)?;
         self.check_leader()?;
-        let source = from.clone();
+        let source_key = from.clone();
         let key = to.clone();
-        let source = self.view(move |view| {
+        let lookup = self.view(move |view| {
             let may_move =
                 state::level(view.state)? >= levels::MOVES && state::has_bucket(view.state, key.as_bytes())?;
             // Apply needs the value, so an entry for one that no board has intact would block them all.
-            Ok(may_move.then(|| state::get(view.state, &source)).transpose()?)
+            Ok(may_move.then(|| state::get(view.state, &source_key)).transpose()?)
         });
-        let Some(source) = source.await? else { return Ok(None) };
+        let Some(source) = lookup.await? else { return Ok(None) };
         let (metadata, value) =
             source.map_or((None, Value::Inline(Vec::new())), |record| (record.metadata, record.value));
         let metadata = metadata.unwrap_or_default();

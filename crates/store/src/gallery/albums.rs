@@ -40,13 +40,17 @@ pub fn albums(view: View<'_>, readable: &[u8], from: &[u8], max_items: usize) ->
     let next = folders.drain(max_items.min(folders.len())..).next();
     let mut albums = Vec::new();
     // An access key may open only a part of an album.
-    let outer = album_of(str::from_utf8(readable).unwrap_or_default());
-    if outer.len() < readable.len()
+    let enclosing_album = album_of(str::from_utf8(readable).unwrap_or_default());
+    if enclosing_album.len() < readable.len()
         && from <= readable
         && folders.first().is_none_or(|first| first != readable)
     {
         let newest = newest::by_reading(view, &Folder { name: parent(readable), readable }, &is_media)?;
-        albums.extend(newest.map(|newest| Album { folder: outer.to_owned(), newest, wrong_clock: None }));
+        albums.extend(newest.map(|newest| Album {
+            folder: enclosing_album.to_owned(),
+            newest,
+            wrong_clock: None,
+        }));
     }
     for folder in folders.into_iter().filter_map(|folder| String::from_utf8(folder).ok()) {
         let Some(mut newest) = cover(view, &folder)? else { continue };
@@ -59,17 +63,17 @@ pub fn albums(view: View<'_>, readable: &[u8], from: &[u8], max_items: usize) ->
 
 /// The first folders directly below this one that are albums or contain some, and whether there are more.
 pub fn subalbums(view: View<'_>, folder: &Folder<'_>, max_items: usize) -> Result<(Vec<String>, bool)> {
-    let mut found = Vec::new();
+    let mut subfolders = Vec::new();
     let mut from = [folder.name, &[0]].concat();
     while let Some(album) = state::albums(view.state, folder.readable, &from, 1)?.pop() {
-        if found.len() == max_items {
-            return Ok((found, true));
+        if subfolders.len() == max_items {
+            return Ok((subfolders, true));
         }
-        let below = common_prefix(&album, folder.name, b"/").unwrap_or(&album);
-        found.push(String::from_utf8_lossy(below).into_owned());
-        from = prefix_end(below);
+        let subfolder = common_prefix(&album, folder.name, b"/").unwrap_or(&album);
+        subfolders.push(String::from_utf8_lossy(subfolder).into_owned());
+        from = prefix_end(subfolder);
     }
-    Ok((found, false))
+    Ok((subfolders, false))
 }
 
 /// For a camera, what `latest` returns, if that is in this album. Its order knows no times before 2001.

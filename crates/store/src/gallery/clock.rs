@@ -12,7 +12,7 @@ use storage::StateStore;
 use super::{
     DisplayTime, Folder,
     index::{self, PictureSearch, is_same_pace},
-    newest::PASSED_MAX,
+    newest::EXAMINED_MAX,
 };
 use crate::{error::Result, principal::Principal, view::View};
 
@@ -37,7 +37,7 @@ pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
     if !is_camera || !index::covers(view, &Folder::open(view, folder.as_bytes())?)? {
         return Ok(None);
     }
-    let search = PictureSearch { view, is_wanted: &|_, _| true, passed_max: PASSED_MAX };
+    let search = PictureSearch { view, is_wanted: &|_, _| true, examined_max: EXAMINED_MAX };
     let Some((picture, file)) = search.in_folder(folder.as_bytes())?.newest else { return Ok(None) };
     let Some(time) = file.time else { return Ok(None) };
     let listed_ms = time.local_ms(0);
@@ -49,7 +49,8 @@ pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
         if picture.taken == CaptureTime::Unknown { PictureList::Undated } else { PictureList::Arrivals };
     let keeps_pace = |earlier: &IndexEntry, later: &IndexEntry| stays_behind(view, earlier, later);
     let is_wrong = search.in_camera(camera)?.is_set_back
-        || is_no_backlog(&picture, listed_ms) && search.last_at_pace(camera, list, 0, &keeps_pace)?.is_some();
+        || cannot_be_backlog(&picture, listed_ms)
+            && search.last_at_pace(camera, list, 0, &keeps_pace)?.is_some();
     let written = DisplayTime::of_unix_ms(picture.written.ms.cast_signed());
     Ok(is_wrong.then_some(WrongClock { time, written }))
 }
@@ -60,7 +61,7 @@ pub fn wrong_clock_in_state(state: &dyn StateStore, folder: &str) -> Result<Opti
     wrong_clock(View { state, blobs: None, principal: &principal }, folder)
 }
 
-fn is_no_backlog(picture: &Picture, listed_ms: i64) -> bool {
+fn cannot_be_backlog(picture: &Picture, listed_ms: i64) -> bool {
     // A board or `capture` has named it, and only its EXIF time is from the camera.
     let has_later_name =
         matches!(picture.taken, CaptureTime::Utc(ms) if gap_ms(listed_ms, ms) > BEHIND_MAX_MS);
@@ -118,7 +119,7 @@ mod tests {
     }
 
     /// `pictures`: when each is written, and how far its name is behind.
-    fn after(folder: &str, pictures: &[(i64, i64)]) -> Fixture {
+    fn with_pictures(folder: &str, pictures: &[(i64, i64)]) -> Fixture {
         let fixture = Fixture::applying([Operation::Level(LEVEL)]);
         for (written_s, behind_s) in pictures {
             write(&fixture, format!("{folder}{}.jpg", text(written_s - behind_s)), *written_s, None);
@@ -127,7 +128,7 @@ mod tests {
     }
 
     fn is_wrong(pictures: &[(i64, i64)]) -> bool {
-        wrong_clock_in_state(after("cams/a/", pictures).view().state, "cams/a/").unwrap().is_some()
+        wrong_clock_in_state(with_pictures("cams/a/", pictures).view().state, "cams/a/").unwrap().is_some()
     }
 
     #[test]
@@ -171,7 +172,7 @@ mod tests {
     fn exif_time_counts_because_the_page_goes_by_it() {
         // The second one is in the year 2000, which `latest` takes for no time.
         for (has_name, behind_s) in [(true, 9 * DAY_S), (false, 9_800 * DAY_S)] {
-            let fixture = after("cams/a/", &[]);
+            let fixture = with_pictures("cams/a/", &[]);
             for at_s in [0, 60] {
                 let stem = if has_name { text(at_s) + "Z" } else { at_s.to_string() };
                 write(&fixture, format!("cams/a/{stem}.jpg"), at_s, Some(text(at_s - behind_s)));
@@ -184,12 +185,12 @@ mod tests {
     #[test]
     fn tile_has_both_times_for_those_who_may_read_the_camera() {
         let pictures = [(0, 0), (60, 9 * DAY_S), (120, 9 * DAY_S)];
-        let fixture = after("cams/a/4K01/", &pictures);
+        let fixture = with_pictures("cams/a/4K01/", &pictures);
         let tile = albums(fixture.view(), b"cams/", b"", 9).unwrap().albums.remove(0);
         assert_eq!(tile.wrong_clock.unwrap().time.to_string(), text(120 - 9 * DAY_S));
         assert_eq!(tile.newest.time.unwrap().to_string(), text(120) + "Z");
         let restricted = fixture.with_access_key(AccessRole::Read, "cams/a/other/");
         assert_eq!(wrong_clock(restricted.view(), "cams/a/").unwrap(), None);
-        assert_eq!(wrong_clock(after("cams/", &pictures).view(), "cams/").unwrap(), None);
+        assert_eq!(wrong_clock(with_pictures("cams/", &pictures).view(), "cams/").unwrap(), None);
     }
 }

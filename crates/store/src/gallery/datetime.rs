@@ -61,8 +61,11 @@ impl ZonedTime {
 
 impl DisplayTime {
     pub(super) fn of(time: FileTime) -> Option<DisplayTime> {
-        let known = DisplayTime::of_unix_ms(time.ms()).filter(|_| time != FileTime::Unknown)?;
-        Some(DisplayTime { is_utc: time.is_utc(), ..known })
+        if time == FileTime::Unknown {
+            return None;
+        }
+        let in_utc = DisplayTime::of_unix_ms(time.ms())?;
+        Some(DisplayTime { is_utc: time.is_utc(), ..in_utc })
     }
 
     /// `ms`: since 1970.
@@ -80,15 +83,15 @@ impl DisplayTime {
 
 /// As browsers read it: with a `Z` if it is in UTC.
 impl Display for DisplayTime {
-    fn fmt(&self, to: &mut Formatter<'_>) -> Result {
-        to.write_str(&text(self.datetime))?;
-        to.write_str(if self.is_utc { "Z" } else { "" })
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> Result {
+        formatter.write_str(&text(self.datetime))?;
+        formatter.write_str(if self.is_utc { "Z" } else { "" })
     }
 }
 
 impl Serialize for DisplayTime {
-    fn serialize<S: Serializer>(&self, to: S) -> std::result::Result<S::Ok, S::Error> {
-        to.collect_str(self)
+    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }
 

@@ -36,14 +36,14 @@ pub enum FileType {
 impl GalleryFile {
     /// `None` if no request could name the key.
     pub fn of(view: View<'_>, key: &[u8], head: &Head) -> Result<Option<GalleryFile>> {
-        let has_name = |key: &&str| {
+        let is_addressable = |key: &&str| {
             key.split_once('/').is_some_and(|(_, name)| (1..=OBJECT_KEY_MAX_BYTES).contains(&name.len()))
         };
-        let Some(name) = str::from_utf8(key).ok().filter(has_name) else { return Ok(None) };
+        let Some(name) = str::from_utf8(key).ok().filter(is_addressable) else { return Ok(None) };
         let size = head.meta.size;
         let revision = head.meta.modified;
-        let unknown = Metadata::default();
-        let metadata = head.metadata.as_ref().unwrap_or(&unknown);
+        let no_metadata = Metadata::default();
+        let metadata = head.metadata.as_ref().unwrap_or(&no_metadata);
         let media = match state::media(view.state, key)? {
             // Only the bytes tell whether a file without an extension is a picture.
             None if !state::has_albums(view.state)?
@@ -52,7 +52,7 @@ impl GalleryFile {
                 media::of_stored(view.state, view.blobs, key, head)
             }
             None => media::decide(key, metadata, &media::unread),
-            decided => decided,
+            from_index => from_index,
         };
         Ok(Some(match media {
             Some(media) => GalleryFile::of_media(name.to_owned(), size, revision, &media),

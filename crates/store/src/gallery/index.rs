@@ -45,7 +45,7 @@ pub(super) struct PictureSearch<'a> {
     pub view: View<'a>,
     pub is_wanted: &'a dyn Fn(&[u8], &state::Head) -> bool,
     /// How many pictures it looks at on each list.
-    pub passed_max: usize,
+    pub examined_max: usize,
 }
 
 #[derive(Default)]
@@ -79,51 +79,48 @@ impl PictureSearch<'_> {
     /// The folder's own pictures count, with those in its day folders. Only if it has none, the folders below count:
     /// many cameras create one with their serial number.
     pub fn in_folder(&self, folder: &[u8]) -> Result<NewestPicture> {
-        let mut found = self.in_camera(folder)?;
-        if found.newest.is_none() && !found.gave_up {
+        let mut result = self.in_camera(folder)?;
+        if result.newest.is_none() && !result.gave_up {
             for (camera, _) in cameras_in(self.view, folder)?.0.iter().take(SEARCHED_MAX) {
                 // Arrivals are comparable only within one camera.
                 let taken_by_ms = |picture: &Picture| {
                     picture.written.ms.saturating_sub(picture.arrival_ms - picture.taken_by_ms())
                 };
-                found.keep_later(self.in_camera(camera)?.newest, taken_by_ms);
+                result.keep_later(self.in_camera(camera)?.newest, taken_by_ms);
             }
         }
-        Ok(found)
+        Ok(result)
     }
 
     pub fn in_camera(&self, camera: &[u8]) -> Result<NewestPicture> {
-        let mut found = NewestPicture::default();
+        let mut result = NewestPicture::default();
         for list in [PictureList::Undated, PictureList::Local, PictureList::Utc] {
-            let last = self.last_of(camera, list)?;
-            found.gave_up |= last.gave_up;
-            found.keep_later(last.newest, Picture::taken_by_ms);
+            let last = self.last_wanted(camera, list)?;
+            result.gave_up |= last.gave_up;
+            result.keep_later(last.newest, Picture::taken_by_ms);
         }
         let keeps_pace =
             |earlier: &IndexEntry, later: &IndexEntry| Ok(keeps_pace(&earlier.picture, &later.picture));
-        if let Some((newest, _)) = &found.newest
+        if let Some((newest, _)) = &result.newest
             && let Some((later, file)) =
                 self.last_at_pace(camera, PictureList::Arrivals, newest.arrival_ms, &keeps_pace)?
         {
-            found.newest = Some((Picture { taken: CaptureTime::Unknown, ..later }, file));
-            found.is_set_back = true;
+            result.newest = Some((Picture { taken: CaptureTime::Unknown, ..later }, file));
+            result.is_set_back = true;
         }
-        Ok(found)
+        Ok(result)
     }
 
-    fn last_of(&self, camera: &[u8], list: PictureList) -> Result<NewestPicture> {
+    fn last_wanted(&self, camera: &[u8], list: PictureList) -> Result<NewestPicture> {
         let mut before = None;
-        for _ in 0..self.passed_max {
-            let Some(listed) = self.last_before(camera, list, before.as_deref())? else {
+        for _ in 0..self.examined_max {
+            let Some(entry) = self.last_before(camera, list, before.as_deref())? else {
                 return Ok(NewestPicture::default());
             };
-            if let Some(file) = self.file(&listed)? {
-                return Ok(NewestPicture {
-                    newest: Some((listed.picture, file)),
-                    ..NewestPicture::default()
-                });
+            if let Some(file) = self.wanted_file(&entry)? {
+                return Ok(NewestPicture { newest: Some((entry.picture, file)), ..NewestPicture::default() });
             }
-            before = Some(listed.position);
+            before = Some(entry.position);
         }
         Ok(NewestPicture { gave_up: true, ..NewestPicture::default() })
     }
@@ -138,10 +135,10 @@ impl PictureSearch<'_> {
     ) -> Result<Option<(Picture, GalleryFile)>> {
         let mut before = None;
         for _ in 0..ARRIVALS_MAX {
-            let Some(listed) = self.last_before(camera, list, before.as_deref())? else {
+            let Some(entry) = self.last_before(camera, list, before.as_deref())? else {
                 break;
             };
-            let until_ms = listed.picture.arrival_ms.saturating_sub(PACE_MIN_MS);
+            let until_ms = entry.picture.arrival_ms.saturating_sub(PACE_MIN_MS);
             if until_ms <= since_ms {
                 break;
             }
@@ -149,12 +146,12 @@ impl PictureSearch<'_> {
             let Some(earlier) = earlier.filter(|earlier| earlier.picture.arrival_ms > since_ms) else {
                 break;
             };
-            if keeps_pace(&earlier, &listed)?
-                && let Some(file) = self.file(&listed)?
+            if keeps_pace(&earlier, &entry)?
+                && let Some(file) = self.wanted_file(&entry)?
             {
-                return Ok(Some((listed.picture, file)));
+                return Ok(Some((entry.picture, file)));
             }
-            before = Some(listed.position);
+            before = Some(entry.position);
         }
         Ok(None)
     }
@@ -169,10 +166,10 @@ impl PictureSearch<'_> {
     }
 
     /// `None` also if it has just been deleted, or turns out to be no picture.
-    fn file(&self, listed: &IndexEntry) -> Result<Option<GalleryFile>> {
-        let Some(head) = state::head(self.view.state, &listed.key)? else { return Ok(None) };
-        let file = GalleryFile::of(self.view, &listed.key, &head)?;
-        Ok(file.filter(|file| file.kind == FileType::Picture && (self.is_wanted)(&listed.key, &head)))
+    fn wanted_file(&self, entry: &IndexEntry) -> Result<Option<GalleryFile>> {
+        let Some(head) = state::head(self.view.state, &entry.key)? else { return Ok(None) };
+        let file = GalleryFile::of(self.view, &entry.key, &head)?;
+        Ok(file.filter(|file| file.kind == FileType::Picture && (self.is_wanted)(&entry.key, &head)))
     }
 }
 
@@ -187,6 +184,6 @@ fn keeps_pace(earlier: &Picture, later: &Picture) -> bool {
 
 /// Whether a camera's clock, which advanced by so much between two pictures, ran as fast as the boards' clocks.
 pub(super) fn is_same_pace(advance_ms: u64, earlier: &Picture, later: &Picture) -> bool {
-    let passed_ms = later.arrival_ms - earlier.arrival_ms;
-    advance_ms.abs_diff(passed_ms) <= JITTER_MAX_MS.min(passed_ms / 10)
+    let elapsed_ms = later.arrival_ms - earlier.arrival_ms;
+    advance_ms.abs_diff(elapsed_ms) <= JITTER_MAX_MS.min(elapsed_ms / 10)
 }

@@ -12,7 +12,7 @@ use crate::{error::Result, folders::FolderIter, view::View};
 const SCAN_ITEMS: usize = 64;
 /// Keys that one page leaves out at most. A page may end here with fewer entries than asked for, even without
 /// any.
-const PASSED_MAX: usize = 1_000;
+const SKIPPED_MAX: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
@@ -53,11 +53,11 @@ pub fn backwards(
 fn page(view: View<'_>, dir: FolderIter<'_>, max_items: usize) -> Result<ListingPage> {
     let mut dir = dir.scanning(SCAN_ITEMS.min(max_items + 1));
     let mut entries = Vec::new();
-    let mut passed = 0;
+    let mut skipped = 0;
     loop {
         let position = dir.position().to_vec();
         let Some(entry) = dir.next().transpose()? else { return Ok(ListingPage { entries, next: None }) };
-        if entries.len() == max_items || passed == PASSED_MAX {
+        if entries.len() == max_items || skipped == SKIPPED_MAX {
             return Ok(ListingPage { entries, next: Some(position) });
         }
         let entry = match entry.folder() {
@@ -66,7 +66,7 @@ fn page(view: View<'_>, dir: FolderIter<'_>, max_items: usize) -> Result<Listing
             }
             None => GalleryFile::of(view, &entry.key, &entry.head)?.map(ListingEntry::File),
         };
-        passed += usize::from(entry.is_none());
+        skipped += usize::from(entry.is_none());
         entries.extend(entry);
     }
 }
@@ -85,7 +85,7 @@ mod tests {
     }
 
     /// All entries, read page by page in both directions.
-    fn listed(keys: &[&str], max_items: usize) -> (Vec<String>, Vec<String>) {
+    fn list_both_ways(keys: &[&str], max_items: usize) -> (Vec<String>, Vec<String>) {
         let store = Fixture::named(keys.iter().copied());
         let view = store.view();
         let folder = Folder { name: b"cams/", readable: b"cams/" };
@@ -134,10 +134,10 @@ mod tests {
             "cams/\u{202e}gpj.exe",
         ];
         for max_items in 1..12 {
-            let (up, down) = listed(&keys, max_items);
+            let (up, down) = list_both_ways(&keys, max_items);
             assert_eq!(up, expected, "{max_items}");
             assert_eq!(down, expected, "{max_items}");
         }
-        assert_eq!(listed(&[], 5), (vec![], vec![]));
+        assert_eq!(list_both_ways(&[], 5), (vec![], vec![]));
     }
 }

@@ -13,7 +13,7 @@ use super::{
 use crate::{error::Result, handle::Handle, truncation, view::View};
 
 /// From the end of a list: how many files that turn out to be no pictures are passed.
-pub(super) const PASSED_MAX: usize = 64;
+pub(super) const EXAMINED_MAX: usize = 64;
 /// How many pictures are examined for a cover. Each takes a disk read.
 const COVERS_MAX: usize = 8;
 /// Files and subfolders that are read where the index cannot answer.
@@ -31,17 +31,19 @@ impl Handle {
     pub async fn latest(&self, folder: String) -> Result<Option<GalleryFile>> {
         match self.newest(folder).await {
             Ok(Some(file)) => Ok(Some(file)),
-            none => self.count_read(none),
+            result => self.count_read(result),
         }
     }
 }
 
 pub fn newest(view: View<'_>, folder: &Folder<'_>) -> Result<Option<GalleryFile>> {
     if index::covers(view, folder)? {
-        let search = PictureSearch { view, is_wanted: &|_, _| true, passed_max: PASSED_MAX };
-        let found = search.in_folder(folder.name)?;
-        if !found.gave_up {
-            return unless_truncated(view, folder, found.file(), |last| before(&search, folder, last));
+        let search = PictureSearch { view, is_wanted: &|_, _| true, examined_max: EXAMINED_MAX };
+        let result = search.in_folder(folder.name)?;
+        if !result.gave_up {
+            return unless_truncated(view, folder, result.file(), |last| {
+                newest_except(&search, folder, last)
+            });
         }
     }
     let is_picture = |file: &GalleryFile| file.kind == FileType::Picture;
@@ -56,13 +58,13 @@ pub(super) fn unless_truncated(
     view: View<'_>,
     folder: &Folder<'_>,
     last: Option<GalleryFile>,
-    before: impl FnOnce(&GalleryFile) -> Result<Option<GalleryFile>>,
+    find_previous: impl FnOnce(&GalleryFile) -> Result<Option<GalleryFile>>,
 ) -> Result<Option<GalleryFile>> {
     let Some(last) = last else { return Ok(None) };
     let head = |file: &GalleryFile| state::head(view.state, file.key.as_bytes());
     let is_truncated = |head: &Head| truncation::is_marked(head.metadata.as_ref());
     let Some(Head { meta, .. }) = head(&last)?.filter(is_truncated) else { return Ok(Some(last)) };
-    let Some(earlier) = before(&last)? else { return Ok(Some(last)) };
+    let Some(earlier) = find_previous(&last)? else { return Ok(Some(last)) };
     // Of a camera that keeps overwriting one key, the picture before is gone.
     let is_overwritten = meta.created < meta.modified && earlier.revision < meta.created;
     // Folders such as `thumbs/` do not count beside a camera's own pictures.
@@ -73,14 +75,14 @@ pub(super) fn unless_truncated(
 }
 
 /// What the search would find without `last`.
-fn before(
+fn newest_except(
     search: &PictureSearch<'_>,
     folder: &Folder<'_>,
     last: &GalleryFile,
 ) -> Result<Option<GalleryFile>> {
     let is_wanted = |key: &[u8], head: &Head| key != last.key.as_bytes() && (search.is_wanted)(key, head);
-    let found = PictureSearch { is_wanted: &is_wanted, ..*search }.in_folder(folder.name)?;
-    Ok(if found.gave_up { None } else { found.file() })
+    let result = PictureSearch { is_wanted: &is_wanted, ..*search }.in_folder(folder.name)?;
+    Ok(if result.gave_up { None } else { result.file() })
 }
 
 /// The newest picture in the index that can have a thumbnail, if it is among the last few.
@@ -91,11 +93,11 @@ pub(super) fn cover(view: View<'_>, folder: &Folder<'_>) -> Result<Option<Galler
     let search = PictureSearch {
         view,
         is_wanted: &|key, head| has_thumbnail(view, key, head),
-        passed_max: COVERS_MAX,
+        examined_max: COVERS_MAX,
     };
-    let found = search.in_folder(folder.name)?;
-    let file = if found.gave_up { None } else { found.file() };
-    unless_truncated(view, folder, file, |last| before(&search, folder, last))
+    let result = search.in_folder(folder.name)?;
+    let file = if result.gave_up { None } else { result.file() };
+    unless_truncated(view, folder, file, |last| newest_except(&search, folder, last))
 }
 
 /// A blob that is not on this disk yet will be fetched.

@@ -7,7 +7,7 @@ use crate::{error::Result, keys::successor, view::View};
 
 /// Keys that are read where the index cannot answer.
 const KEYS_MAX: usize = 5_000;
-const READ_ITEMS: usize = 250;
+const SCAN_ITEMS: usize = 250;
 const SCAN_BYTES: usize = 256 << 10;
 const DAY_MS: u64 = 86_400_000;
 
@@ -29,7 +29,7 @@ pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<FolderSum
     let folder = Folder::open(view, folder)?;
     let mut summary = FolderSummary { newest: newest(view, &folder)?, ..FolderSummary::default() };
     if !index::covers(view, &folder)? {
-        return by_reading(view, &folder, now, summary);
+        return summarize_by_scan(view, &folder, now, summary);
     }
     let (cameras, is_complete) = index::cameras_in(view, folder.name)?;
     for (camera, totals) in &cameras {
@@ -41,7 +41,7 @@ pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<FolderSum
     Ok(FolderSummary { is_complete, ..summary })
 }
 
-fn by_reading(
+fn summarize_by_scan(
     view: View<'_>,
     folder: &Folder<'_>,
     now: WallTime,
@@ -56,12 +56,12 @@ fn by_reading(
         summary.add(0, 0, written(&head));
     }
     let mut from = Vec::new();
-    let mut read = 0;
-    while read <= KEYS_MAX {
-        let page = view.list(folder.readable, &from, READ_ITEMS, SCAN_BYTES)?;
+    let mut keys_read = 0;
+    while keys_read <= KEYS_MAX {
+        let page = view.list(folder.readable, &from, SCAN_ITEMS, SCAN_BYTES)?;
         let Some((last, _)) = page.last() else { return Ok(FolderSummary { is_complete: true, ..summary }) };
         from = successor(last);
-        read += page.len();
+        keys_read += page.len();
         for (key, head) in &page {
             let kind = GalleryFile::of(view, key, head)?.map_or(FileType::Other, |file| file.kind);
             if kind != FileType::Other && head.meta.size > 0 {

@@ -57,8 +57,8 @@ fn latest(fixture: &Fixture, folder: &str) -> Option<String> {
 /// The picture on the page's tile of a camera.
 fn tile(fixture: &Fixture, folder: &str) -> Option<String> {
     let readable = fixture.view().readable(b"cams/").unwrap();
-    let found = albums(fixture.view(), readable, b"", 50).unwrap();
-    found.albums.into_iter().find(|camera| camera.folder == folder).map(|camera| camera.newest.key)
+    let page = albums(fixture.view(), readable, b"", 50).unwrap();
+    page.albums.into_iter().find(|camera| camera.folder == folder).map(|camera| camera.newest.key)
 }
 
 const SCHEMES: u64 = 7;

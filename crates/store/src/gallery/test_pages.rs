@@ -98,10 +98,15 @@ fn change(random: &mut Rng, number: u64, fixture: &Fixture, model: &mut Model) -
 }
 
 /// What the page does, for a viewer whose clock was `then_s` ahead of UTC, and is `now_s` ahead now.
-fn browse(fixture: &Fixture, now_s: i64, then_s: i64, max_items: usize) -> Vec<(String, i64, String)> {
+fn browse(
+    fixture: &Fixture,
+    offset_now_s: i64,
+    offset_then_s: i64,
+    max_items: usize,
+) -> Vec<(String, i64, String)> {
     let view = fixture.view();
     let mut folders = Vec::new();
-    let mut found = Vec::new();
+    let mut files = Vec::new();
     let mut from = Some(Vec::new());
     while let Some(next) = from {
         let page = albums(view, b"", &next, 2).unwrap();
@@ -111,12 +116,13 @@ fn browse(fixture: &Fixture, now_s: i64, then_s: i64, max_items: usize) -> Vec<(
     }
     for folder in &folders {
         let open = |offset_s| Timeline::open(view, folder, offset_s).unwrap().unwrap();
-        let day_of =
-            |file: &GalleryFile| file.time.map_or(0, |time| time.local_ms(then_s).div_euclid(DAY_S * 1_000));
+        let day_of = |file: &GalleryFile| {
+            file.time.map_or(0, |time| time.local_ms(offset_then_s).div_euclid(DAY_S * 1_000))
+        };
         let mut days = Vec::new();
         let mut before = None;
         loop {
-            let (page, next) = open(now_s).days(before.as_deref(), max_items.min(30)).unwrap();
+            let (page, next) = open(offset_now_s).days(before.as_deref(), max_items.min(30)).unwrap();
             for day in page {
                 let mut new: Vec<i64> =
                     [&day.first, &day.last].into_iter().chain(&day.others).map(day_of).collect();
@@ -134,10 +140,10 @@ fn browse(fixture: &Fixture, now_s: i64, then_s: i64, max_items: usize) -> Vec<(
         for day in days {
             let [since, until] = [day, day + 1].map(|day| {
                 let [local, in_utc] =
-                    [0, then_s].map(|offset| datetime::of_unix(day * DAY_S - offset).unwrap());
+                    [0, offset_then_s].map(|offset| datetime::of_unix(day * DAY_S - offset).unwrap());
                 ZonedTime { local, in_utc }
             });
-            let timeline = open(then_s);
+            let timeline = open(offset_then_s);
             let mut before = None;
             assert_eq!(timeline.around([&since, &until]).unwrap()[1], later);
             loop {
@@ -145,10 +151,10 @@ fn browse(fixture: &Fixture, now_s: i64, then_s: i64, max_items: usize) -> Vec<(
                 assert!(!page.entries.is_empty(), "a listed day has no pictures");
                 for entry in page.entries {
                     let ListingEntry::File(file) = entry else { panic!("{entry:?}") };
-                    if found.len() % 50 == 0 {
+                    if files.len() % 50 == 0 {
                         assert_eq!(timeline.beside(&file).unwrap()[1], later);
                     }
-                    found.push((folder.clone(), day, file.key.clone()));
+                    files.push((folder.clone(), day, file.key.clone()));
                     later = Some(file);
                 }
                 before = page.next;
@@ -158,7 +164,7 @@ fn browse(fixture: &Fixture, now_s: i64, then_s: i64, max_items: usize) -> Vec<(
             }
         }
     }
-    found
+    files
 }
 
 fn expected(model: &Model, offset_s: i64) -> Vec<(String, i64, String)> {

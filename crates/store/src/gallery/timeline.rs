@@ -59,8 +59,9 @@ impl<'a> Timeline<'a> {
         max_items: usize,
     ) -> Result<ListingPage> {
         let range = span.map_or_else(|| self.between(-FOREVER_MS, FOREVER_MS), ScanRange::of);
-        let mut files = self.scan(&self.before(range, before.and_then(decode)), true, max_items + 1)?;
-        let next = (files.len() > max_items).then(|| encode(&files[max_items - 1].0));
+        let range = self.end_before(range, before.and_then(decode_position));
+        let mut files = self.scan(&range, true, max_items + 1)?;
+        let next = (files.len() > max_items).then(|| encode_position(&files[max_items - 1].0));
         files.truncate(max_items);
         Ok(ListingPage {
             entries: files.into_iter().map(|(_, file)| ListingEntry::File(file)).collect(),
@@ -92,12 +93,12 @@ impl<'a> Timeline<'a> {
         max_items: usize,
     ) -> Result<(Vec<DaySummary>, Option<Vec<u8>>)> {
         let mut days = Vec::new();
-        let mut end_ms = before.and_then(decode).map_or(FOREVER_MS, |(ms, _)| ms);
+        let mut end_ms = before.and_then(decode_position).map_or(FOREVER_MS, |(ms, _)| ms);
         loop {
             let mut lasts = self.scan(&self.between(-FOREVER_MS, end_ms), true, 1)?.into_iter();
             let Some(((last_ms, _), last)) = lasts.next() else { return Ok((days, None)) };
             if days.len() == max_items {
-                return Ok((days, Some(encode(&(end_ms, Vec::new())))));
+                return Ok((days, Some(encode_position(&(end_ms, Vec::new())))));
             }
             let midnight = last_ms.div_euclid(DAY_MS) * DAY_MS;
             let mut firsts = self.scan(&self.between(midnight, end_ms), false, 1)?.into_iter();
@@ -105,9 +106,9 @@ impl<'a> Timeline<'a> {
             let others =
                 lasts.chain(firsts).filter(|((ms, _), _)| *ms >= midnight).map(|(_, file)| file).collect();
             let noon_ms = (midnight + DAY_MS / 2).min(end_ms);
-            let noon = match self.picture(&self.between(noon_ms, end_ms), false)? {
-                None => self.picture(&self.between(midnight, noon_ms), true)?,
-                found => found,
+            let noon = match self.first_picture(&self.between(noon_ms, end_ms), false)? {
+                None => self.first_picture(&self.between(midnight, noon_ms), true)?,
+                after_noon => after_noon,
             };
             days.push(DaySummary { first, noon: noon.unwrap_or_else(|| last.clone()), last, others });
             end_ms = midnight;
@@ -128,7 +129,7 @@ impl<'a> Timeline<'a> {
         Ok(files.into_iter().next().map(|(_, file)| file))
     }
 
-    fn picture(&self, range: &ScanRange, is_reversed: bool) -> Result<Option<GalleryFile>> {
+    fn first_picture(&self, range: &ScanRange, is_reversed: bool) -> Result<Option<GalleryFile>> {
         let mut files = self.scan(range, is_reversed, COVERS_MAX)?.into_iter().map(|(_, file)| file);
         Ok(files.find(|file| file.kind == FileType::Picture))
     }
@@ -170,7 +171,7 @@ impl<'a> Timeline<'a> {
         ScanRange([[from, end], in_utc])
     }
 
-    fn before(&self, ScanRange(mut lists): ScanRange, sort_key: Option<SortKey>) -> ScanRange {
+    fn end_before(&self, ScanRange(mut lists): ScanRange, sort_key: Option<SortKey>) -> ScanRange {
         if let Some(sort_key) = sort_key {
             for ([_, end], [_, limit]) in lists.iter_mut().zip(self.range(sort_key.clone(), sort_key).0) {
                 *end = limit.min(end.clone());
@@ -187,11 +188,11 @@ impl ScanRange {
     }
 }
 
-fn encode((ms, name): &SortKey) -> Vec<u8> {
+fn encode_position((ms, name): &SortKey) -> Vec<u8> {
     [&ms.to_be_bytes()[..], name].concat()
 }
 
-fn decode(position: &[u8]) -> Option<SortKey> {
+fn decode_position(position: &[u8]) -> Option<SortKey> {
     let (ms, name) = position.split_first_chunk()?;
     Some((i64::from_be_bytes(*ms).clamp(-FOREVER_MS, FOREVER_MS), name.to_vec()))
 }

@@ -22,7 +22,7 @@ const ADDRESSES_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
 pub struct GuessThrottle {
-    wrong: Mutex<BTreeMap<IpAddr, FailedAttempts>>,
+    failures: Mutex<BTreeMap<IpAddr, FailedAttempts>>,
 }
 
 #[derive(Debug)]
@@ -35,15 +35,18 @@ impl GuessThrottle {
     /// Records a wrong secret. Returns how long its answer has to wait.
     pub fn record_failure(&self, address: IpAddr, now: Instant) -> Duration {
         let address = network_of(address);
-        let mut wrong = self.wrong.lock().unwrap();
-        wrong.retain(|_, guesser| now - guesser.last < FORGOTTEN_AFTER);
-        if wrong.len() >= ADDRESSES_MAX && !wrong.contains_key(&address) {
-            let quietest = wrong.iter().min_by_key(|(_, guesser)| guesser.last).map(|(address, _)| *address);
-            quietest.and_then(|address| wrong.remove(&address));
+        let mut failures = self.failures.lock().unwrap();
+        failures.retain(|_, attempts| now - attempts.last < FORGOTTEN_AFTER);
+        if failures.len() >= ADDRESSES_MAX && !failures.contains_key(&address) {
+            let quietest =
+                failures.iter().min_by_key(|(_, attempts)| attempts.last).map(|(address, _)| *address);
+            if let Some(quietest) = quietest {
+                failures.remove(&quietest);
+            }
         }
-        let guesser = wrong.entry(address).or_insert(FailedAttempts { count: 0, last: now });
-        let delay = (FIRST_DELAY * 2u32.pow(guesser.count)).min(DELAY_MAX);
-        *guesser = FailedAttempts { count: (guesser.count + 1).min(DOUBLINGS_MAX), last: now };
+        let attempts = failures.entry(address).or_insert(FailedAttempts { count: 0, last: now });
+        let delay = (FIRST_DELAY * 2u32.pow(attempts.count)).min(DELAY_MAX);
+        *attempts = FailedAttempts { count: (attempts.count + 1).min(DOUBLINGS_MAX), last: now };
         delay
     }
 }
@@ -93,6 +96,6 @@ mod tests {
                 now + Duration::from_millis(number.into()),
             );
         }
-        assert_eq!(throttle.wrong.lock().unwrap().len(), ADDRESSES_MAX);
+        assert_eq!(throttle.failures.lock().unwrap().len(), ADDRESSES_MAX);
     }
 }
