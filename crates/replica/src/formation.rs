@@ -116,8 +116,8 @@ impl Formation {
 
     /// The record with the promise in it, to be written.
     pub fn with_promise(&self, promised: Vec<NodeId>) -> Record {
-        let free = self.record.promised.is_none() || is_planted(Bug::SecondPromise);
-        assert!(free && self.record.started.is_none(), "one promise in a node's life");
+        let may_promise = self.record.promised.is_none() || is_planted(Bug::SecondPromise);
+        assert!(may_promise && self.record.started.is_none(), "one promise in a node's life");
         assert!(
             promised.contains(&self.record.node) && promised.is_sorted(),
             "a promise names this node, sorted"
@@ -143,9 +143,9 @@ impl Formation {
             Plan::Peers { addresses } => addresses + 1,
             Plan::Expect { nodes } => nodes,
         };
-        let by_list = matches!(self.plan, Plan::Peers { .. });
+        let has_peer_list = matches!(self.plan, Plan::Peers { .. });
         if let Some(other) =
-            seen.iter().find(|other| by_list && other.cluster_name != self.record.cluster_name)
+            seen.iter().find(|other| has_peer_list && other.cluster_name != self.record.cluster_name)
         {
             return Step::Wait(format!(
                 "node {} from --peers calls its cluster \"{}\", this one \"{}\"; give both the same \
@@ -165,15 +165,15 @@ impl Formation {
         let mut ids: Vec<NodeId> = namesakes().map(|other| other.id).chain([self.record.node]).collect();
         ids.sort_unstable();
         ids.dedup();
-        let engaged =
+        let promised_elsewhere =
             namesakes().find(|other| other.promised.as_ref().is_some_and(|promised| *promised != ids));
-        match (ids.len(), engaged) {
+        match (ids.len(), promised_elsewhere) {
             // That node has already made its only promise, so this list would never be complete, and this
             // node's promise would be wasted too.
-            (count, Some(engaged)) if count == wanted => Step::Wait(format!(
+            (count, Some(promised_elsewhere)) if count == wanted => Step::Wait(format!(
                 "sees {count} nodes of cluster \"{}\", but node {} has promised to form it with others; if \
                  it cannot, it says so and what to do",
-                self.record.cluster_name, engaged.id
+                self.record.cluster_name, promised_elsewhere.id
             )),
             (count, None) if count == wanted => Step::Promise(ids),
             (count, _) if count < wanted => Step::Wait(format!(
@@ -229,16 +229,16 @@ impl Formation {
     }
 
     fn advice_after_loss(&self, seen: &[Sighting]) -> String {
-        match seen
+        let sees_cluster = seen
             .iter()
-            .any(|other| other.cluster_name == self.record.cluster_name && other.cluster_id.is_some())
-        {
-            true => self.advice_without_plan(seen),
-            false => "pending: this board has lost what a node held here, and a new cluster would be an \
-                      empty one; start the other boards of the old one. If all of them have forgotten, see \
-                      \"All boards lost data at once\" in docs/recovery.md"
-                .into(),
+            .any(|other| other.cluster_name == self.record.cluster_name && other.cluster_id.is_some());
+        if sees_cluster {
+            return self.advice_without_plan(seen);
         }
+        "pending: this board has lost what a node held here, and a new cluster would be an \
+         empty one; start the other boards of the old one. If all of them have forgotten, see \
+         \"All boards lost data at once\" in docs/recovery.md"
+            .into()
     }
 
     fn advice_without_plan(&self, seen: &[Sighting]) -> String {

@@ -58,12 +58,13 @@ impl StateHashes {
     /// The result for the newest index that has enough reports for one.
     pub fn compare(&self, membership: &Membership) -> Option<HashComparison> {
         self.reports_by_index.iter().rev().find_map(|(index, reports)| {
-            let agree = |digest: u64| membership.has_quorum(|id| reports.get(&id) == Some(&digest));
-            if let Some(digest) = reports.values().copied().find(|digest| agree(*digest)) {
+            let has_majority = |digest: u64| membership.has_quorum(|id| reports.get(&id) == Some(&digest));
+            if let Some(digest) = reports.values().copied().find(|digest| has_majority(*digest)) {
                 return Some(HashComparison::Agreed(StateHash { index: *index, digest }));
             }
-            let all = membership.voters.iter().chain(&membership.outgoing).all(|id| reports.contains_key(id));
-            all.then_some(HashComparison::Discord(*index))
+            let all_reported =
+                membership.voters.iter().chain(&membership.outgoing).all(|id| reports.contains_key(id));
+            all_reported.then_some(HashComparison::Discord(*index))
         })
     }
 }

@@ -51,8 +51,9 @@ impl LogRetention {
     /// to be cut.
     pub fn set_initial_bytes(&mut self, bytes: u64) {
         let entries = self.applied - self.mark;
-        let part = |of: u64, number: u64| {
-            u64::try_from(u128::from(of) * u128::from(number) / u128::from(SAMPLES_AT_START)).expect("a part")
+        let part = |total: u64, number: u64| {
+            u64::try_from(u128::from(total) * u128::from(number) / u128::from(SAMPLES_AT_START))
+                .expect("a part")
         };
         self.bytes = bytes;
         self.samples = (0..=SAMPLES_AT_START)
@@ -63,10 +64,10 @@ impl LogRetention {
     pub fn applied(&mut self, index: Index, bytes: usize) {
         self.bytes += bytes as u64;
         self.applied = index;
-        let (at, sampled) = self.samples.back().copied().unwrap_or((0, 0));
+        let (sampled_index, sampled_bytes) = self.samples.back().copied().unwrap_or((0, 0));
         let bytes_step = self.keep.bytes / STEP_DIVISOR;
         let entries_step = self.keep.entries / STEP_DIVISOR;
-        if self.bytes - sampled >= bytes_step || index - at >= entries_step {
+        if self.bytes - sampled_bytes >= bytes_step || index - sampled_index >= entries_step {
             self.samples.push_back((index, self.bytes));
             if self.samples.len() > SAMPLES_MAX {
                 self.samples.pop_front();
@@ -76,10 +77,10 @@ impl LogRetention {
 
     /// The last position up to which nothing has to be kept; `None` if the log is already cut there.
     pub fn target(&self) -> Option<Index> {
-        let dispensable = |(index, bytes): &&(Index, u64)| {
+        let is_dispensable = |(index, bytes): &&(Index, u64)| {
             self.bytes - bytes >= self.keep.bytes || self.applied - index >= self.keep.entries
         };
-        let target = self.samples.iter().rev().find(dispensable).map(|(index, _)| *index);
+        let target = self.samples.iter().rev().find(is_dispensable).map(|(index, _)| *index);
         target.filter(|index| *index > self.mark)
     }
 

@@ -152,10 +152,10 @@ mod tests {
     use super::*;
     use crate::state::BlobRef;
 
-    fn applied(through: Index, named: &[u8], released: &[u8]) -> Applied {
+    fn applied(through: Index, referenced: &[u8], released: &[u8]) -> Applied {
         Applied {
             through: raft::LogId::new(raft::Term(1), through),
-            blobs: named.iter().map(|byte| BlobRef { hash: [*byte; 32], size: 1 }).collect(),
+            blobs: referenced.iter().map(|byte| BlobRef { hash: [*byte; 32], size: 1 }).collect(),
             released: released.iter().map(|byte| [*byte; 32]).collect(),
             ..Applied::default()
         }

@@ -120,7 +120,8 @@ impl MissingBlobs {
     pub fn next_folder(&self) -> Option<Folder> {
         let mut overflowed =
             self.overflow.range((Excluded(self.last_listed), Unbounded)).chain(&self.overflow);
-        let overflowed = overflowed.next().map(|(folder, _)| folder).filter(|_| self.is_half_empty());
+        let overflowed =
+            if self.is_half_empty() { overflowed.next().map(|(folder, _)| folder) } else { None };
         self.unchecked.first().or(overflowed).copied()
     }
 
@@ -144,10 +145,11 @@ impl MissingBlobs {
     /// the result with [`end_fetch`](MissingBlobs::end_fetch).
     pub fn begin_fetch(&mut self, now: u64, accepts: impl FnOnce(&BlobRef) -> bool) -> Option<BlobRef> {
         let later = self.lacking.range((self.last_begun.map_or(Unbounded, Excluded), Unbounded));
-        let mut all = later.chain(&self.lacking).take(self.lacking.len());
-        let first = all.clone().find(|(_, fetch)| matches!(fetch, FetchState::Due(due) if *due <= now));
-        let next =
-            first.or_else(|| all.find(|(_, fetch)| matches!(fetch, FetchState::Retry(due) if *due <= now)));
+        let mut in_turn = later.chain(&self.lacking).take(self.lacking.len());
+        let first_attempt =
+            in_turn.clone().find(|(_, fetch)| matches!(fetch, FetchState::Due(due) if *due <= now));
+        let next = first_attempt
+            .or_else(|| in_turn.find(|(_, fetch)| matches!(fetch, FetchState::Retry(due) if *due <= now)));
         let blob = next.map(|(blob, _)| *blob).filter(accepts)?;
         self.lacking.insert(blob, FetchState::Running);
         self.last_begun = Some(blob);
@@ -156,9 +158,9 @@ impl MissingBlobs {
 
     /// `retry`: when to try again. `None` if the blob is durable here now, or nothing refers to it any more.
     pub fn end_fetch(&mut self, blob: BlobRef, retry: Option<u64>) {
-        let makes_space = !self.overflow.is_empty() && !self.is_half_empty();
+        let must_make_space = !self.overflow.is_empty() && !self.is_half_empty();
         match (self.lacking.remove(&blob), retry) {
-            (_, Some(_)) if makes_space => self.overflow.entry(blob.hash[0]).or_default().add(blob),
+            (_, Some(_)) if must_make_space => self.overflow.entry(blob.hash[0]).or_default().add(blob),
             (_, Some(due)) => drop(self.lacking.insert(blob, FetchState::Retry(due))),
             (Some(FetchState::Repeat), None) => drop(self.lacking.insert(blob, FetchState::Due(0))),
             _ => {}

@@ -17,7 +17,7 @@
 mod io;
 mod snapshots;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use raft::{
     Config, Index, LogId, Node, NodeId, Recovered, Seq, Status, Term,
@@ -64,7 +64,7 @@ impl Default for Limits {
 pub struct Replica {
     node: Node,
     /// The buffer in which commands are encoded.
-    encoded: Vec<u8>,
+    encode_buffer: Vec<u8>,
     /// Writes that this node appended as leader. The same index can occur with several terms: an entry that a
     /// truncation has removed from this log can still be committed from another member's log, so the outcome
     /// of its write is open until that index is applied.
@@ -83,10 +83,10 @@ pub struct Replica {
     /// A flush of the state is in progress.
     flushing: bool,
     /// Requests that wait for the log to be cut as far as the state is flushed.
-    compacting: Vec<Ticket>,
+    compact_requests: Vec<Ticket>,
     checkpointing: bool,
     /// Set while a frozen copy of the state exists: the tick at which a peer last needed it.
-    checkpoint: Option<u64>,
+    checkpoint_used_at: Option<u64>,
     release_checkpoint: bool,
     checkpoints_paused: bool,
     generation: u64,
@@ -153,7 +153,7 @@ impl Replica {
             Recovered { hard: image.hard, terms, tail: image.tail, applied: applied.index, memberships };
         Ok(Replica {
             node: Node::new(config, recovered),
-            encoded: Vec::new(),
+            encode_buffer: Vec::new(),
             writes: BTreeMap::new(),
             changes: BTreeMap::new(),
             reads: BTreeMap::new(),
@@ -165,9 +165,9 @@ impl Replica {
             limits,
             retention,
             flushing: false,
-            compacting: Vec::new(),
+            compact_requests: Vec::new(),
             checkpointing: false,
-            checkpoint: None,
+            checkpoint_used_at: None,
             release_checkpoint: false,
             checkpoints_paused: false,
             generation: image.generation,
@@ -208,7 +208,7 @@ impl Replica {
             Input::Flushed(flushed) => self.cut_log(flushed),
             Input::Checkpointed(mark) => {
                 self.checkpointing = false;
-                self.checkpoint = Some(self.ticks);
+                self.checkpoint_used_at = Some(self.ticks);
                 self.node.snapshot_ready(mark);
             }
             Input::Staged(snapshot) => self.install(snapshot),
@@ -227,7 +227,7 @@ impl Replica {
                 };
                 self.replies.push((ticket, reply));
             }
-            Input::Compact { ticket } => self.compacting.push(ticket),
+            Input::Compact { ticket } => self.compact_requests.push(ticket),
             Input::EntriesRead(read) => self.node.entries_read(read),
             Input::DiskSpace(disk_space) => self.node.set_disk_space(disk_space),
             Input::Applied(applied) => self.handle_applied(applied),
@@ -258,8 +258,8 @@ impl Replica {
         if self.suspect.is_some() {
             output.send.clear();
         }
-        let wanted = if self.compacting.is_empty() { self.due_cut() } else { Some(self.applied) };
-        let flush = wanted.filter(|_| !self.flushing && self.installing.is_none());
+        let wanted_cut = if self.compact_requests.is_empty() { self.due_cut() } else { Some(self.applied) };
+        let flush = if self.flushing || self.installing.is_some() { None } else { wanted_cut };
         self.flushing |= flush.is_some();
         let checkpoint = output.need_snapshot
             && !self.checkpointing
@@ -282,7 +282,7 @@ impl Replica {
             flush,
             checkpoint,
             release_checkpoint: std::mem::take(&mut self.release_checkpoint),
-            fetch: output.fetch.filter(|_| self.installing.is_none()),
+            fetch: if self.installing.is_none() { output.fetch } else { None },
             suspect: self.suspect.clone(),
             contradiction: output.contradicted.map(Contradiction),
             alarm: self.alarm.take(),
@@ -339,7 +339,7 @@ impl Replica {
         self.node.tick();
         self.ticks += 1;
         self.release_idle_checkpoint();
-        self.leave_if_removed();
+        self.abandon_proposals_if_removed();
         if self.node.is_leader() && self.ticks.is_multiple_of(COMPARE_TICKS) {
             self.compare_states();
             self.propose_collect();
@@ -357,22 +357,28 @@ impl Replica {
         if spec.needs_space() && self.node.is_refusing() {
             return Err(Failure::NoSpace);
         }
-        if spec.needs_blob().is_some() {
-            let since_collect = |acks: &BlobAcks| {
-                Some(acks.collect) == self.collect_index() || is_planted(Bug::OldHaveCounted)
-            };
-            let asked_now = |acks: &BlobAcks| acks.term == self.node.term() && since_collect(acks);
-            let held = acks.filter(asked_now);
-            let forgot: BTreeSet<NodeId> =
-                self.node.status().peers.iter().filter(|peer| peer.forgot).map(|peer| peer.id).collect();
-            let holds = |acks: &BlobAcks, id: NodeId| acks.nodes.contains(&id) && !forgot.contains(&id);
-            let quorum = held.is_some_and(|acks| self.node.membership().has_quorum(|id| holds(&acks, id)));
-            if !quorum && !is_planted(Bug::ManifestBeforeQuorum) {
-                return Err(Failure::BlobNotHeld);
-            }
+        if spec.needs_blob().is_some()
+            && !self.quorum_holds_blob(acks)
+            && !is_planted(Bug::ManifestBeforeQuorum)
+        {
+            return Err(Failure::BlobNotHeld);
         }
-        self.encoded = command.encode_into(std::mem::take(&mut self.encoded));
-        Ok(self.node.propose(self.encoded[..].into())?)
+        self.encode_buffer = command.encode_into(std::mem::take(&mut self.encode_buffer));
+        Ok(self.node.propose(self.encode_buffer[..].into())?)
+    }
+
+    /// Returns whether a quorum has confirmed the blob in this term, and since the last `collect` entry.
+    fn quorum_holds_blob(&self, acks: Option<BlobAcks>) -> bool {
+        let Some(acks) = acks else { return false };
+        let is_current = acks.term == self.node.term()
+            && (Some(acks.collect) == self.collect_index() || is_planted(Bug::OldHaveCounted));
+        if !is_current {
+            return false;
+        }
+        // A peer whose disk has lost acknowledged data does not count.
+        let peers = self.node.status().peers;
+        let has_lost_data = |id: NodeId| peers.iter().any(|peer| peer.id == id && peer.forgot);
+        self.node.membership().has_quorum(|id| acks.nodes.contains(&id) && !has_lost_data(id))
     }
 
     fn handle_applied(&mut self, applied: Applied) {
@@ -421,7 +427,7 @@ impl Replica {
             }
             self.changes.pop_first();
             let reply = match self.node.term_at(index) {
-                Some(held) if held == term => Reply::Changed(LogId::new(term, index)),
+                Some(logged_term) if logged_term == term => Reply::Changed(LogId::new(term, index)),
                 Some(_) => Reply::NotExecuted(Failure::Overwritten),
                 None => Reply::Unknown,
             };
@@ -437,10 +443,10 @@ impl Replica {
 
     /// A removed member never learns the outcome of the writes that were still in progress when it led, so it
     /// answers them as unknown.
-    fn leave_if_removed(&mut self) {
-        let waiting = !self.writes.is_empty() || !self.changes.is_empty();
-        let removed = !self.node.is_changing() && !self.node.membership().contains(self.node.id());
-        if waiting && removed && !self.node.is_leader() {
+    fn abandon_proposals_if_removed(&mut self) {
+        let has_proposals = !self.writes.is_empty() || !self.changes.is_empty();
+        let is_removed = !self.node.is_changing() && !self.node.membership().contains(self.node.id());
+        if has_proposals && is_removed && !self.node.is_leader() {
             let writes = std::mem::take(&mut self.writes).into_values();
             let changes = std::mem::take(&mut self.changes).into_values();
             self.answer_all(writes.chain(changes).collect::<Vec<_>>(), Reply::Unknown);
@@ -484,11 +490,13 @@ impl Replica {
     /// Proposes a `collect` entry from time to time, so that blobs to which nothing refers can be deleted.
     fn propose_collect(&mut self) {
         let peers = self.node.status().peers;
-        let garbage = self.node.has_garbage()
+        let has_garbage = self.node.has_garbage()
             || peers.iter().any(|peer| peer.report.is_some_and(|report| report.garbage));
         // Writes may be refused only because blobs that have been replaced fill the disks.
-        let sooner = if self.node.is_refusing() { self.limits.collect_ticks / 10 * 9 } else { 0 };
-        if !garbage || self.ticks < self.collect_due.saturating_sub(sooner) || self.collect_index().is_none()
+        let early_ticks = if self.node.is_refusing() { self.limits.collect_ticks / 10 * 9 } else { 0 };
+        if !has_garbage
+            || self.ticks < self.collect_due.saturating_sub(early_ticks)
+            || self.collect_index().is_none()
         {
             return;
         }
@@ -504,8 +512,8 @@ impl Replica {
             return None;
         }
         if let Some(installing) = &mut self.installing {
-            let named = installing.seq.is_some_and(|seq| seq <= self.node.completed());
-            if !named || installing.switching {
+            let is_logged = installing.seq.is_some_and(|seq| seq <= self.node.completed());
+            if !is_logged || installing.switching {
                 return None;
             }
             installing.switching = true;

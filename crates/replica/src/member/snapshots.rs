@@ -15,8 +15,8 @@ impl Replica {
     /// The state is durable up to `flushed`, so only peers still need the log up to there.
     pub(super) fn cut_log(&mut self, flushed: LogId) {
         self.flushing = false;
-        let asked = std::mem::take(&mut self.compacting);
-        let wanted = if asked.is_empty() { self.due_cut() } else { Some(self.cut_bound()) };
+        let requests = std::mem::take(&mut self.compact_requests);
+        let wanted = if requests.is_empty() { self.due_cut() } else { Some(self.cut_bound()) };
         let durable = if is_planted(Bug::CutPastFlushed) { self.applied } else { flushed.index };
         let target = wanted.map(|index| index.min(durable));
         // While a snapshot is being installed, the log already belongs to the new state.
@@ -28,24 +28,24 @@ impl Replica {
             self.retention.cut(index);
         }
         let mark = self.node.mark();
-        self.answer_all(asked, Reply::Compacted(mark));
+        self.answer_all(requests, Reply::Compacted(mark));
     }
 
     /// A frozen copy keeps files of the state from being freed, so it is released some time after its last
     /// use.
     pub(super) fn release_idle_checkpoint(&mut self) {
-        let Some(used) = self.checkpoint else { return };
+        let Some(used_at) = self.checkpoint_used_at else { return };
         if self.checkpoints_paused && !self.checkpointing {
             self.drop_checkpoint();
         } else if self.node.offer_in_use().is_some() {
-            self.checkpoint = Some(self.ticks);
-        } else if !self.node.is_leader() || self.ticks - used > CHECKPOINT_IDLE_TICKS {
+            self.checkpoint_used_at = Some(self.ticks);
+        } else if !self.node.is_leader() || self.ticks - used_at > CHECKPOINT_IDLE_TICKS {
             self.drop_checkpoint();
         }
     }
 
     pub(super) fn drop_checkpoint(&mut self) {
-        self.checkpoint = None;
+        self.checkpoint_used_at = None;
         self.release_checkpoint = true;
         self.node.snapshot_gone();
     }
@@ -88,8 +88,8 @@ impl Replica {
         self.record_collect(position.collect);
         self.retention.restart_at(self.applied);
         let waiting = self.writes.split_off(&(self.applied + 1, Term(0)));
-        let passed = std::mem::replace(&mut self.writes, waiting);
-        self.answer_all(passed.into_values(), Reply::Unknown);
+        let skipped_writes = std::mem::replace(&mut self.writes, waiting);
+        self.answer_all(skipped_writes.into_values(), Reply::Unknown);
         self.settle_changes();
         self.release_reads();
     }

@@ -147,10 +147,10 @@ impl ApplyBatch<'_> {
     /// Deletes the access key if it exists, and remembers its id. At most once per entry.
     pub(super) fn revoke(&mut self, id: &str) -> Result<(), Error> {
         self.writes.push(ACCESS_KEYS.delete(id));
-        let used = Credential::AccessKey(id.into());
+        let credential = Credential::AccessKey(id.into());
         // Nodes below level 7 have no such records, and their writes must be the same.
-        if last_use(self.store, &used)?.is_some() {
-            self.writes.push(LAST_USED.delete(&used));
+        if last_use(self.store, &credential)?.is_some() {
+            self.writes.push(LAST_USED.delete(&credential));
         }
         if last_rotation(self.store, id)?.is_some() {
             self.writes.push(ROTATIONS.delete(id));
@@ -213,9 +213,10 @@ impl ApplyBatch<'_> {
         rotation: Rotation,
     ) -> Result<ObjectOutcome, Error> {
         let next = last_rotation(self.store, id)?.map_or(1, |last| last.number + 1);
-        let Some(key) = access_key(self.store, id)?.filter(|_| rotation.number == next) else {
+        let Some(key) = access_key(self.store, id)? else { return Ok(ObjectOutcome::Unchanged) };
+        if rotation.number != next {
             return Ok(ObjectOutcome::Unchanged);
-        };
+        }
         let key = AccessKey { secret: secret.0, ..key };
         if key.is_too_large() {
             return Ok(ObjectOutcome::TooMany);

@@ -61,9 +61,9 @@ pub fn age_entries(
     let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
     let end = end_of_prefix(&[&usage_key(bucket.as_bytes())[..], b"/"].concat());
     let start = age_entry_key(bucket.as_bytes(), first, 0);
-    let mut found = scan(store, Scan { start, end, max_items, max_bytes: usize::MAX })?;
-    if found.len() == max_items
-        && let Some((last, AgeEntry { revision, .. })) = found.last()
+    let mut entries = scan(store, Scan { start, end, max_items, max_bytes: usize::MAX })?;
+    if entries.len() == max_items
+        && let Some((last, AgeEntry { revision, .. })) = entries.last()
     {
         // The next page begins with another revision.
         let rest = Scan {
@@ -72,20 +72,20 @@ pub fn age_entries(
             max_items: usize::MAX,
             max_bytes: usize::MAX,
         };
-        found.extend(scan(store, rest)?);
+        entries.extend(scan(store, rest)?);
     }
-    Ok(found.into_iter().map(|(_, entry)| entry).collect())
+    Ok(entries.into_iter().map(|(_, entry)| entry).collect())
 }
 
-fn scan(store: &dyn StateStore, pages: Scan) -> Result<Vec<(Vec<u8>, AgeEntry)>, Error> {
-    let found = store.scan(&pages)?;
-    found.into_iter().map(|(key, record)| Ok((key, decode(&record, "age of a value")?))).collect()
+fn scan(store: &dyn StateStore, range: Scan) -> Result<Vec<(Vec<u8>, AgeEntry)>, Error> {
+    let records = store.scan(&range)?;
+    records.into_iter().map(|(key, record)| Ok((key, decode(&record, "age of a value")?))).collect()
 }
 
 /// How much a bucket with rules holds.
 pub(super) fn usage(store: &dyn StateStore, bucket: &[u8]) -> Result<BucketUsage, Error> {
-    let found = store.peek(&usage_key(bucket), |record| decode(record, "size of a bucket"))?;
-    Ok(found.transpose()?.unwrap_or_default())
+    let stored_usage = store.peek(&usage_key(bucket), |record| decode(record, "size of a bucket"))?;
+    Ok(stored_usage.transpose()?.unwrap_or_default())
 }
 
 impl AgeIndex {
@@ -115,26 +115,31 @@ impl ApplyBatch<'_> {
         limit: fn(&BucketRules) -> Option<u64>,
     ) -> Result<bool, Error> {
         let Some(age_index) = self.age_index_of(key)? else { return Ok(false) };
-        let replaced =
+        let replaced_bytes =
             old.filter(|old| age_index.contains(key, old.meta.modified)).map_or(0, |old| old.meta.size);
-        let then = age_index.usage.bytes.saturating_sub(replaced).saturating_add(size);
-        Ok(size > replaced && limit(&age_index.stored_rules.rules).is_some_and(|most| then > most))
+        let bytes_after = age_index.usage.bytes.saturating_sub(replaced_bytes).saturating_add(size);
+        Ok(size > replaced_bytes
+            && limit(&age_index.stored_rules.rules).is_some_and(|max_bytes| bytes_after > max_bytes))
     }
 
     /// Whether so many bytes of one entry exceed the size of a bucket that deletes its oldest values, which would
     /// empty it. Below feature level 5, the members do not agree on refusing them.
     pub(super) fn never_fits(&mut self, key: &[u8], size: u64) -> Result<bool, Error> {
-        let most = self.age_index_of(key)?.and_then(|age_index| age_index.stored_rules.rules.deletes_above());
-        let exceeds = most.is_some_and(|most| size > most) && !is_planted(Bug::OversizedValueStored);
+        let max_bytes =
+            self.age_index_of(key)?.and_then(|age_index| age_index.stored_rules.rules.deletes_above());
+        let exceeds =
+            max_bytes.is_some_and(|max_bytes| size > max_bytes) && !is_planted(Bug::OversizedValueStored);
         Ok(exceeds && features::level(self.store)? >= levels::OVERSIZED_VALUES)
     }
 
     /// Whether the present entry, the only one of its batch, has made a bucket too large whose rules forbid that.
     pub(super) fn has_overfilled_a_bucket(&self) -> Result<bool, Error> {
         for (name, age_index) in &self.age_indexes {
-            let Some(AgeIndex { stored_rules, usage: now }) = age_index else { continue };
-            let grows = now.bytes > usage(self.store, name)?.bytes;
-            if grows && stored_rules.rules.refuses_above().is_some_and(|most| now.bytes > most) {
+            let Some(AgeIndex { stored_rules, usage: new_usage }) = age_index else { continue };
+            let grows = new_usage.bytes > usage(self.store, name)?.bytes;
+            if grows
+                && stored_rules.rules.refuses_above().is_some_and(|max_bytes| new_usage.bytes > max_bytes)
+            {
                 return Ok(true);
             }
         }
@@ -237,7 +242,7 @@ impl ApplyBatch<'_> {
                 return Err(Malformed("list of revisions").into());
             }
             last = revision;
-            for entry in self.written_at(name, revision)? {
+            for entry in self.entries_of_revision(name, revision)? {
                 let header = self.header(&entry.key)?.ok_or(Malformed("age of a value"))?;
                 if self.arrival(&entry.key, header.meta, header.ordinal)?.0 != revision {
                     return Err(Malformed("age of a value").into());
@@ -256,14 +261,14 @@ impl ApplyBatch<'_> {
     }
 
     /// The values of a bucket with this revision: one, or those that a transaction wrote together.
-    fn written_at(&self, name: &str, revision: Index) -> Result<Vec<AgeEntry>, Error> {
+    fn entries_of_revision(&self, name: &str, revision: Index) -> Result<Vec<AgeEntry>, Error> {
         let start = age_entry_key(name.as_bytes(), revision, 0);
         if let Some(one) = self.store.peek(&start, |record| decode(record, "age of a value"))? {
             return Ok(vec![one?]);
         }
         let end = end_of_prefix(&start);
-        let found = scan(self.store, Scan { start, end, max_items: usize::MAX, max_bytes: usize::MAX })?;
-        Ok(found.into_iter().map(|(_, entry)| entry).collect())
+        let entries = scan(self.store, Scan { start, end, max_items: usize::MAX, max_bytes: usize::MAX })?;
+        Ok(entries.into_iter().map(|(_, entry)| entry).collect())
     }
 
     fn add_age_entry(&mut self, entry: AgeEntry, ordinal: u16) -> Result<(), Error> {
@@ -293,14 +298,14 @@ impl ApplyBatch<'_> {
 /// A state that counts wrongly is damaged.
 impl BucketUsage {
     fn grow(&mut self, size: u64) -> Result<(), Malformed> {
-        self.count(self.values.checked_add(1), self.bytes.checked_add(size))
+        self.set_counts(self.values.checked_add(1), self.bytes.checked_add(size))
     }
 
     fn shrink(&mut self, size: u64) -> Result<(), Malformed> {
-        self.count(self.values.checked_sub(1), self.bytes.checked_sub(size))
+        self.set_counts(self.values.checked_sub(1), self.bytes.checked_sub(size))
     }
 
-    fn count(&mut self, values: Option<u64>, bytes: Option<u64>) -> Result<(), Malformed> {
+    fn set_counts(&mut self, values: Option<u64>, bytes: Option<u64>) -> Result<(), Malformed> {
         let (Some(values), Some(bytes)) = (values, bytes) else { return Err(Malformed("size of a bucket")) };
         self.values = values;
         self.bytes = bytes;
@@ -327,6 +332,6 @@ pub(super) fn usage_key(bucket: &[u8]) -> Vec<u8> {
 
 /// `ordinal`: see [`Record::ordinal`].
 pub(super) fn age_entry_key(bucket: &[u8], revision: Index, ordinal: u16) -> Vec<u8> {
-    let alone = [&usage_key(bucket)[..], b"/", &revision.to_be_bytes()].concat();
-    if ordinal == 0 { alone } else { [&alone[..], &ordinal.to_be_bytes()].concat() }
+    let revision_key = [&usage_key(bucket)[..], b"/", &revision.to_be_bytes()].concat();
+    if ordinal == 0 { revision_key } else { [&revision_key[..], &ordinal.to_be_bytes()].concat() }
 }

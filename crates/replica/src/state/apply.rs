@@ -153,14 +153,14 @@ fn apply_cached(
         if is_alone {
             batch.commit()?;
         }
-        let first = batch.writes.len();
+        let first_write = batch.writes.len();
         let outcome = match batch.apply_entry(entry, command) {
             // The entries before it are written, and the caller has to learn of them. A copy reads its source before
             // it changes anything.
             Err(error) if error.is_damaged_value() && is_alone && !outcomes.is_empty() => break,
             outcome => outcome?,
         };
-        batch.counters.hash = chain(&batch.counters.hash, entry.id, &batch.writes[first..]);
+        batch.counters.hash = chain(&batch.counters.hash, entry.id, &batch.writes[first_write..]);
         if entry.id.index.is_multiple_of(rules.hash_period) {
             hashes.push(StateHash { index: entry.id.index, digest: digest(&batch.counters.hash) });
         }
@@ -224,7 +224,7 @@ impl<'a> ApplyBatch<'a> {
         store: &'a dyn StateStore,
         rules: Rules,
         cache: Option<ApplyCache>,
-        entries: usize,
+        entry_count: usize,
     ) -> Result<ApplyBatch<'a>, Error> {
         let ApplyCache { applied, level, counters, sessions, buffers } = match cache {
             Some(cache) => cache,
@@ -239,7 +239,7 @@ impl<'a> ApplyBatch<'a> {
         Ok(ApplyBatch {
             store,
             rules,
-            keys: HashMap::with_capacity_and_hasher(entries, Xxh3DefaultBuilder),
+            keys: HashMap::with_capacity_and_hasher(entry_count, Xxh3DefaultBuilder),
             sessions,
             membership: None,
             trust: None,
@@ -254,10 +254,10 @@ impl<'a> ApplyBatch<'a> {
             origin: Origin::default(),
             through: applied,
             stored: applied,
-            writes: Vec::with_capacity(2 * entries + 1),
+            writes: Vec::with_capacity(2 * entry_count + 1),
             buffers,
             blobs: Vec::new(),
-            changes: Changes { keys: Vec::with_capacity(entries), locks: false },
+            changes: Changes { keys: Vec::with_capacity(entry_count), locks: false },
             released: Vec::new(),
             touched: Vec::new(),
             changes_access: false,

@@ -51,20 +51,20 @@ pub struct CameraWatch {
 pub fn camera_watch(store: &dyn StateStore, camera: &Camera) -> Result<CameraWatch, Error> {
     let record = store.peek(&arrivals_key(&camera.name), |record| decode(record, "arrivals of a camera"))?;
     let record: Option<Arrivals> = record.transpose()?;
-    let known_s = camera.silent_after_s.or_else(|| record.as_ref()?.limit_s());
+    let known_limit_s = camera.silent_after_s.or_else(|| record.as_ref()?.limit_s());
     let mut folders = Vec::new();
-    if record.is_none() || known_s.is_none() {
+    if record.is_none() || known_limit_s.is_none() {
         folders = camera_totals(store, camera.folder().as_bytes(), FOLDERS_MAX)?;
     }
-    let limit_s = match (known_s, folders.iter().max_by_key(|(_, totals)| totals.last_write)) {
+    let limit_s = match (known_limit_s, folders.iter().max_by_key(|(_, totals)| totals.last_write)) {
         (None, Some((folder, totals))) => {
             steady_limit_s(&pictures_per_hour(store, folder, totals.last_write.ms)?)
         }
-        _ => known_s,
+        _ => known_limit_s,
     };
-    let of_folders = || folders.iter().map(|(_, totals)| totals.last_write).collect();
+    let folder_last_writes = || folders.iter().map(|(_, totals)| totals.last_write).collect();
     Ok(CameraWatch {
-        last_writes: record.map_or_else(of_folders, |record| vec![record.last]),
+        last_writes: record.map_or_else(folder_last_writes, |record| vec![record.last]),
         limit_s: limit_s.unwrap_or(SILENT_DEFAULT_S),
     })
 }
@@ -97,14 +97,17 @@ impl Arrivals {
         if pauses_s.len() >= DAYS_FOR_OUTLIER {
             pauses_s.pop();
         }
-        pauses_s.last().filter(|_| pauses_s.len() >= DAYS_MIN).copied().map(limit_for_pause_s)
+        if pauses_s.len() < DAYS_MIN {
+            return None;
+        }
+        pauses_s.last().copied().map(limit_for_pause_s)
     }
 }
 
 /// In whole minutes.
 fn limit_for_pause_s(pause_s: u64) -> u64 {
-    let most_s = pause_s.saturating_mul(LONG_PAUSES).clamp(SILENT_DEFAULT_S, SILENT_MAX_S);
-    pause_s.saturating_mul(SHORT_PAUSES).clamp(SILENT_MIN_S, most_s).next_multiple_of(60)
+    let max_s = pause_s.saturating_mul(LONG_PAUSES).clamp(SILENT_DEFAULT_S, SILENT_MAX_S);
+    pause_s.saturating_mul(SHORT_PAUSES).clamp(SILENT_MIN_S, max_s).next_multiple_of(60)
 }
 
 /// One day suffices to know a camera that sent about the same number of pictures in each of its hours.
@@ -123,15 +126,18 @@ impl ApplyBatch<'_> {
         written: WallTime,
         is_old: bool,
     ) -> Result<(), Error> {
-        let Some(name) = camera_name(key).filter(|_| written.ms > 0) else { return Ok(()) };
+        if written.ms == 0 {
+            return Ok(());
+        }
+        let Some(name) = camera_name(key) else { return Ok(()) };
         if features::level(self.store)? < levels::ARRIVALS || camera(self.store, name)?.is_none() {
             return Ok(());
         }
-        let known: Option<Arrivals> = self.index_record(&arrivals_key(name))?;
-        if is_old && known.as_ref().is_none_or(|known| written.ms <= known.last.ms) {
+        let existing: Option<Arrivals> = self.index_record(&arrivals_key(name))?;
+        if is_old && existing.as_ref().is_none_or(|existing| written.ms <= existing.last.ms) {
             return Ok(());
         }
-        let mut arrivals = known.unwrap_or_default();
+        let mut arrivals = existing.unwrap_or_default();
         arrivals.record(written);
         self.write_index(arrivals_key(name), Some(encode(&arrivals)));
         Ok(())

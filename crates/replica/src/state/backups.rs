@@ -73,33 +73,33 @@ pub fn last_backup(store: &dyn StateStore) -> Result<Option<BackupNote>, Error> 
 
 impl ApplyBatch<'_> {
     pub(super) fn record_protected(&mut self, report: &ProtectionReport) -> Result<Outcome, Error> {
-        let mut all = protected_backups(self.store)?;
-        all.retain(|backup| backup.directory != report.directory);
+        let mut backups = protected_backups(self.store)?;
+        backups.retain(|backup| backup.directory != report.directory);
         for &(number, lost_files) in &report.losses {
-            all.push(ProtectedBackup {
+            backups.push(ProtectedBackup {
                 directory: report.directory.clone(),
                 number,
                 lost_files,
                 reported: report.at,
             });
-            if all.len() > PROTECTED_BACKUPS_MAX {
-                all.remove(0);
+            if backups.len() > PROTECTED_BACKUPS_MAX {
+                backups.remove(0);
             }
         }
-        self.writes.push(PROTECTED.put(&(), &all));
+        self.writes.push(PROTECTED.put(&(), &backups));
         Ok(Outcome::Housekeeping)
     }
 
     pub(super) fn record_findings(&mut self, findings: BackupFindings) -> Result<Outcome, Error> {
-        let mut all = backup_findings(self.store)?;
-        all.retain(|existing| existing.directory != findings.directory);
+        let mut directories = backup_findings(self.store)?;
+        directories.retain(|existing| existing.directory != findings.directory);
         if !findings.is_empty() {
-            all.push(findings);
+            directories.push(findings);
         }
-        if all.len() > BACKUP_FINDINGS_MAX {
-            all.remove(0);
+        if directories.len() > BACKUP_FINDINGS_MAX {
+            directories.remove(0);
         }
-        self.writes.push(FINDINGS.put(&(), &all));
+        self.writes.push(FINDINGS.put(&(), &directories));
         Ok(Outcome::Housekeeping)
     }
 

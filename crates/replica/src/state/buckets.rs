@@ -125,12 +125,12 @@ pub(super) struct StoredRules {
 impl BucketRules {
     /// The size above which the bucket refuses values.
     pub fn refuses_above(&self) -> Option<u64> {
-        self.max_bytes.filter(|_| self.when_full == WhenFull::Refuse)
+        if self.when_full == WhenFull::Refuse { self.max_bytes } else { None }
     }
 
     /// The size above which the bucket deletes its oldest values.
     pub fn deletes_above(&self) -> Option<u64> {
-        self.max_bytes.filter(|_| self.when_full == WhenFull::DeleteOldest)
+        if self.when_full == WhenFull::DeleteOldest { self.max_bytes } else { None }
     }
 
     /// Whether they can delete anything.
@@ -298,14 +298,14 @@ impl ApplyBatch<'_> {
             indexed_through: Some(Vec::new()),
             clock: now,
             expiry_time: i64::try_from(features::expiry_time(self.store)?).unwrap_or(i64::MAX),
-            dates_since: self.first_date()?,
+            dates_since: self.oldest_bucket_time()?,
         })
     }
 
     /// The time when the first bucket was made, which cannot be older than the first value with a time.
-    fn first_date(&self) -> Result<WallTime, Error> {
-        let made = buckets(self.store)?.into_iter().map(|bucket| bucket.made);
-        Ok(made.filter(|made| made.is_certain).min().unwrap_or_default())
+    fn oldest_bucket_time(&self) -> Result<WallTime, Error> {
+        let creation_times = buckets(self.store)?.into_iter().map(|bucket| bucket.made);
+        Ok(creation_times.filter(|time| time.is_certain).min().unwrap_or_default())
     }
 }
 

@@ -79,10 +79,10 @@ impl ApplyBatch<'_> {
         self.changes_access = true;
         match change {
             CameraChange::Add { camera, key } => {
-                let first = self.writes.len();
+                let first_write = self.writes.len();
                 let outcome = self.add_camera(index, camera, key)?;
                 if outcome != ObjectOutcome::Changed {
-                    self.writes.truncate(first);
+                    self.writes.truncate(first_write);
                 }
                 Ok(outcome)
             }
@@ -125,7 +125,7 @@ impl ApplyBatch<'_> {
         }
         match self.change_access(AccessChange::Add(key))? {
             ObjectOutcome::Changed => self.put_camera(&new, existing.is_none()),
-            refused => Ok(refused),
+            refusal => Ok(refusal),
         }
     }
 

@@ -103,11 +103,11 @@ pub fn contents_of_entry(store: &dyn StateStore, entry: &TrashEntry) -> Result<V
 
 /// Up to `max_items` holders of `content`. For a blob, keys come before other holders.
 pub fn holders(store: &dyn StateStore, content: Content, max_items: usize) -> Result<Vec<Holder>, Error> {
-    let mut found = Vec::new();
+    let mut holders = Vec::new();
     match content.address {
         ContentAddress::Value(location) => {
             if let Some(sharers) = Sharers::read(store, location)? {
-                found = holders_of_value(store, sharers)?;
+                holders = holders_of_value(store, sharers)?;
             }
         }
         ContentAddress::Blob(hash) => {
@@ -115,8 +115,8 @@ pub fn holders(store: &dyn StateStore, content: Content, max_items: usize) -> Re
                 let start = [&[kind], &hash[..]].concat();
                 let end = end_of_prefix(&start);
                 each_record(store, start, end, |key, size| {
-                    found.extend(decode_reference(store, key, size)?.1);
-                    Ok(if found.len() < max_items {
+                    holders.extend(decode_reference(store, key, size)?.1);
+                    Ok(if holders.len() < max_items {
                         ControlFlow::Continue(())
                     } else {
                         ControlFlow::Break(())
@@ -125,8 +125,8 @@ pub fn holders(store: &dyn StateStore, content: Content, max_items: usize) -> Re
             }
         }
     }
-    found.truncate(max_items);
-    Ok(found)
+    holders.truncate(max_items);
+    Ok(holders)
 }
 
 /// Passes each holder of each content of these shards to `visit`, in no particular order.
@@ -176,11 +176,11 @@ fn contents(store: &dyn StateStore, header: RecordHeader) -> Result<Vec<Content>
 }
 
 fn holders_of_value(store: &dyn StateStore, sharers: Sharers) -> Result<Vec<Holder>, Error> {
-    let mut found = Vec::new();
+    let mut holders = Vec::new();
     for (key, revision) in sharers.records {
-        found.extend(find_record(store, key, revision, |header| header.meta.modified == revision)?);
+        holders.extend(find_record(store, key, revision, |header| header.meta.modified == revision)?);
     }
-    Ok(found)
+    Ok(holders)
 }
 
 /// Decodes a reference to a blob.

@@ -20,8 +20,8 @@ const EXPIRED_MAX: usize = 1_000;
 pub fn next_expiry(store: &dyn StateStore) -> Result<Option<u64>, Error> {
     let start = vec![EXPIRIES];
     let end = Some(vec![EXPIRIES + 1]);
-    let found = store.scan(&Scan { start, end, max_items: 1, max_bytes: usize::MAX })?;
-    Ok(found.first().map(|(key, _)| split_expiry_key(key)).transpose()?.map(|(at, _)| at))
+    let earliest = store.scan(&Scan { start, end, max_items: 1, max_bytes: usize::MAX })?;
+    Ok(earliest.first().map(|(key, _)| split_expiry_key(key)).transpose()?.map(|(at, _)| at))
 }
 
 impl ApplyBatch<'_> {
@@ -53,7 +53,8 @@ impl ApplyBatch<'_> {
 
     /// For a value that is replaced or deleted.
     pub(super) fn unindex_expiry(&mut self, key: &[u8], expires: Option<u64>) -> Result<(), Error> {
-        if let Some(at) = expires.filter(|_| !is_planted(Bug::ReplacedStillExpires))
+        if let Some(at) = expires
+            && !is_planted(Bug::ReplacedStillExpires)
             && self.has_expiry_index()?
         {
             self.writes.push(Write::Delete(expiry_key(at, key)));

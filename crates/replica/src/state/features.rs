@@ -53,14 +53,14 @@ impl ApplyBatch<'_> {
         if level >= levels::ALBUMS {
             self.complete_albums_if_empty()?;
         }
-        self.raise(ACTIVE_LEVEL, level.into())
+        self.raise_number(ACTIVE_LEVEL, level.into())
     }
 
     pub(super) fn advance_clock(&mut self, at: u64) -> Result<Outcome, Error> {
-        self.raise(CLOCK, at)
+        self.raise_number(CLOCK, at)
     }
 
-    fn raise(&mut self, key: &[u8], to: u64) -> Result<Outcome, Error> {
+    fn raise_number(&mut self, key: &[u8], to: u64) -> Result<Outcome, Error> {
         if number(self.store, key)?.is_none_or(|existing| existing < to) {
             self.writes.push(Write::Put(key.to_vec(), to.to_be_bytes().to_vec()));
         }

@@ -79,8 +79,8 @@ impl ApplyBatch<'_> {
                     return Ok(Outcome::Housekeeping);
                 }
                 if existing.is_none() && all.len() >= INCIDENTS_MAX {
-                    let ended = all.iter().filter(|existing| !existing.is_open());
-                    let Some(oldest) = ended.min_by_key(|existing| existing.ended_ms) else {
+                    let past_incidents = all.iter().filter(|existing| !existing.is_open());
+                    let Some(oldest) = past_incidents.min_by_key(|existing| existing.ended_ms) else {
                         return Ok(Outcome::Housekeeping);
                     };
                     self.writes.push(INCIDENTS.delete(&incident_key(&oldest.alert, &oldest.subject)));

@@ -117,9 +117,9 @@ impl ApplyBatch<'_> {
                 }
                 let who = wanted.who[..wanted.who.floor_char_boundary(LOCK_WHO_MAX_BYTES)].to_owned();
                 let fence = id.index.saturating_add(fence_offset(self.store)?);
-                let taken = Lock { fence, who, ..wanted };
-                self.writes.push(LOCKS.put(&taken.name, &taken));
-                self.count_locks(count + 1);
+                let new_lock = Lock { fence, who, ..wanted };
+                self.writes.push(LOCKS.put(&new_lock.name, &new_lock));
+                self.set_lock_count(count + 1);
                 Ok(LockOutcome::Taken { fence })
             }
             LockChange::RaiseFence { floor } => {
@@ -136,14 +136,14 @@ impl ApplyBatch<'_> {
                     return Ok(LockOutcome::NotHeld);
                 }
                 self.writes.push(LOCKS.delete(&name));
-                self.count_locks(number(self.store, layout::LOCK_COUNT)?.unwrap_or(0).saturating_sub(1));
+                self.set_lock_count(number(self.store, layout::LOCK_COUNT)?.unwrap_or(0).saturating_sub(1));
                 Ok(LockOutcome::Freed)
             }
         }
     }
 
     /// Called whenever a lock is taken or freed.
-    fn count_locks(&mut self, count: u64) {
+    fn set_lock_count(&mut self, count: u64) {
         self.changes.locks = true;
         self.writes.push(Write::Put(layout::LOCK_COUNT.to_vec(), count.to_be_bytes().to_vec()));
     }

@@ -102,7 +102,7 @@ impl ApplyBatch<'_> {
                 (_, None) => self.merge_login(&mut table, login, LOGIN_RECORDS_MAX),
             },
             LoginChange::Revoke { login, at, with_token } => {
-                if let Some(id) = login.token.filter(|_| with_token) {
+                if with_token && let Some(id) = login.token {
                     self.apply_trust_change(TrustChange::RevokeToken { id })?;
                 }
                 self.merge_login(&mut table, Login { revoked: Some(at), ..login }, LOGIN_RECORDS_MAX)
@@ -124,7 +124,7 @@ impl ApplyBatch<'_> {
     }
 
     /// Adds the login if there are fewer than `max`, or extends its record.
-    fn merge_login(&mut self, table: &mut LoginTable, new: Login, max: usize) -> ObjectOutcome {
+    fn merge_login(&mut self, table: &mut LoginTable, new: Login, max_records: usize) -> ObjectOutcome {
         let LoginTable { logins, trust } = table;
         let mut login = match logins.remove(&new.id) {
             Some(existing) => Login {
@@ -133,13 +133,13 @@ impl ApplyBatch<'_> {
                 ..existing
             },
             None => {
-                if logins.len() >= max {
+                if logins.len() >= max_records {
                     for (id, _) in logins.extract_if(.., |_, login| !login.is_current(trust)) {
                         self.writes.push(LOGINS.delete(&id));
                         self.writes.push(LAST_USED.delete(&Credential::Login(id)));
                     }
                 }
-                if logins.len() >= max
+                if logins.len() >= max_records
                     || new.name.len() > LOGIN_NAME_MAX_BYTES
                     || new.prefix.len() > KEY_MAX_BYTES
                 {

@@ -43,8 +43,8 @@ pub(super) fn writes(
     let mut writes = vec![Write::Put(MEMBERSHIP.to_vec(), encode(index, membership))];
     // In a joint phase the change can no longer be undone, but the leaving voters still count. So only the
     // final configuration marks them as removed.
-    let gone = before.into_iter().flat_map(Membership::members).filter(|id| !membership.contains(*id));
-    writes.extend(gone.map(|id| Write::Put(removed_key(id), index.to_be_bytes().to_vec())));
+    let removed_ids = before.into_iter().flat_map(Membership::members).filter(|id| !membership.contains(*id));
+    writes.extend(removed_ids.map(|id| Write::Put(removed_key(id), index.to_be_bytes().to_vec())));
     for id in membership.members().filter(|id| before.is_some_and(|before| !before.contains(*id))) {
         if will_be_removed(store, pending, id)? {
             writes.push(Write::Delete(removed_key(id)));
@@ -54,11 +54,11 @@ pub(super) fn writes(
 }
 
 fn will_be_removed(store: &dyn StateStore, pending: &[Write], id: NodeId) -> Result<bool, Error> {
-    let removed = removed_key(id);
+    let mark_key = removed_key(id);
     let newest = pending
         .iter()
         .rev()
-        .find(|write| matches!(write, Write::Put(key, _) | Write::Delete(key) if *key == removed));
+        .find(|write| matches!(write, Write::Put(key, _) | Write::Delete(key) if *key == mark_key));
     newest.map_or_else(|| is_removed(store, id), |write| Ok(matches!(write, Write::Put(..))))
 }
 
