@@ -1,4 +1,4 @@
-//! Access keys: authentication with them, and their administration.
+//! Authenticates the clients of HTTP and FTP by their access keys, and lets administrators manage those keys.
 
 use std::net::IpAddr;
 
@@ -18,19 +18,21 @@ use crate::{
     principal::Principal,
 };
 
+/// When an access key was last used, and when its secret was last replaced.
 pub struct KeyActivity {
-    /// The first one of its day.
+    /// The first use on the last day on which the key was used.
     pub last_use: Option<WallTime>,
     pub last_rotation: Option<Rotation>,
 }
 
+/// An access key with its new secret.
 pub struct RotatedKey {
     pub key: AccessKey,
-    /// The name of the camera that has the key.
+    /// The name of the camera that uses the key, if any.
     pub camera: Option<String>,
 }
 
-/// What a listener may look up before it knows who sends a request.
+/// The lookups that a listener may make before it has authenticated a request.
 #[derive(Clone)]
 pub struct Keyring {
     pub(crate) store: Store,
@@ -47,7 +49,8 @@ impl Store {
         Ok(Keyring { has_passed_barrier: true, ..keyring })
     }
 
-    /// The access keys as this node last saw them. It works without a quorum, and may be stale.
+    /// Returns a keyring with the access keys as this node last saw them. It works without a quorum, and may
+    /// be stale.
     pub fn local_keyring(&self) -> Keyring {
         Keyring { store: self.clone(), started: Instant::now(), has_passed_barrier: false }
     }
@@ -65,7 +68,8 @@ impl Keyring {
         Ok(blocking(move || state::access_key(&*state, &id)).await?)
     }
 
-    /// The access key with this id, if the secret is right. Only a wrong id or secret is answered with a delay.
+    /// Returns the access key with this id if the secret is right. Otherwise returns `None` after a delay,
+    /// which slows down guessing from the address `from`.
     pub async fn verify(&self, id: &str, secret: &str, from: IpAddr) -> Result<Option<AccessKey>> {
         let key = self.verify_without_delay(id, secret).await?;
         if key.is_none() {
@@ -75,25 +79,28 @@ impl Keyring {
         Ok(key)
     }
 
-    /// As [`Keyring::verify`] without the delay, so no client may learn the result.
+    /// Like [`Keyring::verify`], but without the delay. The result must therefore never reach a client.
     pub(crate) async fn verify_without_delay(&self, id: &str, secret: &str) -> Result<Option<AccessKey>> {
         let key = self.find(id).await?.filter(|key| self.store.verifier.matches_secret(key, secret));
         Ok(key.inspect(|key| self.record_use(key)))
     }
 
-    /// For a key that the client has proven. It never waits. [`Keyring::verify`] and [`Keyring::handle`] call it.
+    /// Records that a client has authenticated with `key`, without waiting. [`Keyring::verify`] and
+    /// [`Keyring::handle`] do so themselves.
     pub fn record_use(&self, key: &AccessKey) {
         self.store.node.uses().record_key(&key.id);
     }
 
-    /// For S3, which must find out how a request is addressed before it knows the bucket.
+    /// Returns whether a bucket exists, without checking permissions. S3 needs this to find out how a request
+    /// is addressed.
     pub async fn has_bucket(&self, name: &str) -> Result<bool> {
         let state = self.store.node.state();
         let name = name.to_owned();
         Ok(blocking(move || state::bucket(&*state, &name)).await?.is_some())
     }
 
-    /// Continues the request for a key from this keyring that the client has proven.
+    /// Returns the handle for the rest of the request, which inherits the read barrier. `key` must come from
+    /// this keyring, and the client must have proven that it knows the secret.
     pub fn handle(&self, key: AccessKey) -> Handle {
         self.record_use(&key);
         Handle::new(&self.store, Principal::Key(key), self.started, self.has_passed_barrier)
@@ -107,10 +114,12 @@ impl Handle {
         self.store.keyring().await?.all().await
     }
 
-    /// All access keys, and in the same order their activity, which is empty below its feature level.
+    /// Returns all access keys, and their activity in the same order. The second list is empty below the
+    /// feature level that records uses.
     pub async fn access_keys_with_activity(&self) -> Result<(Vec<AccessKey>, Vec<KeyActivity>)> {
         self.principal().check_admin()?;
         self.store.require_level(levels::OBJECTS).await?;
+
         self.view(|view| {
             let keys = state::access_keys(view.state)?;
             let mut activity = Vec::new();
@@ -128,18 +137,20 @@ impl Handle {
         .await
     }
 
-    /// Returns false if another access key has its id.
+    /// Adds an access key. Returns false if another access key has its id.
     pub async fn add_access_key(&self, key: AccessKey) -> Result<bool> {
         self.change_access(AccessChange::Add(key)).await
     }
 
-    /// Returns false if there is no such access key.
+    /// Revokes an access key. Returns false if there is no such access key.
     pub async fn revoke_access_key(&self, id: String) -> Result<bool> {
         self.change_access(AccessChange::Revoke { id }).await
     }
 
-    /// Replaces the secret of a key that has had so many `rotations`. A retry with the same `request` returns the
-    /// secret of the first attempt. `None`: the key is gone, or another request has rotated it.
+    /// Replaces the secret of a key that has been rotated `rotations` times so far. A retry with the same
+    /// `request` returns the secret of the first attempt.
+    ///
+    /// Returns `None` if the key is gone, or if another request has rotated it.
     pub async fn rotate_access_key(
         &self,
         id: String,
@@ -148,11 +159,14 @@ impl Handle {
         request: u64,
     ) -> Result<Option<RotatedKey>> {
         self.principal().check_admin()?;
+
         let rotation = Rotation { number: rotations.saturating_add(1), request, at: now() };
         let change = AccessChange::Rotate { id: id.clone(), secret: NewSecret(secret), rotation };
         let is_rotated = self.change_access(change).await?;
+
         let read = self.view(move |view| {
-            // In this order, a later rotation between the two reads does not reveal its secret.
+            // Read the key before its rotation, so that another rotation between the two reads cannot reveal
+            // its secret.
             let key = state::access_key(view.state, &id)?;
             let is_own = state::last_rotation(view.state, &id)?.is_some_and(|last| last.request == request);
             let camera = state::cameras(view.state)?.into_iter().find(|camera| camera.key_id == id);
@@ -161,6 +175,7 @@ impl Handle {
             }
             Ok(key.map(|key| RotatedKey { key, camera: camera.map(|camera| camera.name) }))
         });
+
         match read.await {
             // The entry has taken effect, so a failed read must not be reported as "not executed".
             Err(_) if is_rotated => Err(Error::Node(fate_unknown())),
@@ -168,6 +183,7 @@ impl Handle {
         }
     }
 
+    /// Commits a change, for administrators only. Returns whether it changed anything.
     pub(crate) async fn change_access(&self, change: AccessChange) -> Result<bool> {
         self.principal().check_admin()?;
         has_changed(self.commit(Operation::Access(change), None).await?)

@@ -1,7 +1,8 @@
-//! Adds files under the names that their senders gave them. Phones call every photograph `image.jpg`, and cameras
-//! repeat an hour of names when summer time ends, so:
+//! Adds files under the names that their senders gave them. Phones call every photograph `image.jpg`, and
+//! cameras repeat an hour of names when summer time ends, so:
 //! - no key is replaced: a different file of the same name gets a suffix from its hash, `image-9f3c01ab.jpg`;
-//! - a file that is there already is not stored twice, so a request can be repeated when its outcome is unknown.
+//! - a file that is there already is not stored twice, so a request can be repeated when its outcome is
+//!   unknown.
 
 use replica::{
     Condition, Key, Metadata, Value,
@@ -19,30 +20,31 @@ use crate::{
     view::View,
 };
 
-/// Hexadecimal digits of the suffixes. The longer one is for files whose shorter ones are equal.
+/// The lengths of the suffixes, in hexadecimal digits. The long suffix is used if the short one collides.
 const SUFFIX_DIGITS: [usize; 2] = [8, 32];
-/// Longest name that leaves space for a suffix.
+/// The length of the longest name, without its bucket, that leaves room for a suffix.
 pub const ADDED_NAME_MAX_BYTES: usize = OBJECT_KEY_MAX_BYTES - "-".len() - SUFFIX_DIGITS[1];
 
+/// The result of `Handle::add`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct AddedFile {
     pub key: String,
     pub meta: Meta,
-    /// If not, the key had these bytes already.
+    /// False if the key had these bytes already.
     pub is_new: bool,
 }
 
 impl Handle {
-    /// Checks that `key` can be added, after [`Handle::prepare_bucket`].
+    /// Calls [`Handle::prepare_bucket`], and checks that an upload of `size` bytes to `key` could begin.
     pub async fn prepare_add(&self, key: &Key, size: u64) -> Result<()> {
         self.prepare_bucket(key).await?;
         self.upload(key, Some(size)).await.map(drop)
     }
 
-    /// Creates the bucket of `key` if that is missing and the principal may.
+    /// Creates the bucket of `key` if the bucket is missing and the principal may create it.
     ///
-    /// A new bucket opens the keys under its name to all access keys. So if there are any, this fails with
-    /// [`Error::NoBucket`], and leaves the decision to the owner.
+    /// A new bucket exposes the keys under its name to all access keys. So if such keys exist, this fails
+    /// with [`Error::NoBucket`], and leaves the decision to the owner.
     pub async fn prepare_bucket(&self, key: &Key) -> Result<()> {
         match self.existing(key).await {
             Err(missing @ Error::NoBucket(_)) => {
@@ -53,6 +55,7 @@ impl Handle {
                 if !may_create {
                     return Err(missing);
                 }
+
                 self.create_bucket_with_trash(&name).await?;
             }
             result => drop(result?),
@@ -60,7 +63,7 @@ impl Handle {
         Ok(())
     }
 
-    /// Stores an uploaded value as `name`, or beside the different file that has this name.
+    /// Stores an uploaded value as `name`, or under a suffixed name if a different file has that one.
     pub async fn add(
         &self,
         name: &str,
@@ -68,13 +71,15 @@ impl Handle {
         metadata: Metadata,
     ) -> Result<AddedFile> {
         let hash = hash_of_value(&uploaded.received.value);
-        // Each lost race leaves one name fewer.
+
+        // Each race that is lost to another writer uses up one name, which bounds the attempts.
         for _ in 0..=candidate_names(name, hash).count() {
             let (key, existing) = self.free_name(name, hash).await?;
             let name = String::from_utf8_lossy(key.as_bytes()).into_owned();
             if let Some(meta) = existing {
                 return Ok(AddedFile { key: name, meta, is_new: false });
             }
+
             match self.put(key, uploaded, Condition::Absent, metadata.clone()).await {
                 Err(Error::ConditionFalse(_)) => {}
                 result => return result.map(|meta| AddedFile { key: name, meta, is_new: true }),
@@ -83,10 +88,13 @@ impl Handle {
         Err(Error::ConditionFalse(None))
     }
 
-    /// Moves a file to `name`, or beside the different file that has this name, and returns its key. `metadata`: for a
-    /// copy into another bucket. After a failure the file may be in both places, but never in neither.
+    /// Moves a file to `name`, or to a suffixed name if a different file has that one, and returns the new
+    /// key. `metadata` is used only if the move needs a copy, as into another bucket.
+    ///
+    /// After a failure the file may be in both places, but it is never lost.
     pub async fn move_to_free_name(&self, source: &Object, name: &str, metadata: Metadata) -> Result<Key> {
         self.principal().check(Access::Change, source.key.as_bytes())?;
+
         let (key, existing) = self.free_name(name, hash_of_value(&source.record.value)).await?;
         let (copy, is_moved) = match existing {
             Some(meta) => (meta, key == source.key),
@@ -95,8 +103,10 @@ impl Handle {
                 self.copy_to_move(source, key.clone(), Condition::Absent, metadata).await?
             }
         };
+
         if !is_moved {
-            // Otherwise two opposite moves of equal files could delete both.
+            // Delete the source only while the copy still exists. Otherwise two opposite moves of equal files
+            // could delete both.
             let both_unchanged = vec![
                 (source.key.clone(), Check::Revision(source.record.modified)),
                 (key.clone(), Check::Revision(copy.modified)),
@@ -108,12 +118,14 @@ impl Handle {
         Ok(key)
     }
 
-    /// The key under which [`Handle::add`] would store this value, and its revision if it has the value already.
+    /// Returns the key under which [`Handle::add`] would store this value, with the key's `Meta` if it has
+    /// the value already.
     pub async fn name_for(&self, name: &str, value: &Value) -> Result<(Key, Option<Meta>)> {
         self.free_name(name, hash_of_value(value)).await
     }
 
-    /// Whether this is a picture or a video that the principal could not store if its name were taken.
+    /// Returns whether a file should get a suffix if its name is taken: it is a picture or a video, the
+    /// principal may not replace the key, and the name has room for the suffix.
     pub fn needs_free_name(&self, name: &str, content_type: Option<&str>) -> bool {
         let has_room_for_suffix =
             name.split_once('/').is_some_and(|(_, path)| path.len() <= ADDED_NAME_MAX_BYTES);
@@ -122,9 +134,11 @@ impl Handle {
             && !self.principal().may(Access::Change, name.as_bytes())
     }
 
-    /// The key that has the bytes with this hash already, with their revision; otherwise the best free key.
+    /// Chooses the key for a file with this hash: the candidate that has these bytes already, with its
+    /// `Meta`, or else the first free one. Fails with `ConditionFalse` if all candidates are taken.
     pub(crate) async fn free_name(&self, name: &str, hash: [u8; 32]) -> Result<(Key, Option<Meta>)> {
         self.principal().check(Access::Add, name.as_bytes())?;
+
         let allowed_names =
             candidate_names(name, hash).filter(|name| self.principal().may(Access::Add, name.as_bytes()));
         let mut first_free = None;
@@ -140,14 +154,15 @@ impl Handle {
 }
 
 impl View<'_> {
-    /// A concurrent request may have created the bucket, and stored a file in it.
+    /// Returns whether `folder` has no keys, or is a bucket by now: a concurrent request may have created the
+    /// bucket, and stored a file in it.
     fn is_unused_or_bucket(self, folder: &[u8]) -> Result<bool> {
         Ok(state::heads(self.state, folder, folder, 1, usize::MAX)?.is_empty()
             || state::has_bucket(self.state, folder)?)
     }
 }
 
-/// The names that a file with this hash can have, the best first.
+/// Returns the names that a file with this hash can have, in order of preference.
 fn candidate_names(name: &str, hash: [u8; 32]) -> impl Iterator<Item = String> {
     let (stem, extension) = split_extension(name);
     let hex = blake3::Hash::from(hash).to_hex();

@@ -1,4 +1,6 @@
-//! The commands of small writes, for gRPC's batched calls, which hand them to the engine themselves.
+//! Builds the commands of small writes for gRPC's batched calls.
+//!
+//! Those calls bypass `Handle`: they check the permissions, and submit the commands to the engine themselves.
 
 use node::{Node, security::caller::Caller};
 use replica::{
@@ -14,7 +16,8 @@ use crate::{
     write::put_operation,
 };
 
-/// `written`: the time of the write, if all members keep such times.
+/// Builds the command that stores a small value, with the same headers as `Handle::set_file`. `written` is
+/// the time of the write, or `None` unless all members store metadata.
 pub fn set(
     node: &Node,
     key: Key,
@@ -35,12 +38,13 @@ pub fn delete(key: Key, condition: Condition, session: Option<Stamp>) -> Command
     Command { session, operation: Operation::Delete { key, condition }, origin: None }
 }
 
-/// The result of either command.
+/// Converts the outcome of a `set` or `delete` command. A successful delete yields `None`.
 pub fn result(outcome: Outcome) -> Result<Option<Meta>> {
     write_result(outcome)
 }
 
-/// Adds the origin if a trash may record it. `at`: the time of the write, if all members keep such times.
+/// Adds the origin (who wrote, and when) to a command if a trash may record it. `at` is the time of the
+/// write, or `None` unless all members store metadata.
 pub fn with_origin(
     node: &Node,
     caller: &Caller,

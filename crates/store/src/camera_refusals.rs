@@ -1,5 +1,6 @@
-//! Finds the camera whose upload a listener has refused, and counts the refusal for it. Unlike in `upload_outcomes`, the
-//! client's own mistakes count too, because nobody reads a camera's errors.
+//! Attributes an upload that a listener has refused to a camera, and counts the refusal for that camera.
+//!
+//! Unlike in `upload_outcomes`, the client's own mistakes count too, because nobody reads a camera's errors.
 
 use std::{sync::Arc, time::Instant};
 
@@ -13,7 +14,10 @@ use tokio::task::spawn_blocking;
 
 use crate::principal::{Access, Principal};
 
-/// Records that an authenticated upload to `target` was refused. It never waits. `target` is empty if it is unknown.
+/// Records that an authenticated upload to the key `target` was refused. `target` is empty if it is unknown.
+///
+/// This never waits: the camera is looked up in the background, and the refusal is dropped if too many
+/// lookups are in progress.
 pub fn record_refusal(node: &Arc<Node>, principal: &Principal, target: &[u8], cause: &str) {
     let Some(name) = sending_camera(principal, target) else { return };
     // A lost quorum has its own alert.
@@ -21,6 +25,7 @@ pub fn record_refusal(node: &Arc<Node>, principal: &Principal, target: &[u8], ca
         return;
     }
     let Some(permit) = node.uploads().refusals.begin_lookup() else { return };
+
     let node = node.clone();
     let name = name.to_owned();
     let cause = cause.to_owned();
@@ -33,7 +38,7 @@ pub fn record_refusal(node: &Arc<Node>, principal: &Principal, target: &[u8], ca
     });
 }
 
-/// Like [`record_refusal`], for a gRPC client. It is no refusal if the client is told to ask another node,
+/// Like [`record_refusal`], for a gRPC client. Ignores errors that only tell the client to ask another node,
 /// or to begin again.
 pub fn record_failed_call(node: &Arc<Node>, principal: &Principal, target: &[u8], error: &ErrorDetail) {
     if !matches!(error.reason(), Reason::NotLeader | Reason::Stopping | Reason::SessionExpired) {
@@ -41,7 +46,7 @@ pub fn record_failed_call(node: &Arc<Node>, principal: &Principal, target: &[u8]
     }
 }
 
-/// `None` if there is no such camera.
+/// Returns when the camera's last picture arrived: 0 if none has, and `None` if there is no such camera.
 fn last_picture_ms(node: &Node, name: &str) -> Result<Option<u64>, replica::Error> {
     let state = node.state();
     let Some(camera) = state::camera(&*state, name)? else { return Ok(None) };
@@ -49,13 +54,15 @@ fn last_picture_ms(node: &Node, name: &str) -> Result<Option<u64>, replica::Erro
     Ok(Some(watch.last_writes.iter().map(|written| written.ms).max().unwrap_or(0)))
 }
 
-/// The camera to whose folder the principal is restricted, or else the one into whose folder it may send this file.
+/// Returns the name of the camera to whose folder the principal is restricted. Otherwise returns the camera
+/// whose folder contains `target`, if the principal may add that key.
 fn sending_camera<'a>(principal: &'a Principal, target: &'a [u8]) -> Option<&'a str> {
     let prefix: &[u8] = match principal {
         Principal::Key(key) => &key.prefix,
         Principal::Caller(Caller { proven: ProvenIdentity::Client { grant, .. }, .. }) => &grant.prefix,
         Principal::Caller(_) => &[],
     };
+
     if let Some(name) = camera_name(prefix) {
         return Some(name);
     }
@@ -63,6 +70,7 @@ fn sending_camera<'a>(principal: &'a Principal, target: &'a [u8]) -> Option<&'a 
     principal.may(Access::Add, target).then_some(name)
 }
 
+/// Returns `NAME` for a key or prefix that begins with `cams/NAME/`.
 fn camera_name(key: &[u8]) -> Option<&str> {
     let path = key.strip_prefix(CAMERA_BUCKET.as_bytes())?.strip_prefix(b"/")?;
     let end = path.iter().position(|byte| *byte == b'/')?;

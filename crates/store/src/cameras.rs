@@ -1,5 +1,8 @@
-//! Cameras. Administrators add and remove them, because each has an access key. Whoever may read a camera's folder
-//! sees it listed.
+//! Adds, removes and lists cameras. A camera has a folder, `cams/NAME/`, and an access key that adds files
+//! there.
+//!
+//! Because of that key, only administrators change cameras. Whoever may read a camera's folder sees the
+//! camera listed.
 
 use node::{clock::now, requests::fate_unknown};
 use replica::{
@@ -17,40 +20,47 @@ use crate::{
     view::View,
 };
 
-/// A name that needs no escaping in a key, a URL or a shell.
+/// A valid camera name. It needs no escaping in a key, a URL or a shell.
 pub struct CameraName(String);
 
+/// A request to add a camera, with the id and the secret of its new access key.
 pub struct NewCamera {
     pub name: CameraName,
     pub key_id: String,
     pub secret: String,
+    /// The time without pictures after which the camera counts as silent; `None` lets the cluster choose.
     pub silent_after_s: Option<u64>,
-    /// A retry with the same id returns the camera that the first attempt added.
+    /// The client's id of this request. A retry with the same id returns the camera that the first attempt
+    /// added.
     pub request: Option<u64>,
 }
 
+/// The result of `Handle::add_camera`.
 pub struct AddedCamera {
     pub camera: Camera,
     pub key: AccessKey,
-    /// `None` if somebody has deleted it meanwhile.
+    /// The cameras' bucket; `None` if somebody has deleted it meanwhile.
     pub bucket: Option<Bucket>,
+    /// Whether the bucket was created together with this camera.
     pub is_bucket_new: bool,
-    /// Its folder has files.
+    /// Whether the camera's folder already has files.
     pub is_adopted: bool,
 }
 
+/// A camera as it is listed, with the totals of its folder.
 pub struct CameraStatus {
-    /// The id of the access key is empty, except for administrators.
+    /// The camera's settings. `key_id` is empty unless the principal is an administrator.
     pub camera: Camera,
+    /// False if the camera's access key no longer exists.
     pub has_key: bool,
     pub summary: FolderSummary,
-    /// After how long it counts as silent; `None` if it is not watched.
+    /// The time without pictures after which the camera counts as silent; `None` if it is not watched.
     pub silence_limit_s: Option<u64>,
     pub wrong_clock: Option<WrongClock>,
 }
 
 impl CameraName {
-    /// The error is the rule that the name breaks.
+    /// Validates a name. The error is the rule that the name breaks.
     pub fn new(name: &str) -> Result<CameraName, &'static str> {
         if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
             return Err("use only A-Z, a-z, 0-9, `.`, `_` and `-`");
@@ -69,7 +79,8 @@ impl CameraName {
 }
 
 impl Handle {
-    /// Returns `None` if the name is taken.
+    /// Adds a camera and its access key, and creates the cameras' bucket if it is missing. Returns `None` if
+    /// the name is taken.
     pub async fn add_camera(&self, new: NewCamera) -> Result<Option<AddedCamera>> {
         let NewCamera { name: CameraName(name), key_id, secret, silent_after_s, request } = new;
         let camera = Camera { name, key_id, silent_after_s, added: now(), request };
@@ -82,6 +93,7 @@ impl Handle {
             allow_http: true,
             made: camera.added,
         };
+
         let is_added = self.change_cameras(CameraChange::Add { camera: camera.clone(), key }).await?;
         match self.view(move |view| view.added_camera(&camera)).await {
             // The entry has taken effect, so a failed read must not be reported as "not executed".
@@ -94,18 +106,21 @@ impl Handle {
         }
     }
 
-    /// `None` lets the cluster choose the time. Returns false if there is no such camera.
+    /// Sets after how long a camera counts as silent; `None` lets the cluster choose. Returns false if there
+    /// is no such camera.
     pub async fn set_camera(&self, name: CameraName, silent_after_s: Option<u64>) -> Result<bool> {
         self.principal().check_admin()?;
         self.change_cameras(CameraChange::Set { name: name.0, silent_after_s }).await
     }
 
-    /// Revokes its access key and keeps its pictures. Returns false if there is no such camera.
+    /// Removes a camera and revokes its access key, but keeps its pictures. Returns false if there is no such
+    /// camera.
     pub async fn remove_camera(&self, name: CameraName) -> Result<bool> {
         self.change_cameras(CameraChange::Remove { name: name.0 }).await
     }
 
-    /// Returns false if the name is taken, or if the camera's access key was revoked here.
+    /// Restores a camera from a backup. Returns false if the name is taken, or if the camera's access key was
+    /// revoked in this cluster.
     pub async fn restore_camera(&self, camera: Camera) -> Result<bool> {
         self.change_cameras(CameraChange::Restore(camera)).await
     }
@@ -124,7 +139,8 @@ impl Handle {
 }
 
 impl View<'_> {
-    /// The camera, if this attempt or an earlier one of the same request has added it.
+    /// Reads back the camera that this attempt, or an earlier one of the same request, has added. Returns
+    /// `None` if the name belongs to another camera, or if the camera or its key is gone.
     fn added_camera(self, requested: &Camera) -> Result<Option<AddedCamera>> {
         let is_own = |existing: &Camera| {
             existing.key_id == requested.key_id
@@ -134,8 +150,10 @@ impl View<'_> {
             return Ok(None);
         };
         let Some(key) = state::access_key(self.state, &camera.key_id)? else { return Ok(None) };
+
         let bucket = state::bucket(self.state, CAMERA_BUCKET)?;
-        // One entry gives both the same time. Unlike its outcome, that is still there for a retry.
+        // A log entry that creates both the bucket and the key gives them the same time. Unlike the entry's
+        // outcome, these times are still available to a retry.
         let is_bucket_new = bucket.as_ref().is_some_and(|bucket| bucket.made == key.made);
         let is_adopted = self.first(&key.prefix)?.is_some();
         Ok(Some(AddedCamera { camera, key, bucket, is_bucket_new, is_adopted }))
@@ -158,14 +176,17 @@ impl View<'_> {
             if self.principal.check_admin().is_err() {
                 camera.key_id.clear();
             }
+
             let mut summary = summary(self, camera.folder().as_bytes(), now())?;
             let watch = state::camera_watch(self.state, &camera)?;
             let last_arrival = watch.last_writes.into_iter().filter(|written| written.ms > 0).max();
             summary.last_write = summary.last_write.max(last_arrival);
+
             let silence_limit_s = if has_key { rules::silence_limit_s(watch.limit_s) } else { None };
             let wrong_clock = wrong_clock(self, &camera.folder())?;
             Ok(CameraStatus { camera, has_key, summary, silence_limit_s, wrong_clock })
         };
+
         self.readable_cameras()?.into_iter().map(status).collect()
     }
 }

@@ -8,6 +8,7 @@ use crate::{access_keys::Keyring, error::Result, handle::Handle};
 
 const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 
+/// The reason why a set of CORS rules is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidCors {
     #[error("a CORS rule needs an origin and a method")]
@@ -23,11 +24,13 @@ pub enum InvalidCors {
     TooLarge,
 }
 
+/// Checks that every rule is well-formed, and that the rules together are within the size limit.
 pub fn check_cors(rules: &[CorsRule]) -> Result<(), InvalidCors> {
     let is_pattern = |text: &String| {
         let is_plain = text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b',');
         is_plain && !text.is_empty() && text.matches('*').count() <= 1
     };
+
     for rule in rules {
         if rule.origins.is_empty() || rule.methods.is_empty() {
             return Err(InvalidCors::Incomplete);
@@ -39,6 +42,7 @@ pub fn check_cors(rules: &[CorsRule]) -> Result<(), InvalidCors> {
             return Err(InvalidCors::Pattern);
         }
     }
+
     if cors_fits(rules) { Ok(()) } else { Err(InvalidCors::TooLarge) }
 }
 
@@ -52,7 +56,9 @@ impl Handle {
     pub async fn set_cors(&self, bucket: &str, rules: Vec<CorsRule>) -> Result<bool> {
         self.check_bucket_owner(bucket)?;
         check_cors(&rules).map_err(|invalid| rejected(Reason::Malformed, invalid.to_string()))?;
-        // So deleting the rules also succeeds below the feature level, where there are none.
+
+        // Skipping the write lets a deletion of the rules succeed even below the feature level of CORS, where
+        // no bucket has any.
         if self.cors(bucket).await? == rules {
             return Ok(false);
         }
@@ -61,7 +67,8 @@ impl Handle {
 }
 
 impl Keyring {
-    /// For preflight requests, which have no credentials. Empty if there is no such bucket.
+    /// Returns a bucket's rules for a preflight request, which has no credentials. The list is empty if there
+    /// is no such bucket.
     pub async fn cors(&self, bucket: &str) -> Result<Vec<CorsRule>> {
         let state = self.store.node.state();
         let bucket = bucket.to_owned();

@@ -1,4 +1,4 @@
-//! The bytes of a value on their way to a client.
+//! Streams the bytes of a value to a client. Permits limit how many large values a listener sends at a time.
 
 use std::{
     pin::Pin,
@@ -50,7 +50,7 @@ impl Handle {
         Ok(Download::new(outgoing(self.node(), value, offset, length).await?, length, None))
     }
 
-    /// Whether some of the value's bytes are known to have no intact copy. It reads none of them.
+    /// Returns whether some of the value's bytes are known to have no intact copy, without reading them.
     pub async fn is_lost(&self, object: &Object) -> Result<bool> {
         Ok(is_lost(self.node(), &object.record.value).await?)
     }
@@ -61,6 +61,8 @@ impl Handle {
         Ok(Download::new(outgoing(self.node(), &uploaded.received.value, 0, length).await?, length, None))
     }
 
+    /// Takes one of the listener's download permits. On the relayed route this waits up to `PERMIT_TIMEOUT`;
+    /// on the others it fails at once if no permit is free.
     pub(crate) async fn download_permit(&self) -> Result<OwnedSemaphorePermit> {
         let downloads = self.store.downloads.clone();
         let permit = match self.route {
@@ -79,6 +81,7 @@ impl Download {
         Download { chunks, remaining: length, _permit: permit }
     }
 
+    /// The number of bytes that the stream has yet to yield; 0 after an error.
     pub fn remaining(&self) -> u64 {
         self.remaining
     }
@@ -91,6 +94,7 @@ impl Stream for Download {
         if self.remaining == 0 {
             return Poll::Ready(None);
         }
+
         let truncated = || Err(not_executed(Reason::BlobMissing, "the value ended too early"));
         let chunk = ready!(self.chunks.poll_recv(cx)).unwrap_or_else(truncated);
         self.remaining = chunk.as_ref().map_or(0, |bytes| self.remaining.saturating_sub(bytes.len() as u64));

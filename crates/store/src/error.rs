@@ -8,20 +8,24 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The message is about the principal alone, so it reveals nothing about the data.
+    /// The principal lacks a permission. The message is about the principal alone, so it reveals nothing
+    /// about the data.
     #[error("{0}")]
     Denied(String),
     #[error("there is no such key")]
     NotFound,
-    /// With the bucket's name, unless the bucket was deleted during the request.
+    /// Holds the bucket's name, or `None` if the bucket turned out to be missing only when a write was
+    /// applied.
     #[error("there is no such bucket")]
     NoBucket(Option<String>),
     #[error("there is no such upload")]
     NoUpload,
-    /// With what the key holds now.
+    /// Holds the key's current state, or `None` if the key is absent. Also `None` if a file found no free
+    /// name.
     #[error("the condition of the write does not hold")]
     ConditionFalse(Option<Meta>),
-    /// The value to copy, or the parts to join, changed after they were read.
+    /// Something that the operation relies on changed after it was read: the value to copy, the parts to
+    /// join, a trash entry or a mirror.
     #[error("the source has changed")]
     SourceChanged,
     /// The parts of a value belong to one key, and only buckets have such values.
@@ -31,7 +35,7 @@ pub enum Error {
     BucketNotEmpty,
     #[error("the bucket would be larger than its rules allow")]
     BucketFull,
-    /// With the naming rule that it breaks.
+    /// The bucket's name is invalid. Holds the naming rule that it breaks.
     #[error("this name {0}")]
     BucketName(&'static str),
     #[error("the bucket `kept` is for files that users chose to keep; it cannot have deletion rules")]
@@ -48,7 +52,7 @@ pub enum Error {
     /// The write's stamp was used for another kind of write before.
     #[error("the outcome of the write is unknown")]
     UnexpectedOutcome,
-    /// The node or the cluster did not carry it out, or did not confirm it.
+    /// The node or the cluster did not execute the operation, or did not confirm it.
     #[error(transparent)]
     Node(node::Error),
 }
@@ -71,7 +75,7 @@ impl From<replica::Error> for Error {
     }
 }
 
-/// For an outcome other than the one that the write was for.
+/// Converts an outcome other than the success that the caller expected.
 impl From<Outcome> for Error {
     fn from(outcome: Outcome) -> Error {
         match outcome {
@@ -96,7 +100,8 @@ pub fn optional<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// As [`optional`], for protocols that treat what the principal may not read as missing.
+/// Like [`optional`], but also turns a denial or a missing bucket into `None`. For protocols that treat
+/// unreadable keys as missing.
 pub fn visible<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(Error::Denied(_) | Error::NoBucket(_)) => Ok(None),
@@ -104,7 +109,7 @@ pub fn visible<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// The result of a write to one key.
+/// Converts the outcome of a write to one key. Returns the key's new state, or `None` after a delete.
 pub(crate) fn write_result(outcome: Outcome) -> Result<Option<Meta>> {
     match outcome {
         Outcome::Done(meta) => Ok(meta),
@@ -112,12 +117,12 @@ pub(crate) fn write_result(outcome: Outcome) -> Result<Option<Meta>> {
     }
 }
 
-/// The result of a write that gives a key a value.
+/// Converts the outcome of a write that stores a value.
 pub(crate) fn stored_meta(outcome: Outcome) -> Result<Meta> {
     write_result(outcome)?.ok_or(Error::UnexpectedOutcome)
 }
 
-/// Whether a write to a bucket, an upload or an access key changed anything.
+/// Returns whether a write to a bucket, an upload, an access key or a similar record changed anything.
 pub(crate) fn has_changed(outcome: Outcome) -> Result<bool> {
     match outcome {
         Outcome::Object(ObjectOutcome::Changed) => Ok(true),

@@ -20,12 +20,12 @@ pub struct Fixture {
 }
 
 impl Fixture {
-    /// Each key has the value `value`, written at 1 ms.
+    /// Creates a state with these keys. Each has the value `value`, written at 1 ms.
     pub fn named<K: Into<Vec<u8>>>(keys: impl IntoIterator<Item = K>) -> Fixture {
         Fixture::written(keys.into_iter().map(|key| (key, 1)))
     }
 
-    /// Each key is written at its time in milliseconds.
+    /// Creates a state with these keys, each written at the given time in milliseconds.
     pub fn written<K: Into<Vec<u8>>>(keys: impl IntoIterator<Item = (K, u64)>) -> Fixture {
         Fixture::applying(keys.into_iter().map(|(key, ms)| Operation::Store {
             key: Key::new(key.into()).expect("the key is valid"),
@@ -36,6 +36,7 @@ impl Fixture {
         }))
     }
 
+    /// Creates a state with the bucket `cams`, and applies the operations to it.
     pub(crate) fn applying(operations: impl IntoIterator<Item = Operation>) -> Fixture {
         let bucket = Operation::Bucket(BucketChange::Make { name: "cams".into(), at: WallTime::default() });
         let principal = Principal::Caller(Caller { remote: None, proven: ProvenIdentity::Open });
@@ -44,6 +45,7 @@ impl Fixture {
         fixture
     }
 
+    /// Applies the operations as one batch of log entries.
     pub(crate) fn apply(&self, operations: impl IntoIterator<Item = Operation>) {
         let mut level = state::level(&self.state).expect("memory does not fail");
         let entry = |(index, operation)| {
@@ -53,24 +55,27 @@ impl Fixture {
             let command = Command { session: None, operation, origin };
             Entry { id: LogId::new(Term(1), index), payload: Payload::Command(command.encode().into()) }
         };
+
         let next_index = self.view().revision().expect("memory does not fail") + 1;
         let entries: Vec<Entry> = (next_index..).zip(operations).map(entry).collect();
         state::apply(&self.state, &entries).expect("memory does not fail");
     }
 
-    /// As the node that receives a command does.
+    /// Classifies the pictures and videos that an operation stores, as the node that receives it would.
     fn classify_media(&self, operation: &Operation) -> Option<Vec<(u16, Media)>> {
         let (Operation::Copy { from, key, metadata, .. } | Operation::Move { from, key, metadata, .. }) =
             operation
         else {
             return media::of_operation(operation);
         };
+
         let value = state::get(&self.state, from).expect("memory does not fail")?.value;
         let stored = StoredValue { state: &self.state, blobs: None, value: &value };
         let classification = media::decide(key.as_bytes(), metadata, &|at, length| stored.read(at, length));
         Some(Vec::from_iter(classification.map(|media| (0, media))))
     }
 
+    /// Replaces the principal with an access key.
     pub fn with_access_key(self, role: AccessRole, prefix: &str) -> Fixture {
         Fixture { principal: Principal::Key(access_key(role, prefix)), ..self }
     }
@@ -92,7 +97,7 @@ pub fn access_key(role: AccessRole, prefix: &str) -> AccessKey {
     }
 }
 
-/// A file of `size` bytes that begins as a JPEG with this EXIF time, `2025:07:13 10:15:42`.
+/// Returns a file of `size` bytes that begins like a JPEG with this EXIF time, such as `2025:07:13 10:15:42`.
 pub fn photograph(time: &str, size: usize) -> Vec<u8> {
     let mut file = [
         &b"\xff\xd8\xff\xe1\0\x48Exif\0\0MM\0*\0\0\0\x08"[..],

@@ -1,5 +1,5 @@
-//! Folder listings. A folder is a common prefix of keys, up to a delimiter. It is listed once and its keys are
-//! skipped, so a folder of 100,000 pictures costs one scan.
+//! Folder listings. A folder is a common prefix of keys, up to a delimiter. It is listed once and its keys
+//! are skipped, so a folder of 100,000 pictures costs one scan.
 
 use std::vec;
 
@@ -11,6 +11,7 @@ use crate::{
     view::View,
 };
 
+/// The default number of keys that one scan reads.
 const SCAN_ITEMS: usize = 256;
 /// Small values are read with their keys, so a scan also ends after this many bytes per item.
 const SCAN_BYTES_PER_ITEM: usize = 1 << 10;
@@ -20,6 +21,7 @@ const SCAN_BYTES_PER_ITEM: usize = 1 << 10;
 pub struct FolderEntry {
     pub key: Vec<u8>,
     pub head: Head,
+    /// The length of the prefix of `key` that names the subfolder; `None` for a file.
     folder_length: Option<usize>,
 }
 
@@ -34,13 +36,16 @@ impl FolderEntry {
 pub struct FolderIter<'a> {
     view: View<'a>,
     prefix: &'a [u8],
+    /// The prefix that is scanned: `prefix`, narrowed to the keys that the principal may read.
     readable: &'a [u8],
     delimiter: &'a [u8],
-    /// The range that is left to list.
+    /// The inclusive start of the range that is left to list.
     start: Vec<u8>,
+    /// The exclusive end of that range; `None` if it is unbounded.
     end: Option<Vec<u8>>,
     is_reversed: bool,
     scan_items: usize,
+    /// The keys of the last scan that have not been consumed yet.
     buffer: vec::IntoIter<(Vec<u8>, Head)>,
     scans: usize,
 }
@@ -83,7 +88,8 @@ impl<'a> FolderIter<'a> {
         FolderIter { scan_items, ..self }
     }
 
-    /// The bound at which another listing in the same direction would continue.
+    /// Returns the bound at which another listing can continue this one. Pass it to `starting_at`, or to
+    /// `before` if the listing is reversed.
     pub fn position(&self) -> &[u8] {
         if self.is_reversed { self.end.as_deref().unwrap_or_default() } else { &self.start }
     }
@@ -104,18 +110,22 @@ impl<'a> FolderIter<'a> {
             if is_below || is_above {
                 continue;
             }
+
+            // Move the bound past this entry, and so past all keys of a subfolder.
             let folder = common_prefix(&key, self.prefix, self.delimiter);
             if self.is_reversed {
                 self.end = Some(folder.unwrap_or(&key).to_vec());
             } else {
                 self.start = folder.map_or_else(|| successor(&key), prefix_end);
             }
+
             let folder_length = folder.map(<[u8]>::len);
             return Ok(Some(FolderEntry { key, head, folder_length }));
         }
         Ok(None)
     }
 
+    /// Returns the next key from the buffer, which a scan from the current bound refills when it is empty.
     fn next_key(&mut self) -> Result<Option<(Vec<u8>, Head)>> {
         if self.buffer.len() == 0 {
             let store = self.view.state;
@@ -129,6 +139,7 @@ impl<'a> FolderIter<'a> {
             self.buffer = page.into_iter();
             self.scans += 1;
         }
+
         Ok(self.buffer.next())
     }
 }
@@ -161,6 +172,7 @@ mod tests {
         let mut dir = fixture.view().list_dir(b"cams/", b"/").unwrap();
         assert_eq!(names(&mut dir), ["cams/front/", "cams/z"]);
         assert_eq!(dir.scans(), 3, "the folder, the file, and the end");
+
         let mut dir = fixture.view().list_dir(b"cams/", b"/").unwrap().reversed();
         assert_eq!(names(&mut dir), ["cams/z", "cams/front/"]);
         assert_eq!(dir.scans(), 2);
@@ -174,6 +186,7 @@ mod tests {
         assert_eq!(names(&mut view.list_dir(b"cams/", b"/").unwrap()), ["cams/front/"]);
         assert!(view.last_before(b"cams/", b"cams/c").unwrap().is_none());
         assert!(matches!(view.get(&Key::new(keys[0]).unwrap()), Err(Error::Denied(_))));
+
         let fixture = Fixture::named(keys).with_access_key(AccessRole::Write, "");
         assert!(matches!(fixture.view().first(b"cams2/"), Err(Error::NoBucket(_))));
         assert!(matches!(fixture.view().head(&Key::new(keys[2]).unwrap()), Err(Error::NoBucket(_))));
@@ -186,6 +199,7 @@ mod tests {
         };
         let keys: Vec<Vec<u8>> = (0..400).map(key).collect();
         let fixture = Fixture::named(keys.iter().cloned());
+
         for end in &keys {
             let expected = keys.iter().filter(|key| *key < end).max();
             let found = fixture.view().last_before(b"a/", end).unwrap().map(|(key, _)| key);

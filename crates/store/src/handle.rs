@@ -1,4 +1,7 @@
-//! The store, and one request's access to it.
+//! The `Store` of a listener, and the `Handle` through which one request reads and writes it.
+//!
+//! This file has the steps that the operations share: the read barrier, the permission checks of writes, and
+//! the route to the leader. A *stamp* identifies a write within a session, so that a retry executes once.
 
 use std::sync::{
     Arc,
@@ -32,13 +35,16 @@ use crate::{
     view::View,
 };
 
-/// Large values that one listener reads at a time.
+/// The maximum number of large values that one listener sends to its clients at a time.
 const DOWNLOADS_MAX: usize = 24;
 
-/// Cheap to clone. Each listener has its own, so that the slow clients of one protocol do not block another.
+/// A listener's entry point to the node's data. Cheap to clone.
+///
+/// Each listener has its own store, so that the slow clients of one protocol do not block another protocol.
 #[derive(Clone)]
 pub struct Store {
     pub(crate) node: Arc<Node>,
+    /// The permits for downloads of large values.
     pub(crate) downloads: Arc<Semaphore>,
     pub(crate) upload_ids: Arc<OnceCell<UploadIds>>,
     pub(crate) verifier: Arc<SecretVerifier>,
@@ -56,7 +62,7 @@ impl Store {
         }
     }
 
-    /// A store for another listener, which counts wrong secrets together with this one.
+    /// Creates a store for another listener. It has its own limits, but shares the count of wrong secrets.
     pub fn for_listener(&self) -> Store {
         Store { verifier: self.verifier.clone(), ..Store::new(self.node.clone()) }
     }
@@ -65,7 +71,7 @@ impl Store {
         &self.node
     }
 
-    /// Begins a request of a gRPC client. Access keys come from a [`crate::Keyring`].
+    /// Begins a request of a gRPC client. The handle for an access key comes from a [`crate::Keyring`].
     pub fn handle(&self, caller: Caller) -> Handle {
         Handle::new(self, Principal::Caller(caller), Instant::now(), false)
     }
@@ -82,11 +88,12 @@ impl Store {
 /// How a write reaches the leader.
 #[derive(Clone, Copy)]
 pub(crate) enum WriteRoute {
-    /// This node forwards it, and retries with a stamp of its own.
+    /// This node forwards the write, and retries it with a stamp of its own.
     Relayed,
     /// This node must lead. The client follows redirects, and retries with this stamp.
     Direct(Option<Stamp>),
-    /// A gRPC call without a session. It is relayed if this node does not lead, until the caller's deadline.
+    /// For a gRPC call without a session. If this node does not lead, it relays the write until the caller's
+    /// deadline.
     Plain(Option<Instant>),
 }
 
@@ -95,6 +102,7 @@ pub struct Handle {
     pub(crate) store: Store,
     principal: Arc<Principal>,
     pub(crate) route: WriteRoute,
+    /// When the request began, for the latency metrics.
     pub(crate) started: Instant,
     /// A key and its revision; see [`Handle::owning`].
     pub(crate) owned_key: Option<(Key, u64)>,
@@ -131,13 +139,14 @@ impl Handle {
         }
     }
 
-    /// For a client that finds the leader and retries by itself. Its writes fail at other nodes with a redirect,
-    /// and its transfers fail instead of waiting for a permit.
+    /// Adapts the handle to a client that finds the leader and retries by itself. Writes fail with a redirect
+    /// unless this node leads, and transfers fail instead of waiting for a permit.
     pub fn at_leader(self, stamp: Option<Stamp>) -> Handle {
         Handle { route: WriteRoute::Direct(stamp), ..self }
     }
 
-    /// For a gRPC write. A client with a session [finds the leader](Handle::at_leader); any node serves the others.
+    /// Chooses the route for a gRPC write. A client with a session [finds the leader](Handle::at_leader)
+    /// itself. The writes of other clients are relayed, if the leader supports that.
     pub async fn for_call(self, stamp: Option<Stamp>, deadline: Option<Instant>) -> Handle {
         if stamp.is_some() || !self.may_relay().await {
             return self.at_leader(stamp);
@@ -145,20 +154,24 @@ impl Handle {
         Handle { route: WriteRoute::Plain(deadline), ..self }
     }
 
-    /// A leader of the first release accepts no relayed writes.
+    /// Returns whether this node knows that the leader accepts relayed writes. That needs feature level 1,
+    /// which the first release lacks.
     async fn may_relay(&self) -> bool {
         let node = self.node();
         if node.features().level() >= levels::OBJECTS {
             return true;
         }
+
         // A follower that has just started may not know the level yet.
         let leader = node.member().and_then(|member| member.engine.status().leader);
         leader.is_some_and(|leader| leader != node.id())
             && is_active(node, levels::OBJECTS).await.unwrap_or(false)
     }
 
-    /// Lets a principal that may only add keys replace, copy and delete a value that it has just stored itself,
-    /// or an empty one, while the key still has that revision.
+    /// Lets a principal that may only add keys also replace, copy and delete `key`, while the key has
+    /// `revision`. `None` grants nothing.
+    ///
+    /// The caller vouches that the principal has just stored that value itself, or that the value is empty.
     pub fn owning(self, key: &Key, revision: Option<u64>) -> Handle {
         Handle { owned_key: revision.map(|revision| (key.clone(), revision)), ..self }
     }
@@ -171,12 +184,14 @@ impl Handle {
         &self.store.node
     }
 
-    /// Runs lookups on a thread that may block. They see every write that was acknowledged before the request.
+    /// Runs `read` on a thread that may block. Its lookups see every write that was acknowledged before the
+    /// request began.
     pub async fn view<T: Send + 'static>(
         &self,
         read: impl FnOnce(View<'_>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         self.barrier().await?;
+
         let node = self.node().clone();
         let principal = self.principal.clone();
         blocking(move || {
@@ -191,6 +206,7 @@ impl Handle {
         self.has_passed_barrier.store(false, Ordering::Relaxed);
     }
 
+    /// Waits for a read barrier, unless the handle has passed one that has not expired.
     pub(crate) async fn barrier(&self) -> Result<()> {
         if !self.has_passed_barrier.load(Ordering::Relaxed) {
             read_barrier(self.node()).await?;
@@ -199,7 +215,8 @@ impl Handle {
         Ok(())
     }
 
-    /// Checks a write of a value. Without the right to change keys, the condition must rule out replacing one.
+    /// Checks that the principal may store a value at `key`. The right to add suffices if `condition` rules
+    /// out replacing a value.
     pub(crate) fn check_put(&self, key: &Key, condition: Condition) -> Result<()> {
         match condition {
             Condition::Absent => self.principal.check(Access::Add, key.as_bytes()),
@@ -207,6 +224,8 @@ impl Handle {
         }
     }
 
+    /// Checks that the principal may replace or delete `key`. The right to add suffices if `condition` names
+    /// the revision that the handle owns.
     pub(crate) fn check_change(&self, key: &Key, condition: Condition) -> Result<()> {
         let is_own = self.owned_key.as_ref().is_some_and(|(owned_key, revision)| {
             owned_key == key && condition == Condition::Revision(*revision)
@@ -214,12 +233,14 @@ impl Handle {
         self.principal.check(if is_own { Access::Add } else { Access::Change }, key.as_bytes())
     }
 
-    /// Whether a write to this key counts as a camera's.
+    /// Returns whether a write to `key` counts as a camera's: the key is in the cameras' bucket, or the
+    /// principal lacks the right to change it.
     pub(crate) fn is_camera(&self, key: &Key) -> bool {
         bucket_of(key.as_bytes()) == CAMERA_BUCKET || !self.principal.may(Access::Change, key.as_bytes())
     }
 
-    /// Redirects a direct client before work is done that only the leader can finish.
+    /// Fails with a redirect if the route is direct and this node does not lead. Call it before work that
+    /// only the leader can finish.
     pub(crate) fn check_leader(&self) -> Result<()> {
         let node = self.node();
         let leader = member(node)?.engine.status().leader;
@@ -229,7 +250,8 @@ impl Handle {
         }
     }
 
-    /// Commits an operation whose permissions have been checked. `blob`: the one that it refers to.
+    /// Commits an operation whose permissions the caller has checked. `blob` is the blob that the operation
+    /// refers to, if any.
     pub(crate) async fn commit(
         &self,
         operation: Operation,
@@ -239,8 +261,10 @@ impl Handle {
         self.commit_with_media(operation, media, blob).await
     }
 
-    /// Finds out whether a stored value that gets a key is a picture or a video, and its time.
-    /// `from`: its former key and headers, whose time it may keep.
+    /// Classifies a stored value that is about to get `key` as a picture or a video, and determines its time.
+    /// `from` has the value's former key and headers, whose time it may keep.
+    ///
+    /// Returns the metadata to store, and the `media` argument of `commit_with_media`.
     pub(crate) async fn classify_media(
         &self,
         from: Option<(Key, Metadata)>,
@@ -255,17 +279,23 @@ impl Handle {
             let key = key.as_bytes();
             let stored = StoredValue { state: &*state, blobs: Some(&node.blobs().files), value: &value };
             let read = |at, length| stored.read(at, length);
+
             if let (Some((from, old)), Ok(key)) = (from, str::from_utf8(key)) {
                 metadata =
                     media::keep_time((&String::from_utf8_lossy(from.as_bytes()), &old), key, metadata, &read);
             }
+
             let classification = media::decide(key, &metadata, &read).map(|media| (0, media));
             Ok((metadata, Some(Vec::from_iter(classification))))
         };
         Ok(blocking(classify).await?)
     }
 
-    /// As [`Handle::commit`]. `media`: see [`Origin::media`].
+    /// Sends an authorized operation to the leader along this handle's route, and returns its outcome. The
+    /// handle's next read waits for a new barrier.
+    ///
+    /// Unlike [`Handle::commit`], it takes the classification of the value as a picture or video from the
+    /// caller; see [`Origin::media`].
     pub(crate) async fn commit_with_media(
         &self,
         operation: Operation,
@@ -274,6 +304,7 @@ impl Handle {
     ) -> Result<Outcome> {
         // The leader would refuse it too, but without naming the members that need an upgrade.
         self.store.require_level(operation.spec().level).await?;
+
         let origin =
             self.node().features().origin(self.principal.actor(), self.principal.check_admin().is_ok());
         let camera_picture = match (&operation, media.as_deref()) {
@@ -284,12 +315,15 @@ impl Handle {
             _ => None,
         };
         let origin = origin.map(|origin| Origin { media, ..origin });
+
         let session = match self.route {
             WriteRoute::Direct(session) => session,
             WriteRoute::Relayed | WriteRoute::Plain(_) => None,
         };
         let node = self.node();
         let proposal = Proposal::new(Command { session, operation, origin });
+
+        // Below this level, the leader accepts no relayed write of a value that expires.
         let must_write_here = proposal.expires() && !is_active(node, levels::RELAY_STREAM).await?;
         let outcome = match self.route {
             WriteRoute::Relayed if !must_write_here => objects::write_proposal(node, proposal, blob).await,
@@ -299,6 +333,8 @@ impl Handle {
             _ => objects::write_here(node, proposal, blob).await,
         };
         self.expire_barrier();
+
+        // Announce a camera's picture, so that its thumbnail can be made in the background.
         if let (Some(key), Ok(_)) = (camera_picture, &outcome) {
             self.node().thumbnails().record_arrival(key, Instant::now().into_std());
         }

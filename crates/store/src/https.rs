@@ -9,12 +9,15 @@ use replica::levels;
 
 use crate::{error::Result, handle::Handle};
 
-/// Well below the time that a client gives one attempt.
+/// How long to wait for a quorum to confirm the root. This is well below a client's timeout for one attempt.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Handle {
-    /// The root, as DER, and whether a quorum has confirmed that it is the current one. It is no secret, and is needed
-    /// to open the page of a cluster that is in trouble. Creates the authority if there is none yet.
+    /// Returns the root certificate as DER, and whether a quorum has confirmed that it is the current one.
+    /// Creates the authority if there is none yet.
+    ///
+    /// An unconfirmed root is returned too: it is not secret, and is needed to open the web page of a cluster
+    /// that is in trouble.
     pub async fn https_root(&self) -> Result<(Vec<u8>, bool)> {
         self.store.require_level(levels::OBJECTS).await?;
         let is_confirmed = matches!(timeout(CONFIRM_TIMEOUT, read_barrier(self.node())).await, Ok(Ok(())));

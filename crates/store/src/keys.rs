@@ -1,14 +1,15 @@
-//! The order of keys, and their parts.
+//! Helpers that compute the bounds of key ranges, and split keys into their parts. Keys sort by their bytes.
 
 /// Longest key of an object, without its bucket. S3 clients cannot name a longer one.
 pub const OBJECT_KEY_MAX_BYTES: usize = 1_024;
 
-/// The first key after this one.
+/// Returns the smallest key that sorts after `key`.
 pub fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
-/// The first key after all that begin with `prefix`, which must have a byte below 0xff.
+/// Returns the smallest key that sorts after all keys with this prefix. Panics unless `prefix` has a byte
+/// below 0xff.
 pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let last = prefix.iter().rposition(|byte| *byte != u8::MAX).expect("the prefix contains text");
     let mut next = prefix[..=last].to_vec();
@@ -16,7 +17,8 @@ pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     next
 }
 
-/// The key up to and including the first delimiter after `prefix`, if it has one.
+/// Returns `key` up to and including the first delimiter after `prefix`. Returns `None` if the key lacks the
+/// prefix or such a delimiter, or if the delimiter is empty.
 pub fn common_prefix<'a>(key: &'a [u8], prefix: &[u8], delimiter: &[u8]) -> Option<&'a [u8]> {
     if delimiter.is_empty() {
         return None;
@@ -25,7 +27,8 @@ pub fn common_prefix<'a>(key: &'a [u8], prefix: &[u8], delimiter: &[u8]) -> Opti
     Some(&key[..prefix.len() + at + delimiter.len()])
 }
 
-/// A key without the extension of its last part, and that extension with its dot.
+/// Splits a key before the extension of its file name: `a/b.jpg` becomes `a/b` and `.jpg`. A dot at the start
+/// of the file name begins no extension.
 pub fn split_extension(key: &str) -> (&str, &str) {
     let name_start = key.rfind('/').map_or(0, |slash| slash + 1);
     key.split_at(

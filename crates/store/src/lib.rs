@@ -1,17 +1,22 @@
-//! The store as gRPC, HTTP and FTP see it. A protocol parses a request, gets a [`Handle`] for its [`Principal`],
-//! calls it, and maps the [`Error`].
+//! The store as gRPC, HTTP and FTP see it. A protocol parses a request, gets a [`Handle`] for its
+//! [`Principal`], calls the handle, and maps the [`Error`] to its own errors.
 //!
-//! What every protocol needs happens here, once:
-//! - **Read barrier.** A handle serves one request. Its first read waits for a barrier, and so does the first read
-//!   after each of its writes. A [`Keyring`] passes its barrier on, so authenticating costs no second one.
+//! A handle takes care of the concerns that all protocols share:
+//! - **Read barrier.** A barrier waits until this node has applied every acknowledged write. A handle serves
+//!   one request. Its first read waits for a barrier, and so does the first read after each of its writes. A
+//!   [`Keyring`] passes its barrier on, so authenticating costs no second one.
 //! - **Permissions.** Every operation checks the principal. Access keys see only keys in buckets.
 //! - **Limits.** Values that can never fit are rejected early, and large transfers need a permit.
-//! - **Metrics.** `get`, `head` and a `latest` that finds nothing count as reads, and a streamed value as an upload.
-//!   The leader counts writes.
+//! - **Metrics.** `get`, `head` and a `latest` that finds nothing count as reads, and a streamed value as an
+//!   upload. The leader counts writes.
 //! - **Outcomes.** The node learns of each upload that is stored, fails or hangs.
 //!
+//! gRPC's batched calls are the exception: they check permissions and submit writes themselves, and only
+//! build their commands with the module `batch`.
+//!
 //! Writes are relayed to the leader, unless the client follows redirects itself ([`Handle::at_leader`]).
-//! Several lookups after one barrier go through a [`View`]. The replicated state itself never leaves this crate.
+//! Several lookups after one barrier go through a [`View`]. The replicated state itself never leaves this
+//! crate.
 
 mod access_keys;
 mod albums;

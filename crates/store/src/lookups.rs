@@ -1,7 +1,7 @@
 //! Linearizable reads of single keys, in batches.
 //!
-//! Reads that arrive together share one read barrier and one blocking task, which cost more than a lookup. A batch is
-//! closed before its barrier begins, so each read sees every write that was acknowledged before it.
+//! Reads that arrive together share one read barrier and one blocking task, which cost more than a lookup. A
+//! batch is closed before its barrier begins, so each read sees every write that was acknowledged before it.
 
 use std::{
     mem,
@@ -22,10 +22,11 @@ use tokio::{
     task::{spawn_blocking, yield_now},
 };
 
-/// Keys of one blocking task. A larger batch has several, because a card serves them in parallel.
+/// The maximum number of keys that one blocking task looks up. A larger batch is split, because an SD card
+/// serves reads in parallel.
 const TASK_KEYS_MAX: usize = 32;
 
-/// The batch that is open.
+/// Collects concurrent lookups. It holds the open batch, whose barrier has not begun yet.
 #[derive(Default)]
 pub struct LookupBatcher(Mutex<Vec<PendingLookup>>);
 
@@ -35,6 +36,7 @@ struct PendingLookup {
 }
 
 impl LookupBatcher {
+    /// Looks up a key as part of the open batch. The first lookup of a batch spawns the task that serves it.
     pub async fn get(self: &Arc<Self>, node: &Arc<Node>, key: Key) -> Result<Option<Record>, Error> {
         let (reply, response) = oneshot::channel();
         if self.add(PendingLookup { key, reply }) == 1 {
@@ -43,29 +45,32 @@ impl LookupBatcher {
         response.await.unwrap_or_else(|_| Err(stopping()))
     }
 
-    /// Returns the size of the batch.
+    /// Adds a lookup to the open batch, and returns the batch's new size.
     fn add(&self, lookup: PendingLookup) -> usize {
         let mut batch = self.0.lock().unwrap();
         batch.push(lookup);
         batch.len()
     }
 
+    /// Closes the open batch, waits for one read barrier, and answers all of the batch's lookups.
     async fn serve_batch(self: Arc<Self>, node: Arc<Node>) {
-        // The requests that have already arrived join the batch meanwhile.
+        // Yield, so that the requests that have already arrived can join the batch.
         yield_now().await;
         let mut batch = mem::take(&mut *self.0.lock().unwrap());
+
         if let Err(error) = read_barrier(&node).await {
             for lookup in batch {
                 let _caller_gone = lookup.reply.send(Err(error.clone()));
             }
             return;
         }
+
         while !batch.is_empty() {
             let part = batch.split_off(batch.len().saturating_sub(TASK_KEYS_MAX));
             let state = node.state();
             spawn_blocking(move || {
                 let results = Vec::from_iter(part.iter().map(|lookup| state::get(&*state, &lookup.key)));
-                // Replying only now wakes the runtime once.
+                // Reply only after all lookups, so that the runtime is woken once.
                 for (lookup, result) in part.into_iter().zip(results) {
                     let _caller_gone = lookup.reply.send(result.map_err(|error| unreadable(&error)));
                 }

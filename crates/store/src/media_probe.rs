@@ -1,5 +1,7 @@
-//! What a node reads from a file that arrives: its own time, and whether it is a picture. That is kept among its
-//! headers, which no client sees, for [`node::media`] to decide by.
+//! Reads from an arriving file when it was taken, and which format it has.
+//!
+//! The findings are stored in internal headers, which no client sees. [`node::media`] classifies the file by
+//! them.
 
 use std::sync::Arc;
 
@@ -17,14 +19,15 @@ use time::{PrimitiveDateTime, format_description::BorrowedFormatItem, macros::fo
 
 use crate::error::Result;
 
-/// The format of [`EXIF_TIME`]: when a photograph was taken, by its camera's clock. That header is never served.
-/// The index of pictures reads it too, so this format is fixed.
+/// The format of [`EXIF_TIME`]: when a photograph was taken, by its camera's clock. That header is never
+/// served. The index of pictures reads it too, so this format is fixed.
 const EXIF_FORMAT: &[BorrowedFormatItem<'_>] =
     format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
-/// They follow from the bytes, so they stay when a client replaces the headers.
+/// The headers that derive from a value's bytes. They are kept when a client replaces the headers.
 pub(crate) const CONTENT_HEADERS: [&str; 4] = [EXIF_TIME, RECORDING_TIME, VIDEO_TIME, SIGNATURE];
 
-/// The value of [`EXIF_TIME`] for a picture that was taken at this time, if the cluster stores such times.
+/// Formats `taken` as the value of [`EXIF_TIME`]. Returns `None` without a time, or if the cluster does not
+/// store such times yet.
 pub(crate) fn exif_header(node: &Node, taken: Option<PrimitiveDateTime>) -> Option<String> {
     let taken = taken?;
     if node.features().level() < levels::PICTURES {
@@ -33,18 +36,18 @@ pub(crate) fn exif_header(node: &Node, taken: Option<PrimitiveDateTime>) -> Opti
     taken.format(EXIF_FORMAT).ok()
 }
 
-/// `metadata` with the EXIF time of a value that is in memory.
+/// Sets the EXIF time in `metadata` from a value that is in memory.
 pub(crate) fn with_exif_time(node: &Node, mut metadata: Metadata, value: &[u8]) -> Metadata {
     metadata.set_header(EXIF_TIME, exif_header(node, exif::taken(value)));
     metadata
 }
 
-/// The first bytes of a value that is arriving, at most [`exif::BEGINNING_BYTES`]. They spare most pictures a read from
-/// the disk.
+/// The first bytes of an arriving value, at most [`exif::BEGINNING_BYTES`]. With them, most pictures need not
+/// be read back from the disk.
 #[derive(Default)]
 pub(crate) struct ValuePrefix(Vec<u8>);
 
-/// What a value says about itself.
+/// The times and the format that were found in a value's bytes.
 #[derive(Default)]
 pub(crate) struct ProbedMedia {
     pub exif_time: Option<PrimitiveDateTime>,
@@ -54,6 +57,8 @@ pub(crate) struct ProbedMedia {
 }
 
 impl ValuePrefix {
+    /// Takes the value's next bytes. Keeps enough to recognize the format, and more only if that format can
+    /// have an EXIF time.
     pub fn write(&mut self, mut bytes: &[u8]) {
         for limit in [SIGNATURE_BYTES, exif::BEGINNING_BYTES] {
             if limit == SIGNATURE_BYTES || exif::is_supported(&self.0) {
@@ -64,12 +69,14 @@ impl ValuePrefix {
         }
     }
 
-    /// `value`: all the bytes, which this node has just stored.
+    /// Probes the complete `value`, which this node has just stored. Reads it back only if its format can
+    /// have the time beyond the prefix.
     pub async fn finish(self, node: &Arc<Node>, value: &Value) -> Result<ProbedMedia> {
         let signature = media::sniff(&self.0);
         if !exif::may_be_anywhere(&self.0) && !video::is_supported(&self.0) {
             return Ok(ProbedMedia { exif_time: exif::taken(&self.0), signature, ..ProbedMedia::default() });
         }
+
         let node = node.clone();
         let value = value.clone();
         let probed = blocking(move || {
@@ -88,10 +95,13 @@ impl ValuePrefix {
 }
 
 impl ProbedMedia {
+    /// Records the findings in the headers of `metadata`. The signature is recorded only if neither the key
+    /// nor the content type identifies the file as a picture or a video.
     pub fn mark(&self, node: &Node, key: &Key, mut metadata: Metadata) -> Metadata {
         let is_declared_media =
             media::Kind::of(&String::from_utf8_lossy(key.as_bytes()), metadata.header("content-type"))
                 .is_some();
+
         metadata.set_header(EXIF_TIME, exif_header(node, self.exif_time));
         metadata.set_header(RECORDING_TIME, self.recording_time.clone());
         metadata.set_header(VIDEO_TIME, self.video_time_ms.map(|ms| ms.to_string()));
@@ -124,6 +134,7 @@ mod tests {
                 );
             }
         }
+
         let mut reader = ValuePrefix::default();
         reader.write(b"other files are not buffered");
         assert_eq!(reader.0.len(), SIGNATURE_BYTES);

@@ -1,13 +1,14 @@
-//! The extension of a file that comes without a key, from what its sender says about it or how it begins.
+//! Chooses the extension for a file that is uploaded without a key.
 
 use rules::media::{extension_of_type, is_type};
 
-/// What cameras send besides pictures and videos.
+/// The content types that cameras send besides pictures and videos, with their extensions.
 const TEXT_TYPES: [(&str, &str); 3] =
     [("application/json", "json"), ("text/csv", "csv"), ("text/plain", "txt")];
 pub const EXTENSION_MAX_BYTES: usize = 8;
 
-/// Letters and digits, at most [`EXTENSION_MAX_BYTES`].
+/// Derives an extension from the content type, else from the file's name, else from its first bytes. The
+/// result has at most [`EXTENSION_MAX_BYTES`] letters and digits, and no dot.
 pub fn extension(content_type: Option<&str>, file_name: Option<&str>, first_bytes: &[u8]) -> String {
     let content_type = content_type.unwrap_or_default();
     let of_text =
@@ -19,6 +20,7 @@ pub fn extension(content_type: Option<&str>, file_name: Option<&str>, first_byte
         .unwrap_or_else(|| rules::names::extension(first_bytes).to_owned())
 }
 
+/// Returns a file name's extension in lower case, if it is short and alphanumeric.
 fn extension_of_name(name: &str) -> Option<String> {
     let (_, extension) = name.rsplit_once('.')?;
     let is_extension = (1..=EXTENSION_MAX_BYTES).contains(&extension.len())

@@ -1,4 +1,8 @@
-//! Mirrors. Only an admin changes them, because their alerts reach everybody.
+//! The records of mirrors. A mirror is a worker that copies the files of a folder to a remote.
+//!
+//! Its *position* says how far it has copied, its *proof* holds the results of its checks of the copy, and
+//! its *fingerprint* identifies its folder and remote. Only an admin changes mirrors, because their alerts
+//! reach everybody.
 
 use proto::v1::Reason;
 use replica::{
@@ -17,7 +21,7 @@ use crate::{
 };
 
 impl View<'_> {
-    /// Those whose files the principal may read.
+    /// Returns the mirrors whose files the principal may read.
     pub fn mirrors(self) -> Result<Vec<MirrorStatus>> {
         self.principal.check_any(Access::Read)?;
         let mut mirrors = state::mirrors(self.state)?;
@@ -25,11 +29,14 @@ impl View<'_> {
         Ok(mirrors)
     }
 
+    /// Returns whether the cluster's feature level allows storing proofs.
     pub fn keeps_mirror_proofs(self) -> Result<bool> {
         Ok(state::level(self.state)? >= levels::MIRROR_PROOFS)
     }
 
-    /// `None` while the bucket's files are being listed by age. Fails if a mirror has not started that.
+    /// Returns one page of the files under `prefix` that were written in `revisions`, or `None` while the
+    /// bucket's age index is being built. Fails if the bucket has no such index; starting a mirror creates
+    /// it.
     pub fn written_files(self, prefix: &[u8], revisions: Revisions) -> Result<Option<WrittenFiles>> {
         self.principal.check(Access::Read, prefix)?;
         match self.bucket_with_age_index(prefix)? {
@@ -39,6 +46,7 @@ impl View<'_> {
         }
     }
 
+    /// Returns the bucket of `prefix` if it has an age index, even an incomplete one.
     fn bucket_with_age_index(self, prefix: &[u8]) -> Result<Option<state::Bucket>> {
         let name = String::from_utf8_lossy(state::bucket_of(prefix).unwrap_or_default());
         Ok(state::bucket(self.state, &name)?.filter(|bucket| bucket.usage.is_some()))
@@ -46,7 +54,8 @@ impl View<'_> {
 }
 
 impl Handle {
-    /// Writes nothing if the mirror is there with these settings.
+    /// Registers a mirror. Writes nothing if the mirror exists with these settings, and its bucket has an age
+    /// index.
     pub async fn start_mirror(&self, settings: MirrorSettings) -> Result<()> {
         let wanted = settings.clone();
         let is_started = self.view(move |view| {
@@ -59,12 +68,15 @@ impl Handle {
         Ok(())
     }
 
+    /// Saves a mirror's position. Fails with `SourceChanged` unless the mirror exists with this fingerprint.
     pub async fn save_mirror(&self, name: String, fingerprint: u64, position: MirrorPosition) -> Result<()> {
         self.change_mirror(MirrorChange::Save { name, fingerprint, position, at: node::clock::now() })
             .await
             .map(drop)
     }
 
+    /// Replaces a mirror's `expected` proof with `proof`, and saves `position` if given. Fails with
+    /// `SourceChanged` if the mirror is gone, or if another request has changed its fingerprint or proof.
     pub async fn prove_mirror(
         &self,
         name: String,
@@ -75,15 +87,18 @@ impl Handle {
     ) -> Result<()> {
         self.principal().check_admin()?;
         self.store.require_level(levels::MIRROR_PROOFS).await?;
+
         let at = node::clock::now();
         self.change_mirror(MirrorChange::Prove { name, fingerprint, expected, proof, position, at })
             .await
             .map(drop)
     }
 
-    /// Returns whether it was there. One that runs would only start again.
+    /// Removes a mirror, and returns whether it existed. Fails while the mirror runs, because its worker
+    /// would only register it again.
     pub async fn remove_mirror(&self, name: String) -> Result<bool> {
         self.principal().check_admin()?;
+
         let lock = state::mirror_lock(&name);
         if let Some(lock) = self.view(move |view| Ok(state::lock(view.state, &lock)?)).await? {
             let message = format!(
@@ -92,6 +107,7 @@ impl Handle {
             );
             return Err(node::error::rejected(Reason::Unspecified, message).into());
         }
+
         self.change_mirror(MirrorChange::Remove { name }).await
     }
 

@@ -1,4 +1,6 @@
-//! Multipart uploads. A principal that may only add keys can use them, but cannot complete one over an existing key.
+//! Multipart uploads, in which a value arrives as numbered parts that are joined at the end.
+//!
+//! A principal that may only add keys can use them, but cannot complete one over an existing key.
 
 use node::{
     clock::now,
@@ -22,12 +24,13 @@ use crate::{
 };
 
 impl Handle {
+    /// Returns the converter between upload numbers and ids. Its secret is fetched on first use.
     pub async fn upload_ids(&self) -> Result<&UploadIds> {
         let derive = || async { Ok(UploadIds::new(upload_secret(self.node()).await?)) };
         self.store.upload_ids.get_or_try_init(derive).await
     }
 
-    /// Returns the id of the new upload.
+    /// Begins a multipart upload to `key`, and returns its id.
     pub async fn begin_multipart(&self, key: Key, metadata: Metadata) -> Result<String> {
         self.principal().check(Access::Add, key.as_bytes())?;
         let ids = self.upload_ids().await?;
@@ -37,7 +40,8 @@ impl Handle {
         }
     }
 
-    /// The open upload with this id, if it is for `key`. `access`: `Read` to list its parts, `Add` to continue it.
+    /// Looks up the open upload with this id, which must be for `key`. Pass `Access::Read` to list its parts,
+    /// or `Access::Add` to continue it.
     pub async fn multipart(&self, access: Access, id: &str, key: &Key) -> Result<Multipart> {
         self.principal().check(access, key.as_bytes())?;
         let number = self.upload_ids().await?.number(id).ok_or(Error::NoUpload)?;
@@ -45,7 +49,7 @@ impl Handle {
         upload.filter(|upload| upload.key == *key).ok_or(Error::NoUpload)
     }
 
-    /// The open uploads for readable keys with this prefix.
+    /// Lists the open uploads for readable keys with this prefix.
     pub async fn multiparts(&self, prefix: String) -> Result<Vec<Multipart>> {
         self.view(move |view| {
             let readable = view.readable(prefix.as_bytes())?;
@@ -56,7 +60,7 @@ impl Handle {
         .await
     }
 
-    /// The parts with numbers above `after`.
+    /// Lists up to `max_items` parts with numbers above `after`.
     pub async fn parts(&self, upload: &Multipart, after: u16, max_items: usize) -> Result<Vec<Part>> {
         let list = upload.id;
         self.view(move |view| Ok(state::parts(view.state, list, after, max_items)?)).await
@@ -72,14 +76,16 @@ impl Handle {
         .await
     }
 
-    /// Adds what [`Handle::upload_part`] has received, replacing an earlier part of this number.
+    /// Adds a part that [`Handle::upload_part`] has received, replacing an earlier part with this number.
     pub async fn put_part(&self, upload: &Multipart, number: u16, mut part: UploadedValue) -> Result<()> {
         self.check_multipart(upload)?;
+
         let Value::Blob { hash, size } = part.received.value else { unreachable!("a part is always a blob") };
         let change = UploadChange::Part { upload: upload.id, number, hash, size, md5: part.md5(), at: now() };
         has_changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
+
         let value = exif_header(self.node(), part.probed.exif_time);
-        // Below level 6 both are `None`.
+        // The first part determines the value's EXIF time. Below feature level 6, both times are `None`.
         if number == 1 && value.as_deref() != upload.metadata.header(EXIF_TIME) {
             let change = UploadChange::Header { upload: upload.id, name: EXIF_TIME.into(), value };
             has_changed(self.commit(Operation::Upload(change), None).await?)?;
@@ -96,8 +102,8 @@ impl Handle {
         Ok(Download::new(outgoing_blobs(self.node(), blobs, 0, size), size, Some(permit)))
     }
 
-    /// Makes these parts the value of the key, unless the upload has changed since it was looked up. `hash` is
-    /// that of all their bytes, and `md5` that of their MD5s.
+    /// Joins these parts into the value of the upload's key, unless the upload has changed since it was
+    /// looked up. `hash` is the BLAKE3 hash of all their bytes, and `md5` is the MD5 of their MD5s.
     pub async fn complete_multipart(
         &self,
         upload: &Multipart,
@@ -107,6 +113,7 @@ impl Handle {
         condition: Condition,
     ) -> Result<Meta> {
         self.check_put(&upload.key, condition)?;
+
         let mut chosen = PartSet::default();
         parts.iter().for_each(|part| chosen.add(part.number));
         let size = parts.iter().map(|part| part.size).sum();
@@ -121,6 +128,7 @@ impl Handle {
             at,
             condition,
         };
+
         let metadata = Metadata { written: at, ..upload.metadata.clone() };
         let (_, media) = self
             .classify_media(None, &upload.key, metadata, Value::Parts { hash, size, list: upload.id })
@@ -134,6 +142,7 @@ impl Handle {
             .map(drop)
     }
 
+    /// Checks that the principal may continue or abort the upload.
     fn check_multipart(&self, upload: &Multipart) -> Result<()> {
         self.principal().check(Access::Add, upload.key.as_bytes())
     }

@@ -19,6 +19,7 @@ pub enum Access {
     Change,
 }
 
+/// The identity on whose behalf a request runs.
 #[derive(Clone, Debug)]
 pub enum Principal {
     /// A client of HTTP or FTP. It sees only keys in buckets.
@@ -28,12 +29,13 @@ pub enum Principal {
 }
 
 impl Principal {
-    /// Checks an access to a key, or to all keys that begin with `key`.
+    /// Checks that the principal has `access` to `key`, and thereby to all keys that begin with `key`.
     pub fn check(&self, access: Access, key: &[u8]) -> Result<()> {
         let credential = match self {
             Principal::Key(credential) => credential,
             Principal::Caller(caller) => return caller.may(required_role(access), Some(key)).map_err(denied),
         };
+
         let message = match credential.role {
             AccessRole::Add if access != Access::Add => {
                 "this access key only adds files (role add); it may not read, list or replace them"
@@ -66,6 +68,7 @@ impl Principal {
         }
     }
 
+    /// Returns the identity that is recorded with the principal's writes, for example in a trash entry.
     pub(crate) fn actor(&self) -> Actor {
         match self {
             Principal::Key(credential) => {
@@ -75,7 +78,8 @@ impl Principal {
         }
     }
 
-    /// The prefix to scan for a listing of `prefix`. An access key sees its own part of a wider listing.
+    /// Returns the prefix to scan for a listing of `prefix`, or fails if the principal may not read it. For
+    /// an access key, a wider listing is narrowed to the key's own prefix.
     pub fn readable<'a>(&'a self, prefix: &'a [u8]) -> Result<&'a [u8]> {
         let narrowed = match self {
             Principal::Key(credential) if credential.prefix.starts_with(prefix) => &credential.prefix[..],
@@ -157,6 +161,7 @@ mod tests {
         for access in [Access::Add, Access::Change] {
             assert!(message(AccessRole::Read, access).contains("(role read)"));
         }
+
         for (role, access) in [
             (AccessRole::Add, Access::Add),
             (AccessRole::Read, Access::Read),
@@ -184,6 +189,7 @@ mod tests {
             id: 1,
             grant: Grant { role: Role::Read, prefix: prefix.into() },
         };
+
         for prefix in ["", "ca", "cams/", "cams/front/"] {
             assert!(sees(bound(prefix)), "{prefix}");
         }

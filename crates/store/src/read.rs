@@ -22,7 +22,7 @@ use crate::{
 pub struct Object {
     pub key: Key,
     pub record: Record,
-    /// The rules of its bucket; looked up only for access keys.
+    /// The rules of the key's bucket. They are looked up only for access keys, and are the default otherwise.
     pub rules: BucketRules,
 }
 
@@ -32,7 +32,8 @@ impl Handle {
         self.count_read(self.find(key).await)
     }
 
-    /// As [`Handle::get`], for a request that reads nothing else. Many of these at once are cheaper.
+    /// Like [`Handle::get`], for a request that reads nothing else. Concurrent calls of gRPC clients are
+    /// batched, and share one read barrier.
     pub async fn get_record(&self, key: Key) -> Result<Record> {
         if self.principal().is_limited_to_buckets() {
             return Ok(self.get(&key).await?.record);
@@ -41,7 +42,7 @@ impl Handle {
         self.count_read(self.store.lookups.get(self.node(), key).await?.ok_or(Error::NotFound))
     }
 
-    /// The seconds that are left until a value expires.
+    /// Returns the seconds until a value expires, or `None` if it never does.
     pub fn time_to_live_s(&self, record: &Record) -> Option<u64> {
         Some(record.expires?.saturating_sub(self.node().timekeeper().clock().estimate(Instant::now())))
     }
@@ -59,7 +60,8 @@ impl Handle {
         self.object(key).await
     }
 
-    /// What a write to this key would replace. A principal that may only add keys learns this too.
+    /// Returns the head of the value that a write to `key` would replace, or `None` if the key is free. The
+    /// right to add suffices. The lookup counts as a step of an upload (see `upload_outcomes`).
     pub async fn existing(&self, key: &Key) -> Result<Option<Head>> {
         let key = key.clone();
         let lookup = self.view(move |view| {
@@ -69,7 +71,7 @@ impl Handle {
         UploadAttempt::default().observe(self.node(), 0, StepLocation::ThisNode, lookup).await
     }
 
-    /// The sizes of the parts that a value was uploaded in. Any other value is one part.
+    /// Returns the sizes of the parts of a value from a multipart upload. Any other value is one part.
     pub async fn part_sizes(&self, object: &Object) -> Result<Vec<u64>> {
         let Value::Parts { list, .. } = object.record.value else {
             return Ok(vec![object.record.value.size()]);
@@ -78,7 +80,8 @@ impl Handle {
         Ok(parts.into_iter().map(|part| part.size).collect())
     }
 
-    /// The node's recent changes, for a watch of `prefix`. They include every write acknowledged so far.
+    /// Returns the node's recent changes, for a watch of `prefix`. They include every write that was
+    /// acknowledged before the request.
     pub async fn changes(&self, prefix: &[u8]) -> Result<&Arc<ChangeHistory>> {
         self.principal().check(Access::Read, prefix)?;
         member(self.node())?;
@@ -87,7 +90,7 @@ impl Handle {
         Ok(self.node().changes())
     }
 
-    /// The caller has checked the permissions.
+    /// Looks up a value. The caller must have checked the permissions.
     pub(crate) async fn object(&self, key: &Key) -> Result<Object> {
         let key = key.clone();
         self.view(move |view| {
@@ -103,6 +106,8 @@ impl Handle {
         .await
     }
 
+    /// Counts a read in the metrics, and passes `result` through. A missing key or bucket counts as a read;
+    /// other errors do not.
     pub(crate) fn count_read<T>(&self, result: Result<T>) -> Result<T> {
         if let Ok(_) | Err(Error::NotFound | Error::NoBucket(_)) = result {
             self.node().counts().reads.add(self.started.elapsed());

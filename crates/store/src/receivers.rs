@@ -28,13 +28,14 @@ impl Handle {
         let url = settings.url.clone();
         let find = |all: Vec<Receiver>| all.into_iter().find(|receiver| receiver.settings.url == url);
         let existed = find(self.receivers().await?).is_some();
+
         has_changed(self.commit(Operation::Notify(NotifyChange::Add { settings, at: now() }), None).await?)?;
         // The entry has taken effect, so a failed read must not be reported as "not executed".
         let added = self.receivers().await.ok().and_then(find);
         Ok((added.ok_or_else(|| Error::Node(fate_unknown()))?, existed))
     }
 
-    /// Returns false if there is no such receiver.
+    /// Removes a receiver. Returns false if there is no such receiver.
     pub async fn remove_receiver(&self, id: u64) -> Result<bool> {
         self.principal().check_admin()?;
         has_changed(self.commit(Operation::Notify(NotifyChange::Remove { id }), None).await?)

@@ -1,5 +1,6 @@
-//! The trashes in the order of deletion. Each lookup reads a bounded number of entries, however many are hidden or
-//! outside the principal's prefix.
+//! Lists the entries of the trashes in the order of deletion, which is the order of their ids.
+//!
+//! Each lookup reads a bounded number of entries, however many are hidden or outside the principal's prefix.
 
 use std::collections::BinaryHeap;
 
@@ -7,30 +8,35 @@ use replica::{Key, state};
 
 use crate::{error::Result, keys::bucket_of, principal::Access, trash::TrashedFile, view::View};
 
-/// Entries that one page reads, including those that it leaves out.
+/// The maximum number of entries that one page reads, including those that it leaves out.
 const READ_ENTRIES_MAX: usize = 500;
 
+/// One page of trash entries.
 pub struct RecentlyTrashed {
-    /// With the names of their buckets, the newest first.
+    /// The entries with the names of their buckets, the newest first.
     pub entries: Vec<(String, TrashedFile)>,
-    /// `before` for the next page. A page may be empty without being the last.
+    /// The `before` argument for the next page; `None` after the last. A page may be empty without being the
+    /// last.
     pub next: Option<u64>,
 }
 
 impl View<'_> {
-    /// The entries with ids below `before` that are readable and not hidden, of one bucket or of all.
+    /// Returns one page of the entries with ids below `before` that are readable and not hidden. If `bucket`
+    /// is `None`, the page covers all buckets.
     pub fn recently_trashed(
         self,
         bucket: Option<&str>,
         before: u64,
         max_items: usize,
     ) -> Result<RecentlyTrashed> {
+        // To merge the trashes, the heap holds the newest unread id of each.
         let mut next_ids = BinaryHeap::new();
         for trash in self.trashes()? {
             if bucket.is_none_or(|name| name == trash.name) {
                 next_ids.extend(self.newest_id(&trash.name, before)?.map(|id| (id, trash.name)));
             }
         }
+
         let mut entries = Vec::new();
         let mut last_id = before;
         for _ in 0..READ_ENTRIES_MAX {
@@ -40,15 +46,17 @@ impl View<'_> {
             let Some((id, name)) = next_ids.pop() else { break };
             last_id = id;
             next_ids.extend(self.newest_id(&name, id)?.map(|id| (id, name.clone())));
+
             let entry = state::trash_entry(self.state, &name, id)?;
             let readable = entry.filter(|entry| self.principal.may(Access::Read, &entry.key));
             let file = readable.map(|entry| self.to_trashed_file(entry)).transpose()?;
             entries.extend(file.filter(|file| !file.is_hidden).map(|file| (name, file)));
         }
+
         Ok(RecentlyTrashed { entries, next: (!next_ids.is_empty()).then_some(last_id) })
     }
 
-    /// An id that is below those of all later deletions in this key's bucket. `None` if its trash is off.
+    /// Returns an id below those of all future deletions in this key's bucket, or `None` if its trash is off.
     pub fn trash_position(self, key: &Key) -> Result<Option<u64>> {
         self.check(Access::Read, key.as_bytes())?;
         let name = bucket_of(key.as_bytes());
@@ -58,7 +66,8 @@ impl View<'_> {
         Ok(Some(self.newest_id(&name, u64::MAX)?.unwrap_or_default()))
     }
 
-    /// The entry for the first value that this key has lost since a [`View::trash_position`].
+    /// Returns the entry of the first value that was deleted or replaced at `key` since a
+    /// [`View::trash_position`].
     pub fn trashed_since(self, key: &Key, position: u64) -> Result<Option<TrashedFile>> {
         let key = key.as_bytes();
         Ok(self.trashed(key, Some((key, position)), 1, usize::MAX)?.pop().filter(|entry| entry.key == key))

@@ -1,5 +1,5 @@
-//! Compares secrets in constant time, delays the answer to a wrong one, and logs those that a device has truncated.
-//! No part of a secret is logged.
+//! Compares secrets in constant time, delays the answer to a wrong one, and warns if a device has truncated
+//! its secret. No part of a secret is logged.
 
 mod throttle;
 
@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use self::throttle::GuessThrottle;
 
-/// A shorter beginning is not reported, so that the log cannot confirm a guess character by character.
+/// The shortest prefix of a secret that is reported as truncated. With a shorter one, the log could confirm a
+/// guess character by character.
 const TRUNCATED_MIN_BYTES: usize = 15;
 /// An access key is logged once in this time, however often its device tries.
 const LOG_PERIOD: Duration = Duration::from_secs(60);
@@ -18,23 +19,26 @@ const LOG_PERIOD: Duration = Duration::from_secs(60);
 #[derive(Debug, PartialEq, Eq)]
 enum SecretMatch {
     Right,
+    /// A prefix of the secret, of at least `TRUNCATED_MIN_BYTES`.
     Truncated,
     Wrong,
 }
 
+/// Checks the secrets of access keys. All listeners share one verifier.
 #[derive(Default)]
 pub(crate) struct SecretVerifier {
-    /// When each access key was last logged. Only existing keys get here, which bounds it.
+    /// When each access key was last logged, by id. Only existing keys are inserted, which bounds the map.
     last_logged: Mutex<BTreeMap<String, Instant>>,
     throttle: GuessThrottle,
 }
 
 impl SecretVerifier {
-    /// Waits before the answer to a wrong secret from this address.
+    /// Counts a wrong secret from this address, and waits until it may be answered.
     pub(crate) async fn delay(&self, from: IpAddr) {
         sleep(self.throttle.record_failure(from, Instant::now())).await;
     }
 
+    /// Returns whether `given` is the key's secret. Logs a warning if it is a truncated one.
     pub(crate) fn matches_secret(&self, key: &AccessKey, given: &str) -> bool {
         let verdict = compare(key.secret.as_bytes(), given.as_bytes());
         if verdict == SecretMatch::Truncated && self.claim_log_slot(&key.id, Instant::now()) {
@@ -47,6 +51,7 @@ impl SecretVerifier {
         verdict == SecretMatch::Right
     }
 
+    /// Returns whether this access key may be logged now, and if so, begins a new `LOG_PERIOD` for it.
     fn claim_log_slot(&self, id: &str, now: Instant) -> bool {
         let mut last_logged = self.last_logged.lock().unwrap();
         last_logged.retain(|_, at| now - *at < LOG_PERIOD);
@@ -55,7 +60,8 @@ impl SecretVerifier {
 }
 
 fn compare(secret: &[u8], given: &[u8]) -> SecretMatch {
-    // BLAKE3 hashes are compared in constant time. Only the lengths, which are no secret, decide what is hashed.
+    // BLAKE3 hashes are compared in constant time. Only the lengths, which are no secret, decide what is
+    // hashed.
     let is_prefix = blake3::hash(&secret[..given.len().min(secret.len())]) == blake3::hash(given);
     if is_prefix && given.len() == secret.len() {
         SecretMatch::Right

@@ -1,4 +1,8 @@
-//! The trashes of the buckets. An entry has the permissions of its key, and only an admin makes a trash keep less.
+//! Lists, restores and purges the entries of the buckets' trashes.
+//!
+//! An *entry* is a value that was deleted, replaced or moved away from its key, and has the permissions of
+//! that key. A value that a key has now is *live*. Only an admin may purge entries, or shorten the time for
+//! which a trash keeps them.
 
 use node::{auth::LOCAL_ID_MAX, media, retention::SizeLimit};
 use proto::v1::{Outcome, Reason};
@@ -19,39 +23,43 @@ use crate::{
     view::View,
 };
 
-/// A restore chooses another name if it loses a race for one, up to this many times.
+/// How often a restore tries to store a value. It chooses a name again whenever it loses the race for one.
 const ATTEMPTS_MAX: usize = 4;
-/// While the leader is still counting a bucket, a restore reads up to this many pages of its keys to learn its size.
+/// While the leader is still counting a bucket, a restore reads up to this many pages of its keys to learn
+/// its size.
 const SIZE_PAGES_MAX: usize = 16;
 const SIZE_PAGE_KEYS: usize = 1_000;
 const SIZE_PAGE_BYTES: usize = 1 << 20;
 
-/// An entry as a principal sees it.
+/// A trash entry as a principal sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrashedFile {
     pub id: u64,
     pub key: Vec<u8>,
     pub size: u64,
     pub kind: FileType,
-    /// That of the value, when it was live.
+    /// The revision that the value had when it was live.
     pub revision: u64,
     pub deleted: WallTime,
     pub written: Option<WallTime>,
-    /// For people. It contains names that users chose.
+    /// Who deleted the value, as text for people. It contains names that users chose.
     pub by: String,
-    /// The same bytes are live in its bucket, where the principal can read them.
+    /// Whether the same bytes are live in the bucket, at a key that the principal can read.
     pub is_hidden: bool,
+    /// Whether the value was moved to another key, rather than deleted or replaced.
     pub is_moved: bool,
     pub is_restored: bool,
-    /// If versions just before this one were purged for space: when the last of them had been replaced.
+    /// If the versions just before this one were purged for space, the time when the last of them was
+    /// replaced.
     pub gap_until: Option<WallTime>,
 }
 
+/// The result of restoring one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreOutcome {
-    /// This key has the bytes now. `is_new`: it did not before.
+    /// `key` has the bytes now. `is_new` is false if it had them already.
     At { key: Key, is_new: bool },
-    /// Why not, for people. Other entries are not affected.
+    /// The entry was not restored, for this human-readable reason. Other entries are not affected.
     Failed(&'static str),
 }
 
@@ -68,11 +76,13 @@ const UNCOUNTED: RestoreOutcome =
     RestoreOutcome::Failed("it may not fit, and the bucket is still being counted; try again in a minute");
 
 impl View<'_> {
-    /// The trashes that the principal may know of. Their sizes and losses are hidden unless it may read all of the bucket.
+    /// Returns the trashes that the principal may know of. A trash's sizes and losses are cleared unless the
+    /// principal may read the whole bucket.
     pub fn trashes(self) -> Result<Vec<Trash>> {
         self.principal.check_any(Access::Read)?;
         let mut trashes = state::trashes(self.state)?;
         trashes.retain(|trash| self.principal.check_bucket(&trash.name).is_ok());
+
         for trash in &mut trashes {
             if !self.principal.may(Access::Read, format!("{}/", trash.name).as_bytes()) {
                 trash.entries = 0;
@@ -85,7 +95,8 @@ impl View<'_> {
         Ok(trashes)
     }
 
-    /// One page of the entries whose keys begin with `prefix`, after the one with this key and id.
+    /// Returns one page of the entries whose keys begin with `prefix`. `after` is the key and the id of the
+    /// previous page's last entry.
     pub fn trashed(
         self,
         prefix: &[u8],
@@ -98,12 +109,15 @@ impl View<'_> {
         page.into_iter().map(|entry| self.to_trashed_file(entry)).collect()
     }
 
-    /// The value of an entry, for those who may read its key and the place to which it was moved. Its bucket may be gone.
+    /// Returns the value of an entry, even if its bucket is gone. The principal must be allowed to read both
+    /// the entry's key and the key to which the value was last moved.
     pub fn trashed_object(self, bucket: &str, id: u64) -> Result<Object> {
         self.principal.check_any(Access::Read)?;
         self.principal.check_bucket(bucket)?;
         let entry = state::trash_entry(self.state, bucket, id)?.ok_or(Error::NotFound)?;
         self.principal.check(Access::Read, &entry.key)?;
+
+        // If the last key is unknown, it could be any key of the bucket.
         let last_key = match state::whereabouts(self.state, &entry)? {
             Whereabouts::LiveAt(key) | Whereabouts::DeletedFrom(key) => key,
             Whereabouts::Unknown => format!("{bucket}/").into_bytes(),
@@ -111,15 +125,19 @@ impl View<'_> {
         if !self.principal.may(Access::Read, &last_key) {
             return Err(Error::NotFound);
         }
+
         let record = state::trashed_record(self.state, &entry)?;
         let now = state::expiry_time(self.state)?;
         if record.expires.is_some_and(|at| at <= now) {
             return Err(Error::NotFound);
         }
+
         let key = Key::new(entry.key).map_err(|_| Error::NotFound)?;
         Ok(Object { key, record, rules: BucketRules::default() })
     }
 
+    /// Describes an entry for the principal. The caller must have checked that the principal may read its
+    /// key.
     pub(crate) fn to_trashed_file(self, entry: TrashEntry) -> Result<TrashedFile> {
         let live_key = state::live_copy(self.state, &entry)?;
         let left_by_restore = entry.departure.as_ref().map(|departure| departure.is_restore);
@@ -129,6 +147,7 @@ impl View<'_> {
             Some(_) => FileType::Picture,
             None => FileType::Other,
         };
+
         Ok(TrashedFile {
             kind,
             id: entry.id,
@@ -145,7 +164,8 @@ impl View<'_> {
         })
     }
 
-    /// Names are not unique, so an admin also gets the id, with which to revoke the credential.
+    /// Describes who made a change. Names are not unique, so an admin also gets the id, with which to revoke
+    /// the credential.
     fn actor_name(self, actor: &Actor) -> Result<String> {
         let (kind, name, id) = match actor {
             Actor::Unknown => return Ok("unknown".into()),
@@ -159,14 +179,19 @@ impl View<'_> {
             }
             Actor::AccessKey { id, name } => ("key", name.clone(), id.clone()),
         };
+
         let id = if self.principal.check_admin().is_ok() { format!("({id})") } else { String::new() };
         Ok([kind, &name, &id].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" "))
     }
 
-    /// The entry and its value, if it can be restored. Apply needs its value, so one that no board has intact would block them all.
+    /// Returns an entry and its value, or as the inner error the reason why it cannot be restored.
+    ///
+    /// Reading the value also detects damage. Apply needs the value, so restoring one that no board has
+    /// intact would block all boards.
     fn restorable(self, bucket: &str, id: u64) -> Result<Result<(TrashEntry, Value), RestoreOutcome>> {
         let Some(entry) = state::trash_entry(self.state, bucket, id)? else { return Ok(Err(GONE)) };
         self.principal.check(Access::Change, &entry.key)?;
+
         let now = state::expiry_time(self.state)?;
         Ok(match state::trashed_record(self.state, &entry) {
             Err(error) if error.is_damaged_value() => {
@@ -179,13 +204,15 @@ impl View<'_> {
         })
     }
 
-    /// Whether apply could accept so many bytes although they exceed the bucket's limit. Just after a bucket's first
-    /// rules, it does not know the size of the older files, and `delete-oldest` would then evict them.
+    /// Returns whether apply could accept `added_bytes` although they exceed the bucket's limit. Just after a
+    /// bucket gets its first rules, apply does not know the size of the older files, and `delete-oldest`
+    /// would then evict them.
     fn may_overfill_unnoticed(self, bucket: &Bucket, added_bytes: u64) -> Result<bool> {
         let Some(max_bytes) = bucket.rules.max_bytes else { return Ok(false) };
         if !bucket.is_being_indexed {
             return Ok(false);
         }
+
         let prefix = format!("{}/", bucket.name);
         let mut after = Vec::new();
         let mut bytes = 0;
@@ -199,14 +226,18 @@ impl View<'_> {
             };
             after = last;
         }
+
+        // The bucket has too many keys to add up here, so assume the worst.
         Ok(true)
     }
 }
 
 impl Handle {
-    /// Returns false if the trash was so before. `at_least` leaves a longer time as it is.
+    /// Sets how long a bucket's trash keeps its entries; 0 turns it off. With `at_least`, a longer time stays
+    /// as it is. Returns false if nothing has changed.
     pub async fn set_trash(&self, name: &str, keep_s: u64, at_least: bool) -> Result<bool> {
         self.check_bucket_owner(name)?;
+
         let admin_check = self.principal().check_admin();
         let name = name.to_owned();
         let may_shorten = !at_least && admin_check.is_ok();
@@ -219,10 +250,12 @@ impl Handle {
                 )));
             }
         }
+
         self.change_bucket(BucketChange::SetTrash { name, keep_s, may_shorten }).await
     }
 
-    /// For the buckets that this product creates by itself.
+    /// Creates a bucket with the default trash, as is done for all buckets that rusty-kv creates by itself.
+    /// Returns false if the bucket exists already.
     pub async fn create_bucket_with_trash(&self, name: &str) -> Result<bool> {
         let is_new = self.create_bucket(name).await?;
         if is_new {
@@ -231,7 +264,8 @@ impl Handle {
         Ok(is_new)
     }
 
-    /// The bucket works without one, and `doctor` then suggests it.
+    /// Turns on a new bucket's trash, if the feature level allows it. A failure is only logged: the bucket
+    /// works without a trash, and `doctor` then suggests one.
     pub(crate) async fn enable_default_trash(&self, name: &str) {
         if self.node().features().level() >= levels::TRASH
             && let Err(error) = self.set_trash(name, TRASH_DEFAULT_S, true).await
@@ -240,8 +274,11 @@ impl Handle {
         }
     }
 
-    /// Restores these entries concurrently, and creates their bucket again if it is gone. If a key has other contents,
-    /// `overwrite` sends those to the trash; otherwise the value gets a free name beside them.
+    /// Restores these entries concurrently, and returns their outcomes in the order of `ids`. Creates their
+    /// bucket again if it is gone.
+    ///
+    /// If a key has other contents, `overwrite` sends those to the trash; otherwise the value gets a free
+    /// name beside them.
     pub async fn restore_trashed(
         &self,
         bucket: &str,
@@ -251,6 +288,7 @@ impl Handle {
         self.principal().check_any(Access::Change)?;
         self.principal().check_bucket(bucket)?;
         self.store.require_level(levels::TRASH).await?;
+
         let name = bucket.to_owned();
         let ids = ids.to_vec();
         let (entries, existing) = self
@@ -259,10 +297,12 @@ impl Handle {
                 Ok((entries?, state::bucket(view.state, &name)?))
             })
             .await?;
+
         if existing.is_none() && entries.iter().any(Result::is_ok) {
             self.create_bucket(bucket).await?;
             self.barrier().await?;
         }
+
         let bytes: u64 = entries.iter().flatten().map(|(_, value)| value.size()).sum();
         if let Some(existing) = existing.clone()
             && self.view(move |view| view.may_overfill_unnoticed(&existing, bytes)).await?
@@ -272,6 +312,7 @@ impl Handle {
         let may_overfill = existing.is_some_and(|existing| {
             existing.rules.max_bytes.is_some_and(|max| existing.usage.unwrap_or_default().bytes + bytes > max)
         });
+
         let mut results = Vec::new();
         let mut tasks = JoinSet::new();
         for (position, entry) in entries.into_iter().enumerate() {
@@ -282,21 +323,24 @@ impl Handle {
                     Err(failure) => (position, Ok(failure)),
                 }
             }));
-            // If only some fit, those are the first ones, as a dry run has said.
+            // If only some entries fit, restore one at a time, so that the first ones succeed, as a dry run
+            // predicts.
             if may_overfill {
                 results.extend(node::tasks::join_all(std::mem::take(&mut tasks)).await);
             }
         }
         results.extend(node::tasks::join_all(tasks).await);
+
         results.sort_by_key(|(position, _)| *position);
         combine_outcomes(results.into_iter().map(|(_, result)| result).collect())
     }
 
-    /// Restores a value that the principal has stored and deleted itself, for which the caller vouches. It replaces
-    /// nothing, so the right to add suffices. Nothing happens if no trash has that revision.
+    /// Restores a value that the principal has stored and deleted itself, for which the caller vouches.
+    /// Nothing is replaced, so the right to add suffices. Does nothing if no trash has that revision.
     pub async fn restore_own(&self, key: &Key, revision: u64) -> Result<()> {
         self.principal().check(Access::Add, key.as_bytes())?;
         self.expire_barrier();
+
         let key = key.clone();
         let find = move |view: View<'_>| {
             let Some(entry) = state::trashed_revision(view.state, key.as_bytes(), revision)? else {
@@ -306,6 +350,7 @@ impl Handle {
             Ok(Some((entry, Object { key, record, rules: BucketRules::default() })))
         };
         let Some((entry, object)) = self.view(find).await? else { return Ok(()) };
+
         match self.restore_entry(entry, object.record.value.clone(), false).await? {
             // A restore never evicts, but this file has as much right to the space as any new one.
             DOES_NOT_FIT => self.upload_again(&object).await,
@@ -313,6 +358,7 @@ impl Handle {
         }
     }
 
+    /// Stores a trashed value as a new upload, which may evict older files.
     async fn upload_again(&self, object: &Object) -> Result<()> {
         let size = object.record.value.size();
         let mut upload = self.upload(&object.key, Some(size)).await?;
@@ -320,12 +366,15 @@ impl Handle {
         while let Some(chunk) = download.next().await.transpose()? {
             upload.write(chunk).await?;
         }
+
         let mut uploaded = upload.finish(None).await?;
         let name = String::from_utf8_lossy(object.key.as_bytes());
         self.add(&name, &mut uploaded, object.record.metadata.clone().unwrap_or_default()).await?;
         Ok(())
     }
 
+    /// Restores one entry to its key, or to a free name if the key has other contents and `overwrite` is
+    /// false.
     async fn restore_entry(
         &self,
         entry: TrashEntry,
@@ -335,6 +384,7 @@ impl Handle {
         let original_key =
             Key::new(entry.key.clone()).map_err(|_| node::error::rejected(Reason::Malformed, "not a key"))?;
         let hash = entry.head.hash();
+
         for _ in 0..ATTEMPTS_MAX {
             let (key, condition) = match (self.existing(&original_key).await?, str::from_utf8(&entry.key)) {
                 (None, _) => (original_key.clone(), Condition::Absent),
@@ -350,34 +400,40 @@ impl Handle {
                 },
                 (Some(_), Err(_)) => break,
             };
+
             let source = entry.clone();
             let copied_bytes =
                 self.view(move |view| Ok(state::second_copy_bytes(view.state, Transfer::Restore(&source))?));
             SizeLimit::check_second_copy(self.node(), copied_bytes.await?)?;
+
             let undelete = Operation::Undelete { id: entry.id, key: key.clone(), condition };
             let metadata = entry.head.metadata.clone().unwrap_or_default();
             let (_, media) = self.classify_media(None, &key, metadata, value.clone()).await?;
             match stored_meta(self.commit_with_media(undelete, media, None).await?) {
                 Ok(_) => return Ok(RestoreOutcome::At { key, is_new: true }),
+                // Another write has taken the key meanwhile, so choose again.
                 Err(Error::ConditionFalse(_)) => {}
                 Err(Error::SourceChanged) => return Ok(GONE),
                 Err(Error::BucketFull) => return Ok(DOES_NOT_FIT),
                 Err(error) => return Err(error),
             }
         }
+
         Ok(RestoreOutcome::Failed("its key has other contents, and there is no free name beside it"))
     }
 
-    /// Deletes entries for good.
+    /// Deletes entries permanently. Only an admin may do so.
     pub async fn purge_trashed(&self, bucket: &str, ids: &[u64]) -> Result<()> {
         self.principal().check_admin()?;
+
         let mut remaining = ids.to_vec();
-        // One log entry may not get through values of many parts.
+        // One log entry may not suffice for values of many parts, so repeat until all entries are gone.
         loop {
             let name = bucket.to_owned();
             let cause = PurgeCause::Asked;
             self.change_bucket(BucketChange::Purge { name: name.clone(), ids: remaining.clone(), cause })
                 .await?;
+
             let find_remaining = move |view: View<'_>| {
                 let lookups = remaining
                     .iter()
@@ -392,7 +448,8 @@ impl Handle {
     }
 }
 
-/// A refusal for space fails the whole request only if nothing was restored, so that the caller can tell how far it got.
+/// Combines the results of a request's entries, and fails with the first error. A refusal for lack of space
+/// fails the request only if nothing was restored, so that the client can tell how far it got.
 fn combine_outcomes(results: Vec<Result<RestoreOutcome>>) -> Result<Vec<RestoreOutcome>> {
     let has_restored =
         results.iter().any(|result| matches!(result, Ok(RestoreOutcome::At { is_new: true, .. })));
@@ -416,7 +473,7 @@ mod tests {
     use super::*;
     use crate::fixture::Fixture;
 
-    /// With so many older values of 5 bytes.
+    /// Returns a bucket with `values` values of 5 bytes, which has just got its first size limit.
     fn with_first_limit(values: usize, max_bytes: u64) -> Fixture {
         let fixture = Fixture::named((0..values).map(|number| format!("cams/{number}")));
         let rules = BucketRules { max_bytes: Some(max_bytes), ..BucketRules::default() };

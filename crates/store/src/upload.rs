@@ -1,4 +1,7 @@
-//! The bytes of a value on their way in. No key refers to them before [`Handle::put`].
+//! Receives the bytes of a value as a stream.
+//!
+//! `Handle::upload` begins an `Upload`, and finishing that yields an `UploadedValue`. No key refers to the
+//! value before [`Handle::put`].
 
 use std::sync::Arc;
 
@@ -35,8 +38,10 @@ pub struct Upload {
 pub struct UploadedValue {
     pub(crate) received: ReceivedValue,
     pub(crate) probed: ProbedMedia,
+    /// Whether the value is a JPEG without its end marker.
     pub(crate) lacks_jpeg_end: bool,
     attempt: UploadAttempt,
+    /// Whether the metrics include this upload. It counts once, however often it is put.
     is_counted: bool,
 }
 
@@ -45,6 +50,7 @@ impl Handle {
     pub async fn upload(&self, key: &Key, size: Option<u64>) -> Result<Upload> {
         self.principal().check(Access::Add, key.as_bytes())?;
         self.check_leader()?;
+
         let incoming = async {
             let limit = SizeLimit::of(self.node(), key.as_bytes(), size).await?;
             Ok(match self.route {
@@ -56,7 +62,7 @@ impl Handle {
         Upload::open(self, key, size, incoming).await
     }
 
-    /// Commits the operation that refers to an uploaded value.
+    /// Commits the operation that refers to an uploaded value, and records how the upload has ended.
     pub(crate) async fn commit_upload(
         &self,
         operation: Operation,
@@ -66,6 +72,8 @@ impl Handle {
         let attempt = uploaded.attempt;
         let commit = self.commit(operation, uploaded.received.blob.as_mut());
         let outcome = attempt.observe(self.node(), size, StepLocation::Leader, commit).await?;
+
+        // A false condition counts too: the node has done its part.
         let is_stored = matches!(
             outcome,
             Outcome::Done(_) | Outcome::ConditionFalse(_) | Outcome::Object(ObjectOutcome::Changed)
@@ -80,7 +88,8 @@ impl Handle {
 }
 
 impl Upload {
-    /// `size`: as announced.
+    /// Begins an upload, whose first step is to await `incoming`. `size` is the size that the client
+    /// announced.
     pub(crate) async fn open(
         handle: &Handle,
         key: &Key,
@@ -93,10 +102,12 @@ impl Upload {
         Ok(Upload { node, attempt, incoming, prefix: ValuePrefix::default(), jpeg_end: EndFinder::default() })
     }
 
-    /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.
+    /// Appends bytes to the value. Waits while the disks cannot keep up. Fails once the value exceeds what
+    /// its bucket can hold.
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
         self.prefix.write(&bytes);
         self.jpeg_end.write(&bytes);
+
         let size = self.size() + bytes.len() as u64;
         self.attempt
             .observe(&self.node, size, StepLocation::ThisNode, async {
@@ -105,17 +116,19 @@ impl Upload {
             .await
     }
 
-    /// The number of bytes so far.
+    /// The number of bytes received so far.
     pub fn size(&self) -> u64 {
         self.incoming.size()
     }
 
-    /// `hash`: the BLAKE3 hash that the bytes must have. Required [at the leader](Handle::at_leader).
+    /// Ends the upload. `hash` is the BLAKE3 hash that the bytes must have; it is required [at the
+    /// leader](Handle::at_leader).
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<UploadedValue> {
         let size = self.size();
         let lacks_jpeg_end = self.jpeg_end.lacks_end();
         let finish = async { Ok(self.incoming.finish_with(hash).await?) };
         let received = self.attempt.observe(&self.node, size, StepLocation::ThisNode, finish).await?;
+
         let probed = self.prefix.finish(&self.node, &received.value).await?;
         Ok(UploadedValue { received, probed, lacks_jpeg_end, attempt: self.attempt, is_counted: false })
     }
@@ -126,7 +139,8 @@ impl UploadedValue {
         self.received.size
     }
 
-    /// Not computed [at the leader](Handle::at_leader).
+    /// The MD5 hash of the bytes. All zeros for an upload [at the leader](Handle::at_leader), which does not
+    /// compute it.
     pub fn md5(&self) -> [u8; 16] {
         self.received.md5.unwrap_or_default()
     }

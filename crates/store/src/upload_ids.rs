@@ -1,13 +1,14 @@
 //! The ids of multipart uploads.
 //!
-//! In the state, an upload has a small number that anybody could guess. An access key that only stores new
-//! objects may complete and abort uploads, so it could end those of others. Therefore an id is the number
-//! with a code that only nodes can compute. All nodes compute the same one, whichever access key asks: its
-//! secret is in the state and never changes.
+//! In the state, an upload has a small number that anybody could guess. An access key that only adds files
+//! may complete and abort uploads, so it could end those of others. Therefore an id is the number followed by
+//! an authentication code that only nodes can compute. All nodes compute the same code, whichever access key
+//! asks, because the code's secret is in the state and never changes.
 
-/// Each digit is four bits.
+/// The length of the code, in hexadecimal digits.
 const CODE_DIGITS: usize = 16;
 
+/// Converts between an upload's number in the state and the id that clients see.
 pub struct UploadIds {
     secret: [u8; 32],
 }
@@ -17,12 +18,13 @@ impl UploadIds {
         UploadIds { secret }
     }
 
+    /// Returns the id of the upload with this number.
     pub fn id(&self, upload: u64) -> String {
         let code = blake3::keyed_hash(&self.secret, &upload.to_be_bytes()).to_hex();
         format!("{upload}-{}", &code[..CODE_DIGITS])
     }
 
-    /// The number of the upload; `None` if the id is not one of this cluster.
+    /// Returns the upload's number, or `None` if this cluster has not issued the id.
     pub fn number(&self, id: &str) -> Option<u64> {
         let upload = id.split_once('-')?.0.parse().ok()?;
         // BLAKE3 hashes are compared in constant time.
@@ -51,6 +53,7 @@ mod tests {
         let known = ids(1).id(42);
         let (_, code) = known.split_once('-').unwrap();
         assert_eq!(code.len(), CODE_DIGITS);
+
         let next = format!("43-{code}");
         let signed = format!("+{known}");
         for guess in ["42", "42-", "", "-", &next, &signed, &known[..known.len() - 1]] {

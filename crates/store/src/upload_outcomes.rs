@@ -1,8 +1,10 @@
-//! Records how the uploads at this node end. Only authenticated ones count, and none that fail by the client's mistake or
-//! by a bucket's rules.
+//! Records how the uploads at this node end, for the alerts and the shared address. An upload is observed in
+//! *steps*: the periods in which the client waits for this node.
 //!
-//! A person learns from the error that a file does not fit, and a camera does not. So each lack of space counts for
-//! a camera, and otherwise only a disk that is full for everybody.
+//! Only authenticated uploads count, and none that fail by the client's mistake or by a bucket's rules.
+//!
+//! A person learns from the error that a file does not fit, but a camera does not. So for a camera every lack
+//! of space counts as a failure, and for others only a disk that is full for everybody.
 
 use std::{
     pin::pin,
@@ -24,7 +26,8 @@ use crate::{
     handle::{Handle, Store},
 };
 
-/// A read barrier that takes longer is worth a second lookup of the access key.
+/// The time within which a read barrier usually passes. A slower one is worth a second lookup of the access
+/// key.
 const BARRIER_USUAL: Duration = Duration::from_millis(200);
 
 /// Where a step happens.
@@ -34,7 +37,7 @@ pub(crate) enum StepLocation {
     Leader,
 }
 
-/// What is known about an upload when it begins.
+/// The facts from the start of an upload that decide whether a lack of space counts as a failure.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct UploadAttempt {
     is_camera: bool,
@@ -46,7 +49,7 @@ impl UploadAttempt {
         UploadAttempt { is_camera: handle.is_camera(key), was_disk_full: handle.node().disk().is_full() }
     }
 
-    /// Runs a step of the upload, which has `bytes` so far.
+    /// Runs `work` as a step of the upload, and records how it ends. `bytes` is the upload's size so far.
     pub async fn observe<T>(
         self,
         node: &Node,
@@ -62,6 +65,8 @@ impl UploadAttempt {
         result
     }
 
+    /// Returns the failure to record for `error`, or `None` if the error does not count. A failure is *local*
+    /// if another board might have stored the upload.
     fn failure(self, error: &Error, location: StepLocation) -> Option<Failure> {
         let Error::Node(error) = error else { return None };
         let is_fault = matches!(error.kind(), Kind::NotExecuted | Kind::Unknown);
@@ -69,6 +74,7 @@ impl UploadAttempt {
         if matches!(error.reason(), Reason::NotLeader | Reason::Stopping | Reason::SessionExpired) {
             return None;
         }
+
         let (counts, is_local) = if error.is_space_reserved() {
             (self.is_camera, false)
         } else {
@@ -86,6 +92,7 @@ pub(crate) fn record_stored(node: &Node, bytes: u64) {
     node.uploads().outcomes.record_stored(bytes, Instant::now());
 }
 
+/// Reports the end of a step when it is dropped, so that a cancelled step is recorded too.
 struct StepGuard<'a> {
     node: &'a Node,
     step: Step,
@@ -102,8 +109,8 @@ impl Drop for StepGuard<'_> {
 }
 
 impl Store {
-    /// As [`Store::keyring`], for a client that has come to upload. If the read barrier fails, the access keys that
-    /// this node last saw decide whether an upload has failed.
+    /// Like [`Store::keyring`], for a client that wants to upload. A slow or failed read barrier is recorded
+    /// as a step of an upload, if the access keys that this node last saw allow the client to write.
     pub async fn keyring_for_upload(&self, id: &str, secret: &str) -> Result<Keyring> {
         let mut keyring = pin!(self.keyring());
         let early_failure = match timeout(BARRIER_USUAL, &mut keyring).await {
@@ -116,6 +123,7 @@ impl Store {
                 None => keyring.await,
             }
         };
+
         match self.local_keyring().verify_without_delay(id, secret).await {
             Ok(Some(key)) if key.role != AccessRole::Read => {
                 UploadAttempt::default()
@@ -136,7 +144,7 @@ mod tests {
     const PERSON: UploadAttempt = UploadAttempt { is_camera: false, was_disk_full: false };
     const CAMERA: UploadAttempt = UploadAttempt { is_camera: true, ..PERSON };
 
-    /// `None` if it does not count.
+    /// Returns whether the failure is local, or `None` if the error does not count.
     fn is_local(attempt: UploadAttempt, error: node::Error, location: StepLocation) -> Option<bool> {
         attempt.failure(&error.into(), location).map(|failure| failure.is_local)
     }

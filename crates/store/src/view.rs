@@ -1,4 +1,6 @@
-//! Lookups for one principal, after one read barrier. A view is no snapshot: a later lookup may see later writes.
+//! Lookups for one principal, after one read barrier.
+//!
+//! A view is not a snapshot: a later lookup may see later writes.
 
 use node::media::StoredValue;
 use raft::Index;
@@ -14,10 +16,11 @@ use crate::{
     principal::{Access, Principal},
 };
 
-/// Every method checks the principal's permissions, and may block on the disk.
+/// Read access to the state. Its public lookups check the principal's permissions, and may block on the disk.
 #[derive(Clone, Copy)]
 pub struct View<'a> {
     pub(crate) state: &'a dyn StateStore,
+    /// This node's blob files; `None` if the view has no access to large values.
     pub(crate) blobs: Option<&'a Blobs>,
     pub(crate) principal: &'a Principal,
 }
@@ -33,7 +36,7 @@ impl<'a> View<'a> {
         state::head(self.state, key.as_bytes())?.ok_or(Error::NotFound)
     }
 
-    /// One page of the keys with a prefix, starting at `from`.
+    /// Returns one page of the keys with a prefix, starting at `from`.
     pub fn list(
         self,
         prefix: &[u8],
@@ -44,7 +47,7 @@ impl<'a> View<'a> {
         Ok(state::heads(self.state, self.readable(prefix)?, from, max_items, max_bytes)?)
     }
 
-    /// As [`View::list`], with all small values.
+    /// Like [`View::list`], but also reads the small values.
     pub fn records(
         self,
         prefix: &[u8],
@@ -55,11 +58,12 @@ impl<'a> View<'a> {
         Ok(state::records(self.state, self.readable(prefix)?, from, max_items, max_bytes)?)
     }
 
+    /// Returns the first readable key with a prefix.
     pub fn first(self, prefix: &[u8]) -> Result<Option<(Vec<u8>, Head)>> {
         Ok(self.list(prefix, prefix, 1, usize::MAX)?.pop())
     }
 
-    /// The last key with a prefix that comes before `end`.
+    /// Returns the last readable key with a prefix that sorts before `end`.
     pub fn last_before(self, prefix: &[u8], end: &[u8]) -> Result<Option<(Vec<u8>, Head)>> {
         Ok(state::heads_reverse(self.state, self.readable(prefix)?, Some(end), 1, usize::MAX)?.pop())
     }
@@ -81,7 +85,8 @@ impl<'a> View<'a> {
         state::bucket(self.state, name)?.ok_or_else(|| Error::NoBucket(Some(name.to_owned())))
     }
 
-    /// The prefix to scan for a listing of `prefix`.
+    /// Returns the prefix to scan for a listing of `prefix`, which is narrower if an access key may read only
+    /// a part. Fails if the principal may not list it.
     pub fn readable<'p>(self, prefix: &'p [u8]) -> Result<&'p [u8]>
     where
         'a: 'p,
@@ -90,11 +95,13 @@ impl<'a> View<'a> {
         self.check_in_bucket(readable).map(|()| readable)
     }
 
+    /// Checks the principal's permission, and for an access key also that the bucket exists.
     pub(crate) fn check(self, access: Access, key: &[u8]) -> Result<()> {
         self.principal.check(access, key)?;
         self.check_in_bucket(key)
     }
 
+    /// Fails if the principal is an access key and `key` is in no existing bucket.
     pub(crate) fn check_in_bucket(self, key: &[u8]) -> Result<()> {
         if self.principal.is_limited_to_buckets() && !state::has_bucket(self.state, key)? {
             return Err(Error::NoBucket(Some(bucket_of(key))));
@@ -102,7 +109,8 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// The first `length` bytes of a listed value. `None` if this disk lacks them.
+    /// Reads up to `length` bytes from the start of a listed value. Returns `None` if the value is empty or
+    /// cannot be read from this disk.
     pub(crate) fn first_bytes(self, key: &[u8], value: &HeadValue, length: usize) -> Option<Vec<u8>> {
         let value = match value {
             HeadValue::Whole(value) => value.clone(),

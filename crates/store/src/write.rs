@@ -1,4 +1,7 @@
-//! Writes to keys. The state evaluates their conditions when it applies them.
+//! Writes to keys: set, put, delete, copy, move and transactions.
+//!
+//! This node checks the permissions. A write's condition is evaluated later, by *apply*: the step in which
+//! every member executes the committed log entry on its state.
 
 use std::collections::BTreeMap;
 
@@ -35,16 +38,18 @@ impl Handle {
         mtime_ns: Option<i64>,
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
+
         let metadata = with_exif_time(self.node(), with_mtime(Metadata::written(now()), mtime_ns), &value);
         let metadata = truncation::mark(metadata, rules::jpeg::lacks_end(&value));
+
         let size = value.len() as u64;
         let operation = self.put_operation(key.clone(), Value::Inline(value), condition, metadata, None);
         let outcome = self.commit(operation, None).await?;
         self.stored_or_too_large(outcome, &key, size).await
     }
 
-    /// Stores an uploaded value, and sets the ETag and the EXIF time in `metadata`. After a false condition, the value
-    /// can be put again.
+    /// Stores an uploaded value, and adds the ETag and the headers derived from its bytes to `metadata`. If
+    /// the condition is false, the same upload can be put again.
     pub async fn put(
         &self,
         key: Key,
@@ -53,16 +58,19 @@ impl Handle {
         metadata: Metadata,
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
+
         let received = &uploaded.received;
         let metadata =
             truncation::mark(Metadata { etag: received.etag(), ..metadata }, uploaded.lacks_jpeg_end);
         let metadata = uploaded.probed.mark(self.node(), &key, metadata);
+
         let operation = self.put_operation(key.clone(), received.value.clone(), condition, metadata, None);
         let outcome = self.commit_upload(operation, uploaded).await?;
         let size = uploaded.received.value.size();
         self.stored_or_too_large(outcome, &key, size).await
     }
 
+    /// Converts the outcome of storing `size` bytes, and tells a value that can never fit from a full bucket.
     async fn stored_or_too_large(&self, outcome: Outcome, key: &Key, size: u64) -> Result<Meta> {
         match stored_meta(outcome) {
             Err(Error::BucketFull) => Err(why_not_fitting(self.node(), key.as_bytes(), size).await),
@@ -70,7 +78,7 @@ impl Handle {
         }
     }
 
-    /// Returns what the key held, if the state reports it.
+    /// Deletes a key. Returns its new state, which is `None`.
     pub async fn delete(&self, key: Key, condition: Condition) -> Result<Option<Meta>> {
         self.check_change(&key, condition)?;
         if self.principal().is_limited_to_buckets() {
@@ -80,7 +88,8 @@ impl Handle {
         write_result(self.commit(Operation::Delete { key, condition }, None).await?)
     }
 
-    /// Looks up the source of a copy to `to`.
+    /// Looks up the source of a copy to `to`. The principal must be allowed to add `to`, and must either be
+    /// allowed to read `from` or own its current revision (see `Handle::owning`).
     pub async fn copy_source(&self, from: &Key, to: &Key) -> Result<Object> {
         let read_permission = self.principal().check(Access::Read, from.as_bytes());
         let owned_revision =
@@ -90,6 +99,7 @@ impl Handle {
         }
         self.principal().check(Access::Add, to.as_bytes())?;
         self.check_leader()?;
+
         let source = self.object(from).await?;
         if owned_revision == Some(source.record.modified) {
             Ok(source)
@@ -98,11 +108,12 @@ impl Handle {
         }
     }
 
-    /// Gives a key the value of another one, with the time to live that it has left. No large value is moved.
+    /// Copies a value to the key `to`, with its remaining time to live. The bytes of a large value are not
+    /// copied.
     ///
-    /// In a bucket, the entry names the source and is void if that has changed when it is applied. Elsewhere it
-    /// names the value, and a quorum confirms first that it still holds the blob. Either way no collection can
-    /// come between.
+    /// In a bucket, the log entry names the source, and has no effect if the source has changed by the time
+    /// it is applied. Elsewhere the entry names the value, and a quorum first confirms that it still holds
+    /// the blob. Either way, the blob cannot be collected in between.
     pub async fn copy(
         &self,
         source: &Object,
@@ -111,6 +122,8 @@ impl Handle {
         metadata: Metadata,
     ) -> Result<Meta> {
         self.check_put(&to, condition)?;
+
+        // The headers that derive from the bytes come from the source, whatever the client has sent.
         let Object { key: from, record, .. } = source;
         let source_metadata = record.metadata.clone().unwrap_or_default();
         let mut metadata = truncation::mark(metadata, truncation::is_marked(Some(&source_metadata)));
@@ -120,6 +133,7 @@ impl Handle {
         let (metadata, media) = self
             .classify_media(Some((from.clone(), source_metadata)), &to, metadata, record.value.clone())
             .await?;
+
         SizeLimit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()
@@ -137,6 +151,7 @@ impl Handle {
                 record.value.size(),
                 is_shared,
             )?;
+
             let copy = Operation::Copy {
                 from: from.clone(),
                 revision: record.modified,
@@ -146,6 +161,8 @@ impl Handle {
             };
             return stored_meta(self.commit_with_media(copy, media, None).await?);
         }
+
+        // Outside a bucket, the copy is an ordinary write of the same value.
         if let Value::Parts { .. } = record.value {
             return Err(Error::NeedsBucket);
         }
@@ -154,14 +171,15 @@ impl Handle {
         stored_meta(self.commit_with_media(operation, media, blob.as_mut()).await?)
     }
 
-    /// Fails if this move would store the value a second time, and pictures would be evicted for that. A camera's rename
-    /// over FTP does not ask.
+    /// Fails if this move would store the value a second time, and pictures would be evicted to make space. A
+    /// camera's rename over FTP skips this check.
     pub async fn check_space_to_move(&self, from: &Key, to: &Key) -> Result<()> {
         // The move itself reports a missing permission.
         if !self.principal().may(Access::Change, from.as_bytes()) {
             return Ok(());
         }
         self.check_leader()?;
+
         let from = from.clone();
         let to = to.clone();
         let bytes = self.view(move |view| {
@@ -173,10 +191,12 @@ impl Handle {
         Ok(SizeLimit::check_second_copy(self.node(), bytes.await?)?)
     }
 
-    /// Moves the value that `from` has at `revision` to another key of its bucket, in one write. It keeps its
-    /// headers, its age and its order of arrival. Returns `None` if the keys or the feature level do not allow that.
+    /// Moves the value that `from` has at `revision` to another key of its bucket, in one write. The value
+    /// keeps its headers, its age and its order of arrival. Returns `None`, without writing, if the keys or
+    /// the feature level do not allow such a move.
     ///
-    /// The entry is proposed even if the source is gone, so that a retry gets the outcome of the first attempt.
+    /// The entry is proposed even if the source is gone, so that a retry gets the outcome of the first
+    /// attempt.
     pub async fn move_in_bucket(
         &self,
         from: &Key,
@@ -187,30 +207,37 @@ impl Handle {
         if from == to || !state::is_same_bucket(from.as_bytes(), to.as_bytes()) {
             return Ok(None);
         }
+
         self.check_change(from, Condition::Revision(revision))?;
         self.check_put(to, condition)?;
         self.check_leader()?;
+
         let source_key = from.clone();
         let key = to.clone();
         let lookup = self.view(move |view| {
             let may_move =
                 state::level(view.state)? >= levels::MOVES && state::has_bucket(view.state, key.as_bytes())?;
-            // Apply needs the value, so an entry for one that no board has intact would block them all.
+            // Read the value now, to fail if it is damaged. Apply needs it, so an entry for a value that no
+            // board has intact would block all boards.
             Ok(may_move.then(|| state::get(view.state, &source_key)).transpose()?)
         });
         let Some(source) = lookup.await? else { return Ok(None) };
+
         let (metadata, value) =
             source.map_or((None, Value::Inline(Vec::new())), |record| (record.metadata, record.value));
         let metadata = metadata.unwrap_or_default();
         let (metadata, media) =
             self.classify_media(Some((from.clone(), metadata.clone())), to, metadata, value).await?;
+
         let operation =
             Operation::Move { from: from.clone(), revision, key: to.clone(), condition, metadata };
         stored_meta(self.commit_with_media(operation, media, None).await?).map(Some)
     }
 
-    /// As [`Handle::copy`], for a move. Also returns whether the source is gone; if not, the caller deletes it. In
-    /// another bucket the value counts as written now.
+    /// Moves a value in one write if possible, and otherwise falls back to [`Handle::copy`]. In another
+    /// bucket, the value counts as written now.
+    ///
+    /// The `bool` is true if the value was moved. If it is false, the caller must delete the source.
     pub async fn copy_to_move(
         &self,
         source: &Object,
@@ -221,6 +248,7 @@ impl Handle {
         if let Some(meta) = self.move_in_bucket(&source.key, source.record.modified, &to, condition).await? {
             return Ok((meta, true));
         }
+
         if !state::is_same_bucket(source.key.as_bytes(), to.as_bytes())
             && self.node().features().level() >= levels::MOVES
         {
@@ -229,7 +257,8 @@ impl Handle {
         Ok((self.copy(source, to, condition, metadata).await?, false))
     }
 
-    /// Applies all writes if all conditions hold. Returns the revision, or the position of a false condition.
+    /// Applies all writes atomically if all conditions hold. The inner result is the new revision, or else
+    /// the position of a condition that is false.
     ///
     /// `expires` of each write is its time to live in seconds. The leader turns it into an expiry time, so
     /// that all members delete the value at the same entry.
@@ -243,10 +272,12 @@ impl Handle {
         conditions.iter().try_for_each(|(key, _)| self.principal().check(Access::Read, key.as_bytes()))?;
         self.check_leader()?;
         self.store.require_level(levels::TRANSACTIONS).await?;
+
         let sizes = bytes_by_bucket(&writes);
         let transaction =
             Transaction::new(conditions, writes, Metadata::written(now())).map_err(invalid_transaction)?;
         let outcome = self.commit(Operation::Transact(transaction), None).await?;
+
         match outcome {
             Outcome::Committed { revision } => Ok(Ok(revision)),
             Outcome::ConditionFailed { condition } => Ok(Err(condition.into())),
@@ -262,11 +293,13 @@ impl Handle {
         }
     }
 
-    /// Whether all members store times and headers with values. Access keys exist only then.
+    /// Returns whether all members store times and headers with values. A request with an access key proves
+    /// that they do, because access keys need the same feature level.
     fn stores_metadata(&self) -> bool {
         self.principal().is_limited_to_buckets() || self.node().features().level() >= levels::OBJECTS
     }
 
+    /// Builds the operation that stores a value. Drops `metadata` unless all members can store it.
     fn put_operation(
         &self,
         key: Key,
@@ -280,8 +313,8 @@ impl Handle {
     }
 }
 
-/// The error for a write that apply has refused for the size of its bucket. Apply reports a value that can never fit
-/// like a full bucket, which clients would retry.
+/// Returns the error for a write that apply has refused as `BucketFull`: `TooLarge` if the value can never
+/// fit. Apply does not distinguish the two cases, but clients would retry after `BucketFull`.
 pub async fn why_not_fitting(node: &Node, key: &[u8], size: u64) -> Error {
     match SizeLimit::check_copy(node, key, size).await {
         Err(error) if error.reason() == Reason::ValueSize => Error::TooLarge(error),
@@ -289,7 +322,8 @@ pub async fn why_not_fitting(node: &Node, key: &[u8], size: u64) -> Error {
     }
 }
 
-/// `metadata` needs feature level 1, and together with `expires` level 3.
+/// Chooses the operation that stores a value with these attributes. `metadata` needs feature level 1, and
+/// together with `expires` level 3. `in_bucket` makes a `Store` fail unless the key's bucket exists.
 pub(crate) fn put_operation(
     key: Key,
     value: Value,
@@ -305,7 +339,7 @@ pub(crate) fn put_operation(
     }
 }
 
-/// The bytes that a transaction writes into each bucket, by `BUCKET/`.
+/// Sums the bytes that a transaction writes into each bucket. The map's keys have the form `BUCKET/`.
 fn bytes_by_bucket(writes: &[(Key, TransactionWrite)]) -> BTreeMap<Vec<u8>, u64> {
     let mut sizes = BTreeMap::new();
     for (key, write) in writes {

@@ -1,4 +1,7 @@
-//! All albums, each with a cover. A camera is an album, too.
+//! Lists the albums, each with a cover.
+//!
+//! An album is a folder with pictures or videos, including its date folders. A camera's folder is one album
+//! with all of its subfolders.
 
 use node::media::album_of;
 use replica::state;
@@ -13,11 +16,12 @@ use crate::{
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Album {
-    /// With the slash at its end.
+    /// The album's folder, including the trailing slash.
     pub folder: String,
-    /// Or one shortly before, if the newest cannot be shown. In an album without pictures, the last video.
+    /// The cover: the newest picture, or one shortly before if the newest cannot be shown. In an album
+    /// without pictures, it is the last video.
     pub newest: GalleryFile,
-    /// With a wrong clock, `newest` has the time of the last arrival.
+    /// Set if the camera's clock is wrong. `newest` then has the time of the last arrival.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wrong_clock: Option<WrongClock>,
 }
@@ -25,7 +29,7 @@ pub struct Album {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct AlbumPage {
     pub albums: Vec<Album>,
-    /// Where the list goes on; `None` at the end.
+    /// The `from` argument for the next page; `None` after the last page.
     pub next: Option<Vec<u8>>,
 }
 
@@ -34,12 +38,14 @@ pub fn is_indexing(view: View<'_>) -> Result<bool> {
     Ok(!state::has_albums(view.state)?)
 }
 
-/// The albums among the keys that begin with `readable`, from the folder `from` on.
+/// Returns one page of the albums among the keys that begin with `readable`, starting at the folder `from`.
 pub fn albums(view: View<'_>, readable: &[u8], from: &[u8], max_items: usize) -> Result<AlbumPage> {
     let mut folders = state::albums(view.state, readable, from, max_items + 1)?;
     let next = folders.drain(max_items.min(folders.len())..).next();
+
     let mut albums = Vec::new();
-    // An access key may open only a part of an album.
+    // An access key may open only a part of an album. The scan above misses that album, and its cover must
+    // come from the readable part.
     let enclosing_album = album_of(str::from_utf8(readable).unwrap_or_default());
     if enclosing_album.len() < readable.len()
         && from <= readable
@@ -52,6 +58,7 @@ pub fn albums(view: View<'_>, readable: &[u8], from: &[u8], max_items: usize) ->
             wrong_clock: None,
         }));
     }
+
     for folder in folders.into_iter().filter_map(|folder| String::from_utf8(folder).ok()) {
         let Some(mut newest) = cover(view, &folder)? else { continue };
         let wrong_clock = wrong_clock(view, &folder)?;
@@ -61,7 +68,7 @@ pub fn albums(view: View<'_>, readable: &[u8], from: &[u8], max_items: usize) ->
     Ok(AlbumPage { albums, next })
 }
 
-/// The first folders directly below this one that are albums or contain some, and whether there are more.
+/// Returns up to `max_items` direct subfolders that are albums or contain some, and whether there are more.
 pub fn subalbums(view: View<'_>, folder: &Folder<'_>, max_items: usize) -> Result<(Vec<String>, bool)> {
     let mut subfolders = Vec::new();
     let mut from = [folder.name, &[0]].concat();
@@ -76,7 +83,8 @@ pub fn subalbums(view: View<'_>, folder: &Folder<'_>, max_items: usize) -> Resul
     Ok((subfolders, false))
 }
 
-/// For a camera, what `latest` returns, if that is in this album. Its order knows no times before 2001.
+/// Chooses an album's cover. A camera's cover follows the order of `latest`, if that picture is in this
+/// album. Other albums use their timeline, because the order of `latest` ignores times before 2001.
 fn cover(view: View<'_>, name: &str) -> Result<Option<GalleryFile>> {
     let folder = Folder::open(view, name.as_bytes())?;
     let latest = newest::cover(view, &folder)?;

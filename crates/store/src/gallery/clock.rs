@@ -1,8 +1,8 @@
 //! Recognizes a camera whose clock is so far behind that its new pictures are listed under a past day.
 //!
-//! Old times alone prove nothing, because a backlog has them too. They must advance at the pace of the arrivals. A backlog
-//! on a slow link can even do that, so one more fact is needed: the times have jumped back, the names contradict them, or
-//! no backlog is that old.
+//! Old times alone prove nothing, because a *backlog* (pictures that are uploaded late) has them too. The
+//! times must also advance at the pace of the arrivals. A backlog on a slow link can even do that, so one
+//! more fact is needed: the times have jumped back, the names contradict them, or no backlog is that old.
 
 use node::security::caller::{Caller, ProvenIdentity};
 use replica::state::{self, CAMERA_BUCKET, CaptureTime, IndexEntry, Picture, PictureList, camera_of};
@@ -17,11 +17,12 @@ use super::{
 use crate::{error::Result, principal::Principal, view::View};
 
 const DAY_MS: u64 = 86_400_000;
-/// Neither a time zone nor the end of summer time puts a clock further behind.
+/// How far a correct clock can appear to be behind, because of a time zone or the end of summer time.
 const BEHIND_MAX_MS: u64 = DAY_MS;
-/// No camera keeps a picture for longer before it sends it.
+/// The longest time for which a camera is assumed to keep a picture before it sends it.
 const BACKLOG_MAX_MS: u64 = 365 * DAY_MS;
 
+/// The two times that show a camera's clock to be wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct WrongClock {
     /// The time under which the camera's newest picture is listed.
@@ -31,12 +32,14 @@ pub struct WrongClock {
     pub written: Option<DisplayTime>,
 }
 
-/// `None` also if the folder is no camera's, or the principal may read only a part of it.
+/// Checks the clock of the camera with this folder. Returns `None` if the clock seems right, if the folder is
+/// not a camera's, or if the index cannot answer, as for a principal that may read only a part of the folder.
 pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
     let is_camera = matches!(Vec::from_iter(folder.split('/'))[..], [CAMERA_BUCKET, _, ""]);
     if !is_camera || !index::covers(view, &Folder::open(view, folder.as_bytes())?)? {
         return Ok(None);
     }
+
     let search = PictureSearch { view, is_wanted: &|_, _| true, examined_max: EXAMINED_MAX };
     let Some((picture, file)) = search.in_folder(folder.as_bytes())?.newest else { return Ok(None) };
     let Some(time) = file.time else { return Ok(None) };
@@ -44,6 +47,8 @@ pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
     if gap_ms(listed_ms, picture.written.ms) <= BEHIND_MAX_MS {
         return Ok(None);
     }
+
+    // The newest picture is listed too far in the past. Find out whether a backlog explains that.
     let camera = camera_of(file.key.as_bytes());
     let list =
         if picture.taken == CaptureTime::Unknown { PictureList::Undated } else { PictureList::Arrivals };
@@ -51,6 +56,7 @@ pub fn wrong_clock(view: View<'_>, folder: &str) -> Result<Option<WrongClock>> {
     let is_wrong = search.in_camera(camera)?.is_set_back
         || cannot_be_backlog(&picture, listed_ms)
             && search.last_at_pace(camera, list, 0, &keeps_pace)?.is_some();
+
     let written = DisplayTime::of_unix_ms(picture.written.ms.cast_signed());
     Ok(is_wrong.then_some(WrongClock { time, written }))
 }
@@ -61,14 +67,16 @@ pub fn wrong_clock_in_state(state: &dyn StateStore, folder: &str) -> Result<Opti
     wrong_clock(View { state, blobs: None, principal: &principal }, folder)
 }
 
+/// Returns whether a late upload cannot explain that the picture is listed at `listed_ms`.
 fn cannot_be_backlog(picture: &Picture, listed_ms: i64) -> bool {
-    // A board or `capture` has named it, and only its EXIF time is from the camera.
+    // In this case a board or `capture` has named the picture, and only its EXIF time is from the camera.
     let has_later_name =
         matches!(picture.taken, CaptureTime::Utc(ms) if gap_ms(listed_ms, ms) > BEHIND_MAX_MS);
     has_later_name || picture.written.is_certain && gap_ms(listed_ms, picture.written.ms) > BACKLOG_MAX_MS
 }
 
-/// Whether two pictures are listed equally far in the past.
+/// Returns whether two pictures are listed about equally far in the past, the later one by more than
+/// `BEHIND_MAX_MS`.
 fn stays_behind(view: View<'_>, earlier: &IndexEntry, later: &IndexEntry) -> Result<bool> {
     let Some(from) = state::media(view.state, &earlier.key)? else { return Ok(false) };
     let Some(to) = state::media(view.state, &later.key)? else { return Ok(false) };
@@ -77,6 +85,7 @@ fn stays_behind(view: View<'_>, earlier: &IndexEntry, later: &IndexEntry) -> Res
         && is_same_pace(advance_ms, &earlier.picture, &later.picture))
 }
 
+/// Returns how far `listed_ms` lies before `later_ms`; 0 if it lies after.
 fn gap_ms(listed_ms: i64, later_ms: u64) -> u64 {
     later_ms.saturating_add_signed(listed_ms.saturating_neg())
 }
@@ -98,7 +107,7 @@ mod tests {
     const NOW_S: i64 = 1_797_759_492;
     const DAY_S: i64 = 86_400;
 
-    /// All times here are seconds after `NOW_S`.
+    /// Formats a time. All times in these tests are seconds after `NOW_S`.
     fn text(seconds: i64) -> String {
         datetime::text(datetime::of_unix(NOW_S + seconds).unwrap())
     }
@@ -118,7 +127,8 @@ mod tests {
         }]);
     }
 
-    /// `pictures`: when each is written, and how far its name is behind.
+    /// Creates a state with pictures in `folder`. Each pair says when a picture is written, and how far the
+    /// time in its name is behind.
     fn with_pictures(folder: &str, pictures: &[(i64, i64)]) -> Fixture {
         let fixture = Fixture::applying([Operation::Level(LEVEL)]);
         for (written_s, behind_s) in pictures {
@@ -139,6 +149,7 @@ mod tests {
             [1, 2, 3, 4, 5].map(|count| is_wrong(&pictures[..count])),
             [false, false, true, true, false]
         );
+
         for behind_s in [3_600, DAY_S] {
             assert!(!is_wrong(&[(0, 0), (60, behind_s), (120, behind_s)]));
         }
@@ -149,6 +160,7 @@ mod tests {
         let week = 7 * DAY_S;
         let backlog =
             |pause_s: i64| (1..99).map(move |number| (number * pause_s, week + number * (pause_s - 60)));
+
         for pause_s in [2, 60, 90] {
             assert!(
                 !is_wrong(&Vec::from_iter([(-week, 0)].into_iter().chain(backlog(pause_s)))),
@@ -177,6 +189,7 @@ mod tests {
                 let stem = if has_name { text(at_s) + "Z" } else { at_s.to_string() };
                 write(&fixture, format!("cams/a/{stem}.jpg"), at_s, Some(text(at_s - behind_s)));
             }
+
             let clock = wrong_clock(fixture.view(), "cams/a/").unwrap().unwrap();
             assert_eq!(clock.time.to_string(), text(60 - behind_s));
         }
@@ -189,6 +202,7 @@ mod tests {
         let tile = albums(fixture.view(), b"cams/", b"", 9).unwrap().albums.remove(0);
         assert_eq!(tile.wrong_clock.unwrap().time.to_string(), text(120 - 9 * DAY_S));
         assert_eq!(tile.newest.time.unwrap().to_string(), text(120) + "Z");
+
         let restricted = fixture.with_access_key(AccessRole::Read, "cams/a/other/");
         assert_eq!(wrong_clock(restricted.view(), "cams/a/").unwrap(), None);
         assert_eq!(wrong_clock(with_pictures("cams/", &pictures).view(), "cams/").unwrap(), None);

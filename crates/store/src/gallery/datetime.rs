@@ -1,4 +1,4 @@
-//! Days and times of day, as calendars and names have them.
+//! Parses and formats the times that the web page sends and shows.
 
 use std::{
     fmt::{Display, Formatter, Result},
@@ -9,7 +9,7 @@ use replica::state::FileTime;
 use serde::{Serialize, Serializer};
 use time::{OffsetDateTime, PrimitiveDateTime, macros::format_description};
 
-/// Browsers read only years of four digits in the usual format.
+/// The supported years. Browsers read only years of four digits in the usual format.
 const YEARS: RangeInclusive<i32> = 1_000..=9_999;
 
 /// One instant in the viewer's local time and in UTC.
@@ -23,12 +23,13 @@ pub struct ZonedTime {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DisplayTime {
     pub datetime: PrimitiveDateTime,
+    /// The milliseconds within the second.
     pub ms: u16,
-    /// Otherwise it is taken as the viewer's local time.
+    /// Whether `datetime` is in UTC. If not, it is taken as the viewer's local time.
     pub is_utc: bool,
 }
 
-/// The date and the time of day in UTC; `None` for a year that does not have four digits.
+/// Converts seconds since 1970 to a date and time in UTC. Returns `None` unless the year has four digits.
 pub(super) fn of_unix(seconds: i64) -> Option<PrimitiveDateTime> {
     without_offset(OffsetDateTime::from_unix_timestamp(seconds).ok()?)
 }
@@ -37,14 +38,14 @@ fn without_offset(time: OffsetDateTime) -> Option<PrimitiveDateTime> {
     YEARS.contains(&time.year()).then(|| PrimitiveDateTime::new(time.date(), time.time()))
 }
 
-/// `2026-12-20T09:38:12`, which browsers take for a time by their own clock if nothing follows.
+/// Formats a time as `2026-12-20T09:38:12`. Without a suffix, browsers read that as their local time.
 pub(super) fn text(time: PrimitiveDateTime) -> String {
     let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
     time.format(format).expect("it has a date and a time")
 }
 
 impl ZonedTime {
-    /// Reads `2026-12-20T00:00:00+01:00` (RFC 3339).
+    /// Parses a time with a numeric offset, such as `2026-12-20T00:00:00+01:00` (RFC 3339).
     pub fn read(text: &str) -> Option<ZonedTime> {
         let format = format_description!(
             "[year]-[month]-[day]T[hour]:[minute]:[second][offset_hour sign:mandatory]:[offset_minute]"
@@ -60,6 +61,7 @@ impl ZonedTime {
 }
 
 impl DisplayTime {
+    /// Converts a file's time. Returns `None` if it is unknown, or if its year does not have four digits.
     pub(super) fn of(time: FileTime) -> Option<DisplayTime> {
         if time == FileTime::Unknown {
             return None;
@@ -68,20 +70,20 @@ impl DisplayTime {
         Some(DisplayTime { is_utc: time.is_utc(), ..in_utc })
     }
 
-    /// `ms`: since 1970.
+    /// Converts milliseconds since 1970 to a time in UTC. Returns `None` unless the year has four digits.
     pub fn of_unix_ms(ms: i64) -> Option<DisplayTime> {
         let datetime = of_unix(ms.div_euclid(1_000))?;
         Some(DisplayTime { datetime, ms: ms.rem_euclid(1_000) as u16, is_utc: true })
     }
 
-    /// Milliseconds since 1970 in the local time with this offset.
+    /// Returns the milliseconds since 1970 on the clock of a viewer who is `utc_offset_s` ahead of UTC.
     pub fn local_ms(&self, utc_offset_s: i64) -> i64 {
         let utc_offset_s = if self.is_utc { utc_offset_s } else { 0 };
         (self.datetime.as_utc().unix_timestamp() + utc_offset_s) * 1_000 + i64::from(self.ms)
     }
 }
 
-/// As browsers read it: with a `Z` if it is in UTC.
+/// Formats the time for browsers, with a `Z` if it is in UTC.
 impl Display for DisplayTime {
     fn fmt(&self, formatter: &mut Formatter<'_>) -> Result {
         formatter.write_str(&text(self.datetime))?;
@@ -134,6 +136,7 @@ mod tests {
         assert_eq!(seen("2026-12-20T00:00:00+01:00"), Some(expected));
         assert_eq!(seen("2026-12-31T20:30:00-03:30").unwrap().1, "2027-01-01T00:00:00");
         assert_eq!(ZonedTime::read("2026-12-31T20:30:00-03:30").unwrap().utc_offset_s(), -12_600);
+
         for wrong in [
             "",
             "2026-12-20",

@@ -1,4 +1,4 @@
-//! What is shown of a file.
+//! The description of a file that the web page receives.
 
 use node::media;
 use replica::{
@@ -15,12 +15,12 @@ pub struct GalleryFile {
     pub key: String,
     pub size: u64,
     pub revision: u64,
-    /// When it was taken or written, if that is known.
+    /// When the file was taken or written, if that is known.
     pub time: Option<DisplayTime>,
-    /// The name includes the time of day.
+    /// Whether the file's name includes the time of day.
     pub is_dated: bool,
     pub kind: FileType,
-    /// See [`GalleryFile::album`].
+    /// The length of the prefix of `key` that is its [`GalleryFile::album`].
     #[serde(skip)]
     album_bytes: usize,
 }
@@ -34,12 +34,14 @@ pub enum FileType {
 }
 
 impl GalleryFile {
-    /// `None` if no request could name the key.
+    /// Describes a listed key. Returns `None` if no request could name the key: it is not UTF-8, or its part
+    /// after the bucket is empty or too long.
     pub fn of(view: View<'_>, key: &[u8], head: &Head) -> Result<Option<GalleryFile>> {
         let is_addressable = |key: &&str| {
             key.split_once('/').is_some_and(|(_, name)| (1..=OBJECT_KEY_MAX_BYTES).contains(&name.len()))
         };
         let Some(name) = str::from_utf8(key).ok().filter(is_addressable) else { return Ok(None) };
+
         let size = head.meta.size;
         let revision = head.meta.modified;
         let no_metadata = Metadata::default();
@@ -54,6 +56,7 @@ impl GalleryFile {
             None => media::decide(key, metadata, &media::unread),
             from_index => from_index,
         };
+
         Ok(Some(match media {
             Some(media) => GalleryFile::of_media(name.to_owned(), size, revision, &media),
             None => {
@@ -73,6 +76,7 @@ impl GalleryFile {
         }))
     }
 
+    /// Describes a file that is already classified as a picture or a video.
     pub(super) fn of_media(key: String, size: u64, revision: u64, media: &Media) -> GalleryFile {
         let kind = if media.is_video { FileType::Video } else { FileType::Picture };
         let time = DisplayTime::of(media.time);
@@ -80,7 +84,7 @@ impl GalleryFile {
         GalleryFile { key, size, revision, time, is_dated: media.is_dated, kind, album_bytes }
     }
 
-    /// The folder of its camera or album.
+    /// Returns the folder of the file's camera or album.
     pub fn album(&self) -> &str {
         self.key.get(..self.album_bytes).unwrap_or_default()
     }

@@ -1,8 +1,11 @@
 //! Finds a camera's newest picture in the index (`replica::state::pictures`), with a bounded number of reads.
 //!
-//! The index lists pictures by the time that they carry, or by arrival if that time is missing or implausible.
-//! The newest picture is at the end of one of these lists, unless the camera's clock was set back. That looks like
-//! a late upload at first, and is recognized when later pictures keep pace with the boards' clocks.
+//! The index lists pictures by the time that they carry, or by arrival if that time is missing or
+//! implausible. The newest picture is at the end of one of these lists, unless the camera's clock was set
+//! back. That looks like a late upload at first, and is recognized when later pictures keep pace with the
+//! boards' clocks.
+//!
+//! Here a *camera* is any folder together with its date folders; see `camera_of`.
 
 use std::cmp::Reverse;
 
@@ -11,28 +14,30 @@ use replica::state::{self, CameraTotals, CaptureTime, IndexEntry, Picture, Pictu
 use super::{DisplayTime, FileType, Folder, GalleryFile};
 use crate::{error::Result, view::View};
 
-/// Folders below one folder whose totals are read.
+/// The maximum number of cameras in a folder for which the totals count as complete.
 const FOLDERS_MAX: usize = 4_096;
-/// Of these, how many are searched: the ones that were written last.
+/// How many of a folder's cameras are searched. The most recently written ones are chosen.
 const SEARCHED_MAX: usize = 16;
 /// How many of the last arrivals are examined for a clock that was set back.
 const ARRIVALS_MAX: usize = 16;
-/// Two pictures show the pace of their camera's clock if they arrived at least so far apart.
+/// How far apart two pictures must arrive to show the pace of their camera's clock.
 const PACE_MIN_MS: u64 = 60_000;
-/// They keep pace if the interval between their times differs from that by a tenth at most, and by at most this.
-/// Two late uploads can do so by chance. They then count until the camera's next picture.
+/// Two pictures keep pace if the interval between their times differs from the interval between their
+/// arrivals by at most a tenth, and by at most this limit. Two late uploads can do so by chance; they then
+/// count until the camera's next picture.
 const JITTER_MAX_MS: u64 = 30_000;
 
 type TotalsByCamera = Vec<(Vec<u8>, CameraTotals)>;
 
-/// Whether the index may answer for this folder. It knows nothing of parts of a camera, such as one day, or what
-/// an access key with a longer prefix may see.
+/// Returns whether the index can answer for this folder. The index must be complete, and knows only whole
+/// cameras: neither a single day, nor the part that an access key with a longer prefix may see.
 pub(super) fn covers(view: View<'_>, folder: &Folder<'_>) -> Result<bool> {
     let is_camera = folder.readable == folder.name && camera_of(folder.name) == folder.name;
     Ok(is_camera && state::has_picture_index(view.state)?)
 }
 
-/// The cameras in and below a folder that the index covers, the one written last first, and whether these are all.
+/// Returns the cameras in and below a folder that the index covers, the most recently written first, and
+/// whether the list is complete.
 pub(super) fn cameras_in(view: View<'_>, folder: &[u8]) -> Result<(TotalsByCamera, bool)> {
     let mut cameras = state::camera_totals(view.state, folder, FOLDERS_MAX + 1)?;
     let is_complete = cameras.len() <= FOLDERS_MAX;
@@ -40,25 +45,28 @@ pub(super) fn cameras_in(view: View<'_>, folder: &[u8]) -> Result<(TotalsByCamer
     Ok((cameras, is_complete))
 }
 
-/// One search for the newest picture that is wanted.
+/// A search for the newest picture that `is_wanted` accepts.
 pub(super) struct PictureSearch<'a> {
     pub view: View<'a>,
     pub is_wanted: &'a dyn Fn(&[u8], &state::Head) -> bool,
-    /// How many pictures it looks at on each list.
+    /// How many pictures the search examines on each list before it gives up.
     pub examined_max: usize,
 }
 
+/// The result of a `PictureSearch`.
 #[derive(Default)]
 pub(super) struct NewestPicture {
     pub newest: Option<(Picture, GalleryFile)>,
-    /// It is the newest one of its camera because the clock was set back.
+    /// Whether the picture is its camera's newest because the clock was set back.
     pub is_set_back: bool,
-    /// A list has more unwanted pictures at its end than the search may pass.
+    /// Whether the last `examined_max` pictures of some list were all unwanted, so that `newest` may be
+    /// wrong.
     pub gave_up: bool,
 }
 
 impl NewestPicture {
-    /// A time in its name that did not count is not shown either.
+    /// Returns the picture's file. If the search has ignored the time in its name, the file shows the time of
+    /// its write instead.
     pub fn file(self) -> Option<GalleryFile> {
         let (picture, mut file) = self.newest?;
         if picture.taken == CaptureTime::Unknown && file.is_dated {
@@ -68,7 +76,8 @@ impl NewestPicture {
         Some(file)
     }
 
-    /// Keeps the later one of two pictures, by `time`.
+    /// Replaces the newest picture with `other` if that is later by `time`. The order of the writes breaks a
+    /// tie.
     fn keep_later(&mut self, other: Option<(Picture, GalleryFile)>, time: fn(&Picture) -> u64) {
         let both = self.newest.take().into_iter().chain(other);
         self.newest = both.max_by_key(|(picture, _)| (time(picture), picture.revision, picture.ordinal));
@@ -76,13 +85,13 @@ impl NewestPicture {
 }
 
 impl PictureSearch<'_> {
-    /// The folder's own pictures count, with those in its day folders. Only if it has none, the folders below count:
-    /// many cameras create one with their serial number.
+    /// Finds the newest of a folder's own pictures, including those in its date folders. Only if it has none
+    /// are its other subfolders searched: many cameras create one with their serial number.
     pub fn in_folder(&self, folder: &[u8]) -> Result<NewestPicture> {
         let mut result = self.in_camera(folder)?;
         if result.newest.is_none() && !result.gave_up {
             for (camera, _) in cameras_in(self.view, folder)?.0.iter().take(SEARCHED_MAX) {
-                // Arrivals are comparable only within one camera.
+                // Arrival times are comparable only within one camera, so convert to the boards' clocks.
                 let taken_by_ms = |picture: &Picture| {
                     picture.written.ms.saturating_sub(picture.arrival_ms - picture.taken_by_ms())
                 };
@@ -92,6 +101,7 @@ impl PictureSearch<'_> {
         Ok(result)
     }
 
+    /// Finds the newest picture of one camera.
     pub fn in_camera(&self, camera: &[u8]) -> Result<NewestPicture> {
         let mut result = NewestPicture::default();
         for list in [PictureList::Undated, PictureList::Local, PictureList::Utc] {
@@ -99,6 +109,8 @@ impl PictureSearch<'_> {
             result.gave_up |= last.gave_up;
             result.keep_later(last.newest, Picture::taken_by_ms);
         }
+
+        // If later arrivals have older times that keep pace, the camera's clock was set back.
         let keeps_pace =
             |earlier: &IndexEntry, later: &IndexEntry| Ok(keeps_pace(&earlier.picture, &later.picture));
         if let Some((newest, _)) = &result.newest
@@ -111,6 +123,7 @@ impl PictureSearch<'_> {
         Ok(result)
     }
 
+    /// Finds the last wanted picture on one of a camera's lists.
     fn last_wanted(&self, camera: &[u8], list: PictureList) -> Result<NewestPicture> {
         let mut before = None;
         for _ in 0..self.examined_max {
@@ -122,10 +135,12 @@ impl PictureSearch<'_> {
             }
             before = Some(entry.position);
         }
+
         Ok(NewestPicture { gave_up: true, ..NewestPicture::default() })
     }
 
-    /// The last picture that keeps pace with an earlier one, if both arrived after `since_ms`. `list` is one by arrival.
+    /// Returns the last wanted picture that keeps pace with an earlier one, if both arrived after `since_ms`.
+    /// `list` must be sorted by arrival.
     pub fn last_at_pace(
         &self,
         camera: &[u8],
@@ -138,6 +153,8 @@ impl PictureSearch<'_> {
             let Some(entry) = self.last_before(camera, list, before.as_deref())? else {
                 break;
             };
+
+            // Compare with the last picture that arrived at least `PACE_MIN_MS` earlier.
             let until_ms = entry.picture.arrival_ms.saturating_sub(PACE_MIN_MS);
             if until_ms <= since_ms {
                 break;
@@ -146,6 +163,7 @@ impl PictureSearch<'_> {
             let Some(earlier) = earlier.filter(|earlier| earlier.picture.arrival_ms > since_ms) else {
                 break;
             };
+
             if keeps_pace(&earlier, &entry)?
                 && let Some(file) = self.wanted_file(&entry)?
             {
@@ -156,6 +174,7 @@ impl PictureSearch<'_> {
         Ok(None)
     }
 
+    /// Returns a list's last entry before the position `before`, or its very last entry for `None`.
     fn last_before(
         &self,
         camera: &[u8],
@@ -165,7 +184,8 @@ impl PictureSearch<'_> {
         Ok(state::pictures(self.view.state, camera, list, before, 1)?.pop())
     }
 
-    /// `None` also if it has just been deleted, or turns out to be no picture.
+    /// Returns the file of an entry, or `None` if it is unwanted, has just been deleted, or is not a picture
+    /// after all.
     fn wanted_file(&self, entry: &IndexEntry) -> Result<Option<GalleryFile>> {
         let Some(head) = state::head(self.view.state, &entry.key)? else { return Ok(None) };
         let file = GalleryFile::of(self.view, &entry.key, &head)?;
@@ -173,6 +193,8 @@ impl PictureSearch<'_> {
     }
 }
 
+/// Returns whether two pictures' own times are about as far apart as their arrivals. The times must both be
+/// local, or both be in UTC.
 fn keeps_pace(earlier: &Picture, later: &Picture) -> bool {
     let ((CaptureTime::Local(from_ms), CaptureTime::Local(to_ms))
     | (CaptureTime::Utc(from_ms), CaptureTime::Utc(to_ms))) = (earlier.taken, later.taken)
@@ -182,7 +204,8 @@ fn keeps_pace(earlier: &Picture, later: &Picture) -> bool {
     is_same_pace(to_ms.saturating_sub(from_ms), earlier, later)
 }
 
-/// Whether a camera's clock, which advanced by so much between two pictures, ran as fast as the boards' clocks.
+/// Returns whether a camera's clock, which advanced by `advance_ms` between two pictures, ran as fast as the
+/// boards' clocks.
 pub(super) fn is_same_pace(advance_ms: u64, earlier: &Picture, later: &Picture) -> bool {
     let elapsed_ms = later.arrival_ms - earlier.arrival_ms;
     advance_ms.abs_diff(elapsed_ms) <= JITTER_MAX_MS.min(elapsed_ms / 10)

@@ -1,17 +1,16 @@
-//! One page of a folder, from its beginning or from its end.
+//! Lists a folder by name, page by page, in either direction.
 //!
-//! A folder below is one entry, and what is in it is jumped over. Keys that no request could name are left
-//! out.
+//! A subfolder is one entry, and its contents are skipped. Keys that no request could name are left out.
 
 use serde::Serialize;
 
 use super::{Folder, GalleryFile};
 use crate::{error::Result, folders::FolderIter, view::View};
 
-/// The most that is read at a time.
+/// The maximum number of keys that one scan reads.
 const SCAN_ITEMS: usize = 64;
-/// Keys that one page leaves out at most. A page may end here with fewer entries than asked for, even without
-/// any.
+/// The maximum number of keys that one page leaves out. At this limit the page ends early, even if it is
+/// empty.
 const SKIPPED_MAX: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -24,11 +23,11 @@ pub enum ListingEntry {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ListingPage {
     pub entries: Vec<ListingEntry>,
-    /// The limit at which the next page begins; `None` after the last one.
+    /// The bound at which the next page begins; `None` after the last page.
     pub next: Option<Vec<u8>>,
 }
 
-/// The first entries from the key `from` on and before `end`.
+/// Returns the first entries in the key range `from..end`.
 pub fn forwards(
     view: View<'_>,
     folder: &Folder<'_>,
@@ -39,7 +38,7 @@ pub fn forwards(
     page(view, folder.list(view)?.starting_at(from).before(end), max_items)
 }
 
-/// The last entries before `end` and from the key `from` on, the last one first.
+/// Returns the last entries in the key range `from..end`, in descending order.
 pub fn backwards(
     view: View<'_>,
     folder: &Folder<'_>,
@@ -54,12 +53,15 @@ fn page(view: View<'_>, dir: FolderIter<'_>, max_items: usize) -> Result<Listing
     let mut dir = dir.scanning(SCAN_ITEMS.min(max_items + 1));
     let mut entries = Vec::new();
     let mut skipped = 0;
+
     loop {
+        // Read one entry ahead, to learn whether there is a next page.
         let position = dir.position().to_vec();
         let Some(entry) = dir.next().transpose()? else { return Ok(ListingPage { entries, next: None }) };
         if entries.len() == max_items || skipped == SKIPPED_MAX {
             return Ok(ListingPage { entries, next: Some(position) });
         }
+
         let entry = match entry.folder() {
             Some(folder) => {
                 String::from_utf8(folder.to_vec()).ok().map(|folder| ListingEntry::Folder { folder })
@@ -84,11 +86,12 @@ mod tests {
         entries.iter().map(name).collect()
     }
 
-    /// All entries, read page by page in both directions.
+    /// Lists all entries page by page, forwards and backwards. Both results are in ascending order.
     fn list_both_ways(keys: &[&str], max_items: usize) -> (Vec<String>, Vec<String>) {
         let store = Fixture::named(keys.iter().copied());
         let view = store.view();
         let folder = Folder { name: b"cams/", readable: b"cams/" };
+
         let mut up = Vec::new();
         let mut from = Some(b"cams/".to_vec());
         while let Some(next) = from {
@@ -97,6 +100,7 @@ mod tests {
             up.extend(names(&page.entries));
             from = page.next;
         }
+
         let mut down = Vec::new();
         let mut end = Some(b"cams0".to_vec());
         while let Some(next) = end {
@@ -105,6 +109,7 @@ mod tests {
             end = page.next;
         }
         down.reverse();
+
         (up, down)
     }
 
@@ -133,6 +138,7 @@ mod tests {
             "cams/20/",
             "cams/\u{202e}gpj.exe",
         ];
+
         for max_items in 1..12 {
             let (up, down) = list_both_ways(&keys, max_items);
             assert_eq!(up, expected, "{max_items}");

@@ -1,10 +1,15 @@
-//! Pictures as the web page and `latest` see them. They come from the index, with a bounded number of reads. Nothing here
-//! decides what a file is or where it belongs: [`node::media`] did when it was written.
+//! Pictures as the web page and `latest` see them. They come from the index, with a bounded number of reads.
+//! The rules for a file's type, album and time are in [`node::media`], which applies them when the file is
+//! written.
 //!
-//! - `albums`: the start page; `timeline`: the days and files of an album; `listing`: a folder by name;
-//! - `newest`: the newest picture; `index`: its search in the index; `summary`: a camera's totals;
-//! - `clock`: whether a camera's clock is wrong;
-//! - `file`: what is shown of a file; `datetime`: times as the page reads and writes them.
+//! - `albums` lists the albums for the start page.
+//! - `timeline` lists the days and files of an album by time.
+//! - `listing` lists a folder by name.
+//! - `newest` finds a folder's newest picture, for which `index` searches the picture index.
+//! - `summary` computes a camera's totals.
+//! - `clock` detects that a camera's clock is wrong.
+//! - `file` describes a file for the page.
+//! - `datetime` parses and formats the page's times.
 
 mod albums;
 mod clock;
@@ -31,17 +36,17 @@ pub use timeline::{DaySummary, Timeline};
 
 use crate::{error::Result, folders::FolderIter, view::View};
 
-/// The keys that begin with a name.
+/// A folder, and the part of it that the principal may read.
 #[derive(Clone, Copy, Debug)]
 pub struct Folder<'a> {
-    /// With the slash at its end.
+    /// The common prefix of the folder's keys, including the trailing slash.
     pub name: &'a [u8],
     /// The prefix that the principal may read; it begins with `name`.
     pub readable: &'a [u8],
 }
 
 impl<'a> Folder<'a> {
-    /// Fails if the principal may read nothing in it.
+    /// Opens a folder for the view's principal. Fails if the principal may read nothing in it.
     pub fn open(view: View<'a>, name: &'a [u8]) -> Result<Folder<'a>> {
         Ok(Folder { name, readable: view.readable(name)? })
     }
@@ -51,7 +56,7 @@ impl<'a> Folder<'a> {
     }
 }
 
-/// The folder that a key lies in directly, with the slash at its end; empty if there is none.
+/// Returns the folder that directly contains `key`, including the trailing slash; empty if there is none.
 pub fn parent(key: &[u8]) -> &[u8] {
     &key[..key.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1)]
 }

@@ -1,7 +1,8 @@
-//! The newest picture of a folder, for `latest` and for the web page.
+//! Finds the newest picture of a folder, for `latest` and for the web page.
 //!
-//! It comes from the index. Where that cannot answer, the last files by name are read. A JPEG without its end marker gives
-//! way to the picture before it, if that one is complete.
+//! The picture comes from the index. Where the index cannot answer, the last files by name are read. If the
+//! newest picture is a JPEG without its end marker, the one before it is chosen, provided that one is
+//! complete.
 
 use node::media::SIGNATURE_BYTES;
 use replica::state::{self, Head, camera_of};
@@ -12,12 +13,13 @@ use super::{
 };
 use crate::{error::Result, handle::Handle, truncation, view::View};
 
-/// From the end of a list: how many files that turn out to be no pictures are passed.
+/// How many entries at the end of an index list are examined, since some may turn out not to be pictures.
 pub(super) const EXAMINED_MAX: usize = 64;
 /// How many pictures are examined for a cover. Each takes a disk read.
 const COVERS_MAX: usize = 8;
-/// Files and subfolders that are read where the index cannot answer.
+/// The maximum number of files and subfolders that are read where the index cannot answer.
 const READ_MAX: usize = 5_000;
+/// How many keys are read at a time once a subfolder has been skipped.
 const SCAN_ITEMS: usize = 16;
 
 impl Handle {
@@ -26,8 +28,8 @@ impl Handle {
         self.view(move |view| newest(view, &Folder::open(view, folder.as_bytes())?)).await
     }
 
-    /// As [`Handle::newest`], for a client that reads the picture next. That counts as a read, and so does
-    /// finding none.
+    /// Like [`Handle::newest`], for a client that fetches the picture next. That fetch counts as a read, so
+    /// this call counts one only if it finds no picture.
     pub async fn latest(&self, folder: String) -> Result<Option<GalleryFile>> {
         match self.newest(folder).await {
             Ok(Some(file)) => Ok(Some(file)),
@@ -36,6 +38,7 @@ impl Handle {
     }
 }
 
+/// Returns the newest picture in the readable part of a folder, or `None` if it finds none.
 pub fn newest(view: View<'_>, folder: &Folder<'_>) -> Result<Option<GalleryFile>> {
     if index::covers(view, folder)? {
         let search = PictureSearch { view, is_wanted: &|_, _| true, examined_max: EXAMINED_MAX };
@@ -46,14 +49,15 @@ pub fn newest(view: View<'_>, folder: &Folder<'_>) -> Result<Option<GalleryFile>
             });
         }
     }
+
     let is_picture = |file: &GalleryFile| file.kind == FileType::Picture;
     unless_truncated(view, folder, by_reading(view, folder, &is_picture)?, |last| {
         by_reading(view, folder, &|file| is_picture(file) && file.key != last.key)
     })
 }
 
-/// `last`, or the picture before it if only `last` lacks its end marker. It looks no further back, so a camera that
-/// never writes the marker still shows its newest picture.
+/// Returns `last`, or the picture before it if only `last` lacks its end marker. This looks no further back,
+/// so a camera that never writes the marker still shows its newest picture.
 pub(super) fn unless_truncated(
     view: View<'_>,
     folder: &Folder<'_>,
@@ -65,7 +69,8 @@ pub(super) fn unless_truncated(
     let is_truncated = |head: &Head| truncation::is_marked(head.metadata.as_ref());
     let Some(Head { meta, .. }) = head(&last)?.filter(is_truncated) else { return Ok(Some(last)) };
     let Some(earlier) = find_previous(&last)? else { return Ok(Some(last)) };
-    // Of a camera that keeps overwriting one key, the picture before is gone.
+
+    // If a camera keeps overwriting one key, its previous picture is gone, and `earlier` is unrelated.
     let is_overwritten = meta.created < meta.modified && earlier.revision < meta.created;
     // Folders such as `thumbs/` do not count beside a camera's own pictures.
     let is_own = |file: &GalleryFile| camera_of(file.key.as_bytes()) == folder.name;
@@ -74,7 +79,7 @@ pub(super) fn unless_truncated(
     Ok(Some(if is_predecessor && is_complete { earlier } else { last }))
 }
 
-/// What the search would find without `last`.
+/// Repeats a search without the picture `last`. Returns `None` if it finds no other, or gives up.
 fn newest_except(
     search: &PictureSearch<'_>,
     folder: &Folder<'_>,
@@ -85,11 +90,12 @@ fn newest_except(
     Ok(if result.gave_up { None } else { result.file() })
 }
 
-/// The newest picture in the index that can have a thumbnail, if it is among the last few.
+/// Returns the newest picture in the index that can have a thumbnail, if it is among the last `COVERS_MAX`.
 pub(super) fn cover(view: View<'_>, folder: &Folder<'_>) -> Result<Option<GalleryFile>> {
     if !index::covers(view, folder)? {
         return Ok(None);
     }
+
     let search = PictureSearch {
         view,
         is_wanted: &|key, head| has_thumbnail(view, key, head),
@@ -100,7 +106,8 @@ pub(super) fn cover(view: View<'_>, folder: &Folder<'_>) -> Result<Option<Galler
     unless_truncated(view, folder, file, |last| newest_except(&search, folder, last))
 }
 
-/// A blob that is not on this disk yet will be fetched.
+/// Returns whether a file's size and format allow a thumbnail. A blob that is not on this disk yet is assumed
+/// to be a picture, because it will be fetched.
 pub(super) fn has_thumbnail(view: View<'_>, key: &[u8], head: &Head) -> bool {
     head.meta.size <= thumbnails::FILE_MAX_BYTES as u64
         && view
@@ -108,7 +115,8 @@ pub(super) fn has_thumbnail(view: View<'_>, key: &[u8], head: &Head) -> bool {
             .is_none_or(|bytes| thumbnails::is_picture(&bytes))
 }
 
-/// The newest wanted file among the last ones by name, in the folder and in its folders for each day.
+/// Finds the newest wanted file without the index, among the last `READ_MAX` names in the folder and its date
+/// folders.
 pub(super) fn by_reading(
     view: View<'_>,
     folder: &Folder<'_>,
@@ -117,14 +125,16 @@ pub(super) fn by_reading(
     let order = |file: &GalleryFile| (file.time.map(|time| time.local_ms(0)), file.revision);
     let mut newest = None::<GalleryFile>;
     let mut entries = view.list_dir(folder.name, b"")?.reversed();
+
     for _ in 0..READ_MAX {
         let Some(entry) = entries.next().transpose()? else { break };
         let camera = camera_of(&entry.key);
         if camera.len() > folder.name.len() {
-            // Skips this subfolder.
+            // This subfolder is not a date folder, so skip all of its keys.
             entries = view.list_dir(folder.name, b"")?.before(camera).reversed().scanning(SCAN_ITEMS);
             continue;
         }
+
         let file =
             GalleryFile::of(view, &entry.key, &entry.head)?.filter(|file| file.size > 0 && is_wanted(file));
         newest = newest.into_iter().chain(file).max_by_key(order);
@@ -137,8 +147,8 @@ mod tests {
     use super::*;
     use crate::fixture::Fixture;
 
-    /// The newest picture in `cams/` for one who may read what begins with `readable`. The keys are written
-    /// at these times.
+    /// Writes the keys at the given times, and returns the newest picture in `cams/` for an access key with
+    /// the prefix `readable`.
     fn latest(keys: impl IntoIterator<Item = (String, u64)>, readable: &str) -> Option<String> {
         let store = Fixture::written(keys).with_access_key(state::AccessRole::Read, readable);
         newest(store.view(), &Folder::open(store.view(), b"cams/").unwrap()).unwrap().map(|file| file.key)
@@ -162,6 +172,7 @@ mod tests {
         assert_eq!(latest(keys, "cams/c").as_deref(), Some("cams/c.jpg"));
         assert_eq!(latest(named(&[("cams/below/z.jpg", 1), ("cams/note.txt", 1)]), "cams/"), None);
         assert_eq!(latest([], "cams/"), None);
+
         let photos = (0..4_000).map(|number| (format!("cams/IMG_{number:04}.jpg"), (number * 7) % 4_001));
         assert_eq!(latest(photos, "cams/").as_deref(), Some("cams/IMG_1143.jpg"));
     }

@@ -1,36 +1,39 @@
-//! How much a camera has stored, and when it last did. The cost does not grow with the number of its files.
+//! Computes how much a camera has stored, and when it last wrote. The cost is bounded, however many files it
+//! has.
 
 use replica::{WallTime, state};
 
 use super::{FileType, Folder, GalleryFile, index, newest};
 use crate::{error::Result, keys::successor, view::View};
 
-/// Keys that are read where the index cannot answer.
+/// The number of keys after which a scan stops, where the index cannot answer.
 const KEYS_MAX: usize = 5_000;
 const SCAN_ITEMS: usize = 250;
 const SCAN_BYTES: usize = 256 << 10;
 const DAY_MS: u64 = 86_400_000;
 
-/// The pictures and videos in a folder and in all folders below it.
+/// The totals of the pictures and videos in a folder and in all folders below it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FolderSummary {
-    /// What `latest` returns.
+    /// The picture that `latest` returns.
     pub newest: Option<GalleryFile>,
     pub files: u64,
     pub bytes: u64,
-    /// Pictures of the last 24 hours.
+    /// The number of pictures in the last 24 hours.
     pub pictures_per_day: u64,
     pub last_write: Option<WallTime>,
-    /// If not, the folder was too large, and the counts and the last write are lower bounds.
+    /// False if the folder was too large to count. The counts and the last write are then lower bounds.
     pub is_complete: bool,
 }
 
+/// Summarizes the readable part of a folder, from the index if possible.
 pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<FolderSummary> {
     let folder = Folder::open(view, folder)?;
     let mut summary = FolderSummary { newest: newest(view, &folder)?, ..FolderSummary::default() };
     if !index::covers(view, &folder)? {
         return summarize_by_scan(view, &folder, now, summary);
     }
+
     let (cameras, is_complete) = index::cameras_in(view, folder.name)?;
     for (camera, totals) in &cameras {
         summary.add(totals.files, totals.bytes, totals.last_write);
@@ -41,6 +44,7 @@ pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<FolderSum
     Ok(FolderSummary { is_complete, ..summary })
 }
 
+/// Fills in the totals of `summary` without the index, by reading the folder's first keys.
 fn summarize_by_scan(
     view: View<'_>,
     folder: &Folder<'_>,
@@ -49,12 +53,14 @@ fn summarize_by_scan(
 ) -> Result<FolderSummary> {
     let written =
         |head: &state::Head| head.metadata.as_ref().map(|metadata| metadata.written).unwrap_or_default();
-    // The keys that are read may all be old ones.
+
+    // The scan may reach only old keys, so take the newest picture into account for the last write.
     if let Some(newest) = &summary.newest
         && let Some(head) = state::head(view.state, newest.key.as_bytes())?
     {
         summary.add(0, 0, written(&head));
     }
+
     let mut from = Vec::new();
     let mut keys_read = 0;
     while keys_read <= KEYS_MAX {
@@ -62,6 +68,7 @@ fn summarize_by_scan(
         let Some((last, _)) = page.last() else { return Ok(FolderSummary { is_complete: true, ..summary }) };
         from = successor(last);
         keys_read += page.len();
+
         for (key, head) in &page {
             let kind = GalleryFile::of(view, key, head)?.map_or(FileType::Other, |file| file.kind);
             if kind != FileType::Other && head.meta.size > 0 {

@@ -1,4 +1,4 @@
-//! The newest picture and the summary at feature level 6, against cameras whose true times are known.
+//! Tests the newest picture and the summary against simulated cameras, whose true times are known.
 
 use std::collections::BTreeMap;
 
@@ -44,6 +44,7 @@ fn delete(name: &str) -> Operation {
     Operation::Delete { key: key(name), condition: Condition::Always }
 }
 
+/// Returns a state without pictures at the newest feature level, which has the picture index.
 fn indexed() -> Fixture {
     Fixture::applying([Operation::Level(LEVEL)])
 }
@@ -61,6 +62,7 @@ fn tile(fixture: &Fixture, folder: &str) -> Option<String> {
     page.albums.into_iter().find(|camera| camera.folder == folder).map(|camera| camera.newest.key)
 }
 
+/// The number of naming schemes that `name` knows.
 const SCHEMES: u64 = 7;
 const UTC_SCHEME: u64 = 5;
 const UNDATED_SCHEME: u64 = 6;
@@ -82,9 +84,10 @@ fn name(scheme: u64, clock_s: i64, number: u64) -> String {
     }
 }
 
-/// When each picture was really taken, and when it was written.
+/// For each key, when the picture was really taken and when it was written, in seconds.
 type Model = BTreeMap<String, (i64, i64)>;
 
+/// Asserts that `latest`, the tile and the summary of `cams/yard/` agree with the model.
 fn assert_agrees(fixture: &Fixture, model: &Model, seed: u64) {
     let expected = model.iter().max_by_key(|(_, times)| **times).map(|(name, _)| name.clone());
     assert_eq!(latest(fixture, "cams/yard/"), expected, "seed {seed}");
@@ -106,11 +109,13 @@ fn newest_is_the_picture_taken_last() {
         let mut model = Model::new();
         let mut now_s = NOW_S;
         let mut error_s = 0;
+
         for step in 0..100 {
             now_s += 10 + random.i64(0..3 * HOUR_S);
             let mut batch = Vec::from_iter((step == upgrade).then_some(Operation::Level(LEVEL)));
+
             if is_jumpy && random.u64(..6) == 0 {
-                // Right again, or at 1970, 2000 or 2036.
+                // The camera's clock becomes right again, or jumps to 1970, 2000 or 2036.
                 let shown_s = [now_s, DAY_S, 946_684_800 + DAY_S, 2_085_978_496][random.usize(..4)];
                 error_s = shown_s - now_s;
             }
@@ -121,12 +126,14 @@ fn newest_is_the_picture_taken_last() {
                 _ => (now_s - 1, error_s),
             };
             let new = format!("cams/yard/{}", name(scheme, taken_s + error_s + zone_s, 80 + step));
+
             let gone = match random.u64(..6) {
                 0 => model.iter().max_by_key(|(_, times)| **times),
                 1 => model.iter().nth(random.usize(..20)),
                 _ => None,
             };
             let gone = gone.map(|(name, _)| name.clone()).filter(|gone| *gone != new);
+
             let metadata = Metadata::written(at(now_s));
             match (random.u64(..4), &gone) {
                 (0, Some(gone)) => {
@@ -146,10 +153,12 @@ fn newest_is_the_picture_taken_last() {
                 (_, Some(gone)) => batch.push(delete(gone)),
                 (_, None) => batch.push(store(&new, now_s)),
             }
+
             if !matches!(batch[usize::from(step == upgrade)], Operation::Delete { .. }) {
                 model.insert(new, (taken_s, now_s));
             }
             model.retain(|name, _| Some(name) != gone.as_ref());
+
             batch.extend([
                 store("cams/yard/zz.txt", now_s),
                 Operation::IndexPictures { keys: random.u16(..6) },
@@ -185,13 +194,17 @@ fn clock_that_is_set_back_is_followed() {
             fixture.apply([store(&name, NOW_S + minute * 60 + minute % 2)]);
             Some(name)
         };
+
         let before = shoot(1, 0);
         shoot(2, back_s);
         assert_eq!(latest(&fixture, "cams/a/"), before, "one picture may be a late upload");
+
         let [third, fourth] = [3, 5].map(|minute| shoot(minute, back_s));
         assert_eq!(latest(&fixture, "cams/a/"), fourth);
+
         shoot(6, back_s + DAY_S);
         assert_eq!(latest(&fixture, "cams/a/"), fourth, "this one is a late upload");
+
         fixture.apply([delete(&fourth.unwrap())]);
         assert_eq!(latest(&fixture, "cams/a/"), third);
     }
@@ -232,6 +245,7 @@ fn subfolders_count_only_without_own_pictures() {
     let dahua = "cams/a/4K0123/2026-12-20/001/jpg/09/38/12[M][0@0][0].jpg";
     fixture.apply([store(dahua, NOW_S), store("cams/a/old/20200101_120000.jpg", NOW_S + 1)]);
     fixture.apply([store("cams/b/1.jpg", NOW_S + 2), store("cams/b/thumbs/1.jpg", NOW_S + 3)]);
+
     assert_eq!(latest(&fixture, "cams/a/").as_deref(), Some(dahua));
     assert_eq!(latest(&fixture, "cams/b/").as_deref(), Some("cams/b/1.jpg"));
     assert_eq!(latest(&fixture, "cams/a/4K0123/2026-12-20/001/jpg/09/38/").as_deref(), Some(dahua));
@@ -244,6 +258,7 @@ fn key_learns_nothing_outside_its_prefix() {
     let fixture = indexed();
     fixture.apply([own, "cams/a/2026-12-20/1.jpg", "cams/b/1.jpg"].map(|name| store(name, NOW_S)));
     let fixture = fixture.with_access_key(AccessRole::Read, "cams/a/2026-12-19/");
+
     assert_eq!(latest(&fixture, "cams/a/").as_deref(), Some(own));
     assert_eq!(tile(&fixture, "cams/a/").as_deref(), Some(own));
     assert_eq!(latest(&fixture, "cams/"), None);
@@ -258,6 +273,7 @@ fn cover_is_a_picture_that_can_be_shown() {
     let fixture = indexed();
     fixture.apply([store_bytes("cams/a/2.heic", NOW_S, b"\0\0\0\x18ftypheic")]);
     assert_eq!(tile(&fixture, "cams/a/").as_deref(), Some("cams/a/2.heic"), "there is no other");
+
     fixture.apply([
         store("cams/a/1.jpg", NOW_S + 1),
         store_bytes("cams/a/3.jpg", NOW_S + 2, b"401 Unauthorized"),
@@ -274,6 +290,7 @@ fn summary_is_the_same_with_and_without_the_index() {
     let others =
         [store("cams/a/clip.mp4", now_s), store("cams/a/log.txt", now_s + 1), store("cams/ab/1.jpg", now_s)];
     let fixture = Fixture::applying(hourly.chain(others));
+
     for _ in 0..2 {
         let summary = summary(fixture.view(), b"cams/a/", at(now_s)).unwrap();
         assert_eq!(
@@ -292,7 +309,7 @@ fn truncated_picture_gives_way_only_to_a_complete_one_right_before_it() {
     for (fixture, old) in [(indexed(), 1), (Fixture::applying([]), 1), (Fixture::applying([]), 5_100)] {
         fixture.apply((0..old).map(|number| store(&name(number), NOW_S + number)));
         let mut was_complete = true;
-        // Every sequence of three occurs.
+        // These digits contain every sequence of three complete (1) or truncated (0) pictures.
         for (number, is_complete) in (old..).zip("0001011100".chars().map(|digit| digit == '1')) {
             let write = if is_complete { store } else { store_truncated };
             fixture.apply([write(&name(number), NOW_S + number)]);
@@ -310,6 +327,7 @@ fn camera_without_end_markers_is_not_stuck_on_an_unrelated_picture() {
     let fixture = indexed();
     fixture.apply([store("cams/a/thumbs/1.jpg", NOW_S), store_truncated("cams/a/1.jpg", NOW_S + 1)]);
     assert_eq!(latest(&fixture, "cams/a/").as_deref(), Some("cams/a/1.jpg"));
+
     fixture.apply([store("cams/b/old.jpg", NOW_S)]);
     for (seconds, expected) in [(1, "cams/b/old.jpg"), (2, "cams/b/now.jpg")] {
         fixture.apply([store_truncated("cams/b/now.jpg", NOW_S + seconds)]);

@@ -1,4 +1,4 @@
-//! Every picture is reached from the start page exactly once, on its day and in the order of time.
+//! Tests that every picture is reached from the start page exactly once, on its day and in the order of time.
 
 use std::collections::BTreeMap;
 
@@ -28,14 +28,15 @@ const FOLDERS: [(&str, &str); 9] = [
     ("photos/\u{e4}\0/", "photos/\u{e4}\0/"),
 ];
 
-/// A file's album and its time: seconds, and whether these are in UTC.
+/// The expected album and time of each key. A time is in seconds, with whether it is in UTC.
 type Model = BTreeMap<String, (&'static str, Option<(i64, bool)>)>;
 
 fn key(name: &str) -> Key {
     Key::new(name).unwrap()
 }
 
-/// Adds a file to the model if it is a picture or a video.
+/// Returns the write of a random file from the last `days` days. Adds the file to the model if it is a
+/// picture or a video.
 fn write(random: &mut Rng, number: u64, days: u64, model: &mut Model) -> Operation {
     let (folder, album) = FOLDERS[random.usize(..9).min(random.usize(..12))];
     // Whole minutes, so that many files have the same time.
@@ -44,6 +45,7 @@ fn write(random: &mut Rng, number: u64, days: u64, model: &mut Model) -> Operati
     let (y, month, d) = clock.to_calendar_date();
     let m = u8::from(month);
     let (h, minute, _) = clock.as_hms();
+
     let mut metadata = Metadata::written(WallTime { ms: NOW_S as u64 * 1_000, is_certain: true });
     let mut bytes = b"GIF89a".to_vec();
     let (name, time) = match random.u64(..10) {
@@ -70,15 +72,18 @@ fn write(random: &mut Rng, number: u64, days: u64, model: &mut Model) -> Operati
         8 => (format!("._{number}.jpg"), None),
         _ => (format!("{number}.txt"), None),
     };
+
     if !name.starts_with("._") && !name.ends_with(".txt") {
         model.insert(format!("{folder}{name}"), (album, time));
     }
+
     let key = key(&format!("{folder}{name}"));
     let value = Value::Inline(bytes);
     Operation::Store { key, value, condition: Condition::Always, metadata, in_bucket: true }
 }
 
-/// Deletes a file, or moves it to a name without a time.
+/// Returns an operation that deletes a random file, or moves it to a name without a time, and updates the
+/// model. Returns `None` if the model is empty.
 fn change(random: &mut Rng, number: u64, fixture: &Fixture, model: &mut Model) -> Option<Operation> {
     let from = random.choice(model.keys())?.clone();
     let (_, time) = model.remove(&from)?;
@@ -88,6 +93,7 @@ fn change(random: &mut Rng, number: u64, fixture: &Fixture, model: &mut Model) -
     if !state::is_same_bucket(from.as_bytes(), to.as_bytes()) {
         return Some(Operation::Delete { key: key(&from), condition: Condition::Always });
     }
+
     let old = head.metadata.unwrap();
     let Value::Inline(bytes) = fixture.view().get(&key(&from)).unwrap().value else { unreachable!() };
     let metadata = media::keep_time((&from, &old), &to, old.clone(), &media::reader(&bytes));
@@ -97,7 +103,8 @@ fn change(random: &mut Rng, number: u64, fixture: &Fixture, model: &mut Model) -
     Some(Operation::Move { from: key(&from), revision, key: key(&to), condition, metadata })
 }
 
-/// What the page does, for a viewer whose clock was `then_s` ahead of UTC, and is `now_s` ahead now.
+/// Browses all albums as the web page does, and returns the album, day and key of each file. The viewer's
+/// clock is `offset_now_s` ahead of UTC, and was `offset_then_s` ahead when the pictures were taken.
 fn browse(
     fixture: &Fixture,
     offset_now_s: i64,
@@ -114,11 +121,14 @@ fn browse(
         folders.extend(page.albums.into_iter().map(|album| album.folder));
         from = page.next;
     }
+
     for folder in &folders {
         let open = |offset_s| Timeline::open(view, folder, offset_s).unwrap().unwrap();
         let day_of = |file: &GalleryFile| {
             file.time.map_or(0, |time| time.local_ms(offset_then_s).div_euclid(DAY_S * 1_000))
         };
+
+        // Collect the album's days, the newest first.
         let mut days = Vec::new();
         let mut before = None;
         loop {
@@ -136,6 +146,8 @@ fn browse(
                 break;
             }
         }
+
+        // Page through each day, and check the links to the next later file.
         let mut later: Option<GalleryFile> = None;
         for day in days {
             let [since, until] = [day, day + 1].map(|day| {
@@ -146,6 +158,7 @@ fn browse(
             let timeline = open(offset_then_s);
             let mut before = None;
             assert_eq!(timeline.around([&since, &until]).unwrap()[1], later);
+
             loop {
                 let page = timeline.page(Some([&since, &until]), before.as_deref(), max_items).unwrap();
                 assert!(!page.entries.is_empty(), "a listed day has no pictures");
@@ -164,9 +177,11 @@ fn browse(
             }
         }
     }
+
     files
 }
 
+/// Computes from the model the result that `browse` must have.
 fn expected(model: &Model, offset_s: i64) -> Vec<(String, i64, String)> {
     let local_s =
         |time: Option<(i64, bool)>| time.map_or(0, |(at, is_utc)| at + i64::from(is_utc) * offset_s);
@@ -187,6 +202,7 @@ fn every_picture_is_on_its_day_exactly_once() {
     for (seed, size) in (0..).zip(sizes) {
         let mut random = Rng::with_seed(seed);
         let mut model = Model::new();
+
         // Some of the files are from before an upgrade.
         let old = random.u64(..2) * random.u64(..=size);
         let days = [1, 3, 400][random.usize(..3)];
@@ -194,11 +210,12 @@ fn every_picture_is_on_its_day_exactly_once() {
         fixture.apply((0..old).map(|number| write(&mut random, number, days, &mut model)));
         fixture.apply([Operation::Level(LEVEL)]);
         fixture.apply((old..size).map(|number| write(&mut random, number, days, &mut model)));
+
         for number in size.. {
             let state = fixture.view().state;
             let from = state::album_build(state).unwrap();
             let is_short = random.bool();
-            // Files change between the leader's look at them and its entry.
+            // Files change after the leader has planned an indexing step, and before that step is applied.
             let step = from.as_ref().map(|from| album_step(state, None, from, || is_short).unwrap());
             let change = change(&mut random, number, &fixture, &mut model);
             fixture.apply(change.into_iter().chain(step.map(Operation::IndexAlbums)));
@@ -207,6 +224,7 @@ fn every_picture_is_on_its_day_exactly_once() {
                 break;
             }
         }
+
         let now_s = random.i64(-48..=56) * 900;
         let then_s = now_s + random.i64(-1..=1) * 3_600;
         let max_items = if size > 1_000 { 500 } else { [1, 7, 60][random.usize(..3)] };
@@ -220,10 +238,12 @@ fn access_key_sees_only_its_part() {
     let mut model = Model::new();
     let mut fixture = with_buckets(LEVEL);
     fixture.apply((0..400).map(|number| write(&mut random, number, 3, &mut model)));
+
     let folder = Folder::open(fixture.view(), b"photos/").unwrap();
     let first = vec!["photos/2025/".to_owned(), "photos/2026 Wedding/".to_owned()];
     assert_eq!(subalbums(fixture.view(), &folder, 2).unwrap(), (first, true));
     assert!(!subalbums(fixture.view(), &folder, 3).unwrap().1);
+
     for (prefix, album) in [("cams/yard/4K01/snap/", "cams/yard/"), ("photos/2025/DSC", "photos/2025/")] {
         fixture = fixture.with_access_key(AccessRole::Read, prefix);
         let found = albums(fixture.view(), prefix.as_bytes(), b"", 50).unwrap().albums;

@@ -1,7 +1,8 @@
 //! The pictures and videos of an album in the order of time, for a viewer in some time zone.
 //!
-//! The index has one list by local time and one by UTC. This merges them. A position is a sort key in the viewer's local
-//! time, so it stays valid while files come and go.
+//! The index has two lists for an album: the files with a local time, and those with a time in UTC. A
+//! timeline merges them. A *position* is an encoded sort key (a time on the viewer's clock, and a name), so
+//! it stays valid while files come and go.
 
 use replica::state::{self, SortKey};
 use serde::Serialize;
@@ -12,33 +13,38 @@ use crate::{error::Result, keys::successor, view::View};
 const DAY_MS: i64 = 86_400_000;
 /// How many files are examined for a cover.
 const COVERS_MAX: usize = 8;
-/// Beyond every time, with room for a time zone.
+/// A bound beyond every file's time, to which a time zone's offset can be added without overflow.
 const FOREVER_MS: i64 = i64::MAX / 2;
 
+/// One album, for a viewer whose clock is `utc_offset_s` ahead of UTC.
 pub struct Timeline<'a> {
     view: View<'a>,
     album: &'a str,
     utc_offset_s: i64,
 }
 
-/// The files of one day by the viewer's present offset from UTC.
+/// The files that represent one day. The day's bounds follow the viewer's present offset from UTC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DaySummary {
     pub first: GalleryFile,
-    /// The first picture after noon, when there is most to see.
+    /// The first picture after noon, when there is most to see. Falls back to the last picture before noon,
+    /// and then to `last`.
     pub noon: GalleryFile,
     pub last: GalleryFile,
-    /// The offset may have been another one then. With these, the ends of both lists are known, and so all days.
+    /// The day's first and last files on the lists that `first` and `last` are not from. The viewer's offset
+    /// may have been different on that day; from the ends of both lists, the page can still find all days
+    /// with files.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<GalleryFile>,
 }
 
-/// Where a scan begins and ends, on the list by local time and on that by UTC.
+/// The `[from, end]` bounds of a scan: first for the list by local time, then for the list by UTC.
 #[derive(Clone)]
 struct ScanRange([[SortKey; 2]; 2]);
 
 impl<'a> Timeline<'a> {
-    /// `None` if the index cannot answer: it is incomplete, this is no album, or the principal may read only a part.
+    /// Opens an album's timeline. Returns `None` if the index is incomplete, the folder is not an album, or
+    /// the principal may read only a part of it.
     pub fn open(view: View<'a>, album: &'a str, utc_offset_s: i64) -> Result<Option<Timeline<'a>>> {
         let is_listed = view.readable(album.as_bytes())? == album.as_bytes()
             && state::has_albums(view.state)?
@@ -46,12 +52,13 @@ impl<'a> Timeline<'a> {
         Ok(is_listed.then_some(Timeline { view, album, utc_offset_s }))
     }
 
-    /// How many files it has.
+    /// Returns the number of files in the album.
     pub fn size(&self) -> Result<u64> {
         Ok(state::album_size(self.view.state, self.album.as_bytes())?)
     }
 
-    /// The last files of a span of time, or of all, that come before a position.
+    /// Returns one page of files, the newest first. If given, `span` limits their times, and `before` is the
+    /// position at which the previous page ended. `max_items` must not be 0.
     pub fn page(
         &self,
         span: Option<[&ZonedTime; 2]>,
@@ -61,6 +68,7 @@ impl<'a> Timeline<'a> {
         let range = span.map_or_else(|| self.between(-FOREVER_MS, FOREVER_MS), ScanRange::of);
         let range = self.end_before(range, before.and_then(decode_position));
         let mut files = self.scan(&range, true, max_items + 1)?;
+
         let next = (files.len() > max_items).then(|| encode_position(&files[max_items - 1].0));
         files.truncate(max_items);
         Ok(ListingPage {
@@ -69,7 +77,7 @@ impl<'a> Timeline<'a> {
         })
     }
 
-    /// The last file before a span of time, and the first one after it.
+    /// Returns the last file before a span of time, and the first file after it.
     pub fn around(&self, span: [&ZonedTime; 2]) -> Result<[Option<GalleryFile>; 2]> {
         let ScanRange(lists) = ScanRange::of(span);
         let earlier = ScanRange(lists.clone().map(|[from, _]| [(-FOREVER_MS, Vec::new()), from]));
@@ -77,7 +85,7 @@ impl<'a> Timeline<'a> {
         Ok([self.first(&earlier, true)?, self.first(&later, false)?])
     }
 
-    /// The files before and after this one, which need not be among them.
+    /// Returns the files just before and after `file`, which need not be on the timeline itself.
     pub fn beside(&self, file: &GalleryFile) -> Result<[Option<GalleryFile>; 2]> {
         let ms = file.time.map_or(0, |time| time.local_ms(self.utc_offset_s));
         let name = file.key.as_bytes().get(self.album.len()..).unwrap_or_default();
@@ -86,7 +94,8 @@ impl<'a> Timeline<'a> {
         Ok([self.first(&earlier, true)?, self.first(&later, false)?])
     }
 
-    /// The last days before a position, the last one first, and the position at which the next ones end.
+    /// Returns one page of the days with files, the newest first, and the `before` argument for the next
+    /// page, which is `None` after the last.
     pub fn days(
         &self,
         before: Option<&[u8]>,
@@ -95,27 +104,31 @@ impl<'a> Timeline<'a> {
         let mut days = Vec::new();
         let mut end_ms = before.and_then(decode_position).map_or(FOREVER_MS, |(ms, _)| ms);
         loop {
+            // The last file before `end_ms` determines the next day, which skips days without files.
             let mut lasts = self.scan(&self.between(-FOREVER_MS, end_ms), true, 1)?.into_iter();
             let Some(((last_ms, _), last)) = lasts.next() else { return Ok((days, None)) };
             if days.len() == max_items {
                 return Ok((days, Some(encode_position(&(end_ms, Vec::new())))));
             }
+
             let midnight = last_ms.div_euclid(DAY_MS) * DAY_MS;
             let mut firsts = self.scan(&self.between(midnight, end_ms), false, 1)?.into_iter();
             let first = firsts.next().map_or_else(|| last.clone(), |(_, file)| file);
             let others =
                 lasts.chain(firsts).filter(|((ms, _), _)| *ms >= midnight).map(|(_, file)| file).collect();
+
             let noon_ms = (midnight + DAY_MS / 2).min(end_ms);
             let noon = match self.first_picture(&self.between(noon_ms, end_ms), false)? {
                 None => self.first_picture(&self.between(midnight, noon_ms), true)?,
                 after_noon => after_noon,
             };
+
             days.push(DaySummary { first, noon: noon.unwrap_or_else(|| last.clone()), last, others });
             end_ms = midnight;
         }
     }
 
-    /// Of the last files, one that has a thumbnail, or else the last one.
+    /// Returns the newest of the last few pictures that can have a thumbnail, or else the last file.
     pub(super) fn cover(&self) -> Result<Option<GalleryFile>> {
         let files = self.scan(&self.between(-FOREVER_MS, FOREVER_MS), true, COVERS_MAX)?;
         for (_, file) in files.iter().filter(|(_, file)| file.kind == FileType::Picture) {
@@ -129,6 +142,7 @@ impl<'a> Timeline<'a> {
         Ok(files.into_iter().next().map(|(_, file)| file))
     }
 
+    /// Returns the first picture in the direction of the scan, if there is one among the first few files.
     fn first_picture(&self, range: &ScanRange, is_reversed: bool) -> Result<Option<GalleryFile>> {
         let mut files = self.scan(range, is_reversed, COVERS_MAX)?.into_iter().map(|(_, file)| file);
         Ok(files.find(|file| file.kind == FileType::Picture))
@@ -138,7 +152,8 @@ impl<'a> Timeline<'a> {
         Ok(self.scan(range, is_reversed, 1)?.into_iter().next().map(|(_, file)| file))
     }
 
-    /// Up to `max_items` files of each list, merged. So the first `max_items` of the result are complete.
+    /// Reads up to `max_items` files from each list, and merges them by the viewer's local time. Only the
+    /// first `max_items` files of the result are sure to have no gaps.
     fn scan(
         &self,
         ScanRange(lists): &ScanRange,
@@ -158,6 +173,7 @@ impl<'a> Timeline<'a> {
                 ));
             }
         }
+
         files.sort_by(|(a, _), (b, _)| if is_reversed { b.cmp(a) } else { a.cmp(b) });
         Ok(files)
     }
@@ -166,11 +182,13 @@ impl<'a> Timeline<'a> {
         self.range((from_ms, Vec::new()), (end_ms, Vec::new()))
     }
 
+    /// Converts bounds in the viewer's local time to bounds on both lists.
     fn range(&self, from: SortKey, end: SortKey) -> ScanRange {
         let in_utc = [&from, &end].map(|(ms, name)| (ms - self.utc_offset_s * 1_000, name.clone()));
         ScanRange([[from, end], in_utc])
     }
 
+    /// Shortens a range so that it ends before `sort_key`, if one is given.
     fn end_before(&self, ScanRange(mut lists): ScanRange, sort_key: Option<SortKey>) -> ScanRange {
         if let Some(sort_key) = sort_key {
             for ([_, end], [_, limit]) in lists.iter_mut().zip(self.range(sort_key.clone(), sort_key).0) {
@@ -182,6 +200,7 @@ impl<'a> Timeline<'a> {
 }
 
 impl ScanRange {
+    /// Returns the range for a span of time, each end of which has its own offset from UTC.
     fn of(span: [&ZonedTime; 2]) -> ScanRange {
         let lists = [span.map(|at| at.local), span.map(|at| at.in_utc)];
         ScanRange(lists.map(|ends| ends.map(|at| (at.as_utc().unix_timestamp() * 1_000, Vec::new()))))
