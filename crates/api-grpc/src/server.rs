@@ -59,7 +59,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection of this age accepts no new streams, while open streams continue. Its caller reconnects and is
 /// checked against the current rules.
-const CONNECTION_AGE: Duration = Duration::from_secs(3_600);
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(3_600);
 
 /// Lets a service accept requests of up to this size, plain or with gzip. The limit also holds after decompression.
 /// The generated servers share no trait for these methods.
@@ -74,45 +74,45 @@ pub async fn serve(
     node: Arc<Node>,
     state: ServiceState,
     monitor: Arc<Monitor>,
-    callers: ReceiverStream<io::Result<Connection>>,
+    connections: ReceiverStream<io::Result<Connection>>,
 ) {
     let (health, health_service) = tonic_health::server::health_reporter();
-    let health_watch = tokio::spawn(report_health(node.clone(), health));
+    let health_task = tokio::spawn(report_health(node.clone(), health));
     // Existing tools use either of the two versions.
     let reflection_v1 = reflection().build_v1().expect("our own descriptors are sound");
     let reflection_v1alpha = reflection().build_v1alpha().expect("our own descriptors are sound");
-    let ours = Services::new(node.clone(), state, monitor);
+    let services = Services::new(node.clone(), state, monitor);
     let raft = RaftServer::new(RaftService::new(node.clone()))
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
     let router = Router::default()
-        .add_service(accepting!(KvServer::new(ours.clone()), CLIENT_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(KvServer::new(services.clone()), CLIENT_MESSAGE_MAX_BYTES))
         .add_service(raft)
-        .add_service(accepting!(AdminServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(AlertsServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(NotificationsServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(ObjectsServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(CamerasServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(TrashServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(MirrorsServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(SettingsServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(PageServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(KeysServer::new(ours.clone()), TRANSACTION_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(LocksServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(BackupServer::new(ours.clone()), CLIENT_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(ScrubServer::new(ours.clone()), ADMIN_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(TrustServer::new(ours.clone()), TRUST_MESSAGE_MAX_BYTES))
-        .add_service(accepting!(LoginsServer::new(ours.clone()), LOGINS_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(AdminServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(AlertsServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(NotificationsServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(ObjectsServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(CamerasServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(TrashServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(MirrorsServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(SettingsServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(PageServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(KeysServer::new(services.clone()), TRANSACTION_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(LocksServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(BackupServer::new(services.clone()), CLIENT_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(ScrubServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(TrustServer::new(services.clone()), TRUST_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(LoginsServer::new(services.clone()), LOGINS_MESSAGE_MAX_BYTES))
         .add_service(accepting!(health_service, ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(reflection_v1, ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(reflection_v1alpha, ADMIN_MESSAGE_MAX_BYTES));
     let streams_max = node.config().limits.streams_per_connection;
-    let served = limited(streams_max, CONNECTION_AGE)
+    let result = server_with_limits(streams_max, CONNECTION_AGE_MAX)
         .layer(RequestChecksLayer::new(&LARGE_METHODS))
-        .serve_with_incoming_shutdown(router, callers, node.stopped())
+        .serve_with_incoming_shutdown(router, connections, node.stopped())
         .await;
-    health_watch.abort();
-    if let Err(error) = served {
+    health_task.abort();
+    if let Err(error) = result {
         log::error!(error:%; "the server ended");
     }
 }
@@ -124,7 +124,7 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
 }
 
-fn limited(streams_max: u32, age: Duration) -> Server {
+fn server_with_limits(streams_max: u32, max_age: Duration) -> Server {
     Server::builder()
         .max_concurrent_streams(Some(streams_max))
         .max_frame_size(Some(FRAME_MAX_BYTES))
@@ -135,7 +135,7 @@ fn limited(streams_max: u32, age: Duration) -> Server {
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
-        .max_connection_age(age)
+        .max_connection_age(max_age)
 }
 
 /// Reports the process as healthy as soon as it listens, and the data service while a leader is known.
@@ -147,14 +147,15 @@ async fn report_health(node: Arc<Node>, health: HealthReporter) {
     }
     let Some(member) = node.member() else { return };
     let mut statuses = member.engine.watch();
-    let mut serving = false;
+    let mut is_serving = false;
     loop {
-        let now = statuses.borrow_and_update().leader.is_some();
-        if now != serving {
-            serving = now;
-            match serving {
-                true => health.set_serving::<KvServer<Services>>().await,
-                false => health.set_not_serving::<KvServer<Services>>().await,
+        let has_leader = statuses.borrow_and_update().leader.is_some();
+        if has_leader != is_serving {
+            is_serving = has_leader;
+            if is_serving {
+                health.set_serving::<KvServer<Services>>().await;
+            } else {
+                health.set_not_serving::<KvServer<Services>>().await;
             }
         }
         if statuses.changed().await.is_err() {
@@ -182,23 +183,23 @@ mod tests {
     use super::*;
 
     /// A server whose connections reach their maximum age fast. It counts the connections made.
-    async fn aging(age: Duration) -> (SocketAddr, Arc<Semaphore>) {
+    async fn spawn_server(max_age: Duration) -> (SocketAddr, Arc<Semaphore>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let made = Arc::new(Semaphore::new(0));
-        let count = made.clone();
-        let callers = TcpListenerStream::new(listener).map(move |socket| {
+        let connection_count = Arc::new(Semaphore::new(0));
+        let count = connection_count.clone();
+        let connections = TcpListenerStream::new(listener).map(move |socket| {
             count.add_permits(1);
             socket
         });
         let (_, health) = tonic_health::server::health_reporter();
-        tokio::spawn(limited(4, age).add_service(health).serve_with_incoming(callers));
-        (address, made)
+        tokio::spawn(server_with_limits(4, max_age).add_service(health).serve_with_incoming(connections));
+        (address, connection_count)
     }
 
     /// Sends a request, and repeats it if the connection ended just then: the error then says that the
     /// request was not sent.
-    async fn is_served(client: &mut HealthClient<Channel>) {
+    async fn assert_served(client: &mut HealthClient<Channel>) {
         if let Err(crossed) = client.check(HealthCheckRequest::default()).await {
             assert!(matches!(crossed.code(), Code::Cancelled | Code::Unavailable), "{crossed:?}");
             client.check(HealthCheckRequest::default()).await.expect("a new connection replaces the old one");
@@ -252,15 +253,19 @@ mod tests {
     #[tokio::test]
     async fn old_connection_is_replaced_and_its_streams_continue() {
         let age = Duration::from_millis(200);
-        let (address, made) = aging(age).await;
+        let (address, connection_count) = spawn_server(age).await;
         let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
         let mut client = HealthClient::new(channel);
         let mut watch = client.watch(HealthCheckRequest::default()).await.unwrap().into_inner();
         assert!(watch.message().await.unwrap().is_some());
-        let begun = Instant::now();
-        while begun.elapsed() < age * 6 || made.available_permits() < 3 {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{} connections", made.available_permits());
-            is_served(&mut client).await;
+        let started_at = Instant::now();
+        while started_at.elapsed() < age * 6 || connection_count.available_permits() < 3 {
+            assert!(
+                started_at.elapsed() < Duration::from_secs(60),
+                "{} connections",
+                connection_count.available_permits()
+            );
+            assert_served(&mut client).await;
             sleep(Duration::from_millis(5)).await;
         }
         let quiet = tokio::time::timeout(age, watch.message()).await;

@@ -20,7 +20,7 @@ struct Streams {
     /// The latest stream began while another one was open.
     is_multiplexed: bool,
     /// When the last stream ended, or the connection opened.
-    quiet_since: Instant,
+    idle_since: Instant,
 }
 
 /// One open stream. Clones stand for the same stream, which ends when the last of them is dropped.
@@ -35,7 +35,7 @@ impl Default for StreamActivity {
         StreamActivity(Arc::new(Mutex::new(Streams {
             open: 0,
             is_multiplexed: false,
-            quiet_since: Instant::now(),
+            idle_since: Instant::now(),
         })))
     }
 }
@@ -60,7 +60,7 @@ impl StreamActivity {
     /// When the connection will have been idle for `timeout`, if no stream opens or ends until then.
     pub fn idle_at(&self, now: Instant, timeout: Duration) -> Instant {
         let streams = self.0.lock().unwrap();
-        if streams.open > 0 { now + timeout } else { streams.quiet_since + timeout }
+        if streams.open > 0 { now + timeout } else { streams.idle_since + timeout }
     }
 }
 
@@ -68,7 +68,7 @@ impl Drop for StreamGuard {
     fn drop(&mut self) {
         let mut streams = self.0.0.lock().unwrap();
         streams.open -= 1;
-        streams.quiet_since = Instant::now();
+        streams.idle_since = Instant::now();
     }
 }
 

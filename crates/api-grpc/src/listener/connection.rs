@@ -40,7 +40,7 @@ const PREFACE_TIMEOUT: Duration = Duration::from_secs(5);
 const PREFACE_BYTES: usize = 24;
 
 /// Lifetime of a connection without a certificate: longer than any admission takes.
-const UNAUTHENTICATED_LIFE: Duration = Duration::from_secs(30);
+const UNAUTHENTICATED_LIFETIME: Duration = Duration::from_secs(30);
 /// How long a connection may have no open stream: longer than the pauses of a client that is used now and
 /// then.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -49,21 +49,21 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy, Debug)]
 struct Timeouts {
     preface: Duration,
-    life: Duration,
+    lifetime: Duration,
     idle: Duration,
 }
 
 const TIMEOUTS: Timeouts =
-    Timeouts { preface: PREFACE_TIMEOUT, life: UNAUTHENTICATED_LIFE, idle: IDLE_TIMEOUT };
+    Timeouts { preface: PREFACE_TIMEOUT, lifetime: UNAUTHENTICATED_LIFETIME, idle: IDLE_TIMEOUT };
 
 /// One caller's connection. Dropping it releases its slots.
 pub struct Connection {
-    wire: Box<dyn Transport>,
+    transport: Box<dyn Transport>,
     caller: Caller,
     activity: StreamActivity,
     traffic: Traffic,
     /// Ends the connection of a caller without a certificate.
-    life: Option<Pin<Box<Sleep>>>,
+    lifetime: Option<Pin<Box<Sleep>>>,
     /// When to check next whether the connection is idle, and how long it may be idle.
     idle: Option<(Pin<Box<Sleep>>, Duration)>,
     /// Until the preface has arrived: how many of its bytes are missing, and when they are due.
@@ -92,29 +92,30 @@ pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Transport for T {}
 
 impl Connection {
-    pub fn new(wire: impl Transport, caller: Caller, permits: Vec<ConnectionPermit>) -> Connection {
-        Connection::within(TIMEOUTS, wire, caller, permits)
+    pub fn new(transport: impl Transport, caller: Caller, permits: Vec<ConnectionPermit>) -> Connection {
+        Connection::with_timeouts(TIMEOUTS, transport, caller, permits)
     }
 
-    fn within(
+    fn with_timeouts(
         timeouts: Timeouts,
-        wire: impl Transport,
+        transport: impl Transport,
         caller: Caller,
         permits: Vec<ConnectionPermit>,
     ) -> Connection {
-        let after = |duration| Box::pin(sleep(duration));
-        let life = matches!(caller.proven, ProvenIdentity::Unauthenticated { .. } | ProvenIdentity::Revoked)
-            .then(|| after(timeouts.life));
+        let timer = |duration| Box::pin(sleep(duration));
+        let lifetime =
+            matches!(caller.proven, ProvenIdentity::Unauthenticated { .. } | ProvenIdentity::Revoked)
+                .then(|| timer(timeouts.lifetime));
         let idle = (!matches!(caller.proven, ProvenIdentity::Node(_)))
-            .then(|| (after(timeouts.idle), timeouts.idle));
-        let preface = Some((PREFACE_BYTES, after(timeouts.preface)));
+            .then(|| (timer(timeouts.idle), timeouts.idle));
+        let preface = Some((PREFACE_BYTES, timer(timeouts.preface)));
         let activity = StreamActivity::default();
         Connection {
-            wire: Box::new(WriteBuffer::new(wire, activity.clone())),
+            transport: Box::new(WriteBuffer::new(transport, activity.clone())),
             caller,
             activity,
             traffic: Traffic::default(),
-            life,
+            lifetime,
             idle,
             preface,
             is_allowed: None,
@@ -124,7 +125,7 @@ impl Connection {
     }
 
     /// Ends the connection when `is_allowed` turns false.
-    pub fn until_closed(self, is_allowed: watch::Receiver<bool>) -> Connection {
+    pub fn while_allowed(self, is_allowed: watch::Receiver<bool>) -> Connection {
         Connection { is_allowed: Some(is_allowed), ..self }
     }
 
@@ -133,8 +134,8 @@ impl Connection {
     }
 
     /// Why the connection has to end; `None` if it may continue.
-    fn close_reason(&mut self, cx: &mut Context<'_>) -> Option<io::ErrorKind> {
-        if self.is_allowed.as_ref().is_some_and(|open| !*open.borrow()) {
+    fn poll_close_reason(&mut self, cx: &mut Context<'_>) -> Option<io::ErrorKind> {
+        if self.is_allowed.as_ref().is_some_and(|is_allowed| !*is_allowed.borrow()) {
             return Some(io::ErrorKind::ConnectionAborted);
         }
         if let Some(revocation) = &mut self.revocation
@@ -143,23 +144,23 @@ impl Connection {
         {
             return Some(io::ErrorKind::ConnectionAborted);
         }
-        self.life
+        self.lifetime
             .as_mut()
-            .is_some_and(|life| life.as_mut().poll(cx).is_ready())
+            .is_some_and(|lifetime| lifetime.as_mut().poll(cx).is_ready())
             .then_some(io::ErrorKind::TimedOut)
     }
 
-    fn is_idle(&mut self, cx: &mut Context<'_>) -> bool {
+    fn poll_idle(&mut self, cx: &mut Context<'_>) -> bool {
         let Some((timer, timeout)) = &mut self.idle else { return false };
         while timer.as_mut().poll(cx).is_ready() {
             let now = Instant::now();
-            let until = self.activity.idle_at(now, *timeout);
-            if until <= now {
+            let idle_at = self.activity.idle_at(now, *timeout);
+            if idle_at <= now {
                 // Leaves the timer expired, so that the next call returns true as well.
                 timer.set(sleep_until(now));
                 return true;
             }
-            timer.as_mut().reset(until);
+            timer.as_mut().reset(idle_at);
         }
         false
     }
@@ -185,21 +186,22 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if let Some(reason) = self.close_reason(cx) {
+        if let Some(reason) = self.poll_close_reason(cx) {
             return Poll::Ready(Err(reason.into()));
         }
-        let before = buf.filled().len();
-        let read = Pin::new(&mut self.wire).poll_read(cx, buf);
-        self.traffic.add((buf.filled().len() - before) as u64);
+        let filled_before = buf.filled().len();
+        let read = Pin::new(&mut self.transport).poll_read(cx, buf);
+        let read_bytes = buf.filled().len() - filled_before;
+        self.traffic.add(read_bytes as u64);
         if let Some((missing, timer)) = &mut self.preface {
-            *missing = missing.saturating_sub(buf.filled().len() - before);
+            *missing = missing.saturating_sub(read_bytes);
             if *missing == 0 {
                 self.preface = None;
             } else if read.is_pending() && timer.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
         }
-        if read.is_pending() && self.is_idle(cx) {
+        if read.is_pending() && self.poll_idle(cx) {
             return Poll::Ready(Ok(()));
         }
         read
@@ -208,24 +210,24 @@ impl AsyncRead for Connection {
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        if let Some(reason) = self.close_reason(cx) {
+        if let Some(reason) = self.poll_close_reason(cx) {
             return Poll::Ready(Err(reason.into()));
         }
-        Pin::new(&mut self.wire).poll_write(cx, buf)
+        Pin::new(&mut self.transport).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Some(reason) = self.close_reason(cx) {
+        if let Some(reason) = self.poll_close_reason(cx) {
             return Poll::Ready(Err(reason.into()));
         }
-        Pin::new(&mut self.wire).poll_flush(cx)
+        Pin::new(&mut self.transport).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Some(reason) = self.close_reason(cx) {
+        if let Some(reason) = self.poll_close_reason(cx) {
             return Poll::Ready(Err(reason.into()));
         }
-        Pin::new(&mut self.wire).poll_shutdown(cx)
+        Pin::new(&mut self.transport).poll_shutdown(cx)
     }
 
     fn poll_write_vectored(
@@ -233,14 +235,14 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if let Some(reason) = self.close_reason(cx) {
+        if let Some(reason) = self.poll_close_reason(cx) {
             return Poll::Ready(Err(reason.into()));
         }
-        Pin::new(&mut self.wire).poll_write_vectored(cx, bufs)
+        Pin::new(&mut self.transport).poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.wire.is_write_vectored()
+        self.transport.is_write_vectored()
     }
 }
 
@@ -260,22 +262,22 @@ mod tests {
 
     const SHORT: Timeouts = Timeouts {
         preface: Duration::from_millis(100),
-        life: Duration::from_millis(200),
+        lifetime: Duration::from_millis(200),
         idle: Duration::from_millis(300),
     };
 
     /// A caller that has sent the preface, and the node's end of the connection.
-    async fn connected(proven: ProvenIdentity) -> (UnixStream, Connection) {
-        let (mut far, near) = UnixStream::pair().unwrap();
-        let mut connection = Connection::within(
+    async fn connect(proven: ProvenIdentity) -> (UnixStream, Connection) {
+        let (mut caller_end, node_end) = UnixStream::pair().unwrap();
+        let mut connection = Connection::with_timeouts(
             Timeouts { preface: Duration::from_secs(60), ..SHORT },
-            near,
+            node_end,
             Caller { remote: None::<SocketAddr>, proven },
             Vec::new(),
         );
-        far.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
+        caller_end.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
         connection.read_exact(&mut [0; PREFACE_BYTES]).await.unwrap();
-        (far, connection)
+        (caller_end, connection)
     }
 
     fn client() -> ProvenIdentity {
@@ -283,39 +285,42 @@ mod tests {
     }
 
     /// Reads until the connection ends, while the caller sends a byte now and then. Returns how it ended.
-    async fn end(far: &mut UnixStream, connection: &mut Connection) -> Result<usize, io::ErrorKind> {
+    async fn read_until_closed(
+        caller_end: &mut UnixStream,
+        connection: &mut Connection,
+    ) -> Result<usize, io::ErrorKind> {
         loop {
             let read = timeout(Duration::from_millis(10), connection.read(&mut [0; 8])).await;
             match read {
                 Ok(Ok(1..)) => {}
-                Ok(ended) => return ended.map_err(|error| error.kind()),
-                Err(_) => far.write_all(b"x").await.unwrap(),
+                Ok(outcome) => return outcome.map_err(|error| error.kind()),
+                Err(_) => caller_end.write_all(b"x").await.unwrap(),
             }
         }
     }
 
     #[tokio::test]
     async fn who_does_not_begin_in_time_is_gone() {
-        let (mut far, near) = UnixStream::pair().unwrap();
-        let begun = Instant::now();
+        let (mut caller_end, node_end) = UnixStream::pair().unwrap();
+        let started_at = Instant::now();
         let mut connection =
-            Connection::within(SHORT, near, Caller { remote: None, proven: client() }, Vec::new());
-        far.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r").await.unwrap();
+            Connection::with_timeouts(SHORT, node_end, Caller { remote: None, proven: client() }, Vec::new());
+        caller_end.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r").await.unwrap();
         connection.read_exact(&mut [0; PREFACE_BYTES - 1]).await.unwrap();
-        let ended = connection.read(&mut [0; 8]).await.unwrap_err();
-        assert_eq!(ended.kind(), io::ErrorKind::TimedOut);
-        assert!(begun.elapsed() >= SHORT.preface);
+        let outcome = connection.read(&mut [0; 8]).await.unwrap_err();
+        assert_eq!(outcome.kind(), io::ErrorKind::TimedOut);
+        assert!(started_at.elapsed() >= SHORT.preface);
     }
 
     #[tokio::test]
     async fn unauthenticated_connection_has_a_fixed_lifetime() {
-        let begun = Instant::now();
-        let (mut far, mut connection) =
-            connected(ProvenIdentity::Unauthenticated { exporter: [0; 32] }).await;
+        let started_at = Instant::now();
+        let (mut caller_end, mut connection) =
+            connect(ProvenIdentity::Unauthenticated { exporter: [0; 32] }).await;
         let _busy = connection.activity.begin(1).unwrap();
-        let ended = end(&mut far, &mut connection).await;
-        assert_eq!(ended, Err(io::ErrorKind::TimedOut));
-        assert!(begun.elapsed() >= SHORT.life);
+        let outcome = read_until_closed(&mut caller_end, &mut connection).await;
+        assert_eq!(outcome, Err(io::ErrorKind::TimedOut));
+        assert!(started_at.elapsed() >= SHORT.lifetime);
         assert_eq!(
             connection.write(b"x").await.unwrap_err().kind(),
             io::ErrorKind::TimedOut,
@@ -325,23 +330,23 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_without_a_stream_is_gone_after_a_while_and_one_with_a_stream_is_not() {
-        let (mut far, mut connection) = connected(client()).await;
+        let (mut caller_end, mut connection) = connect(client()).await;
         let stream = connection.activity.begin(1).unwrap();
-        let still = timeout(SHORT.idle * 3, end(&mut far, &mut connection)).await;
+        let still = timeout(SHORT.idle * 3, read_until_closed(&mut caller_end, &mut connection)).await;
         assert!(still.is_err(), "a stream is open");
         let idle_since = Instant::now();
         drop(stream);
         // Every connection carries pings, so bytes alone do not keep it open.
-        let ended = end(&mut far, &mut connection).await;
+        let outcome = read_until_closed(&mut caller_end, &mut connection).await;
         let after = idle_since.elapsed();
-        assert_eq!(ended, Ok(0), "an end, no error");
+        assert_eq!(outcome, Ok(0), "an end, no error");
         assert!(after >= SHORT.idle - Duration::from_millis(50), "{after:?}");
         assert_eq!(connection.read(&mut [0; 8]).await.unwrap_or(0), 0, "and it stays one");
     }
 
     #[tokio::test]
     async fn revocation_ends_a_silent_connection() {
-        let (mut far, connection) = connected(client()).await;
+        let (mut caller_end, connection) = connect(client()).await;
         let (sender, revocation) = oneshot::channel::<()>();
         let mut connection = connection.until_revoked(Some(revocation));
         let _watch = connection.activity.begin(1).unwrap();
@@ -352,12 +357,12 @@ mod tests {
         assert_eq!(connection.write(b"x").await.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
         assert!(connection.flush().await.is_err() && connection.shutdown().await.is_err());
         drop(connection);
-        assert_eq!(far.read(&mut byte).await.unwrap(), 0, "what was buffered is not sent either");
+        assert_eq!(caller_end.read(&mut byte).await.unwrap(), 0, "what was buffered is not sent either");
     }
 
     #[tokio::test]
     async fn idle_nodes_stay_connected() {
-        let (mut far, mut connection) = connected(ProvenIdentity::Node(NodeId(2))).await;
-        assert!(timeout(SHORT.idle * 3, end(&mut far, &mut connection)).await.is_err());
+        let (mut caller_end, mut connection) = connect(ProvenIdentity::Node(NodeId(2))).await;
+        assert!(timeout(SHORT.idle * 3, read_until_closed(&mut caller_end, &mut connection)).await.is_err());
     }
 }

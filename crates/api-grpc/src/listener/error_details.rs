@@ -23,9 +23,9 @@ use tonic::{
 
 use super::OpenStream;
 
-const DETAILS: &str = "grpc-status-details-bin";
+const DETAILS_HEADER: &str = "grpc-status-details-bin";
 /// The gRPC library of the first release.
-const TONIC: &[u8] = b"tonic/";
+const TONIC_PRODUCT: &[u8] = b"tonic/";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DetailsFormat {
@@ -37,8 +37,9 @@ impl DetailsFormat {
     /// The form that the sender of this request understands.
     pub fn for_request(headers: &HeaderMap) -> DetailsFormat {
         let agent = headers.get(USER_AGENT).map(|agent| agent.as_bytes()).unwrap_or_default();
-        let names = |product: &[u8]| agent.split(|byte| *byte == b' ').any(|word| word.starts_with(product));
-        if names(TONIC) && !names(dial::PRODUCT.as_bytes()) {
+        let has_product =
+            |product: &[u8]| agent.split(|byte| *byte == b' ').any(|word| word.starts_with(product));
+        if has_product(TONIC_PRODUCT) && !has_product(dial::PRODUCT.as_bytes()) {
             DetailsFormat::Bare
         } else {
             DetailsFormat::Standard
@@ -54,11 +55,11 @@ impl DetailsFormat {
     ) -> Response<Body> {
         let (mut head, body) = response.into_parts();
         self.rewrite(&mut head.headers);
-        Response::from_parts(head, Body::new(ConvertedBody { body, form: self, _open_stream: open_stream }))
+        Response::from_parts(head, Body::new(ConvertedBody { body, format: self, _open_stream: open_stream }))
     }
 
     fn rewrite(self, headers: &mut HeaderMap) {
-        if !headers.contains_key(DETAILS) {
+        if !headers.contains_key(DETAILS_HEADER) {
             return;
         }
         let Some(status) = Status::from_header_map(headers) else { return };
@@ -68,14 +69,17 @@ impl DetailsFormat {
             DetailsFormat::Standard => details::standard(status.code() as i32, status.message(), &detail),
             DetailsFormat::Bare => details::bare(&detail),
         };
-        headers.insert(DETAILS, STANDARD_NO_PAD.encode(bytes).parse().expect("base64 is a header's value"));
+        headers.insert(
+            DETAILS_HEADER,
+            STANDARD_NO_PAD.encode(bytes).parse().expect("base64 is a header's value"),
+        );
     }
 }
 
 /// The body of a response; an error may follow in its trailers.
 struct ConvertedBody {
     body: Body,
-    form: DetailsFormat,
+    format: DetailsFormat,
     _open_stream: Option<OpenStream>,
 }
 
@@ -87,10 +91,10 @@ impl hyper::body::Body for ConvertedBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let form = self.form;
+        let format = self.format;
         Pin::new(&mut self.body).poll_frame(cx).map_ok(|mut frame| {
             if let Some(trailers) = frame.trailers_mut() {
-                form.rewrite(trailers);
+                format.rewrite(trailers);
             }
             frame
         })
@@ -121,7 +125,7 @@ mod tests {
     #[test]
     fn only_who_names_the_library_of_the_first_release_alone_reads_the_bare_form() {
         assert_eq!(DetailsFormat::for_request(&HeaderMap::new()), DetailsFormat::Standard);
-        for (agent, form) in [
+        for (agent, format) in [
             ("tonic/0.14.9", DetailsFormat::Bare),
             ("photos-of-my-cat/2 tonic/0.12.3", DetailsFormat::Bare),
             ("rusty-kv/0.1.0 tonic/0.14.9", DetailsFormat::Standard),
@@ -130,13 +134,13 @@ mod tests {
             ("supertonic/1", DetailsFormat::Standard),
             ("", DetailsFormat::Standard),
         ] {
-            assert_eq!(DetailsFormat::for_request(&headers(agent)), form, "{agent}");
+            assert_eq!(DetailsFormat::for_request(&headers(agent)), format, "{agent}");
         }
     }
 
     /// The details of an error that is sent in `form`: their bytes, and their content.
-    fn sent(form: DetailsFormat, status: Status) -> (Vec<u8>, ErrorDetail) {
-        let response = form.convert_response(status.into_http(), None);
+    fn sent_details(format: DetailsFormat, status: Status) -> (Vec<u8>, ErrorDetail) {
+        let response = format.convert_response(status.into_http(), None);
         let status = Status::from_header_map(response.headers()).unwrap();
         assert_eq!((status.code(), status.message()), (Code::InvalidArgument, "no: \u{e4}"));
         (status.details().to_vec(), details::read(status.details()).unwrap())
@@ -149,8 +153,14 @@ mod tests {
         let standard = details::standard(Code::InvalidArgument as i32, "no: \u{e4}", &expected);
         let from_a_peer = Status::with_details(Code::InvalidArgument, "no: \u{e4}", standard.clone().into());
         for status in [bare.into(), from_a_peer] {
-            assert_eq!(sent(DetailsFormat::Standard, status.clone()), (standard.clone(), expected.clone()));
-            assert_eq!(sent(DetailsFormat::Bare, status), (details::bare(&expected), expected.clone()));
+            assert_eq!(
+                sent_details(DetailsFormat::Standard, status.clone()),
+                (standard.clone(), expected.clone())
+            );
+            assert_eq!(
+                sent_details(DetailsFormat::Bare, status),
+                (details::bare(&expected), expected.clone())
+            );
         }
     }
 

@@ -38,7 +38,7 @@ pub struct Handshake {
 
 #[derive(Debug, Default)]
 struct HandshakeTable {
-    next: u64,
+    last_number: u64,
     /// By number, so the oldest comes first.
     pending: BTreeMap<u64, (IpAddr, Arc<Notify>)>,
 }
@@ -48,15 +48,15 @@ impl Handshakes {
         let address = address.to_canonical();
         let displaced = Arc::new(Notify::new());
         let mut table = self.table.lock().unwrap();
-        let from_here = table.pending.values().filter(|(from, _)| *from == address).count();
-        if from_here >= HANDSHAKES_PER_ADDRESS_MAX && !address.is_loopback() {
+        let count_from_address = table.pending.values().filter(|(from, _)| *from == address).count();
+        if count_from_address >= HANDSHAKES_PER_ADDRESS_MAX && !address.is_loopback() {
             table.displace_oldest_of(address);
         } else if table.pending.len() >= HANDSHAKES_MAX {
-            let crowded = table.most_crowded();
-            table.displace_oldest_of(crowded);
+            let busiest_address = table.busiest_address();
+            table.displace_oldest_of(busiest_address);
         }
-        table.next += 1;
-        let number = table.next;
+        table.last_number += 1;
+        let number = table.last_number;
         table.pending.insert(number, (address, displaced.clone()));
         Handshake { number, displaced, table: self.table.clone() }
     }
@@ -77,13 +77,14 @@ impl Drop for Handshake {
 
 impl HandshakeTable {
     /// The address with the most handshakes; among equals, the one with the oldest handshake.
-    fn most_crowded(&self) -> IpAddr {
-        let mut held: BTreeMap<IpAddr, (usize, std::cmp::Reverse<u64>)> = BTreeMap::new();
+    fn busiest_address(&self) -> IpAddr {
+        let mut ranks: BTreeMap<IpAddr, (usize, std::cmp::Reverse<u64>)> = BTreeMap::new();
         for (number, (address, _)) in &self.pending {
-            held.entry(*address).or_insert((0, std::cmp::Reverse(*number))).0 += 1;
+            ranks.entry(*address).or_insert((0, std::cmp::Reverse(*number))).0 += 1;
         }
-        held.into_iter()
-            .max_by_key(|(_, crowd)| *crowd)
+        ranks
+            .into_iter()
+            .max_by_key(|(_, rank)| *rank)
             .map(|(address, _)| address)
             .expect("a full table is not empty")
     }
@@ -104,7 +105,7 @@ mod tests {
 
     use super::*;
 
-    fn from(number: u8) -> IpAddr {
+    fn address(number: u8) -> IpAddr {
         IpAddr::from([10, 0, 0, number])
     }
 
@@ -119,9 +120,9 @@ mod tests {
     #[tokio::test]
     async fn one_address_holds_so_many_and_displaces_its_own_oldest() {
         let handshakes = Handshakes::default();
-        let camera = handshakes.begin(from(2));
+        let camera = handshakes.begin(address(2));
         let flood: Vec<Handshake> =
-            (0..HANDSHAKES_PER_ADDRESS_MAX).map(|_| handshakes.begin(from(1))).collect();
+            (0..HANDSHAKES_PER_ADDRESS_MAX).map(|_| handshakes.begin(address(1))).collect();
         for handshake in &flood {
             assert!(!is_displaced(handshake).await, "exactly so many");
         }
@@ -137,16 +138,16 @@ mod tests {
     #[tokio::test]
     async fn a_crowd_from_many_addresses_displaces_itself() {
         let handshakes = Handshakes::default();
-        let camera = handshakes.begin(from(200));
+        let camera = handshakes.begin(address(200));
         let mut crowd: Vec<Handshake> =
-            (1..HANDSHAKES_MAX).map(|number| handshakes.begin(from((number % 32) as u8))).collect();
+            (1..HANDSHAKES_MAX).map(|number| handshakes.begin(address((number % 32) as u8))).collect();
         assert_eq!(pending(&handshakes), HANDSHAKES_MAX);
         for _ in 0..10 {
-            crowd.extend((0..32).map(|number| handshakes.begin(from(number))));
+            crowd.extend((0..32).map(|number| handshakes.begin(address(number))));
         }
         assert!(!is_displaced(&camera).await, "who came alone, and first, is let be");
         assert_eq!(pending(&handshakes), HANDSHAKES_MAX);
-        let phone = handshakes.begin(from(201));
+        let phone = handshakes.begin(address(201));
         assert!(!is_displaced(&phone).await && !is_displaced(&camera).await);
         let mut displaced = 0;
         for handshake in &crowd {

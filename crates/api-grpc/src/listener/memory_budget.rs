@@ -52,25 +52,28 @@ pub struct ConnectionShare {
 /// The memory of one request, until this is dropped.
 #[derive(Debug)]
 pub struct MemoryPermit {
-    _of_connection: OwnedSemaphorePermit,
-    _of_node: OwnedSemaphorePermit,
+    _share_permit: OwnedSemaphorePermit,
+    _node_permit: OwnedSemaphorePermit,
 }
 
 impl Default for MemoryBudget {
     fn default() -> MemoryBudget {
-        MemoryBudget { active: permits(ACTIVE_MAX_BYTES), waiting: permits(WAITING_MAX_BYTES) }
+        MemoryBudget { active: byte_semaphore(ACTIVE_MAX_BYTES), waiting: byte_semaphore(WAITING_MAX_BYTES) }
     }
 }
 
 impl Default for ConnectionShare {
     fn default() -> ConnectionShare {
-        ConnectionShare { active: permits(SHARE_MAX_BYTES), waiting: permits(SHARE_WAITING_MAX_BYTES) }
+        ConnectionShare {
+            active: byte_semaphore(SHARE_MAX_BYTES),
+            waiting: byte_semaphore(SHARE_WAITING_MAX_BYTES),
+        }
     }
 }
 
 impl MemoryBudget {
     /// Waits until the message with this prefix may be read. Its service accepts up to `max_bytes`.
-    pub async fn wait(
+    pub async fn acquire(
         &self,
         share: &ConnectionShare,
         prefix: &[u8],
@@ -86,23 +89,24 @@ impl MemoryBudget {
         if bytes <= SMALL_MAX_BYTES || sent_bytes > max_bytes {
             return Ok(None);
         }
-        if let Some(permit) = self.try_take(share, bytes) {
+        if let Some(permit) = self.try_acquire(share, bytes) {
             return Ok(Some(permit));
         }
         let unread_bytes = sent_bytes.min(UNREAD_MAX_BYTES);
-        let full = |_| not_executed(Reason::Overloaded, "too many large requests are waiting; try again");
-        let _at_connection = share.waiting.try_acquire_many(unread_bytes).map_err(full)?;
-        let _at_node = self.waiting.try_acquire_many(unread_bytes).map_err(full)?;
+        let queue_full =
+            |_| not_executed(Reason::Overloaded, "too many large requests are waiting; try again");
+        let _share_queue_permit = share.waiting.try_acquire_many(unread_bytes).map_err(queue_full)?;
+        let _node_queue_permit = self.waiting.try_acquire_many(unread_bytes).map_err(queue_full)?;
         Ok(Some(MemoryPermit {
-            _of_connection: share.active.clone().acquire_many_owned(bytes).await.expect("nobody closes it"),
-            _of_node: self.active.clone().acquire_many_owned(bytes).await.expect("nobody closes it"),
+            _share_permit: share.active.clone().acquire_many_owned(bytes).await.expect("nobody closes it"),
+            _node_permit: self.active.clone().acquire_many_owned(bytes).await.expect("nobody closes it"),
         }))
     }
 
-    fn try_take(&self, share: &ConnectionShare, bytes: u32) -> Option<MemoryPermit> {
+    fn try_acquire(&self, share: &ConnectionShare, bytes: u32) -> Option<MemoryPermit> {
         Some(MemoryPermit {
-            _of_connection: share.active.clone().try_acquire_many_owned(bytes).ok()?,
-            _of_node: self.active.clone().try_acquire_many_owned(bytes).ok()?,
+            _share_permit: share.active.clone().try_acquire_many_owned(bytes).ok()?,
+            _node_permit: self.active.clone().try_acquire_many_owned(bytes).ok()?,
         })
     }
 }
@@ -112,20 +116,20 @@ pub async fn peek_prefix<E>(
     mut body: impl Stream<Item = Result<Bytes, E>> + Unpin,
 ) -> (Vec<u8>, impl Stream<Item = Result<Bytes, E>>) {
     let mut prefix = Vec::new();
-    let mut read = Vec::new();
+    let mut peeked_chunks = Vec::new();
     while prefix.len() < PREFIX_BYTES
         && let Some(chunk) = body.next().await
     {
         let Ok(bytes) = &chunk else {
-            read.push(chunk);
+            peeked_chunks.push(chunk);
             break;
         };
         if !bytes.is_empty() {
             prefix.extend(bytes.iter().take(PREFIX_BYTES - prefix.len()));
-            read.push(chunk);
+            peeked_chunks.push(chunk);
         }
     }
-    (prefix, tokio_stream::iter(read).chain(body))
+    (prefix, tokio_stream::iter(peeked_chunks).chain(body))
 }
 
 /// Reads a refused message to its end, or beyond `max_bytes`, and keeps nothing. Otherwise its frames would arrive for
@@ -139,7 +143,7 @@ pub async fn discard<E>(mut body: impl Stream<Item = Result<Bytes, E>> + Unpin, 
     }
 }
 
-fn permits(bytes: u32) -> Arc<Semaphore> {
+fn byte_semaphore(bytes: u32) -> Arc<Semaphore> {
     Arc::new(Semaphore::new(bytes as usize))
 }
 
@@ -167,7 +171,7 @@ mod tests {
         let memory_budget = memory_budget.clone();
         let share = share.clone();
         let prefix = [&[compression][..], &bytes.to_be_bytes()].concat();
-        Box::pin(async move { memory_budget.wait(&share, &prefix, MIB).await })
+        Box::pin(async move { memory_budget.acquire(&share, &prefix, MIB).await })
     }
 
     fn poll(request: &mut Request) -> Poll<Result<Option<MemoryPermit>, Status>> {
@@ -181,19 +185,19 @@ mod tests {
         compression: u8,
         bytes: u32,
     ) -> Vec<MemoryPermit> {
-        let mut taken = Vec::new();
+        let mut permits = Vec::new();
         while let Poll::Ready(Ok(Some(permit))) = poll(&mut request(memory_budget, share, compression, bytes))
         {
-            taken.push(permit);
+            permits.push(permit);
         }
-        taken
+        permits
     }
 
     #[test]
     fn only_large_requests_wait_for_a_full_budget() {
         let memory_budget = MemoryBudget::default();
-        let mut taken = [(); 3].map(|()| fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB));
-        assert_eq!(taken.each_ref().map(Vec::len), [4, 4, 0]);
+        let mut permits = [(); 3].map(|()| fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB));
+        assert_eq!(permits.each_ref().map(Vec::len), [4, 4, 0]);
         let share = ConnectionShare::default();
         for bytes in [SMALL_MAX_BYTES, MIB + 1] {
             assert!(matches!(
@@ -203,7 +207,7 @@ mod tests {
         }
         let mut large = request(&memory_budget, &share, PLAIN, SMALL_MAX_BYTES + 1);
         assert!(poll(&mut large).is_pending());
-        taken[0].pop();
+        permits[0].pop();
         assert!(matches!(poll(&mut large), Poll::Ready(Ok(Some(_)))));
     }
 
@@ -216,7 +220,7 @@ mod tests {
     fn a_connection_with_a_full_queue_is_refused_alone() {
         let memory_budget = MemoryBudget::default();
         let stalled = ConnectionShare::default();
-        let _taken = fill(&memory_budget, &stalled, PLAIN, MIB);
+        let _permits = fill(&memory_budget, &stalled, PLAIN, MIB);
         let another = || request(&memory_budget, &stalled, PLAIN, MIB);
         let mut waiting: Vec<Request> =
             (0..SHARE_WAITING_MAX_BYTES / UNREAD_MAX_BYTES).map(|_| another()).collect();
@@ -230,7 +234,7 @@ mod tests {
     #[test]
     fn the_queue_of_all_connections_is_limited() {
         let memory_budget = MemoryBudget::default();
-        let _taken = [(); 2].map(|()| fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB));
+        let _permits = [(); 2].map(|()| fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB));
         let another = || request(&memory_budget, &ConnectionShare::default(), PLAIN, MIB);
         let mut waiting: Vec<Request> =
             (0..WAITING_MAX_BYTES / UNREAD_MAX_BYTES).map(|_| another()).collect();

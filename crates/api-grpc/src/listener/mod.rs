@@ -55,7 +55,7 @@ pub use memory_budget::{SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES};
 pub use request_checks::RequestChecksLayer;
 
 /// Connections accepted and not yet served.
-const ACCEPTED_QUEUED: usize = 16;
+const ACCEPT_QUEUE_MAX: usize = 16;
 /// Time limit from connecting to the end of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a refused caller has to read the reason.
@@ -63,7 +63,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
 const DRAIN_MAX_BYTES: usize = 64 << 10;
 /// How long to wait for the port: a closed connection keeps its port for another minute.
 const PORT_TIMEOUT: Duration = Duration::from_secs(90);
-const PORT_PAUSE: Duration = Duration::from_millis(500);
+const BIND_RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Only root and the user that the node runs as have access.
 const SOCKET_MODE: u32 = 0o600;
 
@@ -88,23 +88,23 @@ pub async fn bind(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
 /// which the system takes ports for outgoing connections of any program, so a connection that was opened
 /// while the node was down may have it.
 pub async fn bind_with_retry(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
-    let begun = Instant::now();
-    let mut is_logged = false;
+    let started_at = Instant::now();
+    let mut has_warned = false;
     loop {
-        let bound = bind(listen, port).await;
-        let in_use = bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
-        let is_waited_for = in_use && begun.elapsed() < PORT_TIMEOUT && !somebody_listens(port).await;
-        if !is_waited_for {
-            return bound;
+        let result = bind(listen, port).await;
+        let is_in_use = result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
+        let should_retry = is_in_use && started_at.elapsed() < PORT_TIMEOUT && !has_listener(port).await;
+        if !should_retry {
+            return result;
         }
-        if !std::mem::replace(&mut is_logged, true) {
+        if !std::mem::replace(&mut has_warned, true) {
             log::warn!(port; "an outgoing connection of this machine uses the port; waiting for it to close");
         }
-        tokio::time::sleep(PORT_PAUSE).await;
+        tokio::time::sleep(BIND_RETRY_PAUSE).await;
     }
 }
 
-async fn somebody_listens(port: u16) -> bool {
+async fn has_listener(port: u16) -> bool {
     TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.is_ok()
 }
 
@@ -130,11 +130,11 @@ pub fn open(
         node.config().limits.connections,
         node.config().limits.connections_per_address,
     ));
-    let (accepted, stream) = mpsc::channel(ACCEPTED_QUEUED);
+    let (to_server, stream) = mpsc::channel(ACCEPT_QUEUE_MAX);
     if let Some(local) = local {
-        tokio::spawn(accept_local(local, accepted.clone()));
+        tokio::spawn(accept_local(local, to_server.clone()));
     }
-    tokio::spawn(run_listeners(node, listeners, limits, accepted));
+    tokio::spawn(run_listeners(node, listeners, limits, to_server));
     ReceiverStream::new(stream)
 }
 
@@ -145,13 +145,13 @@ async fn run_listeners(
     node: Arc<Node>,
     mut listeners: Vec<TcpListener>,
     limits: Arc<ConnectionLimits>,
-    accepted: ConnectionSender,
+    to_server: ConnectionSender,
 ) {
     let mut credentials = node.tls().watch();
     loop {
-        let closed = credentials.borrow_and_update().is_some();
+        let has_credentials = credentials.borrow_and_update().is_some();
         let mut acceptors = JoinSet::new();
-        let open = watch::Sender::new(true);
+        let is_plaintext_allowed = watch::Sender::new(true);
         let handshakes = Arc::new(PendingHandshakes::default());
         for listener in listeners {
             acceptors.spawn(accept_tcp(
@@ -159,26 +159,26 @@ async fn run_listeners(
                 listener,
                 limits.clone(),
                 handshakes.clone(),
-                open.subscribe(),
-                accepted.clone(),
+                is_plaintext_allowed.subscribe(),
+                to_server.clone(),
             ));
         }
-        let first = credentials.wait_for(|secured| secured.is_some() != closed);
+        let credentials_changed = credentials.wait_for(|tls| tls.is_some() != has_credentials);
         tokio::select! {
-            changed = first => if changed.is_err() { return },
-            () = accepted.closed() => return,
+            changed = credentials_changed => if changed.is_err() { return },
+            () = to_server.closed() => return,
         }
         // The port is free once the tasks that hold it have ended.
         acceptors.shutdown().await;
-        open.send_replace(false);
+        is_plaintext_allowed.send_replace(false);
         listeners = loop {
             match bind_with_retry(node.listen(), node.config().port).await {
-                Ok(bound) => break bound,
+                Ok(listeners) => break listeners,
                 Err(error) => {
                     log::error!(port = node.config().port, error:%; "cannot listen with TLS; trying again")
                 }
             }
-            tokio::time::sleep(PORT_PAUSE).await;
+            tokio::time::sleep(BIND_RETRY_PAUSE).await;
         };
         log::info!(port = node.config().port; "listening with TLS, for the closed cluster");
     }
@@ -189,51 +189,45 @@ async fn accept_tcp(
     listener: TcpListener,
     limits: Arc<ConnectionLimits>,
     handshakes: Arc<PendingHandshakes>,
-    open: watch::Receiver<bool>,
-    accepted: ConnectionSender,
+    is_plaintext_allowed: watch::Receiver<bool>,
+    to_server: ConnectionSender,
 ) {
     loop {
         let (socket, remote) = net::accept(|| listener.accept()).await;
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
         let _ = socket.set_nodelay(true);
-        let standing = node.tls().watch_trust();
-        let secured = node.tls().current();
-        let unencrypted = match secured {
+        let is_still_trusted = node.tls().watch_trust();
+        let tls = node.tls().current();
+        let unencrypted = match tls {
             None => limits.client().map(|permit| {
                 let caller = Caller { remote: Some(remote), proven: ProvenIdentity::Open };
-                Connection::new(socket, caller, vec![permit]).until_closed(open.clone())
+                Connection::new(socket, caller, vec![permit]).while_allowed(is_plaintext_allowed.clone())
             }),
-            Some(secured) => {
-                let from_node = node.book().has_node_at(remote.ip());
-                let address_permits = if from_node {
+            Some(tls) => {
+                let is_from_node = node.book().has_node_at(remote.ip());
+                let address_permits = if is_from_node {
                     Some(Vec::new())
                 } else {
-                    limits.at(remote.ip()).map(|address_permits| vec![address_permits])
+                    limits.at(remote.ip()).map(|permit| vec![permit])
                 };
                 // A caller from an address that already holds too many connections must not displace another
                 // handshake.
                 if let Some(address_permits) = address_permits {
-                    let handshakes = if from_node { &handshakes.nodes } else { &handshakes.others };
+                    let handshakes = if is_from_node { &handshakes.nodes } else { &handshakes.others };
                     let pending = PendingConnection {
                         socket,
                         remote,
                         handshake: handshakes.begin(remote.ip()),
                         address_permits,
-                        standing,
+                        is_still_trusted,
                     };
-                    tokio::spawn(authenticate(
-                        node.clone(),
-                        secured,
-                        pending,
-                        limits.clone(),
-                        accepted.clone(),
-                    ));
+                    tokio::spawn(authenticate(node.clone(), tls, pending, limits.clone(), to_server.clone()));
                 }
                 None
             }
         };
         if let Some(connection) = unencrypted
-            && accepted.send(Ok(connection)).await.is_err()
+            && to_server.send(Ok(connection)).await.is_err()
         {
             return;
         }
@@ -256,21 +250,21 @@ struct PendingConnection {
     handshake: Handshake,
     /// Its slot among the connections from its address; none if the address is a known node's.
     address_permits: Vec<ConnectionPermit>,
-    standing: watch::Receiver<bool>,
+    is_still_trusted: watch::Receiver<bool>,
 }
 
 async fn authenticate(
     node: Arc<Node>,
-    secured: Arc<TlsConfigs>,
+    tls: Arc<TlsConfigs>,
     pending: PendingConnection,
     limits: Arc<ConnectionLimits>,
-    accepted: ConnectionSender,
+    to_server: ConnectionSender,
 ) {
-    let PendingConnection { socket, remote, handshake, address_permits, standing } = pending;
-    let acceptor = TlsAcceptor::from(secured.server.clone());
+    let PendingConnection { socket, remote, handshake, address_permits, is_still_trusted } = pending;
+    let acceptor = TlsAcceptor::from(tls.server.clone());
     let accepting = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(socket).into_fallible());
     let session = tokio::select! {
-        ended = accepting => ended,
+        result = accepting => result,
         () = handshake.displaced() => return,
     };
     let session = match session {
@@ -281,9 +275,9 @@ async fn authenticate(
         }
         Err(_) => return,
     };
-    let mut proven = match proven(&secured, session.get_ref().1) {
+    let mut proven = match proven_identity(&tls, session.get_ref().1) {
         Ok(proven) => proven,
-        Err(why) => return node.tls().record_refusal(remote.ip(), &why),
+        Err(reason) => return node.tls().record_refusal(remote.ip(), &reason),
     };
     drop(handshake);
     let mut revocation = None;
@@ -291,9 +285,9 @@ async fn authenticate(
         (&proven, session.get_ref().1.peer_certificates())
     {
         match node.revocations().connect(*id) {
-            LoginStatus::Allowed(until) => {
+            LoginStatus::Allowed(on_revocation) => {
                 auth::record_login(&node, *id, grant, leaf, remote.ip());
-                revocation = Some(until);
+                revocation = Some(on_revocation);
             }
             LoginStatus::Revoked => {
                 node.tls().record_refusal(remote.ip(), &format!("the revoked login {id:016x}"));
@@ -315,33 +309,33 @@ async fn authenticate(
     let Some(permits) = permits else { return };
     let caller = Caller { remote: Some(remote), proven };
     let connection = Connection::new(session, caller, permits);
-    let _ = accepted.send(Ok(connection.until_closed(standing).until_revoked(revocation))).await;
+    let _ = to_server.send(Ok(connection.while_allowed(is_still_trusted).until_revoked(revocation))).await;
 }
 
 /// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of the
 /// caller unread, the kernel would discard what was sent to the caller.
 async fn drain_and_close(mut socket: TcpStream) {
-    let reading = async {
+    let drain = async {
         let mut buffer = [0; 1024];
-        let mut left = DRAIN_MAX_BYTES;
-        let _gone = socket.shutdown().await;
+        let mut bytes_left = DRAIN_MAX_BYTES;
+        let _ = socket.shutdown().await;
         while let Ok(count @ 1..) = socket.read(&mut buffer).await
-            && count < left
+            && count < bytes_left
         {
-            left -= count;
+            bytes_left -= count;
         }
     };
-    let _bounded = timeout(DRAIN_TIMEOUT, reading).await;
+    let _ = timeout(DRAIN_TIMEOUT, drain).await;
 }
 
-fn proven(secured: &TlsConfigs, session: &rustls::ServerConnection) -> Result<ProvenIdentity, String> {
+fn proven_identity(tls: &TlsConfigs, session: &rustls::ServerConnection) -> Result<ProvenIdentity, String> {
     let Some([leaf, ..]) = session.peer_certificates() else {
         return Ok(ProvenIdentity::Unauthenticated {
             exporter: trust::exporter(session).map_err(|error| error.to_string())?,
         });
     };
     let subject = trust::subject_of(leaf).map_err(|error| error.to_string())?;
-    if subject.cluster_id != secured.cluster_id {
+    if subject.cluster_id != tls.cluster_id {
         return Err("a certificate of another cluster".into());
     }
     Ok(match subject.who {
@@ -350,16 +344,16 @@ fn proven(secured: &TlsConfigs, session: &rustls::ServerConnection) -> Result<Pr
     })
 }
 
-async fn accept_local(listener: UnixListener, accepted: ConnectionSender) {
-    let me = rustix::process::geteuid().as_raw();
+async fn accept_local(listener: UnixListener, to_server: ConnectionSender) {
+    let own_uid = rustix::process::geteuid().as_raw();
     loop {
         let (socket, _) = net::accept(|| listener.accept()).await;
         // The file's mode ensures the same, but a careless chmod must not open the cluster to every local
         // user.
-        let is_trusted = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == me);
+        let is_trusted = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == own_uid);
         if is_trusted {
             let caller = Caller { remote: None, proven: ProvenIdentity::Local };
-            if accepted.send(Ok(Connection::new(socket, caller, Vec::new()))).await.is_err() {
+            if to_server.send(Ok(Connection::new(socket, caller, Vec::new()))).await.is_err() {
                 return;
             }
         }

@@ -38,7 +38,7 @@ use trust::Role;
 use super::{
     ConnectionInfo, OpenStream,
     body_limits::{DiscardFlag, IncomingBudget, LimitedBody, MinimumRate},
-    deadline::time_for,
+    deadline::timeout_of,
     error_details::DetailsFormat,
     memory_budget::{ConnectionShare, MemoryBudget, SHARE_MAX_BYTES, discard, peek_prefix},
 };
@@ -48,19 +48,19 @@ const UNAUTHENTICATED_STREAMS_MAX: usize = 4;
 /// Bytes of incomplete messages in clients' requests, over all connections.
 const INCOMING_MAX_BYTES: usize = 64 << 20;
 
-const ADMISSION: &str = "/rustykv.v1.Trust/Admit";
-const PEERS: &str = "/rustykv.v1.Raft/";
+const ADMISSION_PATH: &str = "/rustykv.v1.Trust/Admit";
+const PEER_SERVICE_PREFIX: &str = "/rustykv.v1.Raft/";
 /// Health and reflection, which do not check their callers themselves. Nodes do not need them.
-const LIBRARY_SERVICES: &str = "/grpc.";
+const LIBRARY_SERVICES_PREFIX: &str = "/grpc.";
 /// Methods whose streams may be silent for as long as the client likes.
-const SILENT: [&str; 2] = ["/rustykv.v1.Kv/Calls", "/grpc.reflection."];
+const SILENT_METHODS: [&str; 2] = ["/rustykv.v1.Kv/Calls", "/grpc.reflection."];
 
 /// The methods that take one message which may be large: each path, and the message's limit in bytes.
 type LargeMethods = &'static [(&'static str, usize)];
 
 #[derive(Clone, Debug)]
 pub struct RequestChecksLayer {
-    incoming: IncomingBudget,
+    incoming_budget: IncomingBudget,
     memory_budget: MemoryBudget,
     large_methods: LargeMethods,
 }
@@ -68,7 +68,7 @@ pub struct RequestChecksLayer {
 #[derive(Clone, Debug)]
 pub struct RequestChecks<S> {
     inner: S,
-    incoming: IncomingBudget,
+    incoming_budget: IncomingBudget,
     memory_budget: MemoryBudget,
     large_methods: LargeMethods,
 }
@@ -77,7 +77,7 @@ impl RequestChecksLayer {
     pub fn new(large_methods: LargeMethods) -> RequestChecksLayer {
         assert!(large_methods.iter().all(|(_, max_bytes)| *max_bytes <= SHARE_MAX_BYTES as usize));
         RequestChecksLayer {
-            incoming: IncomingBudget::of(INCOMING_MAX_BYTES),
+            incoming_budget: IncomingBudget::new(INCOMING_MAX_BYTES),
             memory_budget: MemoryBudget::default(),
             large_methods,
         }
@@ -90,7 +90,7 @@ impl<S> Layer<S> for RequestChecksLayer {
     fn layer(&self, inner: S) -> RequestChecks<S> {
         RequestChecks {
             inner,
-            incoming: self.incoming.clone(),
+            incoming_budget: self.incoming_budget.clone(),
             memory_budget: self.memory_budget.clone(),
             large_methods: self.large_methods,
         }
@@ -98,6 +98,12 @@ impl<S> Layer<S> for RequestChecksLayer {
 }
 
 type HttpResponse = http::Response<Body>;
+
+struct AdmittedRequest {
+    request: http::Request<Body>,
+    open_stream: OpenStream,
+    share: ConnectionShare,
+}
 
 impl<S> Service<http::Request<Body>> for RequestChecks<S>
 where
@@ -113,23 +119,24 @@ where
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let form = DetailsFormat::for_request(request.headers());
-        let time = time_for(request.headers());
+        let format = DetailsFormat::for_request(request.headers());
+        let time_limit = timeout_of(request.headers());
         let path = request.uri().path();
-        let large = self.large_methods.iter().find(|(large, _)| *large == path);
-        let discarding = large.map(|_| DiscardFlag::default());
-        let (request, open_stream, share) = match self.admit(request, discarding.clone()) {
-            Ok(passed) => passed,
+        let large_method = self.large_methods.iter().find(|(method_path, _)| *method_path == path);
+        let discard_flag = large_method.map(|_| DiscardFlag::default());
+        let result = self.admit(request, discard_flag.clone());
+        let AdmittedRequest { request, open_stream, share } = match result {
+            Ok(admitted) => admitted,
             Err(refusal) => {
-                return Box::pin(async move { Ok(form.convert_response(refusal.into_http(), None)) });
+                return Box::pin(async move { Ok(format.convert_response(refusal.into_http(), None)) });
             }
         };
         let login = request.extensions().get::<Caller>().and_then(Caller::login);
-        let Some((&(_, max_bytes), discarding)) = large.zip(discarding) else {
+        let Some((&(_, max_bytes), discard_flag)) = large_method.zip(discard_flag) else {
             return Box::pin(respond(
                 current_login::scope(login, self.inner.call(request)),
-                time,
-                form,
+                time_limit,
+                format,
                 open_stream,
             ));
         };
@@ -140,42 +147,42 @@ where
         let response = async move {
             let (head, body) = request.into_parts();
             let (prefix, body) = peek_prefix(AxumBody::new(body).into_data_stream()).await;
-            let _permit = match memory_budget.wait(&share, &prefix, max_bytes as u32).await {
+            let _permit = match memory_budget.acquire(&share, &prefix, max_bytes as u32).await {
                 Ok(permit) => permit,
                 Err(refusal) => {
-                    discarding.begin();
+                    discard_flag.set();
                     discard(body, max_bytes).await;
                     return Ok(refusal.into_http());
                 }
             };
             inner.call(http::Request::from_parts(head, Body::new(AxumBody::from_stream(body)))).await
         };
-        Box::pin(respond(current_login::scope(login, response), time, form, open_stream))
+        Box::pin(respond(current_login::scope(login, response), time_limit, format, open_stream))
     }
 }
 
 /// Waits for the response for as long as the caller allows.
 async fn respond(
     response: impl Future<Output = Result<HttpResponse, Infallible>>,
-    time: Option<Duration>,
-    form: DetailsFormat,
+    time_limit: Option<Duration>,
+    format: DetailsFormat,
     open_stream: OpenStream,
 ) -> Result<HttpResponse, Infallible> {
-    let response = match time {
+    let response = match time_limit {
         None => response.await,
-        Some(time) => {
-            timeout(time, response).await.unwrap_or_else(|_| Ok(Status::from(too_late()).into_http()))
+        Some(time_limit) => {
+            timeout(time_limit, response).await.unwrap_or_else(|_| Ok(Status::from(too_late()).into_http()))
         }
     };
-    response.map(|response| form.convert_response(response, Some(open_stream)))
+    response.map(|response| format.convert_response(response, Some(open_stream)))
 }
 
 impl<S> RequestChecks<S> {
     fn admit(
         &self,
         mut request: http::Request<Body>,
-        discarding: Option<DiscardFlag>,
-    ) -> Result<(http::Request<Body>, OpenStream, ConnectionShare), Status> {
+        discard_flag: Option<DiscardFlag>,
+    ) -> Result<AdmittedRequest, Status> {
         let ConnectionInfo { caller, activity, traffic, share } = request
             .extensions_mut()
             .remove::<ConnectionInfo>()
@@ -191,39 +198,45 @@ impl<S> RequestChecks<S> {
         let open_stream = open_stream.ok_or_else(|| {
             not_executed(Reason::Overloaded, "too many streams for an unauthenticated client")
         })?;
-        let rate = (!SILENT.iter().any(|silent| path.starts_with(silent))).then_some(MinimumRate::LEAST);
-        let of_node = matches!(caller.proven, ProvenIdentity::Node(_)) || path.starts_with(PEERS);
+        let may_be_silent = SILENT_METHODS.iter().any(|prefix| path.starts_with(prefix));
+        let rate = if may_be_silent { None } else { Some(MinimumRate::DEFAULT) };
+        let is_peer_request =
+            matches!(caller.proven, ProvenIdentity::Node(_)) || path.starts_with(PEER_SERVICE_PREFIX);
         request.extensions_mut().insert(caller);
-        if of_node {
+        if is_peer_request {
             request.extensions_mut().insert(traffic);
             // Transfers between nodes have limits of their own, and clients must not use up their share.
-            return Ok((request, open_stream, share));
+            return Ok(AdmittedRequest { request, open_stream, share });
         }
-        let incoming = self.incoming.clone();
-        let held = open_stream.clone();
+        let incoming_budget = self.incoming_budget.clone();
+        let body_stream = open_stream.clone();
         let request = request.map(|body| {
             let bytes = AxumBody::new(body).into_data_stream();
-            let mut limited = LimitedBody::new(bytes, rate, incoming, held);
-            limited.discarding = discarding;
+            let mut limited = LimitedBody::new(bytes, rate, incoming_budget, body_stream);
+            limited.discard_flag = discard_flag;
             Body::new(AxumBody::from_stream(limited))
         });
-        Ok((request, open_stream, share))
+        Ok(AdmittedRequest { request, open_stream, share })
     }
 }
 
 fn authorize(caller: &Caller, path: &str) -> Result<(), Status> {
     match caller.proven {
         ProvenIdentity::Revoked => Err(revoked().into()),
-        ProvenIdentity::Unauthenticated { .. } if path == ADMISSION => Ok(()),
-        ProvenIdentity::Unauthenticated { .. } if path.starts_with(PEERS) => Err(only_nodes()),
+        ProvenIdentity::Unauthenticated { .. } if path == ADMISSION_PATH => Ok(()),
+        ProvenIdentity::Unauthenticated { .. } if path.starts_with(PEER_SERVICE_PREFIX) => {
+            Err(nodes_only_error())
+        }
         ProvenIdentity::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
-        ProvenIdentity::Client { .. } | ProvenIdentity::Local if path.starts_with(PEERS) => Err(only_nodes()),
-        _ if path.starts_with(LIBRARY_SERVICES) => Ok(caller.may_somewhere(Role::Read)?),
+        ProvenIdentity::Client { .. } | ProvenIdentity::Local if path.starts_with(PEER_SERVICE_PREFIX) => {
+            Err(nodes_only_error())
+        }
+        _ if path.starts_with(LIBRARY_SERVICES_PREFIX) => Ok(caller.may_somewhere(Role::Read)?),
         _ => Ok(()),
     }
 }
 
-fn only_nodes() -> Status {
+fn nodes_only_error() -> Status {
     rejected(Reason::Permission, "this call requires a node certificate of this cluster").into()
 }
 
@@ -240,9 +253,9 @@ mod tests {
 
     /// A service that keeps the requests that reach it.
     #[derive(Clone, Default)]
-    struct Reached(std::sync::Arc<std::sync::Mutex<Vec<http::Request<Body>>>>);
+    struct RecordingService(std::sync::Arc<std::sync::Mutex<Vec<http::Request<Body>>>>);
 
-    impl Service<http::Request<Body>> for Reached {
+    impl Service<http::Request<Body>> for RecordingService {
         type Response = HttpResponse;
         type Error = Infallible;
         type Future = std::future::Ready<Result<HttpResponse, Infallible>>;
@@ -266,17 +279,17 @@ mod tests {
     }
 
     /// The error that a caller gets from these checks; `None` if the request reached a service.
-    async fn refusal_code(info: &ConnectionInfo, path: &str, reached: &Reached) -> Option<Code> {
+    async fn refusal_code(info: &ConnectionInfo, path: &str, service: &RecordingService) -> Option<Code> {
         let mut request = http::Request::new(Body::empty());
         *request.uri_mut() = path.parse().unwrap();
         request.extensions_mut().insert(info.clone());
-        let response = RequestChecksLayer::new(&[]).layer(reached.clone()).call(request).await.unwrap();
+        let response = RequestChecksLayer::new(&[]).layer(service.clone()).call(request).await.unwrap();
         Status::from_header_map(response.headers()).map(|status| status.code())
     }
 
     #[tokio::test]
     async fn callers_reach_only_their_services() {
-        let reached = Reached::default();
+        let service = RecordingService::default();
         let services = [
             "/rustykv.v1.Kv/Set",
             "/rustykv.v1.Admin/Status",
@@ -292,40 +305,40 @@ mod tests {
         };
         for path in services {
             assert_eq!(
-                refusal_code(&connection_info(unauthenticated()), path, &reached).await,
+                refusal_code(&connection_info(unauthenticated()), path, &service).await,
                 Some(Code::PermissionDenied),
                 "{path}"
             );
             for known in [client(), ProvenIdentity::Open, ProvenIdentity::Local] {
-                assert_eq!(refusal_code(&connection_info(known), path, &reached).await, None, "{path}");
+                assert_eq!(refusal_code(&connection_info(known), path, &service).await, None, "{path}");
             }
             let refusal = path.contains("Health").then_some(Code::PermissionDenied);
             assert_eq!(
-                refusal_code(&connection_info(ProvenIdentity::Node(NodeId(1))), path, &reached).await,
+                refusal_code(&connection_info(ProvenIdentity::Node(NodeId(1))), path, &service).await,
                 refusal,
                 "{path}"
             );
         }
-        for path in services.into_iter().chain([peers, ADMISSION]) {
+        for path in services.into_iter().chain([peers, ADMISSION_PATH]) {
             assert_eq!(
-                refusal_code(&connection_info(ProvenIdentity::Revoked), path, &reached).await,
+                refusal_code(&connection_info(ProvenIdentity::Revoked), path, &service).await,
                 Some(Code::Unauthenticated)
             );
         }
         for proven in [unauthenticated(), client(), ProvenIdentity::Local] {
-            assert!(refusal_code(&connection_info(proven), peers, &reached).await.is_some());
+            assert!(refusal_code(&connection_info(proven), peers, &service).await.is_some());
         }
         for proven in [ProvenIdentity::Node(NodeId(1)), ProvenIdentity::Open] {
-            assert_eq!(refusal_code(&connection_info(proven), peers, &reached).await, None);
+            assert_eq!(refusal_code(&connection_info(proven), peers, &service).await, None);
         }
-        assert_eq!(refusal_code(&connection_info(unauthenticated()), ADMISSION, &reached).await, None);
+        assert_eq!(refusal_code(&connection_info(unauthenticated()), ADMISSION_PATH, &service).await, None);
     }
 
     /// A service that never responds.
     #[derive(Clone)]
-    struct Busy;
+    struct StalledService;
 
-    impl Service<http::Request<Body>> for Busy {
+    impl Service<http::Request<Body>> for StalledService {
         type Response = HttpResponse;
         type Error = Infallible;
         type Future = std::future::Pending<Result<HttpResponse, Infallible>>;
@@ -350,7 +363,7 @@ mod tests {
             traffic: Default::default(),
             share: ConnectionShare::default(),
         });
-        let response = RequestChecksLayer::new(&[]).layer(Busy).call(request).await.unwrap();
+        let response = RequestChecksLayer::new(&[]).layer(StalledService).call(request).await.unwrap();
         let status = Status::from_header_map(response.headers()).unwrap();
         let detail = proto::details::read(status.details()).unwrap();
         assert_eq!(
@@ -361,9 +374,9 @@ mod tests {
 
     /// A service whose responses have a body.
     #[derive(Clone)]
-    struct Streaming;
+    struct StreamingService;
 
-    impl Service<http::Request<Body>> for Streaming {
+    impl Service<http::Request<Body>> for StreamingService {
         type Response = HttpResponse;
         type Error = Infallible;
         type Future = std::future::Ready<Result<HttpResponse, Infallible>>;
@@ -393,7 +406,7 @@ mod tests {
                 traffic: Default::default(),
                 share: ConnectionShare::default(),
             });
-            let response = RequestChecksLayer::new(&[]).layer(Streaming).call(request).await.unwrap();
+            let response = RequestChecksLayer::new(&[]).layer(StreamingService).call(request).await.unwrap();
             assert!(is_open(), "{path}: the answer is still being read");
             drop(response);
             assert!(!is_open(), "{path}");
@@ -402,7 +415,7 @@ mod tests {
 
     #[tokio::test]
     async fn unauthenticated_streams_are_limited() {
-        let reached = Reached::default();
+        let service = RecordingService::default();
         let info = ConnectionInfo {
             caller: Caller { remote: None, proven: unauthenticated() },
             activity: StreamActivity::default(),
@@ -410,10 +423,10 @@ mod tests {
             share: ConnectionShare::default(),
         };
         for _ in 0..UNAUTHENTICATED_STREAMS_MAX {
-            assert_eq!(refusal_code(&info, ADMISSION, &reached).await, None);
+            assert_eq!(refusal_code(&info, ADMISSION_PATH, &service).await, None);
         }
-        assert_eq!(refusal_code(&info, ADMISSION, &reached).await, Some(Code::ResourceExhausted));
-        reached.0.lock().unwrap().pop();
-        assert_eq!(refusal_code(&info, ADMISSION, &reached).await, None);
+        assert_eq!(refusal_code(&info, ADMISSION_PATH, &service).await, Some(Code::ResourceExhausted));
+        service.0.lock().unwrap().pop();
+        assert_eq!(refusal_code(&info, ADMISSION_PATH, &service).await, None);
     }
 }

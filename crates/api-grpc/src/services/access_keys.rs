@@ -10,7 +10,7 @@ use proto::v1::{self as wire, Reason};
 use replica::state::ACCESS_KEYS_MAX;
 use store::{AccessKey, AccessRole, Handle, KeyActivity};
 
-use super::convert::failure;
+use super::convert::api_error;
 
 /// Maximum length of an access key's display name.
 const KEY_NAME_MAX_BYTES: usize = 128;
@@ -38,7 +38,7 @@ pub async fn add_key(store: &Handle, request: wire::NewAccessKeyRequest) -> Resu
             );
             Err(rejected(Reason::Overloaded, message))
         }
-        Err(error) => Err(failure(error)),
+        Err(error) => Err(api_error(error)),
     }
 }
 
@@ -47,19 +47,19 @@ pub async fn rotate_key(
     store: &Handle,
     request: wire::RotateAccessKeyRequest,
 ) -> Result<wire::RotateAccessKeyResponse, Error> {
-    let keys = store.access_keys().await.map_err(failure)?;
+    let keys = store.access_keys().await.map_err(api_error)?;
     let Some(key) = keys.into_iter().find(|key| key.id == request.id) else {
         return Err(malformed("there is no such access key; `rusty-kv key list` shows the ids"));
     };
     if request.request_id == 0 {
         return Err(malformed("set `request_id` to a random number other than 0"));
     }
-    let (_, secret) = credentials(key.allow_http)?;
-    let rotated = store.rotate_access_key(key.id, secret, request.rotations, request.request_id).await;
-    let rotated = rotated.map_err(|error| match error {
+    let (_, secret) = random_credentials(key.allow_http)?;
+    let result = store.rotate_access_key(key.id, secret, request.rotations, request.request_id).await;
+    let rotated = result.map_err(|error| match error {
         // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
-        other => failure(other),
+        other => api_error(other),
     })?;
     let Some(rotated) = rotated else {
         let message = "somebody else has just rotated or revoked this access key; see `rusty-kv key list`";
@@ -111,7 +111,7 @@ pub fn new_key(request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
             bucket.escape_ascii()
         )));
     }
-    let (id, secret) = credentials(request.allow_http)?;
+    let (id, secret) = random_credentials(request.allow_http)?;
     Ok(AccessKey {
         id,
         secret,
@@ -124,9 +124,9 @@ pub fn new_key(request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
 }
 
 /// A random id and secret.
-pub fn credentials(allow_http: bool) -> Result<(String, String), Error> {
+pub fn random_credentials(allow_http: bool) -> Result<(String, String), Error> {
     let random = |alphabet, chars| {
-        random(alphabet, chars).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
+        random_string(alphabet, chars).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
     };
     let secret_chars = if allow_http { SHORT_SECRET_CHARS } else { SECRET_CHARS };
     Ok((
@@ -136,14 +136,14 @@ pub fn credentials(allow_http: bool) -> Result<(String, String), Error> {
 }
 
 /// Uniformly random characters from an alphabet of at most 64.
-fn random(alphabet: &[u8], chars: usize) -> Result<String, getrandom::Error> {
+fn random_string(alphabet: &[u8], chars: usize) -> Result<String, getrandom::Error> {
     let mut text = String::with_capacity(chars);
     while text.len() < chars {
         let mut bytes = [0; 64];
         getrandom::fill(&mut bytes)?;
         // Rejection sampling: taking a remainder would favour the first characters.
-        let drawn = bytes.iter().filter_map(|byte| alphabet.get(usize::from(byte % 64)));
-        text.extend(drawn.take(chars - text.len()).copied().map(char::from));
+        let samples = bytes.iter().filter_map(|byte| alphabet.get(usize::from(byte % 64)));
+        text.extend(samples.take(chars - text.len()).copied().map(char::from));
     }
     Ok(text)
 }
@@ -170,7 +170,8 @@ mod tests {
         let plain = new_key(wire::NewAccessKeyRequest { allow_http: true, ..request("camera", "") }).unwrap();
         assert_eq!(plain.secret.len(), 16);
         for alphabet in [ID_ALPHABET, SECRET_ALPHABET] {
-            let drawn: BTreeSet<u8> = random(alphabet, 10_000).unwrap().into_bytes().into_iter().collect();
+            let drawn: BTreeSet<u8> =
+                random_string(alphabet, 10_000).unwrap().into_bytes().into_iter().collect();
             assert_eq!(drawn, alphabet.iter().copied().collect());
         }
     }

@@ -32,8 +32,9 @@ impl admin_server::Admin for Services {
         request: Request<wire::TransferLeaderRequest>,
     ) -> Reply<wire::TransferLeaderResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
-        let to = request.into_inner().node_id;
-        Ok(Response::new(admin::transfer_leader(&self.node, (to != 0).then_some(NodeId(to))).await?))
+        let node_id = request.into_inner().node_id;
+        let target = (node_id != 0).then_some(NodeId(node_id));
+        Ok(Response::new(admin::transfer_leader(&self.node, target).await?))
     }
 
     async fn compact(&self, request: Request<wire::CompactRequest>) -> Reply<wire::CompactResponse> {

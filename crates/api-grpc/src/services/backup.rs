@@ -65,13 +65,13 @@ impl backup_server::Backup for Services {
     async fn read_value(&self, request: Request<wire::ReadValueRequest>) -> Reply<Self::ReadValueStream> {
         Caller::of(&request).may(Role::Admin, None)?;
         let wire::ReadValueRequest { moment, key, offset, local_only } = request.into_inner();
-        let key = convert::key(&key)?;
-        let permit = try_permit(&self.backup_values, "downloads for backups")?;
+        let key = convert::parse_key(&key)?;
+        let permit = try_permit(&self.backup_value_permits, "downloads for backups")?;
         let chunks =
             backup::read_value(&self.node, &self.backup_snapshots, moment, key, offset, local_only).await?;
-        let (parts, stream) = response_stream();
+        let (sender, stream) = response_stream();
         tokio::spawn(async move {
-            parts.send_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;
+            sender.send_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;
             drop(permit);
         });
         Ok(Response::new(stream))
@@ -116,8 +116,8 @@ impl backup_server::Backup for Services {
             let write = async move { (index, restore(&node, record, overwrite, None).await) };
             writes.spawn(node::security::current_login::inherit(write));
         }
-        while let Some(ended) = writes.join_next().await {
-            let (index, result) = ended.map_err(|_| stopping())?;
+        while let Some(task_result) = writes.join_next().await {
+            let (index, result) = task_result.map_err(|_| stopping())?;
             results[index] = result?.into();
         }
         Ok(Response::new(wire::RestoreKeysResponse { results }))
@@ -164,7 +164,7 @@ impl backup_server::Backup for Services {
         self.require_admin_and_backup_level(&request).await?;
         let mut results = Vec::new();
         for key in request.into_inner().keys {
-            results.push(restore_access_key(&self.node, access_key(key)?).await?.into());
+            results.push(restore_access_key(&self.node, access_key_from_wire(key)?).await?.into());
         }
         Ok(Response::new(wire::RestoreAccessKeysResponse { results }))
     }
@@ -178,17 +178,17 @@ impl backup_server::Backup for Services {
         let wire::RestoreCorsRequest { cors, overwrite } = request.into_inner();
         let wire::BucketCors { bucket, rules } = cors.unwrap_or_default();
         let rules: Vec<_> = rules.into_iter().map(node::convert::cors::from_wire).collect();
-        let failure = |error| match error {
+        let cors_error = |error| match error {
             store::Error::NoBucket(_) => {
                 rejected(Reason::Malformed, "there is no such bucket; create it first")
             }
-            other => convert::failure(other),
+            other => convert::api_error(other),
         };
-        let present = store.cors(&bucket).await.map_err(failure)?;
-        let result = if present == rules {
+        let current_rules = store.cors(&bucket).await.map_err(cors_error)?;
+        let result = if current_rules == rules {
             RestoreResult::Unchanged
-        } else if present.is_empty() || overwrite {
-            store.set_cors(&bucket, rules).await.map_err(failure)?;
+        } else if current_rules.is_empty() || overwrite {
+            store.set_cors(&bucket, rules).await.map_err(cors_error)?;
             RestoreResult::Done
         } else {
             RestoreResult::Kept
@@ -219,10 +219,10 @@ async fn require_leader_for_expiry(node: &Node, records: &[KeyToRestore]) -> Res
     Ok(())
 }
 
-fn access_key(sent: wire::SecretAccessKey) -> Result<AccessKey, Error> {
+fn access_key_from_wire(wire_key: wire::SecretAccessKey) -> Result<AccessKey, Error> {
     let malformed =
         || rejected(Reason::Malformed, "`keys` has an access key that this node does not understand");
-    let wire::SecretAccessKey { key: Some(metadata), secret } = sent else { return Err(malformed()) };
+    let wire::SecretAccessKey { key: Some(metadata), secret } = wire_key else { return Err(malformed()) };
     let role = match metadata.role() {
         wire::AccessRole::Read => AccessRole::Read,
         wire::AccessRole::Add => AccessRole::Add,

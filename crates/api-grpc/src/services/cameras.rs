@@ -12,22 +12,22 @@ use replica::state::{ACCESS_KEYS_MAX, BUCKETS_MAX, CAMERAS_MAX};
 use store::{Camera, CameraName, CameraStatus, NewCamera};
 use tonic::{Request, Response};
 
-use super::{Services, access_keys::credentials, convert};
+use super::{Services, access_keys::random_credentials, convert};
 
 #[tonic::async_trait]
 impl cameras_server::Cameras for Services {
     async fn add_camera(&self, request: Request<wire::AddCameraRequest>) -> Reply<wire::AddCameraResponse> {
         let store = self.handle(&request);
         let request = request.into_inner();
-        let (key_id, secret) = credentials(true)?;
-        let new = NewCamera {
-            name: name(&request.name)?,
+        let (key_id, secret) = random_credentials(true)?;
+        let new_camera = NewCamera {
+            name: parse_name(&request.name)?,
             key_id,
             secret,
             silent_after_s: nonzero(request.silent_after_s),
             request: nonzero(request.request_id),
         };
-        let Some(added) = store.add_camera(new).await.map_err(failure)? else {
+        let Some(added) = store.add_camera(new_camera).await.map_err(camera_error)? else {
             return Ok(Response::new(wire::AddCameraResponse::default()));
         };
         let node = store.node();
@@ -51,7 +51,7 @@ impl cameras_server::Cameras for Services {
         &self,
         request: Request<wire::ListCamerasRequest>,
     ) -> Reply<wire::ListCamerasResponse> {
-        let cameras = self.handle(&request).cameras().await.map_err(failure)?;
+        let cameras = self.handle(&request).cameras().await.map_err(camera_error)?;
         Ok(Response::new(wire::ListCamerasResponse {
             cameras: cameras.into_iter().map(status_to_wire).collect(),
             now: Some(time_to_wire(store::now())),
@@ -61,16 +61,16 @@ impl cameras_server::Cameras for Services {
     async fn set_camera(&self, request: Request<wire::SetCameraRequest>) -> Reply<wire::SetCameraResponse> {
         let store = self.handle(&request);
         let request = request.into_inner();
-        let found = store.set_camera(name(&request.name)?, nonzero(request.silent_after_s)).await;
-        Ok(Response::new(wire::SetCameraResponse { found: found.map_err(failure)? }))
+        let found = store.set_camera(parse_name(&request.name)?, nonzero(request.silent_after_s)).await;
+        Ok(Response::new(wire::SetCameraResponse { found: found.map_err(camera_error)? }))
     }
 
     async fn remove_camera(
         &self,
         request: Request<wire::RemoveCameraRequest>,
     ) -> Reply<wire::RemoveCameraResponse> {
-        let name = name(&request.get_ref().name)?;
-        let removed = self.handle(&request).remove_camera(name).await.map_err(failure)?;
+        let name = parse_name(&request.get_ref().name)?;
+        let removed = self.handle(&request).remove_camera(name).await.map_err(camera_error)?;
         Ok(Response::new(wire::RemoveCameraResponse { removed }))
     }
 
@@ -80,7 +80,7 @@ impl cameras_server::Cameras for Services {
     ) -> Reply<wire::RestoreCameraResponse> {
         let store = self.handle(&request);
         let saved = request.into_inner().camera.unwrap_or_default();
-        name(&saved.name)?;
+        parse_name(&saved.name)?;
         let camera = Camera {
             name: saved.name,
             key_id: saved.key_id,
@@ -88,14 +88,14 @@ impl cameras_server::Cameras for Services {
             added: saved.added.map(time_from_wire).unwrap_or_default(),
             request: None,
         };
-        let restored = store.restore_camera(camera).await.map_err(failure)?;
+        let restored = store.restore_camera(camera).await.map_err(camera_error)?;
         Ok(Response::new(wire::RestoreCameraResponse { restored }))
     }
 }
 
-fn name(given: &str) -> Result<CameraName, Error> {
-    CameraName::new(given)
-        .map_err(|rule| malformed(format!("\"{}\" cannot be a camera's name: {rule}", given.escape_debug())))
+fn parse_name(name: &str) -> Result<CameraName, Error> {
+    CameraName::new(name)
+        .map_err(|rule| malformed(format!("\"{}\" cannot be a camera's name: {rule}", name.escape_debug())))
 }
 
 fn nonzero(number: u64) -> Option<u64> {
@@ -119,7 +119,7 @@ fn status_to_wire(
     }
 }
 
-fn failure(error: store::Error) -> Error {
+fn camera_error(error: store::Error) -> Error {
     match error {
         // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
@@ -130,6 +130,6 @@ fn failure(error: store::Error) -> Error {
             );
             rejected(Reason::Overloaded, message)
         }
-        other => convert::failure(other),
+        other => convert::api_error(other),
     }
 }

@@ -24,11 +24,11 @@ impl WriteTarget {
         session: Option<wire::Session>,
     ) -> Result<WriteTarget, Error> {
         let condition = node::convert::condition(condition).map_err(malformed)?;
-        Ok(WriteTarget { key: key(key_bytes)?, condition, session: node::convert::stamp(session) })
+        Ok(WriteTarget { key: parse_key(key_bytes)?, condition, session: node::convert::stamp(session) })
     }
 }
 
-pub fn set(request: wire::SetRequest) -> Result<(WriteTarget, Vec<u8>), Error> {
+pub fn parse_set(request: wire::SetRequest) -> Result<(WriteTarget, Vec<u8>), Error> {
     if request.value.len() > INLINE_VALUE_MAX_BYTES {
         let message = format!(
             "a value of {} bytes is too large for Set ({INLINE_VALUE_MAX_BYTES}); use Upload",
@@ -39,12 +39,12 @@ pub fn set(request: wire::SetRequest) -> Result<(WriteTarget, Vec<u8>), Error> {
     Ok((WriteTarget::parse(&request.key, request.condition, request.session)?, request.value.to_vec()))
 }
 
-pub fn delete(request: wire::DeleteRequest) -> Result<WriteTarget, Error> {
+pub fn parse_delete(request: wire::DeleteRequest) -> Result<WriteTarget, Error> {
     WriteTarget::parse(&request.key, request.condition, request.session)
 }
 
-pub fn key(bytes: &[u8]) -> Result<Key, Error> {
-    Key::new(bytes).map_err(|size| rejected(Reason::KeySize, size.to_string()))
+pub fn parse_key(bytes: &[u8]) -> Result<Key, Error> {
+    Key::new(bytes).map_err(|error| rejected(Reason::KeySize, error.to_string()))
 }
 
 pub fn get_response(record: Option<Record>) -> wire::GetResponse {
@@ -72,7 +72,7 @@ pub fn write_result(
             | store::Error::TooLarge(_)
             | store::Error::NeedsUpgrade(_)
             | store::Error::Node(_)),
-        ) => return Err(failure(error)),
+        ) => return Err(api_error(error)),
         // The stamp was used for another kind of write before, so its outcome says nothing about this one.
         Err(_) => (wire::WriteResult::Unspecified, None),
     };
@@ -80,7 +80,7 @@ pub fn write_result(
 }
 
 /// The error for a failure that has no specific message in this service.
-pub fn failure(error: store::Error) -> Error {
+pub fn api_error(error: store::Error) -> Error {
     match error {
         store::Error::Denied(message) => forbidden(message),
         store::Error::BucketFull => bucket_full(),

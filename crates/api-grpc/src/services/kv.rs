@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{
     Services,
     batched_calls::BatchedCalls,
-    convert::{self, WriteTarget, failure},
+    convert::{self, WriteTarget, api_error},
 };
 use crate::listener::deadline::deadline_of;
 
@@ -34,17 +34,17 @@ impl kv_server::Kv for Services {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
         let mtime_ns = request.get_ref().mtime_ns;
-        let (WriteTarget { key, condition, session }, value) = convert::set(request.into_inner())?;
+        let (WriteTarget { key, condition, session }, value) = convert::parse_set(request.into_inner())?;
         let store = store.for_call(session, deadline).await;
-        let written = convert::write_result(store.set_file(key.clone(), value, condition, mtime_ns).await);
-        let (result, meta) = written.map_err(|error| refusal(&store, key.as_bytes(), error))?;
+        let outcome = convert::write_result(store.set_file(key.clone(), value, condition, mtime_ns).await);
+        let (result, meta) = outcome.map_err(|error| record_refusal(&store, key.as_bytes(), error))?;
         Ok(Response::new(wire::SetResponse { result, meta }))
     }
 
     async fn get(&self, request: Request<wire::GetRequest>) -> Reply<wire::GetResponse> {
-        let key = convert::key(&request.get_ref().key)?;
+        let key = convert::parse_key(&request.get_ref().key)?;
         let store = self.handle(&request);
-        let record = optional(store.get_record(key).await).map_err(failure)?;
+        let record = optional(store.get_record(key).await).map_err(api_error)?;
         let ttl_s = record.as_ref().and_then(|record| store.time_to_live_s(record));
         Ok(Response::new(wire::GetResponse { ttl_s, ..convert::get_response(record) }))
     }
@@ -52,7 +52,7 @@ impl kv_server::Kv for Services {
     async fn delete(&self, request: Request<wire::DeleteRequest>) -> Reply<wire::DeleteResponse> {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
-        let WriteTarget { key, condition, session } = convert::delete(request.into_inner())?;
+        let WriteTarget { key, condition, session } = convert::parse_delete(request.into_inner())?;
         let (result, meta) =
             convert::write_result(store.for_call(session, deadline).await.delete(key, condition).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
@@ -66,9 +66,9 @@ impl kv_server::Kv for Services {
     async fn list(&self, request: Request<wire::ListRequest>) -> Reply<Self::ListStream> {
         let store = self.handle(&request).at_leader(None);
         // A caller that may not list these keys must not take a permit.
-        store.principal().readable(&request.get_ref().prefix).map_err(failure)?;
+        store.principal().readable(&request.get_ref().prefix).map_err(api_error)?;
         member(store.node())?;
-        let permit = try_permit(&self.lists, "lists")?;
+        let permit = try_permit(&self.list_permits, "lists")?;
         let (pages, stream) = response_stream();
         tokio::spawn(async move {
             listing::list(store, request.into_inner(), pages).await;
@@ -80,14 +80,17 @@ impl kv_server::Kv for Services {
     async fn upload(&self, request: Request<Streaming<wire::UploadRequest>>) -> Reply<wire::UploadResponse> {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
-        store.principal().check_any(Access::Change).map_err(|error| refusal(&store, &[], failure(error)))?;
-        Ok(Response::new(receive(store, request.into_inner(), deadline).await?))
+        store
+            .principal()
+            .check_any(Access::Change)
+            .map_err(|error| record_refusal(&store, &[], api_error(error)))?;
+        Ok(Response::new(receive_upload(store, request.into_inner(), deadline).await?))
     }
 
     async fn download(&self, request: Request<wire::DownloadRequest>) -> Reply<Self::DownloadStream> {
         let store = self.handle(&request).at_leader(None);
         let wire::DownloadRequest { key, revision, offset, length } = request.into_inner();
-        let object = optional(store.get(&convert::key(&key)?).await).map_err(failure)?;
+        let object = optional(store.get(&convert::parse_key(&key)?).await).map_err(api_error)?;
         let meta = object.as_ref().map(|object| object.record.meta());
         if revision != 0 && meta.map(|meta| meta.modified) != Some(revision) {
             let message = "the key has changed since; download it again from the start";
@@ -95,9 +98,11 @@ impl kv_server::Kv for Services {
         }
         let available = meta.map_or(0, |meta| meta.size.saturating_sub(offset));
         let length = if length == 0 { available } else { length.min(available) };
-        let chunks = match object.filter(|_| length > 0) {
-            Some(object) => Some(store.download(&object, offset, length).await.map_err(failure)?),
-            None => None,
+        let chunks = match object {
+            Some(object) if length > 0 => {
+                Some(store.download(&object, offset, length).await.map_err(api_error)?)
+            }
+            _ => None,
         };
         let (parts, stream) = response_stream();
         tokio::spawn(send_value(meta, chunks, parts));
@@ -109,50 +114,50 @@ impl kv_server::Kv for Services {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
         let request = request.into_inner();
-        let from = convert::key(&request.from).map_err(|error| error.in_field("from"))?;
-        let key = convert::key(&request.to).map_err(|error| error.in_field("to"))?;
+        let from = convert::parse_key(&request.from).map_err(|error| error.in_field("from"))?;
+        let to = convert::parse_key(&request.to).map_err(|error| error.in_field("to"))?;
         let condition = node::convert::condition(request.condition).map_err(malformed)?;
         let store = store.for_call(node::convert::stamp(request.session), deadline).await;
         let mut revision = request.revision;
         // A missing source is reported below, where a repeated move gets the outcome of its first attempt.
         if revision == 0
-            && let Some(source) = optional(store.copy_source(&from, &key).await).map_err(failure)?
+            && let Some(source) = optional(store.copy_source(&from, &to).await).map_err(api_error)?
         {
             revision = source.record.modified;
         }
-        let changed = || {
+        let source_changed = || {
             not_executed(
                 Reason::Changed,
                 "the key `from` does not exist, or has another `revision` by now; read it again",
             )
         };
         if request.is_move {
-            store.check_space_to_move(&from, &key).await.map_err(failure)?;
+            store.check_space_to_move(&from, &to).await.map_err(api_error)?;
         }
         if request.is_move
-            && let Some(moved) = store.move_in_bucket(&from, revision, &key, condition).await.transpose()
+            && let Some(outcome) = store.move_in_bucket(&from, revision, &to, condition).await.transpose()
         {
-            if let Err(store::Error::SourceChanged) = moved {
-                return Err(changed().into());
+            if let Err(store::Error::SourceChanged) = outcome {
+                return Err(source_changed().into());
             }
-            let is_done = moved.is_ok();
-            let (result, meta) = convert::write_result(moved)?;
+            let is_done = outcome.is_ok();
+            let (result, meta) = convert::write_result(outcome)?;
             return Ok(Response::new(wire::CopyResponse { result, meta, moved: is_done }));
         }
-        let source = optional(store.copy_source(&from, &key).await).map_err(failure)?;
+        let source = optional(store.copy_source(&from, &to).await).map_err(api_error)?;
         let source = source
             .filter(|source| request.revision == 0 || source.record.modified == revision)
-            .ok_or_else(changed)?;
+            .ok_or_else(source_changed)?;
         let metadata = Metadata { written: now(), ..source.record.metadata.clone().unwrap_or_default() };
-        let (result, meta) = match store.copy(&source, key, condition, metadata).await {
-            Err(store::Error::SourceChanged) => Err(changed()),
+        let (result, meta) = match store.copy(&source, to, condition, metadata).await {
+            Err(store::Error::SourceChanged) => Err(source_changed()),
             Err(store::Error::NoBucket(_)) => {
                 Err(rejected(Reason::Changed, "the bucket was deleted meanwhile; copy again"))
             }
             Err(error @ store::Error::NeedsBucket) => {
                 Err(malformed(format!("{error}: `rusty-kv bucket create NAME` makes one")))
             }
-            copied => convert::write_result(copied),
+            outcome => convert::write_result(outcome),
         }?;
         Ok(Response::new(wire::CopyResponse { result, meta, moved: false }))
     }
@@ -165,9 +170,9 @@ async fn next_part(
     let truncated =
         || not_executed(Reason::Truncated, "the upload ended before its end marker; nothing was stored");
     match stream.message().await {
-        Err(broken) if broken.code() == tonic::Code::OutOfRange => Err(malformed(broken.message()).into()),
+        Err(status) if status.code() == tonic::Code::OutOfRange => Err(malformed(status.message()).into()),
         // The upload arrived too slowly, or there was no memory for it.
-        Err(ours) if !ours.details().is_empty() => Err(ours),
+        Err(status) if !status.details().is_empty() => Err(status),
         Err(_) | Ok(None) => Err(truncated().into()),
         Ok(Some(request)) => Ok(request
             .part
@@ -175,7 +180,7 @@ async fn next_part(
     }
 }
 
-async fn receive(
+async fn receive_upload(
     store: Handle,
     mut parts: Streaming<wire::UploadRequest>,
     deadline: Option<Instant>,
@@ -187,33 +192,33 @@ async fn receive(
     let WriteTarget { key, condition, session } =
         WriteTarget::parse(&header.key, header.condition, header.session)?;
     let store = store.for_call(session, deadline).await;
-    let refused = |error| refusal(&store, &header.key, failure(error));
-    let mut upload = store.upload(&key, header.size).await.map_err(refused)?;
-    let promised = loop {
+    let upload_error = |error| record_refusal(&store, &header.key, api_error(error));
+    let mut upload = store.upload(&key, header.size).await.map_err(upload_error)?;
+    let expected_hash = loop {
         match next_part(&mut parts).await? {
             Part::Chunk(chunk) if chunk.len() > CHUNK_BYTES => {
                 let message = format!("a chunk of {} bytes; at most {CHUNK_BYTES}", chunk.len());
                 return Err(malformed(message).into());
             }
-            Part::Chunk(chunk) => upload.write(chunk).await.map_err(refused)?,
+            Part::Chunk(chunk) => upload.write(chunk).await.map_err(upload_error)?,
             Part::End(end) => break end.hash,
             Part::Header(_) => return Err(out_of_order().into()),
         }
     };
-    let promised = promised_hash(&promised)?;
+    let expected_hash = parse_expected_hash(&expected_hash)?;
     if let Some(announced) = header.size.filter(|size| *size != upload.size()) {
         let message = format!("{} bytes arrived where {announced} were announced in `size`", upload.size());
         return Err(rejected(Reason::Truncated, message).into());
     }
-    let mut uploaded = upload.finish(promised).await.map_err(refused)?;
+    let mut uploaded = upload.finish(expected_hash).await.map_err(upload_error)?;
     let metadata = media_probe::with_mtime(Metadata::written(now()), header.mtime_ns);
-    let written = convert::write_result(store.put(key, &mut uploaded, condition, metadata).await);
-    let (result, meta) = written.map_err(|error| refusal(&store, &header.key, error))?;
+    let outcome = convert::write_result(store.put(key, &mut uploaded, condition, metadata).await);
+    let (result, meta) = outcome.map_err(|error| record_refusal(&store, &header.key, error))?;
     Ok(wire::UploadResponse { result, meta })
 }
 
 /// The hash is optional, because few languages come with BLAKE3.
-fn promised_hash(bytes: &[u8]) -> Result<Option<[u8; 32]>, node::Error> {
+fn parse_expected_hash(bytes: &[u8]) -> Result<Option<[u8; 32]>, node::Error> {
     if bytes.is_empty() {
         return Ok(None);
     }
@@ -224,7 +229,7 @@ fn promised_hash(bytes: &[u8]) -> Result<Option<[u8; 32]>, node::Error> {
 }
 
 /// Counts the error of a write for the alert about refused cameras, and returns it.
-fn refusal(store: &Handle, key: &[u8], error: node::Error) -> node::Error {
+fn record_refusal(store: &Handle, key: &[u8], error: node::Error) -> node::Error {
     store::record_failed_call(store.node(), store.principal(), key, error.detail());
     error
 }
@@ -235,11 +240,15 @@ async fn send_value(
     parts: ResponseSender<wire::DownloadResponse>,
 ) {
     use wire::download_response::{Head, Part};
-    let mut next = Some(Ok(Part::Head(Head { meta: meta.as_ref().map(node::convert::meta_to_wire) })));
-    while let Some(part) = next
-        && parts.send(part.map(|part| wire::DownloadResponse { part: Some(part) })).await.is_ok()
-        && let Some(chunks) = &mut chunks
-    {
-        next = chunks.next().await.map(|chunk| chunk.map(Part::Chunk).map_err(failure));
+    let head = Part::Head(Head { meta: meta.as_ref().map(node::convert::meta_to_wire) });
+    if parts.send(Ok(wire::DownloadResponse { part: Some(head) })).await.is_err() {
+        return;
+    }
+    let Some(chunks) = &mut chunks else { return };
+    while let Some(chunk) = chunks.next().await {
+        let response = chunk.map(|chunk| wire::DownloadResponse { part: Some(Part::Chunk(chunk)) });
+        if parts.send(response.map_err(api_error)).await.is_err() {
+            return;
+        }
     }
 }

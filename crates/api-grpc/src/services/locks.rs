@@ -27,11 +27,11 @@ const LEASE_MIN_S: u32 = 5;
 const LEASE_MAX_S: u32 = 3_600;
 const WAIT_MAX_S: u32 = 60;
 /// Locks in one response.
-const LISTED_MAX: usize = 1_000;
+const PAGE_ITEMS: usize = 1_000;
 
 impl Services {
     /// Checks that the name is valid, that the caller may change this lock, and that the cluster supports locks.
-    async fn admit_to_lock(&self, caller: &Caller, name: &str) -> Result<(), Error> {
+    async fn check_lock_request(&self, caller: &Caller, name: &str) -> Result<(), Error> {
         if !(1..=LOCK_NAME_MAX_BYTES).contains(&name.len()) {
             return Err(malformed(format!(
                 "the lock's name has {} bytes, but must have 1 to {LOCK_NAME_MAX_BYTES}",
@@ -48,7 +48,7 @@ impl locks_server::Locks for Services {
     async fn take_lock(&self, request: Request<wire::TakeLockRequest>) -> Reply<wire::TakeLockResponse> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
-        self.admit_to_lock(&caller, &request.name).await?;
+        self.check_lock_request(&caller, &request.name).await?;
         let wait = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
         let (taken, lock) = match locks::take(&self.node, &self.locks, lock_from_wire(request)?, wait).await?
         {
@@ -61,7 +61,7 @@ impl locks_server::Locks for Services {
     async fn renew_lock(&self, request: Request<wire::RenewLockRequest>) -> Reply<wire::RenewLockResponse> {
         let caller = Caller::of(&request);
         let wire::RenewLockRequest { name, fence } = request.into_inner();
-        self.admit_to_lock(&caller, &name).await?;
+        self.check_lock_request(&caller, &name).await?;
         let held = locks::renew(&self.node, &self.locks, &name, fence).await?;
         Ok(Response::new(wire::RenewLockResponse { held }))
     }
@@ -69,7 +69,7 @@ impl locks_server::Locks for Services {
     async fn free_lock(&self, request: Request<wire::FreeLockRequest>) -> Reply<wire::FreeLockResponse> {
         let caller = Caller::of(&request);
         let wire::FreeLockRequest { name, fence } = request.into_inner();
-        self.admit_to_lock(&caller, &name).await?;
+        self.check_lock_request(&caller, &name).await?;
         let freed = locks::free(&self.node, &self.locks, name, fence).await?;
         Ok(Response::new(wire::FreeLockResponse { freed }))
     }
@@ -82,7 +82,7 @@ impl locks_server::Locks for Services {
         let locks = locks::list(&self.node).await?.into_iter();
         let may_see = |lock: &Lock| caller.may(Role::Read, Some(lock.name.as_bytes())).is_ok();
         let locks = locks.filter(|lock| lock.name > after && may_see(lock));
-        let locks = locks.take(LISTED_MAX).map(lock_to_wire).collect();
+        let locks = locks.take(PAGE_ITEMS).map(lock_to_wire).collect();
         Ok(Response::new(wire::ListLocksResponse { locks }))
     }
 }

@@ -24,9 +24,9 @@ impl mirrors_server::Mirrors for Services {
         request: Request<wire::ListMirrorsRequest>,
     ) -> Reply<wire::ListMirrorsResponse> {
         let store = self.handle(&request);
-        let listed = store.view(|view| Ok((view.mirrors()?, view.keeps_mirror_proofs()?)));
-        let (mirrors, has_proofs) = listed.await.map_err(failure)?;
-        let mirrors = mirrors.into_iter().map(|status| shown(status, has_proofs)).collect();
+        let listing = store.view(|view| Ok((view.mirrors()?, view.keeps_mirror_proofs()?)));
+        let (mirrors, has_proofs) = listing.await.map_err(mirror_error)?;
+        let mirrors = mirrors.into_iter().map(|status| mirror_to_wire(status, has_proofs)).collect();
         Ok(Response::new(wire::ListMirrorsResponse { mirrors }))
     }
 
@@ -45,7 +45,7 @@ impl mirrors_server::Mirrors for Services {
         store
             .start_mirror(MirrorSettings { name, prefix, remote, fingerprint, alert_after_s })
             .await
-            .map_err(failure)?;
+            .map_err(mirror_error)?;
         Ok(Response::new(wire::StartMirrorResponse {}))
     }
 
@@ -56,12 +56,12 @@ impl mirrors_server::Mirrors for Services {
         let store = self.handle(&request);
         let request = request.into_inner();
         let wire::Revisions { after, through } = request.revisions.unwrap_or_default();
-        let _permit = self.lists.acquire().await;
+        let _permit = self.list_permits.acquire().await;
         let page = store
             .view(move |view| view.written_files(&request.prefix, (after, through)))
             .await
-            .map_err(failure)?;
-        let shown = |(key, head): (Vec<u8>, Head)| wire::WrittenFile {
+            .map_err(mirror_error)?;
+        let file_to_wire = |(key, head): (Vec<u8>, Head)| wire::WrittenFile {
             key: key.into(),
             revision: head.meta.modified,
             size: head.meta.size,
@@ -70,8 +70,8 @@ impl mirrors_server::Mirrors for Services {
             written: head.metadata.map(|metadata| time_to_wire(metadata.written)),
         };
         Ok(Response::new(page.map_or_else(Default::default, |page| wire::ListWrittenFilesResponse {
-            revisions: Some(to_wire(page.revisions)),
-            files: page.files.into_iter().map(shown).collect(),
+            revisions: Some(revisions_to_wire(page.revisions)),
+            files: page.files.into_iter().map(file_to_wire).collect(),
             has_writes: page.has_writes,
         })))
     }
@@ -82,8 +82,11 @@ impl mirrors_server::Mirrors for Services {
     ) -> Reply<wire::SaveMirrorResponse> {
         let store = self.handle(&request);
         let request = request.into_inner();
-        let position = checked_position(request.position.unwrap_or_default())?;
-        store.save_mirror(check_name(request.name)?, request.fingerprint, position).await.map_err(failure)?;
+        let position = position_from_wire(request.position.unwrap_or_default())?;
+        store
+            .save_mirror(check_name(request.name)?, request.fingerprint, position)
+            .await
+            .map_err(mirror_error)?;
         Ok(Response::new(wire::SaveMirrorResponse {}))
     }
 
@@ -94,10 +97,13 @@ impl mirrors_server::Mirrors for Services {
         let store = self.handle(&request);
         let request = request.into_inner();
         let name = check_name(request.name)?;
-        let expected = checked_proof(request.expected.unwrap_or_default())?;
-        let proof = checked_proof(request.proof.unwrap_or_default())?;
-        let position = request.position.map(checked_position).transpose()?;
-        store.prove_mirror(name, request.fingerprint, expected, proof, position).await.map_err(failure)?;
+        let expected = proof_from_wire(request.expected.unwrap_or_default())?;
+        let proof = proof_from_wire(request.proof.unwrap_or_default())?;
+        let position = request.position.map(position_from_wire).transpose()?;
+        store
+            .prove_mirror(name, request.fingerprint, expected, proof, position)
+            .await
+            .map_err(mirror_error)?;
         Ok(Response::new(wire::ProveMirrorResponse {}))
     }
 
@@ -107,7 +113,7 @@ impl mirrors_server::Mirrors for Services {
     ) -> Reply<wire::RemoveMirrorResponse> {
         let store = self.handle(&request);
         let request = request.into_inner();
-        let removed = store.remove_mirror(check_name(request.name)?).await.map_err(failure)?;
+        let removed = store.remove_mirror(check_name(request.name)?).await.map_err(mirror_error)?;
         Ok(Response::new(wire::RemoveMirrorResponse { removed }))
     }
 }
@@ -115,16 +121,16 @@ impl mirrors_server::Mirrors for Services {
 /// A name is also part of a unit's name.
 fn check_name(name: String) -> Result<String, Error> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    match is_plain && (1..=NAME_MAX_BYTES).contains(&name.len()) {
-        true => Ok(name),
-        false => Err(malformed(format!(
+    if !is_plain || !(1..=NAME_MAX_BYTES).contains(&name.len()) {
+        return Err(malformed(format!(
             "the mirror's name is not valid: it must have 1 to {NAME_MAX_BYTES} letters, digits, dots, \
              dashes or underscores"
-        ))),
+        )));
     }
+    Ok(name)
 }
 
-fn checked_position(
+fn position_from_wire(
     wire::MirrorPosition { head, gaps }: wire::MirrorPosition,
 ) -> Result<MirrorPosition, Error> {
     let bounds = gaps.iter().flat_map(|gap| [gap.after, gap.through]).chain([head]);
@@ -134,7 +140,7 @@ fn checked_position(
     Ok(MirrorPosition { head, gaps: gaps.iter().map(|gap| (gap.after, gap.through)).collect() })
 }
 
-fn checked_proof(proof: wire::MirrorProof) -> Result<Box<MirrorProof>, Error> {
+fn proof_from_wire(proof: wire::MirrorProof) -> Result<Box<MirrorProof>, Error> {
     let boards = &proof.stray_boards;
     let has_bad_name =
         boards.iter().any(|name| name.len() > NAME_MAX_BYTES || name.contains(char::is_control));
@@ -164,15 +170,15 @@ fn proof_to_wire(proof: MirrorProof) -> wire::MirrorProof {
     }
 }
 
-fn to_wire((after, through): Revisions) -> wire::Revisions {
+fn revisions_to_wire((after, through): Revisions) -> wire::Revisions {
     wire::Revisions { after, through }
 }
 
-fn shown(status: MirrorStatus, has_proof: bool) -> wire::Mirror {
+fn mirror_to_wire(status: MirrorStatus, with_proof: bool) -> wire::Mirror {
     let behind_s = status.behind_s(store::now());
     let mirror = status.mirror;
     let MirrorSettings { name, prefix, remote, fingerprint, alert_after_s } = mirror.settings;
-    let gaps = mirror.position.gaps.into_iter().map(to_wire).collect();
+    let gaps = mirror.position.gaps.into_iter().map(revisions_to_wire).collect();
     wire::Mirror {
         settings: Some(wire::MirrorSettings {
             name,
@@ -185,11 +191,11 @@ fn shown(status: MirrorStatus, has_proof: bool) -> wire::Mirror {
         worker: status.worker.unwrap_or_default(),
         behind_s,
         missed: mirror.missed,
-        proof: has_proof.then(|| proof_to_wire(mirror.proof)),
+        proof: with_proof.then(|| proof_to_wire(mirror.proof)),
     }
 }
 
-fn failure(error: store::Error) -> Error {
+fn mirror_error(error: store::Error) -> Error {
     match error {
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::NoBucket(_) => malformed(
@@ -201,6 +207,6 @@ fn failure(error: store::Error) -> Error {
         store::Error::TooMany => {
             rejected(Reason::Overloaded, format!("the cluster has {MIRRORS_MAX} mirrors; remove one"))
         }
-        other => convert::failure(other),
+        other => convert::api_error(other),
     }
 }

@@ -42,9 +42,9 @@ pub struct Services {
     backup_snapshots: Arc<BackupSnapshots>,
     locks: Arc<Locks>,
     scrub: Arc<Scrub>,
-    lists: Arc<Semaphore>,
-    backup_values: Arc<Semaphore>,
-    receiver_tests: Arc<Semaphore>,
+    list_permits: Arc<Semaphore>,
+    backup_value_permits: Arc<Semaphore>,
+    receiver_test_permits: Arc<Semaphore>,
 }
 
 impl Services {
@@ -57,9 +57,9 @@ impl Services {
             backup_snapshots: state.backup_snapshots,
             locks: state.locks,
             scrub: Arc::default(),
-            lists: Arc::new(Semaphore::new(kv::LISTS_MAX)),
-            backup_values: Arc::new(Semaphore::new(backup::VALUES_MAX)),
-            receiver_tests: Arc::new(Semaphore::new(notifications::TESTS_MAX)),
+            list_permits: Arc::new(Semaphore::new(kv::LISTS_MAX)),
+            backup_value_permits: Arc::new(Semaphore::new(backup::VALUES_MAX)),
+            receiver_test_permits: Arc::new(Semaphore::new(notifications::TESTS_MAX)),
         }
     }
 

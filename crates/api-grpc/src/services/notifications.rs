@@ -26,18 +26,20 @@ impl notifications_server::Notifications for Services {
     ) -> Reply<wire::AddReceiverResponse> {
         let store = self.handle(&request);
         let wire::AddReceiverRequest { url, format, after_s } = request.into_inner();
-        let unknown = || malformed("a format that this node does not know");
-        let format = (format != 0).then(|| format_from_wire(format).ok_or_else(unknown)).transpose()?;
-        let receivers = store.receivers().await.map_err(failure)?;
-        let known = receivers.into_iter().map(|known| known.settings).find(|known| known.url == url);
-        let mut settings = settings(url, format, after_s, known.as_ref())?;
+        let unknown_format = || malformed("a format that this node does not know");
+        let format =
+            if format == 0 { None } else { Some(format_from_wire(format).ok_or_else(unknown_format)?) };
+        let receivers = store.receivers().await.map_err(receiver_error)?;
+        let existing =
+            receivers.into_iter().map(|receiver| receiver.settings).find(|settings| settings.url == url);
+        let mut settings = merge_settings(url, format, after_s, existing.as_ref())?;
         check_url(&settings.url, settings.format).map_err(malformed)?;
         // Older nodes can store JSON, which newer ones send in the format that the URL implies.
         let is_implied = settings.format == format_for(&settings.url, ReceiverFormat::Json);
-        if is_implied && !store.has_chat_formats().await.map_err(failure)? {
+        if is_implied && !store.has_chat_formats().await.map_err(receiver_error)? {
             settings.format = ReceiverFormat::Json;
         }
-        let (receiver, existed) = store.add_receiver(settings).await.map_err(failure)?;
+        let (receiver, existed) = store.add_receiver(settings).await.map_err(receiver_error)?;
         Ok(Response::new(wire::AddReceiverResponse { receiver: Some(to_wire(receiver)), existed }))
     }
 
@@ -45,7 +47,7 @@ impl notifications_server::Notifications for Services {
         &self,
         request: Request<wire::ListReceiversRequest>,
     ) -> Reply<wire::ListReceiversResponse> {
-        let receivers = self.handle(&request).receivers().await.map_err(failure)?;
+        let receivers = self.handle(&request).receivers().await.map_err(receiver_error)?;
         Ok(Response::new(wire::ListReceiversResponse {
             receivers: receivers.into_iter().map(to_wire).collect(),
         }))
@@ -55,7 +57,8 @@ impl notifications_server::Notifications for Services {
         &self,
         request: Request<wire::RemoveReceiverRequest>,
     ) -> Reply<wire::RemoveReceiverResponse> {
-        let existed = self.handle(&request).remove_receiver(request.get_ref().id).await.map_err(failure)?;
+        let existed =
+            self.handle(&request).remove_receiver(request.get_ref().id).await.map_err(receiver_error)?;
         Ok(Response::new(wire::RemoveReceiverResponse { existed }))
     }
 
@@ -64,8 +67,8 @@ impl notifications_server::Notifications for Services {
         request: Request<wire::TestReceiversRequest>,
     ) -> Reply<wire::TestReceiversResponse> {
         let id = request.get_ref().id;
-        let receivers = self.handle(&request).receivers().await.map_err(failure)?;
-        let _permit = try_permit(&self.receiver_tests, "tests of receivers")?;
+        let receivers = self.handle(&request).receivers().await.map_err(receiver_error)?;
+        let _permit = try_permit(&self.receiver_test_permits, "tests of receivers")?;
         let mut tests = JoinSet::new();
         for receiver in receivers.into_iter().filter(|receiver| id == 0 || receiver.id == id) {
             let node = self.node.clone();
@@ -81,24 +84,25 @@ impl notifications_server::Notifications for Services {
 }
 
 /// What is not given stays as the receiver with this URL has it.
-fn settings(
+fn merge_settings(
     url: String,
     format: Option<ReceiverFormat>,
     after_s: Option<u64>,
-    known: Option<&ReceiverSettings>,
+    existing: Option<&ReceiverSettings>,
 ) -> Result<ReceiverSettings, Error> {
     let is_heartbeat = format == Some(ReceiverFormat::Heartbeat);
-    if known.is_some_and(|known| is_heartbeat != (known.format == ReceiverFormat::Heartbeat)) {
+    if existing.is_some_and(|existing| is_heartbeat != (existing.format == ReceiverFormat::Heartbeat)) {
         let message = "this URL is in use, and cannot get both alerts and heartbeats; to change what it gets, \
                        run `rusty-kv notify remove` first";
         return Err(malformed(message));
     }
-    let format = format_for(&url, format.or(known.map(|known| known.format)).unwrap_or(ReceiverFormat::Json));
-    let after_s = after_s.or(known.map(|known| known.after_s)).unwrap_or(AFTER_DEFAULT_S);
+    let format =
+        format_for(&url, format.or(existing.map(|existing| existing.format)).unwrap_or(ReceiverFormat::Json));
+    let after_s = after_s.or(existing.map(|existing| existing.after_s)).unwrap_or(AFTER_DEFAULT_S);
     Ok(ReceiverSettings { url, format, after_s: if is_heartbeat { 0 } else { after_s } })
 }
 
-fn failure(error: store::Error) -> Error {
+fn receiver_error(error: store::Error) -> Error {
     match error {
         // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
@@ -108,7 +112,7 @@ fn failure(error: store::Error) -> Error {
             );
             rejected(Reason::Overloaded, message)
         }
-        other => convert::failure(other),
+        other => convert::api_error(other),
     }
 }
 
@@ -121,7 +125,7 @@ mod tests {
         use ReceiverFormat::{Heartbeat, Json, Ntfy};
         let known = ReceiverSettings { url: String::new(), format: Ntfy, after_s: 5 };
         let set = |format, after_s, known| {
-            settings(String::new(), format, after_s, known).ok().map(|set| (set.format, set.after_s))
+            merge_settings(String::new(), format, after_s, known).ok().map(|set| (set.format, set.after_s))
         };
         assert_eq!(set(None, None, None), Some((Json, AFTER_DEFAULT_S)));
         assert_eq!(set(None, Some(9), Some(&known)), Some((Ntfy, 9)));
@@ -131,7 +135,7 @@ mod tests {
 
     #[test]
     fn new_receiver_gets_the_format_of_its_url() {
-        let set = settings("https://hooks.slack.com/services/T/B/x".into(), None, None, None);
+        let set = merge_settings("https://hooks.slack.com/services/T/B/x".into(), None, None, None);
         assert_eq!(set.ok().map(|set| set.format), Some(ReceiverFormat::Slack));
     }
 }

@@ -21,7 +21,7 @@ use trust::Role;
 use super::{
     Services,
     access_keys::{activity_to_wire, add_key, rotate_key},
-    convert::failure,
+    convert::api_error,
 };
 
 #[tonic::async_trait]
@@ -32,11 +32,12 @@ impl objects_server::Objects for Services {
     ) -> Reply<wire::CreateBucketResponse> {
         let store = self.handle(&request);
         let wire::CreateBucketRequest { name, with_trash } = request.into_inner();
-        let created = match with_trash {
-            true => store.create_bucket_with_trash(&name).await,
-            false => store.create_bucket(&name).await,
+        let result = if with_trash {
+            store.create_bucket_with_trash(&name).await
+        } else {
+            store.create_bucket(&name).await
         };
-        let created = created.map_err(|error| match error {
+        let created = result.map_err(|error| match error {
             store::Error::BucketName(fault) => malformed(format!("\"{}\" {fault}", name.escape_debug())),
             store::Error::TooMany => rejected(
                 Reason::Overloaded,
@@ -45,7 +46,7 @@ impl objects_server::Objects for Services {
                      `rusty-kv bucket list`"
                 ),
             ),
-            other => failure(other),
+            other => api_error(other),
         })?;
         let bucket = if created && with_trash { store.bucket(&name).await.ok() } else { None };
         let trash_s = bucket.and_then(|bucket| bucket.trash).map_or(0, |trash| trash.keep_s);
@@ -56,19 +57,19 @@ impl objects_server::Objects for Services {
         &self,
         request: Request<wire::ListBucketsRequest>,
     ) -> Reply<wire::ListBucketsResponse> {
-        let buckets = self.handle(&request).buckets().await.map_err(failure)?.into_iter();
+        let buckets = self.handle(&request).buckets().await.map_err(api_error)?.into_iter();
         Ok(Response::new(wire::ListBucketsResponse { buckets: buckets.map(bucket_to_wire).collect() }))
     }
 
     async fn set_bucket(&self, request: Request<wire::SetBucketRequest>) -> Reply<wire::SetBucketResponse> {
         let store = self.handle(&request);
         let wire::SetBucketRequest { name, rules } = request.into_inner();
-        store.check_bucket_owner(&name).map_err(failure)?;
-        let changed = store.set_rules(&name, rules_of(rules)?).await.map_err(|error| match error {
+        store.check_bucket_owner(&name).map_err(api_error)?;
+        let changed = store.set_rules(&name, rules_from_wire(rules)?).await.map_err(|error| match error {
             store::Error::NoBucket(_) => {
                 malformed(format!("there is no bucket {name}; `rusty-kv bucket create {name}` makes it"))
             }
-            other => failure(other),
+            other => api_error(other),
         })?;
         Ok(Response::new(wire::SetBucketResponse { changed }))
     }
@@ -86,7 +87,7 @@ impl objects_server::Objects for Services {
                 );
                 return Err(rejected(Reason::NotEmpty, message).into());
             }
-            deleted => deleted.map_err(failure)?,
+            result => result.map_err(api_error)?,
         };
         Ok(Response::new(wire::DeleteBucketResponse { deleted }))
     }
@@ -96,7 +97,7 @@ impl objects_server::Objects for Services {
         request: Request<wire::NewAccessKeyRequest>,
     ) -> Reply<wire::NewAccessKeyResponse> {
         let store = self.handle(&request);
-        store.principal().check_admin().map_err(failure)?;
+        store.principal().check_admin().map_err(api_error)?;
         let key = add_key(&store, request.into_inner()).await?;
         let addresses = http_addresses(store.node());
         Ok(Response::new(wire::NewAccessKeyResponse {
@@ -110,7 +111,7 @@ impl objects_server::Objects for Services {
         &self,
         request: Request<wire::ListAccessKeysRequest>,
     ) -> Reply<wire::ListAccessKeysResponse> {
-        let (keys, activity) = self.handle(&request).access_keys_with_activity().await.map_err(failure)?;
+        let (keys, activity) = self.handle(&request).access_keys_with_activity().await.map_err(api_error)?;
         Ok(Response::new(wire::ListAccessKeysResponse {
             keys: keys.iter().map(access_key_to_wire).collect(),
             activity: activity.into_iter().map(activity_to_wire).collect(),
@@ -122,7 +123,7 @@ impl objects_server::Objects for Services {
         request: Request<wire::RevokeAccessKeyRequest>,
     ) -> Reply<wire::RevokeAccessKeyResponse> {
         let revoked =
-            self.handle(&request).revoke_access_key(request.into_inner().id).await.map_err(failure)?;
+            self.handle(&request).revoke_access_key(request.into_inner().id).await.map_err(api_error)?;
         Ok(Response::new(wire::RevokeAccessKeyResponse { revoked }))
     }
 
@@ -151,7 +152,7 @@ impl objects_server::Objects for Services {
         request: Request<wire::GetHttpAuthorityRequest>,
     ) -> Reply<wire::GetHttpAuthorityResponse> {
         Caller::of(&request).may_somewhere(Role::Read)?;
-        let (root, is_confirmed) = self.handle(&request).https_root().await.map_err(failure)?;
+        let (root, is_confirmed) = self.handle(&request).https_root().await.map_err(api_error)?;
         Ok(Response::new(wire::GetHttpAuthorityResponse {
             certificate: root.into(),
             unconfirmed: !is_confirmed,
@@ -163,7 +164,7 @@ impl objects_server::Objects for Services {
         request: Request<wire::RotateHttpAuthorityRequest>,
     ) -> Reply<wire::RotateHttpAuthorityResponse> {
         let store = self.handle(&request);
-        let rotated = store.rotate_https(&request.get_ref().old_certificate).await.map_err(failure)?;
+        let rotated = store.rotate_https(&request.get_ref().old_certificate).await.map_err(api_error)?;
         if rotated {
             log::info!("replaced the authority for https; devices must trust the new root");
         }
@@ -171,7 +172,7 @@ impl objects_server::Objects for Services {
     }
 }
 
-fn rules_of(rules: Option<wire::BucketRules>) -> Result<BucketRules, Error> {
+fn rules_from_wire(rules: Option<wire::BucketRules>) -> Result<BucketRules, Error> {
     let Some(rules) = rules else {
         let message = "the request has no rules; to remove all rules, send the field `rules` with zeros";
         return Err(malformed(message));
@@ -181,8 +182,8 @@ fn rules_of(rules: Option<wire::BucketRules>) -> Result<BucketRules, Error> {
         Ok(wire::WhenFull::DeleteOldest) => WhenFull::DeleteOldest,
         Err(_) => return Err(malformed("this node does not know that rule; update it")),
     };
-    let some = |number: u64| (number > 0).then_some(number);
-    Ok(BucketRules { keep_s: some(rules.keep_s), max_bytes: some(rules.max_bytes), when_full })
+    let nonzero = |number: u64| (number > 0).then_some(number);
+    Ok(BucketRules { keep_s: nonzero(rules.keep_s), max_bytes: nonzero(rules.max_bytes), when_full })
 }
 
 #[cfg(test)]
@@ -192,8 +193,8 @@ mod tests {
 
     #[test]
     fn missing_or_unknown_rules_are_rejected() {
-        assert!(rules_of(None).is_err());
-        assert!(rules_of(Some(wire::BucketRules { when_full: 7, ..Default::default() })).is_err());
-        assert_eq!(rules_of(Some(wire::BucketRules::default())).unwrap(), BucketRules::default());
+        assert!(rules_from_wire(None).is_err());
+        assert!(rules_from_wire(Some(wire::BucketRules { when_full: 7, ..Default::default() })).is_err());
+        assert_eq!(rules_from_wire(Some(wire::BucketRules::default())).unwrap(), BucketRules::default());
     }
 }

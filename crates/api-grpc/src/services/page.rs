@@ -13,7 +13,7 @@ use proto::v1::{self as wire, page_server};
 use store::{AccessKey, AccessRole};
 use tonic::{Request, Response};
 
-use super::{Services, access_keys::add_key, convert::failure};
+use super::{Services, access_keys::add_key, convert::api_error};
 
 /// The default name of the access key.
 const KEY_NAME: &str = "page";
@@ -22,7 +22,7 @@ const KEY_NAME: &str = "page";
 impl page_server::Page for Services {
     async fn new_link(&self, request: Request<wire::NewLinkRequest>) -> Reply<wire::NewLinkResponse> {
         let store = self.handle(&request);
-        let mut keys = store.access_keys().await.map_err(failure)?.into_iter();
+        let mut keys = store.access_keys().await.map_err(api_error)?.into_iter();
         let addresses = http_addresses(store.node());
         if addresses.is_empty() {
             let message =
@@ -30,17 +30,14 @@ impl page_server::Page for Services {
             return Err(malformed(message).into());
         }
         let id = request.into_inner().key_id;
-        let key = match id.is_empty() {
-            true => match keys.find(is_own) {
-                Some(key) => key,
-                None => {
-                    let new_key = wire::NewAccessKeyRequest { name: KEY_NAME.into(), ..Default::default() };
-                    add_key(&store, new_key).await?
-                }
-            },
-            false => keys
-                .find(|key| key.id == id)
-                .ok_or_else(|| malformed("there is no such access key; `rusty-kv key list` shows the ids"))?,
+        let key = if !id.is_empty() {
+            keys.find(|key| key.id == id)
+                .ok_or_else(|| malformed("there is no such access key; `rusty-kv key list` shows the ids"))?
+        } else if let Some(key) = keys.find(is_page_key) {
+            key
+        } else {
+            let new_key = wire::NewAccessKeyRequest { name: KEY_NAME.into(), ..Default::default() };
+            add_key(&store, new_key).await?
         };
         if key.role == AccessRole::Add {
             return Err(malformed("this access key only adds files (role add), so it cannot show any").into());
@@ -58,7 +55,7 @@ impl page_server::Page for Services {
 }
 
 /// A key of this name that was created for something else, such as for http, is left to that use.
-fn is_own(key: &AccessKey) -> bool {
+fn is_page_key(key: &AccessKey) -> bool {
     key.name == KEY_NAME && key.role == AccessRole::Write && key.prefix.is_empty() && !key.allow_http
 }
 
@@ -74,9 +71,9 @@ mod tests {
             let prefix = prefix.to_vec().into();
             new_key(wire::NewAccessKeyRequest { name: name.into(), role, prefix, allow_http: false }).unwrap()
         };
-        assert!(is_own(&key("page", wire::AccessRole::Write, b"")));
-        assert!(!is_own(&key("phone", wire::AccessRole::Write, b"")));
-        assert!(!is_own(&key("page", wire::AccessRole::Read, b"")));
-        assert!(!is_own(&key("page", wire::AccessRole::Write, b"cams/")));
+        assert!(is_page_key(&key("page", wire::AccessRole::Write, b"")));
+        assert!(!is_page_key(&key("phone", wire::AccessRole::Write, b"")));
+        assert!(!is_page_key(&key("page", wire::AccessRole::Read, b"")));
+        assert!(!is_page_key(&key("page", wire::AccessRole::Write, b"cams/")));
     }
 }

@@ -22,29 +22,29 @@ impl scrub_server::Scrub for Services {
     async fn scrub_now(&self, request: Request<wire::ScrubNowRequest>) -> Reply<Self::ScrubNowStream> {
         Caller::of(&request).may(Role::Admin, None)?;
         member(&self.node)?;
-        let mut seen = verify_now(&self.node, &self.scrub);
-        let (source, answer) = response_stream();
+        let mut updates = verify_now(&self.node, &self.scrub);
+        let (sender, stream) = response_stream();
         let node = self.node.clone();
         tokio::spawn(async move {
             loop {
                 tokio::select! {
-                    changed = seen.changed() => if changed.is_err() { break },
+                    changed = updates.changed() => if changed.is_err() { break },
                     () = node.stopped() => break,
                 }
-                let progress = seen.borrow_and_update().clone();
-                let is_end = progress.ended.is_some();
-                if source.send(to_wire(progress)).await.is_err() || is_end {
+                let progress = updates.borrow_and_update().clone();
+                let is_last = progress.ended.is_some();
+                if sender.send(progress_to_wire(progress)).await.is_err() || is_last {
                     return;
                 }
             }
             let stopping = not_executed(Reason::Stopping, "this node is shutting down");
-            let _ = source.send(Err(stopping)).await;
+            let _ = sender.send(Err(stopping)).await;
         });
-        Ok(Response::new(answer))
+        Ok(Response::new(stream))
     }
 }
 
-fn to_wire(progress: ScrubProgress) -> Result<wire::ScrubNowResponse, Error> {
+fn progress_to_wire(progress: ScrubProgress) -> Result<wire::ScrubNowResponse, Error> {
     if let Some(Err(error)) = progress.ended {
         let message = format!("this node cannot read its database: {error}");
         return Err(not_executed(Reason::Unreadable, message));

@@ -5,18 +5,18 @@ use proto::v1::{self as wire};
 use store::{Check, Handle, Key, TransactionWrite};
 use tonic::{Response, Status};
 
-use super::convert::{self, failure};
+use super::convert::{self, api_error};
 
 pub async fn transact(store: Handle, request: wire::TransactRequest) -> Reply<wire::TransactResponse> {
-    let conditions = request.conditions.into_iter().map(condition).collect::<Result<_, _>>()?;
-    let writes = request.writes.into_iter().map(change).collect::<Result<_, _>>()?;
-    Ok(Response::new(match store.transact(conditions, writes).await.map_err(failure)? {
+    let conditions = request.conditions.into_iter().map(parse_condition).collect::<Result<_, _>>()?;
+    let writes = request.writes.into_iter().map(parse_write).collect::<Result<_, _>>()?;
+    Ok(Response::new(match store.transact(conditions, writes).await.map_err(api_error)? {
         Ok(revision) => wire::TransactResponse { revision, false_condition: 0 },
         Err(false_condition) => wire::TransactResponse { revision: 0, false_condition },
     }))
 }
 
-fn condition(condition: wire::transact_request::Condition) -> Result<(Key, Check), Status> {
+fn parse_condition(condition: wire::transact_request::Condition) -> Result<(Key, Check), Status> {
     use wire::transact_request::condition::Must;
     let check = match condition.must {
         Some(Must::Absent(true)) => Check::Absent,
@@ -27,10 +27,10 @@ fn condition(condition: wire::transact_request::Condition) -> Result<(Key, Check
             return Err(malformed("an item of `conditions` must have `absent`, `revision` or `value`").into());
         }
     };
-    Ok((convert::key(&condition.key)?, check))
+    Ok((convert::parse_key(&condition.key)?, check))
 }
 
-fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite), Status> {
+fn parse_write(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite), Status> {
     let change = match write.value {
         Some(value) => {
             let expires = (write.ttl_s > 0).then_some(write.ttl_s);
@@ -41,5 +41,5 @@ fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite
         }
         None => TransactionWrite::Delete,
     };
-    Ok((convert::key(&write.key)?, change))
+    Ok((convert::parse_key(&write.key)?, change))
 }

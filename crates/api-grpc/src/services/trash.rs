@@ -23,8 +23,8 @@ impl trash_server::Trash for Services {
         &self,
         request: Request<wire::ListTrashesRequest>,
     ) -> Reply<wire::ListTrashesResponse> {
-        let trashes = self.handle(&request).view(|view| view.trashes()).await.map_err(failure)?;
-        let shown = |trash: store::Trash| wire::BucketTrash {
+        let trashes = self.handle(&request).view(|view| view.trashes()).await.map_err(trash_error)?;
+        let trash_to_wire = |trash: store::Trash| wire::BucketTrash {
             keep_s: trash.keep_s,
             files: trash.files,
             bytes: trash.bytes,
@@ -33,14 +33,16 @@ impl trash_server::Trash for Services {
             last_rules: trash.last_rules.map(rules_to_wire),
             bucket: trash.name,
         };
-        Ok(Response::new(wire::ListTrashesResponse { trashes: trashes.into_iter().map(shown).collect() }))
+        Ok(Response::new(wire::ListTrashesResponse {
+            trashes: trashes.into_iter().map(trash_to_wire).collect(),
+        }))
     }
 
     async fn set_trash(&self, request: Request<wire::SetTrashRequest>) -> Reply<wire::SetTrashResponse> {
         let store = self.handle(&request);
         let request = request.into_inner();
         let changed =
-            store.set_trash(&request.bucket, request.keep_s, request.at_least).await.map_err(failure)?;
+            store.set_trash(&request.bucket, request.keep_s, request.at_least).await.map_err(trash_error)?;
         Ok(Response::new(wire::SetTrashResponse { changed }))
     }
 
@@ -50,12 +52,12 @@ impl trash_server::Trash for Services {
     ) -> Reply<wire::ListTrashEntriesResponse> {
         let store = self.handle(&request);
         let request = request.into_inner();
-        let _permit = self.lists.acquire().await;
+        let _permit = self.list_permits.acquire().await;
         let page = store.view(move |view| {
             let after = (!request.after_key.is_empty()).then_some((&request.after_key[..], request.after_id));
             view.trashed(&request.prefix, after, PAGE_ITEMS, PAGE_BYTES)
         });
-        let entries = page.await.map_err(failure)?.into_iter().map(entry_to_wire).collect();
+        let entries = page.await.map_err(trash_error)?.into_iter().map(entry_to_wire).collect();
         Ok(Response::new(wire::ListTrashEntriesResponse { entries, now: Some(time_to_wire(store::now())) }))
     }
 
@@ -65,23 +67,23 @@ impl trash_server::Trash for Services {
     ) -> Reply<wire::RestoreTrashEntriesResponse> {
         let store = self.handle(&request);
         let request = request.into_inner();
-        let ids = at_most(&request.ids, TRASH_RESTORED_MAX)?;
-        let restored =
-            store.restore_trashed(&request.bucket, ids, request.overwrite).await.map_err(failure)?;
-        let shown = |restored| match restored {
+        let ids = check_id_count(&request.ids, TRASH_RESTORED_MAX)?;
+        let outcomes =
+            store.restore_trashed(&request.bucket, ids, request.overwrite).await.map_err(trash_error)?;
+        let outcome_to_wire = |outcome| match outcome {
             RestoreOutcome::At { key, is_new } => wire::RestoredEntry {
                 key: key.as_bytes().to_vec().into(),
                 changed: is_new,
                 ..Default::default()
             },
-            RestoreOutcome::Failed(why) => wire::RestoredEntry {
-                failure: why.into(),
-                no_room: restored == RestoreOutcome::NO_ROOM,
+            RestoreOutcome::Failed(reason) => wire::RestoredEntry {
+                failure: reason.into(),
+                no_room: outcome == RestoreOutcome::NO_ROOM,
                 ..Default::default()
             },
         };
         Ok(Response::new(wire::RestoreTrashEntriesResponse {
-            entries: restored.into_iter().map(shown).collect(),
+            entries: outcomes.into_iter().map(outcome_to_wire).collect(),
         }))
     }
 
@@ -92,14 +94,14 @@ impl trash_server::Trash for Services {
         let store = self.handle(&request);
         let request = request.into_inner();
         store
-            .purge_trashed(&request.bucket, at_most(&request.ids, TRASH_PURGED_MAX)?)
+            .purge_trashed(&request.bucket, check_id_count(&request.ids, TRASH_PURGED_MAX)?)
             .await
-            .map_err(failure)?;
+            .map_err(trash_error)?;
         Ok(Response::new(wire::PurgeTrashEntriesResponse {}))
     }
 }
 
-fn at_most(ids: &[u64], max: usize) -> Result<&[u64], Error> {
+fn check_id_count(ids: &[u64], max: usize) -> Result<&[u64], Error> {
     if ids.len() <= max {
         Ok(ids)
     } else {
@@ -126,7 +128,7 @@ fn entry_to_wire(entry: TrashedFile) -> wire::TrashEntry {
     }
 }
 
-fn failure(error: store::Error) -> Error {
+fn trash_error(error: store::Error) -> Error {
     match error {
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::NoBucket(_) => malformed("there is no such bucket; `rusty-kv bucket list` shows all"),
@@ -136,6 +138,6 @@ fn failure(error: store::Error) -> Error {
                 "the cluster has too many buckets, or {TRASHES_MAX} trashes; delete a bucket, and empty its trash"
             ),
         ),
-        other => convert::failure(other),
+        other => convert::api_error(other),
     }
 }

@@ -93,6 +93,6 @@ pub(super) async fn recreate(
 ) -> Reply<wire::CreateClusterResponse> {
     Caller::of(&request).require_local()?;
     let wire::RecreateClusterRequest { voters, authority } = request.into_inner();
-    let earlier = auth::SavedAuthority::parse(authority.unwrap_or_default())?;
-    Ok(Response::new(auth::create(node, voters, Some(earlier)).await?))
+    let saved_authority = auth::SavedAuthority::parse(authority.unwrap_or_default())?;
+    Ok(Response::new(auth::create(node, voters, Some(saved_authority)).await?))
 }

@@ -29,7 +29,7 @@ use tokio::{
 use tokio_stream::{Stream, StreamExt, wrappers::ReceiverStream};
 use tonic::{Response, Status};
 
-use super::convert::failure;
+use super::convert::api_error;
 
 /// How often a watcher whose keys do not change gets a progress message, and the node checks that it
 /// still has a leader.
@@ -46,32 +46,36 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<WatchStr
     let wire::WatchRequest { prefix, after, listed } = request;
     let node = store.node();
     check_not_too_full(node)?;
-    let changes = store.changes(&prefix).await.map_err(failure)?;
-    let lists = after == Some(0);
-    let begin = if lists { listed.as_ref().map(|listed| listed.revision) } else { after };
+    let changes = store.changes(&prefix).await.map_err(api_error)?;
+    let starts_with_listing = after == Some(0);
+    let begin_after = if starts_with_listing { listed.as_ref().map(|listed| listed.revision) } else { after };
     let newest = changes.through();
-    if begin.is_some_and(|begin| begin > newest) {
+    if begin_after.is_some_and(|begin_after| begin_after > newest) {
         return Err(malformed(format!("there is no such revision yet; the newest one is {newest}")).into());
     }
-    let watcher = changes.watch(prefix.clone(), begin).map_err(|refusal| match refusal {
+    let watcher = changes.watch(prefix.clone(), begin_after).map_err(|refusal| match refusal {
         // A request template has this mark, and its user has asked for no revision.
-        WatchRefusal::HistoryGone(missed) if begin == Some(0) => missed_by(node, missed).in_field("listed"),
-        WatchRefusal::HistoryGone(missed) => missed_by(node, missed),
+        WatchRefusal::HistoryGone(gone) if begin_after == Some(0) => {
+            record_history_gone(node, gone).in_field("listed")
+        }
+        WatchRefusal::HistoryGone(gone) => record_history_gone(node, gone),
         WatchRefusal::TooMany => not_executed(
             Reason::Overloaded,
             format!("{WATCHERS_MAX} watches are open, which is the limit; ask another node"),
         ),
     })?;
-    let (messages, read) = mpsc::channel(1);
-    let (end, error) = mpsc::channel(1);
+    let (messages, message_receiver) = mpsc::channel(1);
+    let (error_sender, error_receiver) = mpsc::channel(1);
     let watch = Watch { node: node.clone(), store, watcher, messages };
     tokio::spawn(async move {
-        let ended = watch.run(lists.then(|| listing::InitialListing::new(prefix, listed))).await;
-        if let WatchEnd::Error(error) = ended {
-            let _ = end.try_send(Err(error.into()));
+        let end = watch.run(starts_with_listing.then(|| listing::InitialListing::new(prefix, listed))).await;
+        if let WatchEnd::Error(error) = end {
+            let _ = error_sender.try_send(Err(error.into()));
         }
     });
-    Ok(Response::new(Box::pin(ReceiverStream::new(read).map(Ok).chain(ReceiverStream::new(error)))))
+    Ok(Response::new(Box::pin(
+        ReceiverStream::new(message_receiver).map(Ok).chain(ReceiverStream::new(error_receiver)),
+    )))
 }
 
 /// Why a watch ends.
@@ -87,9 +91,9 @@ impl From<Error> for WatchEnd {
     }
 }
 
-fn missed_by(node: &Node, missed: HistoryGone) -> Error {
+fn record_history_gone(node: &Node, gone: HistoryGone) -> Error {
     node.counts().watches_too_old.add_one();
-    too_old(missed.begin_after)
+    too_old(gone.begin_after)
 }
 
 /// Fails if the node gets no new entries because its disk is full, or if it no longer serves requests at all.
@@ -115,7 +119,7 @@ struct Watch {
 impl Watch {
     async fn run(&self, listing: Option<listing::InitialListing>) -> WatchEnd {
         if let Some(listing) = listing
-            && let Err(end) = self.list(listing).await
+            && let Err(end) = self.send_listing(listing).await
         {
             return end;
         }
@@ -124,66 +128,66 @@ impl Watch {
 
     /// Sends the changes as they come.
     async fn follow(&self) -> Result<WatchEnd, WatchEnd> {
-        let old = Instant::now() + AGE_MAX;
-        let mut sent = 0;
-        let mut without_leader = 0;
+        let expires_at = Instant::now() + AGE_MAX;
+        let mut sent_through = 0;
+        let mut leaderless_checks = 0;
         loop {
             // Get the permit before reading: the changes are then as fresh as possible, and take no memory while
             // the client is busy.
-            let permit = self.permit().await?;
+            let permit = self.reserve_message().await?;
             let batch = self.read(Index::MAX)?;
             let is_last = batch.is_last;
-            if !batch.changes.is_empty() || is_last && batch.complete > sent {
-                sent = sent.max(batch.complete);
-                permit.send(message(batch));
+            if !batch.changes.is_empty() || (is_last && batch.complete > sent_through) {
+                sent_through = sent_through.max(batch.complete);
+                permit.send(batch_to_wire(batch));
             }
             if !is_last {
                 continue;
             }
             tokio::select! {
-                () = self.watcher.woken() => without_leader = 0,
+                () = self.watcher.woken() => leaderless_checks = 0,
                 () = sleep(PROGRESS_PERIOD) => {
                     check_not_too_full(&self.node)?;
-                    without_leader = if self.node.has_leader() { 0 } else { without_leader + 1 };
-                    if without_leader >= LEADERLESS_CHECKS_MAX {
+                    leaderless_checks = if self.node.has_leader() { 0 } else { leaderless_checks + 1 };
+                    if leaderless_checks >= LEADERLESS_CHECKS_MAX {
                         return Err(not_leader(&self.node, None).into());
                     }
                 }
                 () = self.messages.closed() => return Ok(WatchEnd::Quiet),
-                () = self.node.stopped() => return Ok(self.end_with_progress(sent, stopping().into())),
-                () = sleep_until(old) => return Ok(self.end_with_progress(sent, WatchEnd::Quiet)),
+                () = self.node.stopped() => return Ok(self.end_with_progress(sent_through, stopping().into())),
+                () = sleep_until(expires_at) => return Ok(self.end_with_progress(sent_through, WatchEnd::Quiet)),
             }
         }
     }
 
     /// Reports the watch's progress, so that it can resume at another node.
-    fn end_with_progress(&self, sent: Index, end: WatchEnd) -> WatchEnd {
+    fn end_with_progress(&self, sent_through: Index, end: WatchEnd) -> WatchEnd {
         if let (Ok(permit), Ok(batch)) = (self.messages.try_reserve(), self.watcher.read(Index::MAX))
-            && batch.complete > sent
+            && batch.complete > sent_through
         {
-            permit.send(message(batch));
+            permit.send(batch_to_wire(batch));
         }
         end
     }
 
     /// Waits until there is queue space for the next message.
-    async fn permit(&self) -> Result<Permit<'_, wire::WatchResponse>, WatchEnd> {
+    async fn reserve_message(&self) -> Result<Permit<'_, wire::WatchResponse>, WatchEnd> {
         loop {
             tokio::select! {
                 permit = self.messages.reserve() => return permit.map_err(|_| WatchEnd::Quiet),
                 () = self.node.stopped() => return Err(stopping().into()),
                 () = sleep(UNREAD_CHECK_PERIOD) => {
-                    self.watcher.check().map_err(|missed| missed_by(&self.node, missed))?;
+                    self.watcher.check().map_err(|gone| record_history_gone(&self.node, gone))?;
                 }
             }
         }
     }
 
     fn read(&self, until: Index) -> Result<ChangeBatch, WatchEnd> {
-        self.watcher.read(until).map_err(|missed| missed_by(&self.node, missed).into())
+        self.watcher.read(until).map_err(|gone| record_history_gone(&self.node, gone).into())
     }
 }
 
-fn message(batch: ChangeBatch) -> wire::WatchResponse {
+fn batch_to_wire(batch: ChangeBatch) -> wire::WatchResponse {
     wire::WatchResponse { changes: batch.changes, complete: batch.complete, ..Default::default() }
 }

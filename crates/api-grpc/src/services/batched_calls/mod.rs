@@ -78,16 +78,16 @@ pub struct BatchedCalls {
     /// The error for something that was not a call, reported when the stream ends.
     stream_error: Option<Status>,
     /// The number of the latest request to the engine.
-    next_number: u64,
+    last_number: u64,
     replies: UnboundedReceiver<(u64, Reply)>,
     /// Whether the engine has had time to produce more replies since the first one arrived.
-    has_gathered: bool,
+    has_yielded: bool,
     reply_to: UnboundedSender<(u64, Reply)>,
     /// In the order of their deadlines.
     writes: BTreeMap<u64, PendingWrite>,
     writes_bytes: usize,
     /// Writes that did not fit into their buckets, while the reason is read from the state.
-    not_fitting: JoinSet<(PendingWrite, Answer)>,
+    bucket_full_writes: JoinSet<(PendingWrite, Answer)>,
     reads: PendingReads,
     answers: VecDeque<CallResponse>,
     timer: StreamTimer,
@@ -103,7 +103,7 @@ struct PendingWrite {
     key: Vec<u8>,
     /// Of the key and the value.
     bytes: usize,
-    begun: Instant,
+    started_at: Instant,
 }
 
 #[derive(Clone, Copy)]
@@ -117,7 +117,7 @@ struct CallBatch {
     now: Instant,
     /// The timestamp of their writes. Cached, because asking the kernel whether the clock is synchronized takes a
     /// system call.
-    written: OnceCell<Option<WallTime>>,
+    write_time: OnceCell<Option<WallTime>>,
     requests: Vec<Request>,
     reads: Vec<PendingRead>,
 }
@@ -138,13 +138,13 @@ impl BatchedCalls {
             caller,
             requests: Some(requests),
             stream_error: None,
-            next_number: 0,
+            last_number: 0,
             replies,
-            has_gathered: false,
+            has_yielded: false,
             reply_to,
             writes: BTreeMap::new(),
             writes_bytes: 0,
-            not_fitting: JoinSet::new(),
+            bucket_full_writes: JoinSet::new(),
             answers: VecDeque::new(),
             timer: StreamTimer::new(),
             shutdown_grace,
@@ -152,77 +152,76 @@ impl BatchedCalls {
     }
 
     fn in_flight(&self) -> usize {
-        self.writes.len() + self.not_fitting.len() + self.reads.len() + self.answers.len()
+        self.writes.len() + self.bucket_full_writes.len() + self.reads.len() + self.answers.len()
     }
 
-    fn take_requests(&mut self, cx: &mut Context<'_>) {
-        let mut arrivals = CallBatch {
+    fn poll_requests(&mut self, cx: &mut Context<'_>) {
+        let mut call_batch = CallBatch {
             now: Instant::now(),
-            written: OnceCell::new(),
+            write_time: OnceCell::new(),
             requests: Vec::new(),
             reads: Vec::new(),
         };
-        while self.in_flight() + arrivals.reads.len() < CALLS_MAX && self.writes_bytes < WRITES_MAX_BYTES {
+        while self.in_flight() + call_batch.reads.len() < CALLS_MAX && self.writes_bytes < WRITES_MAX_BYTES {
             let Some(requests) = &mut self.requests else { break };
             match Pin::new(requests).poll_next(cx) {
                 Poll::Pending => break,
-                Poll::Ready(Some(Ok(request))) => self.take(request, &mut arrivals),
-                Poll::Ready(ended) => {
+                Poll::Ready(Some(Ok(CallRequest { tag, call }))) => {
+                    if let Err(error) = self.accept_call(tag, call, &mut call_batch) {
+                        self.answers.push_back(error_response(tag, error));
+                    }
+                }
+                Poll::Ready(end) => {
                     self.requests = None;
-                    self.stream_error = ended.and_then(Result::err);
+                    self.stream_error = end.and_then(Result::err);
                 }
             }
         }
-        let CallBatch { requests, reads, .. } = arrivals;
+        let CallBatch { requests, reads, .. } = call_batch;
         self.submit(requests, reads);
     }
 
-    fn take(&mut self, CallRequest { tag, call }: CallRequest, arrivals: &mut CallBatch) {
-        let taken =
-            member(&self.node).and_then(|_| self.authorize(call.as_ref())).and_then(|()| match call {
-                Some(Call::Set(request)) => {
-                    let bytes = request.key.len() + request.value.len();
-                    let write = PendingWrite {
-                        tag,
-                        kind: WriteKind::Set,
-                        key: in_bucket(&request.key),
-                        bytes,
-                        begun: arrivals.now,
-                    };
-                    let written = *arrivals.written.get_or_init(|| self.node.features().time_of_write());
-                    let mtime_ns = request.mtime_ns;
-                    convert::set(request).map(|(WriteTarget { key, condition, session }, value)| {
-                        let command =
-                            batch::set(&self.node, key, value, condition, session, written, mtime_ns);
-                        let command =
-                            batch::with_origin(&self.node, &self.caller, &write.key, written, command);
-                        self.write(write, command, arrivals)
-                    })
-                }
-                Some(Call::Delete(request)) => {
-                    let bytes = request.key.len();
-                    let write = PendingWrite {
-                        tag,
-                        kind: WriteKind::Delete,
-                        key: in_bucket(&request.key),
-                        bytes,
-                        begun: arrivals.now,
-                    };
-                    let at = *arrivals.written.get_or_init(|| self.node.features().time_of_write());
-                    convert::delete(request).map(|WriteTarget { key, condition, session }| {
-                        let command = batch::delete(key, condition, session);
-                        let command = batch::with_origin(&self.node, &self.caller, &write.key, at, command);
-                        self.write(write, command, arrivals)
-                    })
-                }
-                Some(Call::Get(request)) => convert::key(&request.key).map(|key| {
-                    arrivals.reads.push(PendingRead { tag, key, begun: arrivals.now, refusal: None });
-                }),
-                None => Err(malformed("a call of a kind that this node does not know")),
-            });
-        if let Err(error) = taken {
-            self.answers.push_back(error_response(tag, error));
+    fn accept_call(&mut self, tag: u64, call: Option<Call>, call_batch: &mut CallBatch) -> Result<(), Error> {
+        member(&self.node)?;
+        self.authorize(call.as_ref())?;
+        let started_at = call_batch.now;
+        match call {
+            Some(Call::Set(request)) => {
+                let write = PendingWrite {
+                    tag,
+                    kind: WriteKind::Set,
+                    key: key_if_in_bucket(&request.key),
+                    bytes: request.key.len() + request.value.len(),
+                    started_at,
+                };
+                let time = *call_batch.write_time.get_or_init(|| self.node.features().time_of_write());
+                let mtime_ns = request.mtime_ns;
+                let (WriteTarget { key, condition, session }, value) = convert::parse_set(request)?;
+                let command = batch::set(&self.node, key, value, condition, session, time, mtime_ns);
+                let command = batch::with_origin(&self.node, &self.caller, &write.key, time, command);
+                self.queue_write(write, command, call_batch);
+            }
+            Some(Call::Delete(request)) => {
+                let write = PendingWrite {
+                    tag,
+                    kind: WriteKind::Delete,
+                    key: key_if_in_bucket(&request.key),
+                    bytes: request.key.len(),
+                    started_at,
+                };
+                let time = *call_batch.write_time.get_or_init(|| self.node.features().time_of_write());
+                let WriteTarget { key, condition, session } = convert::parse_delete(request)?;
+                let command = batch::delete(key, condition, session);
+                let command = batch::with_origin(&self.node, &self.caller, &write.key, time, command);
+                self.queue_write(write, command, call_batch);
+            }
+            Some(Call::Get(request)) => {
+                let key = convert::parse_key(&request.key)?;
+                call_batch.reads.push(PendingRead { tag, key, started_at, refusal: None });
+            }
+            None => return Err(malformed("a call of a kind that this node does not know")),
         }
+        Ok(())
     }
 
     fn authorize(&self, call: Option<&Call>) -> Result<(), Error> {
@@ -242,23 +241,23 @@ impl BatchedCalls {
         store::record_failed_call(&self.node, &store::Principal::Caller(self.caller.clone()), key, error);
     }
 
-    fn write(&mut self, write: PendingWrite, command: Command, arrivals: &mut CallBatch) {
-        let (number, reply) = self.number();
+    fn queue_write(&mut self, write: PendingWrite, command: Command, call_batch: &mut CallBatch) {
+        let (number, reply) = self.next_reply_to();
         self.writes_bytes += write.bytes;
         self.writes.insert(number, write);
-        arrivals.requests.push(Request::Write { command, acks: None, login: self.caller.login(), reply });
+        call_batch.requests.push(Request::Write { command, acks: None, login: self.caller.login(), reply });
     }
 
-    fn number(&mut self) -> (u64, ReplyTo) {
-        self.next_number += 1;
-        (self.next_number, ReplyTo::Queue(self.next_number, self.reply_to.clone()))
+    fn next_reply_to(&mut self) -> (u64, ReplyTo) {
+        self.last_number += 1;
+        (self.last_number, ReplyTo::Queue(self.last_number, self.reply_to.clone()))
     }
 
     /// Hands the engine what arrived together, with a single request for all reads.
     fn submit(&mut self, mut requests: Vec<Request>, reads: Vec<PendingRead>) {
         if !reads.is_empty() {
-            let (number, reply) = self.number();
-            self.reads.await_read_index(number, reads);
+            let (number, reply) = self.next_reply_to();
+            self.reads.add_unconfirmed(number, reads);
             requests.push(Request::Read { reply });
         }
         if !requests.is_empty() {
@@ -267,35 +266,35 @@ impl BatchedCalls {
         }
     }
 
-    fn take_replies(&mut self, cx: &mut Context<'_>) {
+    fn poll_replies(&mut self, cx: &mut Context<'_>) {
         while let Poll::Ready(Some((number, reply))) = self.replies.poll_recv(cx) {
             match self.writes.remove(&number) {
                 Some(write) => {
                     self.writes_bytes -= write.bytes;
                     if let Reply::Written(Outcome::Object(ObjectOutcome::BucketFull)) = reply {
-                        self.not_fitting.spawn(not_fitting(self.node.clone(), write));
+                        self.bucket_full_writes.spawn(explain_bucket_full(self.node.clone(), write));
                     } else {
                         self.answer_write(&write, write_response(&self.node, write.kind, reply));
                     }
                 }
                 None => match reply {
                     Reply::ReadNow => self.reads.confirm(number),
-                    Reply::NotExecuted(failure) => self.reads.refused(number, failure),
+                    Reply::NotExecuted(failure) => self.reads.defer(number, failure),
                     // A reply to a write whose deadline has passed.
                     _ => {}
                 },
             }
         }
-        while let Poll::Ready(Some(explained)) = self.not_fitting.poll_join_next(cx) {
+        while let Poll::Ready(Some(result)) = self.bucket_full_writes.poll_join_next(cx) {
             // A task is cancelled only when the process ends.
-            let Ok((write, answer)) = explained else { continue };
+            let Ok((write, answer)) = result else { continue };
             self.answer_write(&write, answer);
         }
     }
 
     fn answer_write(&mut self, write: &PendingWrite, answer: Answer) {
         let error = if let Answer::Error(error) = &answer { Some(error) } else { None };
-        count_write(&self.node, write.begun, error);
+        count_write(&self.node, write.started_at, error);
         if let (WriteKind::Set, Some(error)) = (write.kind, error) {
             self.record_refusal(&write.key, error);
         }
@@ -305,10 +304,10 @@ impl BatchedCalls {
     /// Fails calls whose deadline has passed and retries refused reads. The timer is set only while calls are in
     /// flight.
     fn poll_timer(&mut self, cx: &mut Context<'_>) {
-        if self.timer.has_fired(cx) {
+        if self.timer.poll_fired(cx) {
             self.expire(Instant::now());
-            let again = self.reads.take_refused();
-            self.submit(Vec::new(), again);
+            let retries = self.reads.take_refused();
+            self.submit(Vec::new(), retries);
         }
         if self.in_flight() > 0 {
             let pause = if self.reads.has_refused() { READ_RETRY_PAUSE } else { SWEEP_PERIOD };
@@ -318,7 +317,7 @@ impl BatchedCalls {
 
     fn expire(&mut self, now: Instant) {
         while let Some(write) =
-            self.writes.first_entry().filter(|write| write.get().begun + WRITE_TIMEOUT <= now)
+            self.writes.first_entry().filter(|write| write.get().started_at + WRITE_TIMEOUT <= now)
         {
             let write = write.remove();
             self.writes_bytes -= write.bytes;
@@ -327,7 +326,7 @@ impl BatchedCalls {
         self.reads.expire(now, &self.node, &mut self.answers);
     }
 
-    fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
+    fn poll_ended(&mut self, cx: &mut Context<'_>) -> bool {
         self.in_flight() == 0 && (self.requests.is_none() || self.shutdown_grace.as_mut().poll(cx).is_ready())
     }
 }
@@ -339,29 +338,29 @@ impl Stream for BatchedCalls {
         let calls = self.get_mut();
         if calls.answers.is_empty() {
             // The engine wakes this task with the first reply. Yield once, so that further replies are sent with it.
-            if !calls.has_gathered && calls.in_flight() > 1 && !calls.replies.is_empty() {
-                calls.has_gathered = true;
+            if !calls.has_yielded && calls.in_flight() > 1 && !calls.replies.is_empty() {
+                calls.has_yielded = true;
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
-            calls.take_requests(cx);
-            calls.take_replies(cx);
+            calls.poll_requests(cx);
+            calls.poll_replies(cx);
             calls.reads.poll_lookups(cx, &calls.node, &mut calls.answers);
             calls.poll_timer(cx);
         }
         match calls.answers.pop_front() {
             Some(answer) => Poll::Ready(Some(Ok(answer))),
-            None if calls.has_ended(cx) => Poll::Ready(calls.stream_error.take().map(Err)),
+            None if calls.poll_ended(cx) => Poll::Ready(calls.stream_error.take().map(Err)),
             None => {
-                calls.has_gathered = false;
+                calls.has_yielded = false;
                 Poll::Pending
             }
         }
     }
 }
 
-fn in_bucket(key: &[u8]) -> Vec<u8> {
-    bucket_of(key).map_or_else(Vec::new, |_| key.to_vec())
+fn key_if_in_bucket(key: &[u8]) -> Vec<u8> {
+    if bucket_of(key).is_some() { key.to_vec() } else { Vec::new() }
 }
 
 fn write_response(node: &Node, kind: WriteKind, reply: Reply) -> Answer {
@@ -378,9 +377,9 @@ fn write_response(node: &Node, kind: WriteKind, reply: Reply) -> Answer {
     }
 }
 
-async fn not_fitting(node: Arc<Node>, write: PendingWrite) -> (PendingWrite, Answer) {
+async fn explain_bucket_full(node: Arc<Node>, write: PendingWrite) -> (PendingWrite, Answer) {
     let error = batch::why_not_fitting(&node, &write.key, (write.bytes - write.key.len()) as u64).await;
-    (write, Answer::Error(convert::failure(error).into()))
+    (write, Answer::Error(convert::api_error(error).into()))
 }
 
 fn error_response(tag: u64, error: Error) -> CallResponse {

@@ -37,7 +37,7 @@ const LOOKUPS_MAX: usize = 4;
 pub struct PendingRead {
     pub tag: u64,
     pub key: Key,
-    pub begun: Instant,
+    pub started_at: Instant,
     /// Why the engine did not confirm it at the last attempt.
     pub refusal: Option<Failure>,
 }
@@ -58,7 +58,7 @@ pub struct PendingReads {
 /// The responses of one lookup, and the reads that it left for the next one.
 struct LookupBatch {
     answers: Vec<CallResponse>,
-    left: Vec<PendingRead>,
+    remaining_reads: Vec<PendingRead>,
 }
 
 impl PendingReads {
@@ -67,7 +67,7 @@ impl PendingReads {
     }
 
     /// Records that the engine is asked for a read index for these reads.
-    pub fn await_read_index(&mut self, number: u64, reads: Vec<PendingRead>) {
+    pub fn add_unconfirmed(&mut self, number: u64, reads: Vec<PendingRead>) {
         self.count += reads.len();
         self.unconfirmed.insert(number, reads);
     }
@@ -76,7 +76,7 @@ impl PendingReads {
         self.confirmed.extend(self.unconfirmed.remove(&number).into_iter().flatten());
     }
 
-    pub fn refused(&mut self, number: u64, failure: Failure) {
+    pub fn defer(&mut self, number: u64, failure: Failure) {
         let reads = self.unconfirmed.remove(&number).into_iter().flatten();
         self.refused.extend(reads.map(|read| PendingRead { refusal: Some(failure), ..read }));
     }
@@ -95,31 +95,31 @@ impl PendingReads {
     pub fn poll_lookups(&mut self, cx: &mut Context<'_>, node: &Node, answers: &mut VecDeque<CallResponse>) {
         loop {
             while self.lookups.len() < LOOKUPS_MAX && !self.confirmed.is_empty() {
-                let keys = self.confirmed.len().min(LOOKUP_MAX_KEYS);
+                let key_count = self.confirmed.len().min(LOOKUP_MAX_KEYS);
                 let store = node.state();
                 let counts = node.counts().clone();
-                let reads = self.confirmed.drain(..keys).collect();
+                let reads = self.confirmed.drain(..key_count).collect();
                 self.lookups.spawn_blocking(move || look_up(&*store, &counts, reads));
             }
             // A lookup fails only if the runtime is shutting down, which ends this stream too.
             let Poll::Ready(Some(Ok(batch))) = self.lookups.poll_join_next(cx) else { return };
             self.count -= batch.answers.len();
             answers.extend(batch.answers);
-            self.confirmed.extend(batch.left);
+            self.confirmed.extend(batch.remaining_reads);
         }
     }
 
     /// Answers the reads that were not confirmed in time.
     pub fn expire(&mut self, now: Instant, node: &Node, answers: &mut VecDeque<CallResponse>) {
-        let before = answers.len();
+        let answers_before = answers.len();
         for waiting in self.unconfirmed.values_mut().chain([&mut self.refused]) {
-            for read in waiting.extract_if(.., |read| read.begun + READ_TIMEOUT <= now) {
+            for read in waiting.extract_if(.., |read| read.started_at + READ_TIMEOUT <= now) {
                 let error = read.refusal.map_or_else(unconfirmed_read, |failure| refused(node, failure));
                 answers.push_back(error_response(read.tag, error));
             }
         }
         self.unconfirmed.retain(|_, reads| !reads.is_empty());
-        self.count -= answers.len() - before;
+        self.count -= answers.len() - answers_before;
     }
 }
 
@@ -130,23 +130,23 @@ fn look_up(store: &dyn StateStore, counts: &Counters, reads: Vec<PendingRead>) -
     while bytes < LOOKUP_MAX_BYTES
         && let Some(read) = reads.next()
     {
-        let answer = answer(&read, state::get(store, &read.key), counts);
-        if let Some(Answer::Get(found)) = &answer.answer {
-            bytes += found.value.len();
+        let answer = read_response(&read, state::get(store, &read.key), counts);
+        if let Some(Answer::Get(response)) = &answer.answer {
+            bytes += response.value.len();
         }
         answers.push(answer);
     }
-    LookupBatch { answers, left: reads.collect() }
+    LookupBatch { answers, remaining_reads: reads.collect() }
 }
 
-fn answer(
+fn read_response(
     read: &PendingRead,
-    found: Result<Option<Record>, replica::Error>,
+    lookup: Result<Option<Record>, replica::Error>,
     counts: &Counters,
 ) -> CallResponse {
-    match found {
+    match lookup {
         Ok(record) => {
-            counts.reads.add(read.begun.elapsed());
+            counts.reads.add(read.started_at.elapsed());
             CallResponse { tag: read.tag, answer: Some(Answer::Get(convert::get_response(record))) }
         }
         Err(error) => error_response(read.tag, unreadable(&error)),

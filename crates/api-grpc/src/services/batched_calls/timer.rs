@@ -18,8 +18,8 @@ impl StreamTimer {
     }
 
     /// Wakes the task after this time at the latest.
-    pub fn fire_within(&mut self, time: Duration, cx: &mut Context<'_>) {
-        let latest = Instant::now() + time;
+    pub fn fire_within(&mut self, delay: Duration, cx: &mut Context<'_>) {
+        let latest = Instant::now() + delay;
         if !self.is_set || latest < self.timer.deadline() {
             self.timer.as_mut().reset(latest);
             self.is_set = true;
@@ -30,7 +30,7 @@ impl StreamTimer {
     }
 
     /// Returns true once per firing.
-    pub fn has_fired(&mut self, cx: &mut Context<'_>) -> bool {
+    pub fn poll_fired(&mut self, cx: &mut Context<'_>) -> bool {
         let has_fired = self.is_set && self.timer.as_mut().poll(cx).is_ready();
         self.is_set &= !has_fired;
         has_fired
@@ -50,15 +50,15 @@ mod tests {
     async fn it_is_brought_forward_and_rings_once_however_often_it_is_set() {
         let mut cx = Context::from_waker(Waker::noop());
         let mut timer = StreamTimer::new();
-        assert!(!timer.has_fired(&mut cx), "it is not set");
-        let begun = Instant::now();
+        assert!(!timer.poll_fired(&mut cx), "it is not set");
+        let started_at = Instant::now();
         timer.fire_within(2 * TIMEOUT, &mut cx);
-        while !timer.has_fired(&mut cx) {
-            assert!(begun.elapsed() < TIMEOUT, "it is put off again and again");
+        while !timer.poll_fired(&mut cx) {
+            assert!(started_at.elapsed() < TIMEOUT, "it is put off again and again");
             timer.fire_within(SOON, &mut cx);
             sleep(Duration::from_millis(1)).await;
         }
-        assert!(begun.elapsed() >= SOON);
-        assert!(!timer.has_fired(&mut cx));
+        assert!(started_at.elapsed() >= SOON);
+        assert!(!timer.poll_fired(&mut cx));
     }
 }

@@ -13,7 +13,7 @@ use raft::Index;
 use store::{View, keys::successor};
 
 use super::{Watch, WatchEnd};
-use crate::services::convert::failure;
+use crate::services::convert::api_error;
 
 const PAGE_ITEMS: usize = 512;
 /// Bytes of keys and small values per page. The record that exceeds the limit ends the page.
@@ -23,106 +23,107 @@ const PAGE_BYTES: usize = 64 << 10;
 pub struct InitialListing {
     prefix: Bytes,
     /// The last key that was sent.
-    sent: Option<Bytes>,
+    last_sent_key: Option<Bytes>,
 }
 
 /// Some keys as of one revision.
 struct KeyPage {
     keys: Vec<KeyChange>,
     /// Inclusive bounds on that revision.
-    between: (Index, Index),
+    min_revision: Index,
+    max_revision: Index,
 }
 
 impl InitialListing {
     pub fn new(prefix: Bytes, listed: Option<wire::Listed>) -> InitialListing {
-        InitialListing { prefix, sent: listed.map(|listed| listed.key) }
+        InitialListing { prefix, last_sent_key: listed.map(|listed| listed.key) }
     }
 }
 
 impl Watch {
     /// Sends all current keys.
-    pub(super) async fn list(&self, mut listing: InitialListing) -> Result<(), WatchEnd> {
+    pub(super) async fn send_listing(&self, mut listing: InitialListing) -> Result<(), WatchEnd> {
         loop {
-            let page = self.page(&listing).await?;
-            let until = page.between.1;
-            let mut filter = ChangeFilter::since(&listing, &page);
-            let last = page.keys.last().map(|last| last.key.clone());
+            let page = self.next_page(&listing).await?;
+            let until = page.max_revision;
+            let mut filter = ChangeFilter::new(&listing, &page);
+            let last_key = page.keys.last().map(|last| last.key.clone());
             let mut changes = page.keys;
             // An entry is visible in the state shortly before its changes can be read.
             self.node.changes().reached(until).await;
             loop {
                 let batch = self.read(until)?;
-                changes.extend(batch.changes.into_iter().filter(|change| filter.is_new(change)));
+                changes.extend(batch.changes.into_iter().filter(|change| filter.admit(change)));
                 if batch.complete >= until {
                     break;
                 }
                 let changes = std::mem::take(&mut changes);
-                self.permit().await?.send(wire::WatchResponse { changes, ..Default::default() });
+                self.reserve_message().await?.send(wire::WatchResponse { changes, ..Default::default() });
             }
-            let permit = self.permit().await?;
-            let Some(key) = last else {
+            let permit = self.reserve_message().await?;
+            let Some(key) = last_key else {
                 permit.send(wire::WatchResponse { changes, complete: until, current: true, listed: None });
                 return Ok(());
             };
-            listing.sent = Some(key.clone());
+            listing.last_sent_key = Some(key.clone());
             let listed = Some(wire::Listed { key, revision: until });
             permit.send(wire::WatchResponse { changes, listed, ..Default::default() });
         }
     }
 
-    async fn page(&self, listing: &InitialListing) -> Result<KeyPage, WatchEnd> {
+    async fn next_page(&self, listing: &InitialListing) -> Result<KeyPage, WatchEnd> {
         let _permit = self.node.changes().page().await;
 
         let prefix = listing.prefix.clone();
-        let from = listing.sent.as_deref().map(successor).unwrap_or_default();
-        Ok(self.store.view(move |view| read(view, &prefix, &from)).await.map_err(failure)?)
+        let from = listing.last_sent_key.as_deref().map(successor).unwrap_or_default();
+        Ok(self.store.view(move |view| read_page(view, &prefix, &from)).await.map_err(api_error)?)
     }
 }
 
-fn read(view: View<'_>, prefix: &[u8], from: &[u8]) -> store::Result<KeyPage> {
-    let before = view.revision()?;
+fn read_page(view: View<'_>, prefix: &[u8], from: &[u8]) -> store::Result<KeyPage> {
+    let min_revision = view.revision()?;
     let records = view.records(prefix, from, PAGE_ITEMS, PAGE_BYTES)?;
-    let after = view.revision()?;
+    let max_revision = view.revision()?;
     let keys = records.into_iter().map(|(key, record)| present(key, record)).collect();
-    Ok(KeyPage { keys, between: (before, after) })
+    Ok(KeyPage { keys, min_revision, max_revision })
 }
 
 /// Decides which changes are new to a client that gets a page.
 struct ChangeFilter {
     /// The last key of the pages before.
-    sent: Option<Bytes>,
+    last_sent_key: Option<Bytes>,
     /// The last key of the page; `None` if no page follows.
-    last: Option<Bytes>,
-    before: Index,
+    last_key: Option<Bytes>,
+    min_revision: Index,
     /// The keys of the page, with the revision that the client knows.
-    known: HashMap<Bytes, Index>,
+    known_revisions: HashMap<Bytes, Index>,
 }
 
 impl ChangeFilter {
-    fn since(listing: &InitialListing, page: &KeyPage) -> ChangeFilter {
+    fn new(listing: &InitialListing, page: &KeyPage) -> ChangeFilter {
         ChangeFilter {
-            sent: listing.sent.clone(),
-            last: page.keys.last().map(|last| last.key.clone()),
-            before: page.between.0,
-            known: page.keys.iter().map(|known| (known.key.clone(), known.revision)).collect(),
+            last_sent_key: listing.last_sent_key.clone(),
+            last_key: page.keys.last().map(|last| last.key.clone()),
+            min_revision: page.min_revision,
+            known_revisions: page.keys.iter().map(|put| (put.key.clone(), put.revision)).collect(),
         }
     }
 
-    fn is_new(&mut self, change: &KeyChange) -> bool {
-        if self.sent.as_ref().is_some_and(|sent| change.key <= *sent) {
+    fn admit(&mut self, change: &KeyChange) -> bool {
+        if self.last_sent_key.as_ref().is_some_and(|last_sent_key| change.key <= *last_sent_key) {
             return true;
         }
-        let comes_later = self.last.as_ref().is_some_and(|last| change.key > *last);
-        if comes_later || change.revision <= self.before {
+        let is_in_later_page = self.last_key.as_ref().is_some_and(|last| change.key > *last);
+        if is_in_later_page || change.revision <= self.min_revision {
             return false;
         }
         // The page may or may not show this change.
-        match self.known.get(&change.key) {
-            Some(known) => change.revision > *known,
+        match self.known_revisions.get(&change.key) {
+            Some(known_revision) => change.revision > *known_revision,
             // Either it was written after the page was read, or the page shows that it was deleted again, and
             // then that is sent, too.
             None if change.r#type() == ChangeType::Put => {
-                self.known.insert(change.key.clone(), change.revision);
+                self.known_revisions.insert(change.key.clone(), change.revision);
                 true
             }
             None => false,
@@ -166,8 +167,11 @@ mod tests {
             self.changes.push(KeyChange { r#type: kind.into(), key, revision, ..Default::default() });
         }
 
-        fn page(&self, sent: Option<&Bytes>) -> Vec<KeyChange> {
-            let rest = self.keys.iter().filter(|(key, _)| sent.is_none_or(|sent| *key > sent));
+        fn page(&self, last_sent_key: Option<&Bytes>) -> Vec<KeyChange> {
+            let rest = self
+                .keys
+                .iter()
+                .filter(|(key, _)| last_sent_key.is_none_or(|last_sent_key| *key > last_sent_key));
             let present = |(key, revision): (&Bytes, &Index)| KeyChange {
                 r#type: ChangeType::Put.into(),
                 key: key.clone(),
@@ -196,7 +200,7 @@ mod tests {
             let mut random = Rng::with_seed(seed);
             let mut world = World::default();
             (0..random.u64(..30)).for_each(|_| world.change(&mut random));
-            let mut listing = InitialListing { prefix: Bytes::new(), sent: None };
+            let mut listing = InitialListing { prefix: Bytes::new(), last_sent_key: None };
             let mut client = BTreeMap::new();
             let mut seen = Vec::new();
             let mut from = world.revision();
@@ -204,19 +208,19 @@ mod tests {
                 (0..random.u64(..4)).for_each(|_| world.change(&mut random));
                 let before = world.revision();
                 (0..random.u64(..4)).for_each(|_| world.change(&mut random));
-                let keys = world.page(listing.sent.as_ref());
+                let keys = world.page(listing.last_sent_key.as_ref());
                 (0..random.u64(..4)).for_each(|_| world.change(&mut random));
                 let until = world.revision();
-                let page = KeyPage { keys, between: (before, until) };
-                let mut filter = ChangeFilter::since(&listing, &page);
+                let page = KeyPage { keys, min_revision: before, max_revision: until };
+                let mut filter = ChangeFilter::new(&listing, &page);
                 let changes = &world.changes[from as usize..until as usize];
                 page.keys.iter().for_each(|key| deliver(&mut client, &mut seen, key));
-                for change in changes.iter().filter(|change| filter.is_new(change)) {
+                for change in changes.iter().filter(|change| filter.admit(change)) {
                     deliver(&mut client, &mut seen, change);
                 }
                 from = until;
                 let Some(last) = page.keys.last() else { break };
-                listing.sent = Some(last.key.clone());
+                listing.last_sent_key = Some(last.key.clone());
                 let known = world.keys.range(..=last.key.clone());
                 assert!(known.eq(client.range(..=last.key.clone())), "seed {seed}");
                 assert!(client.range(last.key.clone()..).count() <= 1, "the rest comes later");
